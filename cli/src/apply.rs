@@ -12,9 +12,9 @@ use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
 use crate::{images, plan, service, text};
 use drover_api::drover::{self, ChangeKind, code};
-use drover_api::ordered::{BTreeSet, Collect};
 use drover_api::routes;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
@@ -206,7 +206,7 @@ pub(crate) async fn apply_documents(
     // Apps that do not change may have been failing before, so they are not waited for. If nothing changes, all are.
     let is_change = |change: &&drover::Change| kind_of(change) != ChangeKind::None || has_new_version(change);
     let changes_anything = applied.apps.iter().chain(&applied.jobs).chain(&applied.notifiers).any(|change| is_change(&change));
-    let changed: BTreeSet<&String> = applied.apps.iter().filter(is_change).map(|change| &change.name).collect_set();
+    let changed: BTreeSet<&String> = applied.apps.iter().filter(is_change).map(|change| &change.name).collect();
     let apps: Vec<String> = documents.apps.keys().filter(|app| !changes_anything || changed.contains(app)).cloned().collect();
     if apps.is_empty() && removed.is_empty() && removed_jobs.is_empty() {
         let jobs: Vec<&str> = documents.jobs.iter().map(|(name, _)| name.as_str()).collect();

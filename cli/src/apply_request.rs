@@ -4,7 +4,6 @@ use crate::context::CommandContext;
 use crate::documents::{Documents, Protected};
 use crate::exit::{Exit, Failure};
 use drover_api::drover::{ApplyRequest, SecretValue, code};
-use drover_api::ordered::Collect;
 use drover_api::routes::{Call, Target};
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -45,7 +44,7 @@ pub(crate) fn request_of(documents: &Documents, force: bool, owner: &OwnerArgs) 
         apps: documents.apps.values().cloned().collect(),
         jobs: documents.jobs.iter().map(|(_, job)| job.clone()).collect(),
         notifiers: documents.notifiers.values().cloned().collect(),
-        secrets: documents.secrets().map(|(name, secret)| (name.clone(), json!(SecretValue::of(&secret.value)))).collect_map(),
+        secrets: documents.secrets().map(|(name, secret)| (name.clone(), json!(SecretValue::of(&secret.value)))).collect(),
         force,
         owner: owner.owner.clone(),
         take_over: owner.take_over,

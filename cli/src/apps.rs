@@ -18,9 +18,9 @@ use crate::text;
 use crate::wait::{self, Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
 use drover_api::drover::{AppItem, AppState, ApplyRequest, RolloutAction, changed_fields};
-use drover_api::ordered::{BTreeMap, Collect, Order};
 use drover_api::routes;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 pub(crate) use view::parse_time;
 use view::{page, table, task_health, warnings_and_rollout};
@@ -266,7 +266,7 @@ fn is_active(app: &Value) -> bool {
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     let mut apps = context.client.call(routes::GetApps::at().with("embed", "apps.settling")).await?.items("apps").to_vec();
-    apps.order_by(|a, b| a["id"].as_str().cmp(&b["id"].as_str()));
+    apps.sort_by(|a, b| a["id"].as_str().cmp(&b["id"].as_str()));
     let screen = &context.screen;
     let states = if screen.is_for_programs() { BTreeMap::new() } else { states(context).await };
     let listing = Listing {
@@ -283,7 +283,9 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
 /// The state of each app, as the masters see it. Those of the first release do not return it.
 async fn states(context: &CommandContext) -> BTreeMap<String, AppItem> {
     let response = context.client.read(routes::ListApps::at()).await;
-    response.map(|response| response.apps.into_iter().map(|app| (app.id.clone(), app)).collect_map()).unwrap_or_default()
+    response
+        .map(|response| response.apps.into_iter().map(|app| (app.id.clone(), app)).collect::<BTreeMap<_, _>>())
+        .unwrap_or_default()
 }
 
 /// Shows one app. Returns whether it [is active](is_active).
@@ -406,7 +408,7 @@ async fn delete(context: &CommandContext, name: &str, yes: bool, wait: &WaitArgs
 
 async fn versions(context: &CommandContext, id: &str) -> Result<Vec<String>, Failure> {
     let mut listed = context.client.read(routes::GetVersions::at(id)).await?.versions;
-    listed.order_by(|a, b| b.cmp(a));
+    listed.sort_by(|a, b| b.cmp(a));
     Ok(listed)
 }
 

@@ -12,7 +12,6 @@ use crate::endpoint::{Connections, Endpoint, LOOPBACK, Purpose, RequestBody, SOC
 use crate::exit::{Exit, Failure};
 use bytes::Bytes;
 use drover_api::drover::{PROBLEM_JSON, code};
-use drover_api::ordered::Order;
 use drover_api::routes::{Call, Target};
 use failures::{combine, connection_lost, failure_of, redirected, stalled, timed_out, unreachable, with_tls};
 use http_body_util::{BodyExt, Full, Limited};
@@ -154,7 +153,7 @@ impl Client {
             Endpoint::Web(_) => self.preferred.load(Ordering::Relaxed),
         };
         let mut order: Vec<usize> = (0..self.masters.len()).map(|offset| (first + offset) % self.masters.len()).collect();
-        order.order_by_key(|at| self.masters[*at].is_unresponsive.load(Ordering::Relaxed));
+        order.sort_by_key(|at| self.masters[*at].is_unresponsive.load(Ordering::Relaxed));
         let mut failures = Vec::new();
         for (position, at) in order.iter().copied().enumerate() {
             let master = &self.masters[at];

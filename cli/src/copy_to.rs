@@ -5,8 +5,8 @@ use crate::documents::Documents;
 use crate::exit::Failure;
 use crate::nix_program::run_nix;
 use crate::text;
-use drover_api::ordered::{BTreeSet, Collect};
 use drover_api::store_paths::{StorePath, in_text};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct CopyArgs {
@@ -24,8 +24,7 @@ pub(crate) async fn copy(
 ) -> Result<(), Failure> {
     let Some(url) = &args.copy_to else { return Ok(()) };
     let definitions = documents.apps.values().chain(documents.jobs.iter().map(|(_, job)| job));
-    let paths: BTreeSet<StorePath> =
-        definitions.flat_map(|value| in_text(&value.to_string()).collect::<Vec<_>>()).collect_set();
+    let paths: BTreeSet<StorePath> = definitions.flat_map(|value| in_text(&value.to_string()).collect::<Vec<_>>()).collect();
     let count = text::count(paths.len() as u64, "store path");
     // The query of a URL may contain the path of a key, or a password.
     let target = url.split('?').next().unwrap_or(url);

@@ -15,13 +15,13 @@ use crate::client::own_code;
 use crate::exit::{Exit, Failure};
 use crate::screen::Screen;
 pub(crate) use compose::{ComposeArgs, Project, USUAL_NAMES, override_of};
-use drover_api::ordered::{BTreeMap, Collect};
 use drover_api::{encoding, members};
 use file_sources::NamedSources;
 pub(crate) use format::Format;
 use serde_json::{Map, Value};
 pub(crate) use skipped::Protected;
 use skipped::{Skipped, entries_of, is_hidden};
+use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
@@ -71,7 +71,7 @@ impl Documents {
     /// The apps and the jobs. They cannot be confused: the id of an app begins with a slash.
     pub(crate) fn by_name(&self) -> BTreeMap<&str, &Value> {
         let jobs = self.jobs.iter().map(|(name, job)| (name.as_str(), job));
-        self.apps.iter().map(|(id, app)| (id.as_str(), app)).chain(jobs).collect_map()
+        self.apps.iter().map(|(id, app)| (id.as_str(), app)).chain(jobs).collect()
     }
 
     /// The name of a Compose project, unless there are other definitions: they would be removed by an apply of the project alone.

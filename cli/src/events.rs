@@ -9,7 +9,6 @@ use crate::stream::SseEvent;
 use crate::text;
 use drover_api::drover::{ChangeKind, Event, EventType, HISTORY_LIMIT_MAX, RecordedChange, Time};
 use drover_api::members::near;
-use drover_api::ordered::Order;
 use drover_api::routes;
 use jiff::tz::TimeZone;
 use std::collections::VecDeque;
@@ -152,7 +151,7 @@ impl EventPrinter<'_> {
         }
         // The order of the log, also if the clock was set.
         changes.reverse();
-        changes.order_by_key(|change| change.event.index);
+        changes.sort_by_key(|change| change.event.index);
         self.changes = changes.into();
         Ok(())
     }

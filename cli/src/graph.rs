@@ -5,8 +5,8 @@ use crate::exit::{Exit, Failure};
 use crate::names;
 use crate::screen::{Format, StatusDot, Style};
 use drover_api::drover::{JobGraph, JobState};
-use drover_api::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_api::routes;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// `drover jobs graph [JOB]`.
 pub(crate) async fn run(context: &CommandContext, job: Option<&str>) -> Result<Exit, Failure> {
@@ -47,12 +47,12 @@ fn state_dot(state: JobState) -> StatusDot {
 /// When the jobs run that do not follow the success of their parents.
 fn run_on(graph: &JobGraph) -> BTreeMap<&str, &'static str> {
     let when = |run_on: &str| if run_on == "failure" { "on failure" } else { "on any result" };
-    graph.jobs.iter().filter_map(|job| Some((job.name.as_str(), when(job.run_on.as_deref()?)))).collect_map()
+    graph.jobs.iter().filter_map(|job| Some((job.name.as_str(), when(job.run_on.as_deref()?)))).collect()
 }
 
 /// The jobs as a tree. A job with several parents is below the first one.
 fn tree(graph: &JobGraph, style: Style) -> String {
-    let states: BTreeMap<&str, JobState> = graph.jobs.iter().map(|job| (job.name.as_str(), job.state)).collect_map();
+    let states: BTreeMap<&str, JobState> = graph.jobs.iter().map(|job| (job.name.as_str(), job.state)).collect();
     let run_on = run_on(graph);
     let mut children: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     let mut parents: BTreeMap<&str, Vec<&str>> = BTreeMap::new();

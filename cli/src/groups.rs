@@ -8,9 +8,9 @@ use crate::screen::{Listing, StatusDot, Table};
 use crate::text;
 use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
-use drover_api::ordered::{BTreeMap, Collect};
 use drover_api::routes;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
@@ -275,7 +275,7 @@ const DIFFERENCES_MAX: usize = 6;
 fn differences(older: &Value, newer: &Value) -> String {
     fn parts(top: &Value) -> BTreeMap<String, &Value> {
         let groups = groups_in(top).into_iter().map(|group| (format!("{}/", text_of(group, "id")), &group["dependencies"]));
-        groups.chain(apps_in(top).into_iter().map(|app| (text_of(app, "id").to_owned(), &app["version"]))).collect_map()
+        groups.chain(apps_in(top).into_iter().map(|app| (text_of(app, "id").to_owned(), &app["version"]))).collect()
     }
     let (older, newer) = (parts(older), parts(newer));
     let removed = older.keys().filter(|id| !newer.contains_key(*id)).map(|id| format!("-{id}"));

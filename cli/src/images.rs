@@ -8,7 +8,6 @@ use crate::screen::{Format, Listing, Table};
 use crate::text;
 use crate::warning::warn;
 use drover_api::drover::{ImageOperation, Images, Node, NodeState, PlannedPull, PullRequest, code};
-use drover_api::ordered::Order;
 use drover_api::routes;
 use futures_util::{StreamExt, stream};
 use serde::Serialize;
@@ -237,8 +236,8 @@ async fn on_nodes<T>(
             Err(failure) => failed.push((node, failure)),
         }
     }
-    succeeded.order_by(|a, b| a.0.cmp(&b.0));
-    failed.order_by(|a, b| a.0.cmp(&b.0));
+    succeeded.sort_by(|a, b| a.0.cmp(&b.0));
+    failed.sort_by(|a, b| a.0.cmp(&b.0));
     match (summarize(&failed, succeeded.len()), succeeded.is_empty()) {
         (None, true) => {
             Err(Failure::new(Exit::Failed, "no node runs images").because("a node needs crun when its agent starts"))

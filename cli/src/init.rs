@@ -14,7 +14,6 @@ use crate::exit::{Exit, Failure};
 use crate::machine::{MachineArgs, directory_failure, print_next, with_port};
 use crate::retry::{AttemptError, retry};
 use crate::{cluster_secrets, join};
-use drover_api::ordered::Order;
 use drover_pki::client::{ClientError, ClusterClient, error_chain};
 use drover_pki::join::JoinOptions;
 use drover_pki::secrets::AuthorityKey;
@@ -71,7 +70,7 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
     if before.master.is_none() && machine.data_dir == Path::new(DATA_DIR) {
         peers.extend(configured_masters(Path::new(CONFIG_FILE))?);
     }
-    peers.order();
+    peers.sort();
     peers.dedup();
     let deadline = Instant::now() + timeout.unwrap_or(PEER_TIMEOUT);
     let ask = async || ask_peers(context, &peers, key.as_ref(), &machine.data_dir, deadline).await;

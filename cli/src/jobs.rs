@@ -16,9 +16,9 @@ use crate::warning::warn;
 use crate::{graph, logs, text, wait, why};
 use clap::ValueEnum;
 use drover_api::drover::{ApplyRequest, ChangeKind, Job, JobDetail, JobState, Run, RunRequest, RunState, TaskState};
-use drover_api::ordered::{BTreeMap, Order};
 use drover_api::routes;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use view::{LOG_LINES, POLL_INTERVAL, duration, has_failed, is_blocked, outcome, page, run_dot, table};
 
@@ -160,7 +160,7 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     let reply = context.client.call(routes::ListJobs::at()).await?;
     let jobs = reply.decode()?.jobs;
     let mut order: Vec<(&Job, Value)> = jobs.iter().zip(reply.items("jobs").iter().cloned()).collect();
-    order.order_by(|(a, _), (b, _)| (a.next.is_none(), a.next, &a.name).cmp(&(b.next.is_none(), b.next, &b.name)));
+    order.sort_by(|(a, _), (b, _)| (a.next.is_none(), a.next, &a.name).cmp(&(b.next.is_none(), b.next, &b.name)));
     let (sorted, items): (Vec<&Job>, Vec<Value>) = order.into_iter().unzip();
     let screen = &context.screen;
     let listing = Listing {

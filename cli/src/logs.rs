@@ -8,9 +8,9 @@ use crate::screen::{Color, Format, Screen, Style};
 use crate::termination::{describe_task, exit_of};
 use crate::text;
 use drover_api::drover::{LogEntry, LogItem, LogPosition, Time, code};
-use drover_api::ordered::{BTreeMap, BTreeSet};
 use drover_api::routes::{self, Call};
 use jiff::tz::TimeZone;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Number of old lines without `-f`.

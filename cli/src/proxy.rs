@@ -7,7 +7,6 @@ use crate::exit::{Exit, Failure};
 use crate::screen::{Listing, StatusDot, Table};
 use crate::text;
 use drover_api::drover::{CertificateItem, CertificateState, Edge};
-use drover_api::ordered::{BTreeMap, Collect};
 use drover_api::routes;
 use http_body_util::BodyExt;
 use hyper::Request;
@@ -15,6 +14,7 @@ use hyper::client::conn::http1;
 use hyper::header::HOST;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -207,7 +207,7 @@ fn servers(text: &str) -> Vec<Value> {
     let names: Vec<&str> = lines.next().unwrap_or_default().trim_start_matches("# ").split(',').collect();
     let mut servers = Vec::new();
     for line in lines {
-        let fields: BTreeMap<&str, &str> = names.iter().copied().zip(line.split(',')).collect_map();
+        let fields: BTreeMap<&str, &str> = names.iter().copied().zip(line.split(',')).collect();
         let field = |name: &str| fields.get(name).copied().unwrap_or_default();
         let number = |name: &str| field(name).parse::<u64>().unwrap_or(0);
         let is_server = !field("pxname").is_empty() && !["FRONTEND", "BACKEND"].contains(&field("svname"));

@@ -15,7 +15,6 @@ use crate::documents::Documents;
 use crate::exit::{Exit, Failure};
 use crate::screen::Screen;
 use drover_api::drover::{Time, code};
-use drover_api::ordered::Order;
 use drover_pki::sha256_hex;
 use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
@@ -163,7 +162,7 @@ impl Attempt {
         timeout: Duration,
     ) -> Result<Self, Failure> {
         let mut jobs: Vec<_> = documents.jobs.iter().collect();
-        jobs.order_by(|(a, _), (b, _)| a.cmp(b));
+        jobs.sort_by(|(a, _), (b, _)| a.cmp(b));
         // Files without notifiers have the digest that earlier releases have recorded.
         let notifiers = (!documents.notifiers.is_empty()).then(|| json!(documents.notifiers));
         let all: serde_json::Value = [json!(documents.apps), json!(jobs)].into_iter().chain(notifiers).collect();

@@ -2,7 +2,7 @@
 
 use crate::exit::Failure;
 use crate::screen::Screen;
-use drover_api::ordered::BTreeSet;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// Between two attempts.

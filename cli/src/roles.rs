@@ -5,7 +5,6 @@ use crate::exit::{Exit, Failure};
 use crate::screen::{Format, KeyValueList, Listing, StatusDot, Style, Table};
 use crate::{names, text};
 use drover_api::drover::{CustomAmount, QuotaAmounts, QuotaChanges, Resources, Role, RoleRequest, Roles, RolesRequest};
-use drover_api::ordered::Collect;
 use drover_api::routes;
 
 /// The resources of a quota: the names that users write, and the one in the API.
@@ -172,7 +171,7 @@ fn resources(resources: &Resources) -> String {
         mem_bytes: Some(resources.mem_bytes).filter(|bytes| *bytes > 0),
         disk_bytes: Some(resources.disk_bytes).filter(|bytes| *bytes > 0),
         gpus: Some(resources.gpus).filter(|gpus| *gpus > 0),
-        custom: resources.custom.iter().filter_map(|(name, amount)| Some((name.clone(), amount.number()?))).collect_map(),
+        custom: resources.custom.iter().filter_map(|(name, amount)| Some((name.clone(), amount.number()?))).collect(),
     })
 }
 
@@ -253,7 +252,7 @@ fn page(role: &Role, style: Style) -> String {
 /// The changes that remove all amounts, also those of custom resources.
 fn removal_of(amounts: &QuotaAmounts) -> QuotaChanges {
     let names = RESOURCES.iter().map(|(_, key)| *key).chain(amounts.custom.keys().map(String::as_str));
-    names.map(|name| (name.to_owned(), None)).collect_map()
+    names.map(|name| (name.to_owned(), None)).collect()
 }
 
 /// Reads `cpus=10,mem=20G`; `RESOURCE=none` removes an amount. `none` alone, which removes all, gives no entries.

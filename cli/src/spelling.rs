@@ -1,7 +1,6 @@
 //! Gives the changed fields of an app or a job the names that its file uses. The masters report them with those of Marathon and Chronos.
 
 use drover_api::drover::{FieldChange, changed_fields};
-use drover_api::ordered::Order;
 use serde_json::{Value, json};
 
 /// The path of a field in responses, and drover's own one.
@@ -40,7 +39,7 @@ pub(crate) fn as_in(file: Option<&Value>, changes: Vec<FieldChange>) -> Vec<Fiel
     let [before, after] = [|change: &FieldChange| change.before.clone(), |change: &FieldChange| change.after.clone()]
         .map(|side: fn(&FieldChange) -> Option<Value>| own_program(file, &program, side));
     changes.extend(changed_fields(&before, &after));
-    changes.order_by(|a, b| a.path.cmp(&b.path));
+    changes.sort_by(|a, b| a.path.cmp(&b.path));
     changes
 }
 

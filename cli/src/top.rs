@@ -6,7 +6,6 @@ use crate::names::short_task;
 use crate::screen::{Format, Listing, Table};
 use crate::text;
 use drover_api::drover::{Node, Pressure, Task, Use};
-use drover_api::ordered::Order;
 use drover_api::routes;
 use serde_json::Value;
 use std::time::Duration;
@@ -131,7 +130,7 @@ fn most(items: impl Iterator<Item = (Option<Use>, Option<f64>)>, args: &TopArgs)
     };
     let known = items.enumerate().filter_map(|(number, (usage, waits))| Some((number, weight(usage?, waits))));
     let mut known: Vec<(usize, f64)> = known.collect();
-    known.order_by(|(_, a), (_, b)| b.total_cmp(a));
+    known.sort_by(|(_, a), (_, b)| b.total_cmp(a));
     known.into_iter().take(args.lines).map(|(number, _)| number).collect()
 }
 

@@ -9,9 +9,9 @@ use crate::names::short_task;
 use crate::screen::{Color, StatusDot};
 use crate::{logs, text, why};
 use drover_api::drover::{Event, EventType, RolloutStatus};
-use drover_api::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use drover_api::routes::{self, Target};
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -488,7 +488,7 @@ impl<'a> WaitState<'a> {
                 );
             }
         }
-        failed.order_by_key(|(_, status)| (status.is_consequence(), status.failed_task.is_none()));
+        failed.sort_by_key(|(_, status)| (status.is_consequence(), status.failed_task.is_none()));
         let Some((cause, status)) = failed.first().copied() else {
             return waiting.filter(|_| !self.has_running_time).map_or(Ok(()), Err);
         };
@@ -523,8 +523,7 @@ impl<'a> WaitState<'a> {
         }
         let embed = ["apps.tasks", "apps.lastTaskFailure", "apps.settling"];
         let all = client.call(routes::GetApps::at().with_all("embed", embed)).await?;
-        let all: BTreeMap<&str, &Value> =
-            all.items("apps").iter().filter_map(|app| Some((app["id"].as_str()?, app))).collect_map();
+        let all: BTreeMap<&str, &Value> = all.items("apps").iter().filter_map(|app| Some((app["id"].as_str()?, app))).collect();
         for id in self.change.all_apps() {
             apps.insert(id.clone(), all.get(id.as_str()).map(|app| AppProgress::from_app(app)));
         }
@@ -535,8 +534,8 @@ impl<'a> WaitState<'a> {
         let screen = &self.context.screen;
         let present: Vec<&AppProgress> = apps.values().flatten().collect();
         let wanted: u64 = present.iter().map(|progress| progress.wanted).sum();
-        self.wanted = apps.iter().filter_map(|(id, progress)| Some((id.clone(), progress.as_ref()?.wanted))).collect_map();
-        let tasks: BTreeMap<String, String> = present.iter().flat_map(|progress| progress.tasks.clone()).collect_map();
+        self.wanted = apps.iter().filter_map(|(id, progress)| Some((id.clone(), progress.as_ref()?.wanted))).collect();
+        let tasks: BTreeMap<String, String> = present.iter().flat_map(|progress| progress.tasks.clone()).collect();
         // Tasks that were already up at the first read are not printed.
         let is_first = self.failures_before.is_none();
         for (app, progress) in apps.iter().filter_map(|(app, progress)| Some((app, progress.as_ref()?))) {
@@ -552,7 +551,7 @@ impl<'a> WaitState<'a> {
         }
         if is_first {
             self.before = tasks;
-            self.outdated = present.iter().flat_map(|progress| progress.outdated.clone()).collect_set();
+            self.outdated = present.iter().flat_map(|progress| progress.outdated.clone()).collect();
         } else {
             // Only tasks of the first read. A later one that stops has usually failed, which is printed as a failure.
             for (task, host) in self.before.extract_if(.., |task, _| !tasks.contains_key(task)) {
@@ -565,7 +564,7 @@ impl<'a> WaitState<'a> {
             Some(FailedTask { id, app: app.clone(), what })
         });
         match &self.failures_before {
-            None => self.failures_before = Some(failed.map(|failed| failed.id).collect_set()),
+            None => self.failures_before = Some(failed.map(|failed| failed.id).collect::<BTreeSet<_>>()),
             Some(before) => {
                 let new: Vec<_> = failed.filter(|failed| !before.contains(&failed.id)).collect();
                 new.into_iter().for_each(|failed| self.note_failure(failed));

@@ -6,9 +6,9 @@ use crate::names::{self, Target};
 use crate::screen::{StatusDot, Style};
 use crate::{frameworks, text, warning};
 use drover_api::drover::{NotServed, SubjectKind, Waiting, Why};
-use drover_api::ordered::BTreeMap;
 use drover_api::routes;
 use jiff::Timestamp;
+use std::collections::BTreeMap;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

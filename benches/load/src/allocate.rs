@@ -12,13 +12,13 @@ use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
 use drover_core::leader::LaunchQueue;
 use drover_core::leader::frameworks::FrameworkCall;
 use drover_core::leader::offers::Offer;
-use drover_core::ordered::BTreeSet;
 use drover_core::resources::{Allocation, Pool, Scalars};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::{Program, TaskState};
 use drover_core::time::Millis;
 use drover_core::variables::Variables;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -12,12 +12,12 @@ use drover_core::framework::Launch;
 use drover_core::health::Health;
 use drover_core::ids::{AgentId, AppId, TaskId};
 use drover_core::leader::{Decision, Scheduler};
-use drover_core::ordered::BTreeMap;
 use drover_core::resources::{Allocation, Pool};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::{Reason, TaskState, TaskStatus};
 use drover_core::time::{Millis, Now, Timestamp};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const TASKS_PER_AGENT: usize = 10;

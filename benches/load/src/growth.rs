@@ -5,7 +5,6 @@ use anyhow::{Context, ensure};
 use drover_core::access::check_all;
 use drover_core::ids::{AgentId, GroupId, JobName, PrincipalName, RunId};
 use drover_core::leader::Scheduler;
-use drover_core::ordered::BTreeMap;
 use drover_core::principal::{Grant, Principal};
 use drover_core::runs;
 use drover_core::state::{ClusterState, Command, RunOutcome};
@@ -18,6 +17,7 @@ use http_body_util::StreamBody;
 use hyper::body::{Bytes, Frame};
 use nix::time::{ClockId, clock_gettime};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(crate) const NOW: Timestamp = Timestamp(1_704_103_200_000);

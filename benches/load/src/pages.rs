@@ -3,7 +3,6 @@
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use drover_core::ordered::BTreeMap;
 use drover_pki::batch::{LineProgress, Lines};
 use futures_util::FutureExt;
 use http_body_util::{BodyExt, Empty};
@@ -12,6 +11,7 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::TcpStream;

@@ -2,8 +2,8 @@
 //! of memory.
 
 use crate::growth::cpu_time;
-use drover_core::ordered::BTreeMap;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::hint::black_box;
 
 const KEYS: u32 = 100_000;

@@ -1,7 +1,7 @@
 //! What the translation has to say about a project, and the budget that keeps its work small.
 
-use drover_ordered::BTreeSet;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// Most bytes that files, variables, `extends` and `include` may add up to.

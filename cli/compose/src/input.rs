@@ -1,6 +1,6 @@
 //! What a project is read from.
 
-use drover_ordered::BTreeMap;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 

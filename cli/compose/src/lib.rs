@@ -26,11 +26,11 @@ mod variables;
 mod words;
 pub mod yaml;
 
-use drover_ordered::BTreeMap;
 pub use findings::Finding;
 pub use input::{Input, Source};
 pub use mounts::{Origin, Secret};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// What a project becomes.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -8,8 +8,8 @@ use crate::input::{Input, Source};
 use crate::merge::{drop_repeated, merge, untag};
 use crate::variables::{self, Interpolation, Variables};
 use crate::yaml::{self, Node};
-use drover_ordered::BTreeSet;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// Largest Compose file, file of variables or secret, in bytes.

@@ -2,8 +2,8 @@
 
 use crate::field::text_of;
 use crate::forms::OVERRIDE;
-use drover_ordered::BTreeMap;
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// The key of the map that stands for a value with the tag `!reset`.
 pub(crate) const RESET: &str = "!reset";

@@ -5,9 +5,9 @@ use crate::field::Field;
 use crate::forms::clean;
 use crate::input::Input;
 use crate::variables::Variables;
-use drover_ordered::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 const SECRET_BYTES_MAX: usize = 64 << 10;

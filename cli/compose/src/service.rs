@@ -3,7 +3,7 @@
 use crate::app::App;
 use crate::field::Field;
 use crate::mounts::Mount;
-use drover_ordered::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) struct Service<'a> {
     pub(crate) at: Field<'a>,

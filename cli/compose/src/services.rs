@@ -7,8 +7,8 @@ use crate::merge::merge;
 use crate::mounts::{Mount, Mounts};
 use crate::service::{Service, Services, start_order};
 use crate::{deploy, network, program, together, traefik, words};
-use drover_ordered::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 
 const COMPLETED: &str = "service_completed_successfully";
 

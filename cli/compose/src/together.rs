@@ -5,8 +5,8 @@ use crate::app::{App, segment};
 use crate::merge::merge;
 use crate::mounts::Mount;
 use crate::service::{Service, Services, start_order};
-use drover_ordered::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Members that each program of an instance has for itself.
 const OWN: [&str; 9] = ["image", "args", "user", "env", "cpus", "mem", "resourceLimits", "unit", "taskKillGracePeriodSeconds"];

@@ -3,8 +3,8 @@
 use crate::app::App;
 use crate::field::Field;
 use crate::network::listening;
-use drover_ordered::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Most routes of an app, and so the most alternatives of a rule.
 const ROUTES_MAX: usize = 100;

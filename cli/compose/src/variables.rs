@@ -1,8 +1,8 @@
 //! Interpolation and files of variables, as in <https://compose-spec.io> and `docker compose`.
 
 use crate::findings::Findings;
-use drover_ordered::BTreeMap;
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// Deepest nesting of `${A:-${B}}`.
 const DEPTH_MAX: usize = 32;

@@ -1,8 +1,8 @@
 //! Loads YAML 1.2 with anchors and merge keys, within a budget for what aliases repeat. Scalars stay as they are written, because Compose
 //! and drover's own files, which the client also loads with this, differ in what they take for a number.
 
-use drover_ordered::BTreeMap;
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
+use std::collections::BTreeMap;
 
 /// Deepest nesting, as in JSON.
 const DEPTH_MAX: usize = 128;

@@ -5,11 +5,11 @@ use crate::screen::{KeyValueList, StatusDot, Style, Table};
 use crate::{text, wait, warning};
 use drover_api::drover::{AppDetail, AppItem, AppState, Instance, Rollout, Time};
 use drover_api::members::Search;
-use drover_api::ordered::{BTreeMap, Order};
 use drover_api::v2::definition::{AppUpdate, Mode, read_app};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// The table of `apps list`.
 pub(super) fn table(apps: &[Value], states: &BTreeMap<String, AppItem>, wide: bool, now: Timestamp) -> Table {
@@ -186,7 +186,7 @@ pub(super) fn page(
     }
     out.push_str(&list.render());
     let mut tasks: Vec<&Value> = app["tasks"].as_array().into_iter().flatten().collect();
-    tasks.order_by_key(|task| task["instance"].as_u64());
+    tasks.sort_by_key(|task| task["instance"].as_u64());
     if let Some(last) = tasks.last() {
         // Only instances with volumes have numbers.
         let (has_numbers, has_addresses) = (!last["instance"].is_null(), crate::container::network(app) == "cluster");

@@ -5,9 +5,9 @@ use super::definition::Definition;
 use crate::exit::{Exit, Failure};
 use crate::machine::host_name;
 use drover_api::encoding;
-use drover_api::ordered::BTreeSet;
 use nix::unistd::{User, getuid};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 

@@ -1,6 +1,6 @@
 //! Reads the lines of a crontab as Debian's cron does (crontab(5)). The masters' own parser checks the schedules.
 
-use drover_api::ordered::BTreeMap;
+use std::collections::BTreeMap;
 
 /// A line with a command.
 #[derive(Debug, Default)]

@@ -8,7 +8,6 @@ use crate::machine::host_name;
 use crate::service::{Service, UnitState, is_nixos, run, systemctl};
 use drover_api::agent::{JOURNAL_ERROR_FILE, MEMORY_SHORTAGE_FILE};
 use drover_api::drover::{Masters, NetworkTest};
-use drover_api::ordered::Order;
 use drover_api::routes;
 use drover_pki::client::{ClientError, ClusterClient};
 use drover_pki::directory::{self, host_of};
@@ -210,7 +209,7 @@ fn known_masters<'a>(data_dir: &Path, api: Option<&Masters>, identities: impl It
     ];
     let mut known = sources.into_iter().find(|source| !source.is_empty()).unwrap_or_default();
     known.retain(|address| Some(address) != own.as_ref());
-    known.order();
+    known.sort();
     known.dedup();
     known
 }

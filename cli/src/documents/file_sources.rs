@@ -2,7 +2,6 @@
 //! in the Nix store consist of them.
 
 use drover_api::files::{self, FILE_BYTES_MAX, FILES_MAX, MODE_DEFAULT};
-use drover_api::ordered::Order;
 use serde_json::Value;
 use std::fs::{File, Metadata};
 use std::io::Read;
@@ -138,7 +137,7 @@ fn list(root: &Path, totals: &mut Totals, errors: &mut Vec<String>) -> Vec<(Path
         }
     }
     totals.files += found.len().saturating_sub(1);
-    found.order_by(|(a, _), (b, _)| a.cmp(b));
+    found.sort_by(|(a, _), (b, _)| a.cmp(b));
     found
 }
 

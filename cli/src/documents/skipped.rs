@@ -5,7 +5,7 @@ use crate::client::own_code;
 use crate::exit::{Exit, Failure};
 use drover_api::drover::{ChangeKind, Plan};
 use drover_api::encoding;
-use drover_api::ordered::{BTreeMap, Order};
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
@@ -132,7 +132,7 @@ impl Protected {
 /// The entries of a directory, sorted.
 pub(super) fn entries_of(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut entries = std::fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
-    entries.order();
+    entries.sort();
     Ok(entries)
 }
 

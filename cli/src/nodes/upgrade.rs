@@ -6,9 +6,9 @@ use crate::follow::{detachable, poll};
 use crate::screen::{StatusDot, Table};
 use crate::{text, warning};
 use drover_api::drover::{Upgrade, UpgradeCancellation, UpgradeRequest, UpgradeStatus, UpgradedNode};
-use drover_api::ordered::BTreeMap;
 use drover_api::routes;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 

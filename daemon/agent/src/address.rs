@@ -5,7 +5,6 @@
 //! only the node itself reaches its tasks.
 
 use crate::background;
-use drover_core::ordered::{Order, PushAll};
 use drover_core::services::ServicesRevision;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::Duration;
@@ -79,13 +78,13 @@ async fn resolve(masters: &[String]) -> Vec<IpAddr> {
     let all = async {
         for master in masters {
             // A name that does not resolve does not affect the others.
-            found.push_all(tokio::net::lookup_host(master).await.into_iter().flatten().map(|address| address.ip()));
+            found.extend(tokio::net::lookup_host(master).await.into_iter().flatten().map(|address| address.ip()));
         }
     };
     // After a timeout, the addresses found so far are used.
     let _ = tokio::time::timeout(LOOKUP_TIMEOUT, all).await;
     found.retain(is_remote);
-    found.order();
+    found.sort();
     found
 }
 

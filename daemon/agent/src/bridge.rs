@@ -8,10 +8,10 @@
 
 use crate::background;
 use crate::programs;
-use drover_core::ordered::Collect;
 use drover_core::unit::{PropertyValue, container_directory, exec};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};

@@ -2,14 +2,15 @@
 //! of a check, or a stream of `drover exec`.
 
 use drover_core::ids::TaskId;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::sandbox::Manager;
 use drover_core::task::{Program, TaskSpec};
 use drover_core::unit::{
     DeviceGrant, NodeFacts, PropertyValue, UnitsPerSlice, device_properties, exec, plan_with_devices, unit_name,
 };
 use drover_systemd::{Error, Systemd};
+use itertools::Itertools;
 use nix::sys::signal::Signal;
+use std::collections::BTreeMap;
 
 /// Task properties that a oneshot unit cannot have or that concern the task's exit or reservation. `LogExtraFields=` is excluded
 /// because systemd keeps its files after the unit is gone (`drover_systemd::LogFieldFiles`). The links to volumes exist
@@ -68,7 +69,7 @@ impl Companion {
         let planned =
             plan_with_devices(task.id, &spec, &NodeFacts { cat: None, ..facts.clone() }, &UnitsPerSlice::new(), &grant)
                 .map_err(|errors| errors.iter().map(ToString::to_string).collect_vec().join("; "))?;
-        let mut properties: BTreeMap<String, V> = planned.properties.into_iter().collect_map();
+        let mut properties: BTreeMap<String, V> = planned.properties.into_iter().collect();
         properties.retain(|name, _| !EXCLUDED_PROPERTIES.contains(&name.as_str()));
         let mut companion = Self { properties, task_unit: unit_name(task.id), has_devices };
         companion.set(vec![

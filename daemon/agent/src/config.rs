@@ -7,11 +7,11 @@ use crate::upgrade::UpgradeConfig;
 use drover_core::agent::TASKS_MAX;
 use drover_core::device::NodeDevice;
 use drover_core::ids::Role;
-use drover_core::ordered::BTreeMap;
 use drover_core::permissions::Permissions;
 use drover_core::resources::{CustomResources, Ports};
 use drover_core::sandbox::Manager;
 use drover_core::time::Millis;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 

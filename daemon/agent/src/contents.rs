@@ -9,7 +9,6 @@ use drover_api::agent::{CONTENTS_PATH, contents_of, split_contents};
 use drover_core::file::{FILE_BYTES_MAX, FileContent};
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::node::FetchOutcome;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::sandbox::Manager;
 use drover_core::secret::SecretRef;
 use drover_core::secret_variables::secret_variables;
@@ -20,6 +19,8 @@ use drover_core::unit::{
 };
 use drover_pki::client::{error_chain, full};
 use hyper::{Request, StatusCode};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -110,7 +111,7 @@ impl Contents {
     pub(crate) fn remove_unused(&self, ledger: &Ledger) {
         let Ok(entries) = self.directory.read_dir() else { return };
         let tasks = ledger.tasks.iter().filter(|(_, task)| !task.is_terminal() && has_contents(&task.spec));
-        let needed: BTreeSet<String> = tasks.map(|(id, _)| container_name(id)).collect_set();
+        let needed: BTreeSet<String> = tasks.map(|(id, _)| container_name(id)).collect();
         for entry in entries.flatten().filter(|entry| !entry.file_name().to_str().is_some_and(|name| needed.contains(name))) {
             // The directory that belongs to the task's user goes with its unit, and the next call removes the rest.
             if let Err(error) = fs::remove_dir_all(entry.path())
@@ -128,7 +129,7 @@ fn store(spec: &TaskSpec, plan: &ContentsPlan, received: &[(&FileContent, &[u8])
         |content: &FileContent| received.iter().find(|(other, _)| *other == content).map_or(&[][..], |found| found.1);
     let value_of = |secret: &SecretRef| bytes_of(&FileContent::Secret(secret.clone()));
     let options = &spec.options;
-    let values: BTreeMap<&str, &[u8]> = options.secret_env.iter().map(|(name, of)| (name.as_str(), value_of(of))).collect_map();
+    let values: BTreeMap<&str, &[u8]> = options.secret_env.iter().map(|(name, of)| (name.as_str(), value_of(of))).collect();
     let mut own = vec![(CONTENTS_VARIABLES, secret_variables(spec, &values)?)];
     if let (Some(secret), Some(image)) = (&options.pull_secret, &spec.image) {
         let login = drover_images::login_for(&image.source.reference, value_of(secret));

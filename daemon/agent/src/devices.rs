@@ -3,10 +3,10 @@
 
 use crate::programs;
 use drover_core::ids::TaskId;
-use drover_core::ordered::Collect;
 use drover_core::sandbox::Manager;
 use drover_core::unit::{NodeFacts, StartError, UnitPlan, device_properties, devices_unit_name, exec};
 use drover_systemd::Systemd;
+use itertools::Itertools;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(30);

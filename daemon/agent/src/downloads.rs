@@ -10,14 +10,15 @@ use crate::programs;
 use crate::store::{FetchLimits, run};
 use drover_core::download::{Download, Source};
 use drover_core::node::FetchOutcome;
-use drover_core::ordered::{BTreeSet, Collect, Order};
 use drover_core::unit::{
     ActiveState, DOWNLOAD_UNITS, DownloadPlan, Ledger, NodeFacts, Phase, PropertyValue, cache_owner, download_unit_name,
 };
 use drover_images::{CACHED_FILE, Digest, DownloadOrder, Limits, Settings};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
+use itertools::Itertools;
 use nix::sys::memfd::{MFdFlags, memfd_create};
+use std::collections::BTreeSet;
 use std::fs::{File, Permissions};
 use std::io::{self, Seek, Write};
 use std::os::fd::AsFd;
@@ -209,7 +210,7 @@ impl Downloads {
             let argv = [droverd.as_str(), "download"].into_iter().chain(arguments.iter().copied());
             drover_core::unit::exec(argv.map(str::to_owned).collect_vec())
         };
-        let directories: BTreeSet<String> = cached.into_iter().flatten().chain([plan.directory.clone()]).collect_set();
+        let directories: BTreeSet<String> = cached.into_iter().flatten().chain([plan.directory.clone()]).collect();
         let is_dynamic = plan.properties.contains_key("DynamicUser");
         let mut own = vec![
             ("StateDirectory", V::Texts(directories.into_iter().collect_vec())),
@@ -245,7 +246,7 @@ fn entries(state_root: &Path) -> Vec<Entry> {
 
 /// The names to remove now, and whether the rest is within the limits. What was used last stays.
 fn surplus(mut entries: Vec<Entry>, needed: &BTreeSet<String>, max_bytes: u64) -> (Vec<String>, bool) {
-    entries.order();
+    entries.sort();
     let (mut names, mut bytes, mut is_enough) = (Vec::new(), 0, true);
     for entry in entries {
         // Small files also take room.

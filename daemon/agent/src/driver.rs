@@ -42,7 +42,6 @@ use drover_api::membership_status::MembershipStatus;
 use drover_core::health::Health;
 use drover_core::ids::TaskId;
 use drover_core::node::{AgentState, Completion, ExecutorEffect, Input, StartOutcome, TICK};
-use drover_core::ordered::Collect;
 use drover_core::permissions::Permissions;
 use drover_core::resources::Ports;
 use drover_core::time::Millis;
@@ -52,6 +51,8 @@ use drover_core::unit::{
 use drover_systemd::cgroup::{ForkWatch, Tree};
 use drover_systemd::{UnitChangeReceiver, UnitChanges, runtime};
 use drover_telemetry::report_status;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -514,7 +515,8 @@ impl Driver {
     /// Removes the environment files of tasks that have terminated.
     fn remove_environments(&self) {
         let tasks = self.state.ledger().tasks.iter();
-        let needed = tasks.filter(|(_, task)| !task.is_terminal()).map(|(id, _)| environment_file_name(id)).collect_set();
+        let needed =
+            tasks.filter(|(_, task)| !task.is_terminal()).map(|(id, _)| environment_file_name(id)).collect::<BTreeSet<_>>();
         if let Err(error) = runtime::retain_environments(&self.environments, &needed) {
             warn!(%error, "cannot remove environment files of terminated tasks, trying again: {error}");
         }
@@ -563,7 +565,7 @@ impl Driver {
 
     fn watch_ports(&mut self) {
         let tasks = self.state.ledger().tasks.values();
-        let task_ports = || tasks.flat_map(|task| task.ports.iter().copied()).collect_set();
+        let task_ports = || tasks.flat_map(|task| task.ports.iter().copied()).collect::<BTreeSet<_>>();
         match self.ports.tick(task_ports, since_boot()) {
             Ok(None) => {}
             Ok(Some(used)) => {

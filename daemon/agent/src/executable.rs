@@ -4,9 +4,9 @@
 //! Only what is certain is reported: a task is not started after it.
 
 use crate::background;
-use drover_core::ordered::Collect;
 use drover_core::task::{Program, TaskSpec};
 use drover_core::unit::StartError;
+use itertools::Itertools;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, open, openat2};
 use nix::sys::stat::Mode;

@@ -16,7 +16,6 @@ use crate::bridge::{self, BridgeConfig, NodeBridge, of_stopped_containers};
 use crate::programs;
 use crate::store::{FetchLimits, run};
 use drover_core::node::FetchOutcome;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use drover_core::sandbox::{self, Manager};
 use drover_core::secret::SecretRef;
 use drover_core::task::TaskState;
@@ -24,8 +23,10 @@ use drover_core::unit::{ImageFacts, Ledger, LedgerTask, NodeFacts, PropertyValue
 use drover_images::{Digest, Image, Policy, Reference, Settings, Store};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
+use itertools::Itertools;
 use requests::Requests;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -300,7 +301,7 @@ impl Images {
         let mut properties =
             programs::oneshot("drover: unused images and layers", &self.0.facts.task_slice, COLLECT_TIMEOUT, own);
         let arguments = ["collect"].into_iter().chain(options.iter().map(String::as_str)).chain(["--"]);
-        properties.push_all(self.writer(arguments.chain(layers.iter().map(String::as_str)), Vec::new()));
+        properties.extend(self.writer(arguments.chain(layers.iter().map(String::as_str)), Vec::new()));
         loop {
             match systemd.run(UNIT, &properties).await.map_err(|error| error_chain(&error))? {
                 RunResult::Succeeded => return Ok(()),
@@ -321,9 +322,9 @@ impl Images {
     ) -> BTreeMap<String, PropertyValue> {
         let Shared { node, droverd, facts, .. } = &*self.0;
         let asked = [("CapabilityBoundingSet", "CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_FSETID"), ("RestrictSUIDSGID", "no")];
-        let asked = asked.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect_map();
+        let asked = asked.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect::<BTreeMap<_, _>>();
         let resolved = sandbox::resolve(&asked, Some("root"), Manager::System, facts.systemd);
-        let mut properties = resolved.expect("these properties are valid").into_iter().collect_map();
+        let mut properties = resolved.expect("these properties are valid").into_iter().collect::<BTreeMap<_, _>>();
         let hidden = [facts.runtime.as_str(), &facts.data_dir];
         sandbox::hide(&mut properties, &asked, &hidden, &format!("{}/{SKELETON}", facts.runtime));
         let directory = &node.settings.directory;
@@ -334,7 +335,7 @@ impl Images {
         };
         credentials.push((IMAGES_FILE.to_owned(), format!("{}/{IMAGES_FILE}", facts.runtime)));
         let mut argv = vec![droverd.clone(), "image".to_owned()];
-        argv.push_all(arguments.map(str::to_owned));
+        argv.extend(arguments.map(str::to_owned));
         let own = [
             (name, PropertyValue::Texts(vec![path.to_string_lossy().into_owned()])),
             ("StateDirectoryMode", PropertyValue::U32(0o700)),
@@ -365,7 +366,7 @@ fn references_to_start(ledger: &Ledger) -> impl Iterator<Item = &String> {
 
 /// The options with which a collection keeps these.
 fn keep_options(ledger: &Ledger) -> BTreeSet<String> {
-    references_to_start(ledger).map(|reference| format!("--keep={reference}")).collect_set()
+    references_to_start(ledger).map(|reference| format!("--keep={reference}")).collect()
 }
 
 /// Finds the programs and writes [`IMAGES_FILE`]. Returns its content and the path of `droverd`.

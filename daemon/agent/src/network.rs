@@ -24,12 +24,12 @@ use drover_api::agent::{NodeReply, PROBED_ROUTERS_MAX};
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::network::NodeNetwork;
 use drover_core::node::FetchOutcome;
-use drover_core::ordered::Collect;
 use drover_core::sandbox::Manager;
 use drover_core::services::ServicesRevision;
 use drover_core::unit::{Ledger, NodeFacts};
 use drover_systemd::Systemd;
 use keeper::{Keeper, Reached, Wanted};
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -101,7 +101,8 @@ impl Network {
         self.wanted.send_if_modified(|wanted| {
             let is_changed = !wanted.tasks.as_ref().is_some_and(|known| known.keys().eq(tasks().map(|(id, _)| id)));
             if is_changed {
-                wanted.tasks = Some(Arc::new(tasks().map(|(id, task)| (id.clone(), task.spec.clone())).collect_map()));
+                wanted.tasks =
+                    Some(Arc::new(tasks().map(|(id, task)| (id.clone(), task.spec.clone())).collect::<BTreeMap<_, _>>()));
             }
             is_changed
         });

@@ -13,7 +13,6 @@ use crate::volumes::Volumes;
 use crate::{executable, metrics, restart, task_credentials};
 use drover_core::ids::TaskId;
 use drover_core::node::{CallError, Completion, Effect, FetchOutcome, STARTS_MAX, StartOutcome};
-use drover_core::ordered::Collect;
 use drover_core::reservation::VolumeKey;
 use drover_core::resources::Scalars;
 use drover_core::sandbox::Manager;
@@ -26,7 +25,9 @@ use drover_core::unit::{
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, LogFieldFiles, StartResult, Systemd, UnitChangeReceiver, journal};
 use futures_util::future::BoxFuture;
+use itertools::Itertools;
 use nix::sys::signal::Signal;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, mpsc};
@@ -546,7 +547,7 @@ fn label(outcome: &StartOutcome) -> &'static str {
 
 /// Removes the files in which systemd keeps the `LogExtraFields=` of units that no longer exist.
 async fn remove_unused_log_field_files(log_field_files: Arc<Mutex<LogFieldFiles>>, units: &[ListedUnit]) {
-    let units = units.iter().map(|unit| unit.name.clone()).collect_set();
+    let units = units.iter().map(|unit| unit.name.clone()).collect::<BTreeSet<_>>();
     let result =
         background::blocking(move || log_field_files.lock().unwrap_or_else(PoisonError::into_inner).remove_unused(&units));
     if let Err(error) = result.await.flatten() {

@@ -5,9 +5,8 @@
 //! checks in a row, and changes are reported at most once in [`CHANGE_INTERVAL_MIN`].
 
 use drover_core::agent::UsedPorts;
-use drover_core::ordered::BTreeSet;
 use drover_core::resources::Ports;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::io::{BufRead, BufReader};
 use std::time::Duration;
 

@@ -1,10 +1,10 @@
 //! Other programs that the agent has systemd run for images, volumes and devices.
 
 use crate::prober::output::Output;
-use drover_core::ordered::Collect;
 use drover_core::unit::PropertyValue;
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
+use itertools::Itertools;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

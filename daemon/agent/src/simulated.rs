@@ -12,10 +12,10 @@ use drover_api::agent::{AgentMessage, AssignedTask, CgroupUsage, MasterMessage, 
 use drover_core::agent::AgentInfo;
 use drover_core::health::Health;
 use drover_core::ids::TaskId;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::task::{Exit, Program, Reason, TaskState, TaskStatus, Usage};
 use drover_pki::Credentials;
-use std::collections::VecDeque;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -162,7 +162,7 @@ impl Tasks {
     /// Applies an assignment and returns the resulting statuses.
     fn assign(&mut self, is_full: bool, assigned: Vec<AssignedTask>, removed: &[TaskId]) -> Vec<TaskStatus> {
         if is_full {
-            let wanted: BTreeSet<&TaskId> = assigned.iter().map(|task| &task.id).collect_set();
+            let wanted: BTreeSet<&TaskId> = assigned.iter().map(|task| &task.id).collect();
             self.tasks.retain(|id, _| wanted.contains(id));
         }
         removed.iter().for_each(|id| drop(self.tasks.remove(id)));

@@ -3,7 +3,6 @@
 
 use crate::{background, facts, findings};
 use drover_api::agent::MEMORY_SHORTAGE_FILE;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::unit::{
     Ledger, NodeFacts, NodeMemory, ObservedUnit, SUMMED_PROPERTIES, SliceSettings, SliceSums, memory_shortage,
     task_slice_settings,
@@ -11,6 +10,8 @@ use drover_core::unit::{
 use drover_pki::client::error_chain;
 use drover_systemd::cgroup::{Tree, group_of_slice};
 use drover_systemd::{SliceFiles, Systemd};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

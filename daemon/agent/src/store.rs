@@ -16,13 +16,13 @@ use crate::metrics;
 use drover_core::health::cut;
 use drover_core::ids::TaskId;
 use drover_core::node::FetchOutcome;
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::sandbox::Manager;
 use drover_core::store_paths::{FETCH_TIMEOUT, StorePath};
 use drover_core::unit::{FetchPlan, ObservedUnit, PropertyValue, StartError};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd, journal, journald};
-use std::collections::HashMap;
+use itertools::Itertools;
+use std::collections::{BTreeSet, HashMap};
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::fd::BorrowedFd;
@@ -98,7 +98,7 @@ impl Store {
     /// # Errors
     /// The roots cannot be read or changed.
     pub(crate) fn set_roots(&self, needed: &BTreeSet<&StorePath>) -> io::Result<()> {
-        let names: BTreeSet<&str> = needed.iter().map(|path| path.name()).collect_set();
+        let names: BTreeSet<&str> = needed.iter().map(|path| path.name()).collect();
         for root in self.state.join(ROOTS).read_dir()? {
             let root = root?;
             if !root.file_name().to_str().is_some_and(|name| names.contains(name)) {

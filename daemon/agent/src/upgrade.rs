@@ -10,11 +10,11 @@
 use crate::{background, programs};
 use drover_api::agent::NodeReply;
 use drover_core::node_upgrade::{BootState, LOG_LINES_MAX, RUNS_COMMAND, SWITCHES_CLOSURE, UNIT, UpgradeOrder, UpgradeReport};
-use drover_core::ordered::Collect;
 use drover_core::store_paths;
 use drover_core::unit::PropertyValue as V;
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd, journal};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};

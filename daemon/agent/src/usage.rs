@@ -12,11 +12,12 @@ mod ring;
 use drover_api::agent::{CgroupUsage, NodeReply, TaskCounters, UsageReport};
 use drover_api::drover::UsageSeries;
 use drover_core::ids::TaskId;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::time::{Millis, Now};
 use drover_core::unit::{Ledger, ObservedUnit};
 use drover_systemd::cgroup::{Counters, Tree, group_of_slice};
+use itertools::Itertools;
 use ring::{History, Ring};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Number of parts of an interval. The tasks are divided into as many batches, and one batch is read in each part.

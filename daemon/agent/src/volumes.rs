@@ -24,7 +24,6 @@ use crate::background;
 use crate::programs;
 use drover_api::agent::{NodeReply, VolumeUsage};
 use drover_core::ids::{TaskId, VolumeId};
-use drover_core::ordered::Collect;
 use drover_core::sandbox::Manager;
 use drover_core::task::TaskSpec;
 use drover_core::unit::{
@@ -35,6 +34,7 @@ use drover_core::unit::{
 use drover_images::Digest;
 use drover_pki::client::error_chain;
 use drover_systemd::{StartResult, Systemd};
+use itertools::Itertools;
 use meter::Meter;
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File, Permissions};

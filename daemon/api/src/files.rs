@@ -12,11 +12,12 @@ use drover_core::file::{Content, Contents, FileContent, TaskFile};
 pub use drover_core::file::{FILE_BYTES_MAX, FILES_BYTES_MAX, FILES_MAX};
 use drover_core::ids::ContentHash;
 use drover_core::job::Job;
-use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task_options::TaskOptions;
+use itertools::Itertools;
 use serde_json::Value;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 /// The mode of a file that sets none, unless it is a secret.
 pub const MODE_DEFAULT: u32 = 0o644;
@@ -68,7 +69,7 @@ impl Given {
         path: &str,
         errors: &mut ValidationErrors,
     ) {
-        let mut unknown = options.contents().filter(|hash| !self.0.contains_key(*hash)).collect_set();
+        let mut unknown = options.contents().filter(|hash| !self.0.contains_key(*hash)).collect::<BTreeSet<_>>();
         if unknown.is_empty() {
             return;
         }

@@ -172,8 +172,8 @@ impl<'de> MapAccess<'de> for Members<'de> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ordered::BTreeMap;
     use serde_json::json;
+    use std::collections::BTreeMap;
 
     #[derive(Debug, PartialEq, Deserialize)]
     struct Outer {

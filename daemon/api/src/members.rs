@@ -4,9 +4,9 @@
 //!
 //! So a reader asks for all members of an object before it returns, also after an error.
 
-use drover_core::ordered::BTreeMap;
 use serde_json::{Map, Value};
 use std::cell::{RefCell, RefMut};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// An unknown member, or a known one without effect.
@@ -106,7 +106,7 @@ impl Asked {
 
     /// All members of `object` that were asked for or ignored.
     #[cfg(test)]
-    pub(crate) fn names(&self, object: &Map<String, Value>) -> drover_core::ordered::BTreeSet<&'static str> {
+    pub(crate) fn names(&self, object: &Map<String, Value>) -> std::collections::BTreeSet<&'static str> {
         let asked = self.0.borrow();
         asked.get(&address(object)).into_iter().flat_map(|names| names.read.iter().chain(names.ignored)).copied().collect()
     }

@@ -10,10 +10,11 @@ use drover_core::ids::{JobName, NotifierName};
 use drover_core::notifier::{
     Channel, Format, Mail, NAMED_MAX, NOTIFIERS_MAX, Notifier, Notify, Setting, Tls, is_domain, is_mail_address,
 };
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::time::{Millis, Timestamp};
+use itertools::Itertools;
 use serde::Serialize;
 use serde_json::{Number, Value};
+use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
 #[cfg(test)]
@@ -164,7 +165,7 @@ pub(crate) fn read_notify(at: &JsonField<'_>, errors: &mut ValidationErrors) -> 
     let names = at.get_own("notify").and_then(|list| list.list_up_to(NAMED_MAX, errors)).unwrap_or_default();
     let ping = if at.is_job() { at.get_own("ping") } else { None };
     Notify {
-        notifiers: names.iter().filter_map(|name| read_name(name, errors)).collect_set(),
+        notifiers: names.iter().filter_map(|name| read_name(name, errors)).collect(),
         after: at.get_own("notifyAfter").and_then(|after| after.scaled(errors, 1000.0, 1.0..=SECONDS_MAX)).map(Millis),
         ping: ping.and_then(|url| read_url(&url, errors)),
     }

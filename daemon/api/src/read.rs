@@ -6,12 +6,13 @@ use crate::units;
 use crate::validation::{ITEMS_MAX, ValidationErrors};
 use drover_core::feature::Feature;
 use drover_core::ids::{GroupId, SecretName};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::schedule;
 use drover_core::state::ClusterVersion;
 use drover_core::time::Millis;
+use itertools::Itertools;
 use serde_json::Value;
 use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// The system whose rules a definition follows, also in drover's own API.
@@ -297,7 +298,7 @@ impl<'a> JsonField<'a> {
     /// A map of [words](Self::word).
     pub(crate) fn texts(&self, errors: &mut ValidationErrors) -> Option<BTreeMap<String, String>> {
         let entries = self.entries(errors)?.into_iter();
-        Some(entries.filter_map(|(name, value)| Some((name.to_owned(), value.word(errors)?))).collect_map())
+        Some(entries.filter_map(|(name, value)| Some((name.to_owned(), value.word(errors)?))).collect::<BTreeMap<_, _>>())
     }
 
     /// One of two spellings of a field. Having both is an error. `older_name` is how the message names `older`.

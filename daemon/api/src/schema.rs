@@ -2,7 +2,7 @@
 //! names and types; the reader checks the rest. A test compares their members with those that the reader asks for.
 
 use crate::{chronos, v2};
-use drover_core::ordered::Collect;
+use itertools::Itertools;
 use serde_json::{Map, Value, json};
 
 /// The name of a member, its schema, and its description.
@@ -551,8 +551,8 @@ mod tests {
     use crate::members::Search;
     use crate::read::{Dialect, Reading};
     use crate::validation::ValidationErrors;
-    use drover_core::ordered::BTreeSet;
     use drover_core::time::Timestamp;
+    use std::collections::BTreeSet;
 
     /// The last of the alternatives, which has the most members.
     fn fullest(schema: &Value) -> &Value {

@@ -23,7 +23,6 @@ use drover_core::download::Download;
 use drover_core::file::TaskFile;
 use drover_core::ids::GroupId;
 use drover_core::image::Container;
-use drover_core::ordered::BTreeMap;
 use drover_core::sandbox;
 use drover_core::secret::SecretRef;
 use drover_core::task::Program;
@@ -31,6 +30,7 @@ use drover_core::task_options::TaskOptions;
 use drover_core::time::Millis;
 use drover_core::volume::VolumeRequest;
 use resources::{CPUS_MAX, MEBIBYTES_MAX, ResourceMembers};
+use std::collections::BTreeMap;
 
 /// Longest time span, in seconds: a century.
 pub(crate) const SECONDS_MAX: f64 = 3_153_600_000.0;

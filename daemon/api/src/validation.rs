@@ -1,6 +1,6 @@
 //! The errors of definitions, and the limits that keep the time to find them and the size of the response small.
 
-use drover_core::ordered::BTreeMap;
+use std::collections::BTreeMap;
 
 /// Most items of a list or map in a definition. systemd needs quadratic time for arguments and variables.
 pub(crate) const ITEMS_MAX: usize = 4096;

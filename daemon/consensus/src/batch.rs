@@ -1,9 +1,9 @@
 //! Commands together with their JSON. They are encoded once, when they are proposed. The log and the messages to other masters reuse
 //! the text.
 
-use drover_core::ordered::Collect;
 use drover_core::state::Command;
 use drover_json::{Encoded, WithText};
+use itertools::Itertools;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::sync::Mutex;
 

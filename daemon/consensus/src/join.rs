@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::supported_version;
 use drover_pki::client::{self, ClientError, ClusterClient};
 use drover_pki::tls::Expect;
 use hyper::{Request, StatusCode};
 use openraft::async_runtime::WatchReceiver;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 use crate::handle::Consensus;
 use crate::membership::CHANGE_TIMEOUT;
@@ -129,7 +129,7 @@ impl Consensus {
     /// The known addresses of the other masters.
     fn other_addresses(&self) -> BTreeSet<String> {
         let members = self.members().into_iter().filter(|member| member.id != self.inner.local.id);
-        let mut addresses: BTreeSet<String> = members.map(|member| member.address).collect_set();
+        let mut addresses: BTreeSet<String> = members.map(|member| member.address).collect();
         addresses.extend(self.inner.credentials.identity.peers.iter().cloned());
         addresses.remove(&self.inner.local.address);
         addresses

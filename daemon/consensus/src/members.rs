@@ -1,6 +1,6 @@
 //! Lists the masters, with their role and replication status.
 
-use drover_core::ordered::{BTreeSet, Collect, Order};
+use std::collections::BTreeSet;
 
 use openraft::async_runtime::WatchReceiver;
 
@@ -59,7 +59,7 @@ impl Consensus {
         let (metrics, leader) = (self.inner.raft.metrics(), self.inner.view.borrow().leader);
         let known = metrics.borrow_watched();
         let local = &self.inner.local;
-        let voters: BTreeSet<u64> = known.membership_config.voter_ids().collect_set();
+        let voters: BTreeSet<u64> = known.membership_config.voter_ids().collect();
         let describe = |(id, node): (&u64, &MasterNode)| {
             let role = match (leader == Some(*id), voters.contains(id)) {
                 (true, _) => MemberRole::Leader,
@@ -95,7 +95,7 @@ impl Consensus {
             let joining = Member::new(local.id, &local.name, &local.address, MemberRole::Learner);
             members.push(Member { supported: Some(SupportedVersion::current()), reason: Some(reason), ..joining });
         }
-        members.order_by(|a, b| a.name.cmp(&b.name));
+        members.sort_by(|a, b| a.name.cmp(&b.name));
         members
     }
 

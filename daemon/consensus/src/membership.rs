@@ -7,7 +7,6 @@
 //! A learner does not count towards a majority, and can be removed like any other member. There is only one change at a time.
 
 use drover_core::feature::Feature;
-use drover_core::ordered::Collect;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -216,7 +215,7 @@ impl Consensus {
             let membership = metrics.borrow_watched().membership_config.clone();
             let id = membership.nodes().find(|(_, node)| node.name == name).map(|(id, _)| *id);
             let id = id.ok_or_else(|| MembershipError::Unknown(name.to_owned()))?;
-            (id, membership.voter_ids().collect_set())
+            (id, membership.voter_ids().collect::<BTreeSet<_>>())
         };
         let is_voter = voters.contains(&id);
         if is_voter && voters.len() == 1 {

@@ -2,8 +2,8 @@
 
 use std::any::Any;
 
-use drover_core::ordered::Collect;
 use futures_util::future::BoxFuture;
+use itertools::Itertools;
 use tokio::task::{JoinError, JoinHandle};
 use tokio_util::task::TaskTracker;
 

@@ -24,7 +24,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use drover_core::ordered::{Collect, Order};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
 use crate::files::{self, FORMAT, LogIdentity, StoreError};
@@ -218,7 +218,7 @@ impl Wal {
             let number = name.to_str().and_then(|name| name.strip_prefix(PREFIX));
             numbers.extend(number.and_then(|number| number.parse::<u64>().ok()));
         }
-        numbers.order();
+        numbers.sort();
         Ok(numbers)
     }
 

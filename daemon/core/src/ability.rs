@@ -2,7 +2,7 @@
 //! what their [`Template`](crate::template::Template) needs.
 
 use crate::agent::AgentInfo;
-use crate::ordered::BTreeSet;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// Something that not every agent can do.

@@ -27,7 +27,6 @@ use crate::ids::{AppId, DeploymentId, GroupId, JobName, Role, SecretName, Volume
 use crate::job::Job;
 use crate::job_change::parents_of;
 use crate::notifier::Notify;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::permissions::is_within;
 use crate::principal::Grant;
 use crate::state::{ClusterState, Command};
@@ -35,6 +34,8 @@ use crate::task::Workload;
 use crate::task_options::TaskOptions;
 use crate::volume::{Volume, VolumeOwner};
 use crate::volume_change::VolumeChange;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// An operation on an object.
@@ -202,7 +203,7 @@ pub fn check_all<'a>(
     if *grant == Grant::Admin {
         return Ok(());
     }
-    let written: BTreeSet<Object<'a>> = commands.into_iter().flat_map(|command| written_objects(command, state)).collect_set();
+    let written: BTreeSet<Object<'a>> = commands.into_iter().flat_map(|command| written_objects(command, state)).collect();
     let forbidden = written.into_iter().filter_map(|object| Some((object, check(grant, Verb::Write, object).err()?)));
     let forbidden: Vec<(Object<'_>, RequiredGrant)> = forbidden.collect_vec();
     match forbidden.first() {
@@ -236,12 +237,12 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         Command::By { command, .. } => written_objects(command, state),
         Command::Atomic(commands) => commands.iter().flat_map(|command| written_objects(command, state)).collect_vec(),
         Command::ChangeApps { changes, deployment, force, .. } => {
-            let mut apps: BTreeSet<&AppId> = changes.iter().map(|change| &change.id).collect_set();
+            let mut apps: BTreeSet<&AppId> = changes.iter().map(|change| &change.id).collect();
             apps.extend(deployment.apps());
             // With `force` it cancels conflicting deployments, including their changes of other apps.
             if *force {
                 let cancelled = apps.iter().flat_map(|app| state.deployments_of(app)).map(|other| (&other.id, other));
-                let cancelled: BTreeMap<&DeploymentId, &Deployment> = cancelled.collect_map();
+                let cancelled: BTreeMap<&DeploymentId, &Deployment> = cancelled.collect();
                 apps.extend(cancelled.values().flat_map(|other| other.apps()));
             }
             let roles = changes.iter().filter_map(|change| Some(Object::Role(&change.to.as_ref()?.role)));
@@ -304,7 +305,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         Command::QueueOneOff { app, .. } => {
             let mut objects = vec![Object::App(app), Object::Exec];
             if let Some(now) = state.apps.get(app).map(|record| &record.app) {
-                objects.push_all(secrets(&now.options).chain([Object::Role(&now.role)]));
+                objects.extend(secrets(&now.options).chain([Object::Role(&now.role)]));
                 objects.extend(now.options.volumes.iter().any(|volume| !volume.is_own()).then_some(Object::Neighbours(app)));
             }
             objects
@@ -328,7 +329,8 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         // for a parent of its name.
         Command::PutJob { job, .. } => {
             let before = state.jobs.get(&job.name).map(|entry| &entry.job);
-            let parents = parents_of(job).difference(&before.map(parents_of).unwrap_or_default()).copied().collect_set();
+            let parents =
+                parents_of(job).difference(&before.map(parents_of).unwrap_or_default()).copied().collect::<BTreeSet<_>>();
             let waiting = state.children_of(&job.name).filter(|_| before.is_none());
             let jobs = parents.into_iter().chain(waiting).filter_map(existing).chain(before.map(defined)).chain([defined(job)]);
             let is_kept = |now: &Job| *now == Job { disabled: now.disabled, changed_at: now.changed_at, ..Job::clone(job) };

@@ -2,13 +2,13 @@
 
 use crate::ids::AgentId;
 use crate::network::{Addresses, NoAddress, NodeNetwork};
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::permissions::Permissions;
 use crate::reservation::{self, Reservation};
 use crate::resources::{Allocation, Pool, Pools, Ports, Scalars};
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 

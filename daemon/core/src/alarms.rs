@@ -12,10 +12,10 @@ use crate::ids::{AppId, JobName};
 use crate::job::{Run, RunState, SkipReason};
 use crate::notice::{Alarm, Cause, Notice, Subject};
 use crate::notifier::{DOWN_AFTER_DEFAULT, LATE_AFTER_DEFAULT};
-use crate::ordered::BTreeSet;
 use crate::runs::{Wait, wait_of};
 use crate::state::{AppRecord, ClusterState, Command, JobEntry};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
+use std::collections::BTreeSet;
 
 /// A failure that is this much older than an alarm still counts as its cause. Its time is from the clock of its node.
 const FAILURE_AGE_MAX: Millis = Millis::from_secs(60);

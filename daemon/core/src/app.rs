@@ -7,7 +7,6 @@ use crate::ids::{AppId, Role};
 use crate::image::{Container, ContainerKind};
 use crate::notifier::Notify;
 use crate::one_off::OneOffCommand;
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::resources::Scalars;
 use crate::rollout::RolloutPolicy;
 use crate::route::Route;
@@ -15,6 +14,7 @@ use crate::secret::SecretNotation;
 use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use crate::task::{KILL_GRACE_DEFAULT, Program};
 

@@ -5,11 +5,11 @@ use crate::agent::HOST_BYTES_MAX;
 use crate::app::App;
 use crate::container::PortMapping;
 use crate::ids::TaskId;
-use crate::ordered::BTreeSet;
 use crate::task::{TaskSpec, Workload};
 use crate::variables::{NamedValues, Variables};
 use crate::written_paths::{SHARED_LABEL, SHARED_VARIABLE};
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 /// Labels with longer keys or values are omitted from the environment, as in Marathon.
 const LABEL_BYTES_MAX: usize = 512;
@@ -183,8 +183,8 @@ mod tests {
     use super::*;
     use crate::app::{KILL_GRACE_DEFAULT, PortDefinition, Program};
     use crate::ids::AppId;
-    use crate::ordered::BTreeMap;
     use crate::time::Timestamp;
+    use std::collections::BTreeMap;
 
     fn app(id: &str) -> App {
         let mut app = App::new(AppId::parse(id).unwrap(), Program::Shell("sleep 600".into()));

@@ -4,11 +4,11 @@
 
 use crate::ids::SecretKeyId;
 use crate::notice::Notice;
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::secret::SealedValue;
 use crate::table::Table;
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Most host names that get a certificate. As many more records are kept of names that no app has any more.

@@ -15,11 +15,12 @@ use crate::feature::Feature;
 use crate::ids::AppId;
 use crate::leader::edges::Edges;
 use crate::notice::{Cause, Notice, Subject};
-use crate::ordered::{BTreeSet, Collect, Order};
 use crate::services::certified_hosts;
 use crate::state::{AppRecord, ClusterState};
 use crate::table::Table;
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
+use std::collections::BTreeSet;
 
 /// Most pieces of [`Work`] in progress.
 pub const WORK_MAX: usize = 4;
@@ -158,7 +159,7 @@ impl<'a> Planner<'a> {
         let mut managed: Vec<(&String, &HostRecord)> = certificates.hosts.iter().collect_vec();
         // The reports count before they are committed.
         managed.retain(|(host, record)| record.is_used && record.supplied.or(self.supplied(host).flatten()).is_none());
-        managed.order_by_key(|(_, record)| record.served().map_or(i64::MAX, |validity| validity.not_after.0));
+        managed.sort_by_key(|(_, record)| record.served().map_or(i64::MAX, |validity| validity.not_after.0));
         let needs_account = match &certificates.setback {
             Some(setback) => setback.is_over(self.now),
             None => !has_key || self.account().is_none_or(|account| account.contact != settings.contact),

@@ -7,13 +7,14 @@ use crate::every_node::is_deployed;
 use crate::feature::Feature;
 use crate::ids::{AppId, DeploymentId, GroupId, TaskId};
 use crate::instance::Instance;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::secret::SecretError;
 use crate::services::{RoutingError, kept_service_ports, labels};
 use crate::settling::is_current;
 use crate::state::{AppChange, AppRecord, ClusterState, Command};
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
 use overlay::Overlay;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 mod claims;
@@ -169,7 +170,7 @@ impl Plan {
     /// cancelled deployment.
     pub fn take_over_steps(&mut self, state: &ClusterState) {
         let cancelled = self.changes.iter().flat_map(|change| state.deployments_of(&change.id));
-        let cancelled: BTreeMap<_, _> = cancelled.map(|cancelled| (&cancelled.id, cancelled)).collect_map();
+        let cancelled: BTreeMap<_, _> = cancelled.map(|cancelled| (&cancelled.id, cancelled)).collect();
         self.continue_actions(state, &mut cancelled.into_values().flat_map(Deployment::remaining_actions));
     }
 
@@ -186,14 +187,14 @@ impl Plan {
     }
 
     fn after(&self) -> BTreeMap<AppId, Option<App>> {
-        self.changes.iter().map(|change| (change.id.clone(), change.to.clone())).collect_map()
+        self.changes.iter().map(|change| (change.id.clone(), change.to.clone())).collect()
     }
 
     /// Adds these actions, for apps that the plan does not change.
     pub(crate) fn continue_actions(&mut self, state: &ClusterState, actions: &mut dyn Iterator<Item = &Action>) {
         let after = self.after();
         let unchanged = actions.filter(|action| !after.contains_key(&action.app));
-        let remaining: BTreeMap<&AppId, ActionKind> = unchanged.map(|action| (&action.app, action.kind)).collect_map();
+        let remaining: BTreeMap<&AppId, ActionKind> = unchanged.map(|action| (&action.app, action.kind)).collect();
         // A cycle of dependencies has no order.
         if !remaining.is_empty()
             && let Ok(steps) = steps(&Overlay { state, after: &after }, &remaining)
@@ -233,7 +234,7 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
                     );
                 }
                 limit_user(state, &mut app, current);
-                bad_secrets.push_all(state.fill_in_secrets(&mut app.options).into_iter().map(|error| (id.clone(), error)));
+                bad_secrets.extend(state.fill_in_secrets(&mut app.options).into_iter().map(|error| (id.clone(), error)));
                 if app.every_node {
                     app.instances = u32::try_from(state.nodes_for(&app).count()).unwrap_or(u32::MAX);
                 }
@@ -277,10 +278,10 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
     };
     let joins = after.iter().filter(|(id, to)| may_join && is_scaled(id, to));
     let mut joined_by: BTreeMap<&AppId, &DeploymentId> =
-        joins.flat_map(|(id, _)| state.deployments_of(id).map(move |other| (id, &other.id))).collect_map();
+        joins.flat_map(|(id, _)| state.deployments_of(id).map(move |other| (id, &other.id))).collect();
     let others =
         after.keys().filter(|id| !request.force && !joined_by.contains_key(*id)).flat_map(|id| state.deployments_of(id));
-    let conflicts: BTreeMap<_, _> = others.map(|other| (&other.id, other)).collect_map();
+    let conflicts: BTreeMap<_, _> = others.map(|other| (&other.id, other)).collect();
     let locks = conflicts.values().filter(|other| !can_complete(state, other)).map(|other| other.id.clone()).collect_vec();
     if !locks.is_empty() {
         return Err(ChangeError::Locked(locks));
@@ -288,7 +289,7 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
     joined_by.retain(|_, other| !conflicts.contains_key(*other));
     steps.iter_mut().for_each(|step| step.retain(|action| !joined_by.contains_key(&action.app)));
     steps.retain(|step| !step.is_empty());
-    let joined = joined_by.into_values().cloned().collect_set();
+    let joined = joined_by.into_values().cloned().collect::<BTreeSet<_>>();
     let deployment = Deployment {
         id: request.deployment,
         version,
@@ -298,10 +299,10 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
         originals: after
             .keys()
             .map(|id| (id.clone(), state.apps.get(id).map(|record| record.app.clone())))
-            .collect_map()
+            .collect::<BTreeMap<_, _>>()
             .into(),
         kill_first: request.kill_first,
-        completes: conflicts.values().map(|other| other.id.clone()).collect_set(),
+        completes: conflicts.values().map(|other| other.id.clone()).collect(),
         failure: None,
     };
     let changes = after.into_iter().map(|(id, to)| {
@@ -406,12 +407,12 @@ struct ServicePorts<'a> {
 impl<'a> ServicePorts<'a> {
     fn new(state: &'a ClusterState, edits: &BTreeMap<AppId, Edit>) -> Self {
         let apps = edits.values().filter_map(|edit| if let Edit::Put(app) = edit { Some(app.as_ref()) } else { None });
-        Self { state, requested: apps.flat_map(ports_of).collect_set(), free: None }
+        Self { state, requested: apps.flat_map(ports_of).collect(), free: None }
     }
 
     /// Replaces each port 0: by the service port that the same port has now, else by the lowest free one.
     fn assign(&mut self, mut app: App, current: Option<&App>) -> Result<App, ChangeError> {
-        let mut own: BTreeSet<u16> = app.ports.iter().map(|port| port.port).filter(|port| *port != 0).collect_set();
+        let mut own: BTreeSet<u16> = app.ports.iter().map(|port| port.port).filter(|port| *port != 0).collect();
         let kept = current.map(|current| kept_service_ports(current, &app)).unwrap_or_default();
         for index in 0..app.ports.len() {
             if app.ports[index].port != 0 {
@@ -531,7 +532,7 @@ fn layers<'a>(
         if done.contains_key(id.as_str()) {
             continue;
         }
-        let mut on_path = [id.as_str()].into_iter().collect_set();
+        let mut on_path = [id.as_str()].into_iter().collect::<BTreeSet<_>>();
         let mut stack = vec![frame(id.as_str())];
         while let Some(top) = stack.last_mut() {
             let Some(next) = top.dependencies.last().copied() else {
@@ -551,5 +552,5 @@ fn layers<'a>(
             }
         }
     }
-    Ok(ids.map(|id| (id.as_str(), done[id.as_str()].unwrap_or(0))).collect_map())
+    Ok(ids.map(|id| (id.as_str(), done[id.as_str()].unwrap_or(0))).collect::<BTreeMap<_, _>>())
 }

@@ -3,7 +3,7 @@
 use crate::agent::Agent;
 use crate::app::{Constraint, Failures, Operator};
 use crate::ids::AgentId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// A constraint with its regular expression compiled.
@@ -125,7 +125,7 @@ impl<'a> TaskCounts<'a> {
     ) -> Self {
         let fields = |is_limit: bool| -> ByValue {
             let counting = constraints.iter().filter(|compiled| compiled.counts_tasks() && compiled.is_limit() == is_limit);
-            counting.map(|compiled| (compiled.constraint.field.clone(), BTreeMap::new())).collect_map()
+            counting.map(|compiled| (compiled.constraint.field.clone(), BTreeMap::new())).collect::<BTreeMap<_, _>>()
         };
         let mut counts = Self { by_value: fields(false), held: fields(true), failures_by_agent, ..Self::default() };
         // Most apps have no such constraints.
@@ -148,7 +148,7 @@ impl<'a> TaskCounts<'a> {
         self.open = if reliable.is_empty() { unreliable } else { reliable };
         let mut counting = constraints.iter().filter(|compiled| compiled.counts_tasks());
         if let (Some(only), None) = (counting.next().filter(|compiled| compiled.is_group_by()), counting.next()) {
-            self.open_values = self.open.iter().filter_map(|agent| agent.attribute(&only.constraint.field)).collect_set();
+            self.open_values = self.open.iter().filter_map(|agent| agent.attribute(&only.constraint.field)).collect();
         }
         self.find_least(constraints);
     }

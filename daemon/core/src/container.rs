@@ -7,10 +7,11 @@ mod paths;
 pub use parameters::{Parameter, RunOptions};
 
 use crate::health::{AddressKind, Checks, PortRef};
-use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::permissions::{Privilege, is_within};
+use itertools::Itertools;
 use paths::{check_path, check_target};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// Maximum number of volumes and of parameters of a container.
 pub const ITEMS_MAX: usize = 64;
@@ -193,7 +194,7 @@ impl ContainerOptions {
             errors.extend(target.err().map(|why| (OptionPart::ContainerPath(index), why)));
         }
         let of_parameters = self.run_options().err().into_iter().flatten();
-        errors.push_all(of_parameters.map(|(index, why)| (OptionPart::Parameter(index), why)));
+        errors.extend(of_parameters.map(|(index, why)| (OptionPart::Parameter(index), why)));
         errors
     }
 

@@ -9,10 +9,11 @@ use crate::agent::Agent;
 use crate::app::App;
 use crate::constraint::CompiledConstraint;
 use crate::ids::AgentId;
-use crate::ordered::{BTreeSet, Collect};
 use crate::state::{ClusterState, Command};
 use crate::task::Task;
 use crate::written_paths::{SHARED_LABEL, WrittenPaths};
+use itertools::Itertools;
+use std::collections::BTreeSet;
 
 /// Maximum number of nodes that a message names.
 const NAMED_MAX: usize = 5;
@@ -39,13 +40,13 @@ impl DataNodes {
 
     fn of_exclusive(state: &ClusterState, app: &App, is_gone: &dyn Fn(&Task) -> bool) -> Self {
         let held: BTreeSet<AgentId> =
-            writers(state, app).filter(|task| !is_gone(task)).map(|task| task.agent.clone()).collect_set();
+            writers(state, app).filter(|task| !is_gone(task)).map(|task| task.agent.clone()).collect();
         let staying = || state.tasks_of_app(&app.id).filter(|task| task.kill.is_none() && !is_gone(task));
-        let occupied: BTreeSet<&AgentId> = staying().map(|task| &task.agent).collect_set();
+        let occupied: BTreeSet<&AgentId> = staying().map(|task| &task.agent).collect();
         let missing = (app.instances as usize).saturating_sub(staying().count());
         let is_allowed = allowed_by_name(app);
         let vacant = with_data(state, app).into_iter().filter(|agent| !occupied.contains(&agent.info.id) && is_allowed(agent));
-        let vacant: BTreeSet<AgentId> = vacant.take(missing).map(|agent| agent.info.id.clone()).collect_set();
+        let vacant: BTreeSet<AgentId> = vacant.take(missing).map(|agent| agent.info.id.clone()).collect();
         let shown = if vacant.is_empty() { &held } else { &vacant };
         let hosts = names(&Vec::from_iter(shown.iter().filter_map(|id| state.agents.get(id))));
         Self { fresh: missing - vacant.len(), held, vacant, hosts }

@@ -9,10 +9,11 @@
 //! ```
 
 use crate::ids::{AppId, JobName, NotifierName, OwnerName};
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::ownership::Ownership;
 use crate::state::{ClusterState, Command, OwnerChange};
 use crate::time::Timestamp;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of apps and jobs in a warning.
 const NAMED_MAX: usize = 3;
@@ -69,9 +70,16 @@ impl Declaration {
             let current = current.as_ref().filter(|current| current.owner == self.owner)?;
             Some(OwnerChange { from: Some(current.owner.clone()), to: current.clone() })
         };
-        let apps = state.apps.iter().filter_map(|(id, record)| Some((id.clone(), change(&record.ownership)?))).collect_map();
-        let jobs =
-            state.jobs.iter().filter_map(|(name, entry)| Some((name.clone(), change(&entry.record.ownership)?))).collect_map();
+        let apps = state
+            .apps
+            .iter()
+            .filter_map(|(id, record)| Some((id.clone(), change(&record.ownership)?)))
+            .collect::<BTreeMap<_, _>>();
+        let jobs = state
+            .jobs
+            .iter()
+            .filter_map(|(name, entry)| Some((name.clone(), change(&entry.record.ownership)?)))
+            .collect::<BTreeMap<_, _>>();
         Command::SetOwners { apps, jobs, at }
     }
 
@@ -86,7 +94,8 @@ impl Declaration {
             let change = self.change(state.jobs.get(name)?.record.ownership.as_ref(), *declares_scale)?;
             Some((name.clone(), change))
         });
-        let (apps, jobs): (BTreeMap<_, _>, BTreeMap<_, _>) = (apps.collect_map(), jobs.collect_map());
+        let (apps, jobs): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            (apps.collect::<BTreeMap<_, _>>(), jobs.collect::<BTreeMap<_, _>>());
         (!apps.is_empty() || !jobs.is_empty()).then_some(Command::SetOwners { apps, jobs, at })
     }
 
@@ -146,7 +155,7 @@ pub fn warn_if_owned(state: &ClusterState, commands: &[Command]) -> Option<Strin
             Command::PutJob { job, ownership: None, .. } => reverted.extend(reverted_job(state, &job.name, Some(job))),
             Command::RemoveJob { name, children, owner: None, .. } => {
                 reverted.extend(reverted_job(state, name, None));
-                reverted.push_all(children.iter().filter_map(|child| reverted_job(state, &child.job.name, Some(&child.job))));
+                reverted.extend(children.iter().filter_map(|child| reverted_job(state, &child.job.name, Some(&child.job))));
             }
             Command::ChangeNotifier { name, owner: None, .. } => {
                 let owner = state.notifiers.get(name).and_then(|notifier| notifier.owner.as_ref());

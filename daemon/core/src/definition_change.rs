@@ -18,7 +18,6 @@ use crate::job::{Job, Trigger};
 use crate::job_change::{JobChangeError, plan_removals, plan_set};
 use crate::notifier::Notifier;
 use crate::notifier_change;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::ownership::Ownership;
 use crate::secret::SealedValue;
 use crate::secret_change;
@@ -26,6 +25,8 @@ use crate::state::{ClusterState, Command, NotifierConflict, Outcome};
 use crate::time::{Millis, Timestamp};
 use crate::volume::VolumeOwner;
 use fits::Fits;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The valid definitions of a request.
 #[derive(Debug, Clone)]
@@ -135,8 +136,8 @@ pub fn plan(
     let mut warnings: Vec<String> = request.jobs.iter().flatten().filter_map(ignored_offset).collect_vec();
     warnings.extend(risks::risks(state, &apps.changes, &mut fits));
     warnings.extend(shared_ports::warnings(state, &apps.changes));
-    warnings.push_all(request.rollbacks.iter().filter_map(|(id, version)| newer_secrets(state, id, *version)));
-    warnings.push_all(jobs.iter().filter_map(|command| never_due(state, request, command)));
+    warnings.extend(request.rollbacks.iter().filter_map(|(id, version)| newer_secrets(state, id, *version)));
+    warnings.extend(jobs.iter().filter_map(|command| never_due(state, request, command)));
 
     let set_owners = declaration.and_then(|declaration| declaration.set_owners_command(state, now));
     let change_apps = (!apps.changes.is_empty()).then(|| apps.command());
@@ -170,13 +171,13 @@ fn edits(state: &ClusterState, request: &Request, errors: &mut Vec<Error>) -> BT
     });
     let defined = request.apps.iter().cloned().chain(restored).map(|app| (app.id.clone(), Edit::Put(Box::new(app))));
     let removed = request.declaration.iter().flat_map(|declaration| declaration.removed_apps(state));
-    defined.chain(removed.map(|id| (id.clone(), Edit::Remove))).collect_map()
+    defined.chain(removed.map(|id| (id.clone(), Edit::Remove))).collect()
 }
 
 /// The commands that give new values of secrets to the jobs that the request neither defines nor removes.
 fn other_jobs(state: &ClusterState, request: &Request, secrets: &BTreeMap<SecretName, SealedValue>) -> Vec<Command> {
     let users = secrets.keys().flat_map(|name| state.users_of_secret(name).1);
-    let mut others: BTreeSet<&JobName> = users.map(|job| &job.name).collect_set();
+    let mut others: BTreeSet<&JobName> = users.map(|job| &job.name).collect();
     let removed = request.declaration.iter().flat_map(|declaration| declaration.removed_jobs(state));
     request.jobs.iter().flatten().map(|job| &job.name).chain(removed).for_each(|name| _ = others.remove(name));
     others.into_iter().filter_map(|name| secret_change::update_job(state, name, request.now)).collect_vec()
@@ -197,7 +198,7 @@ fn other_owners(state: &ClusterState, declaration: &Declaration) -> Option<Error
     let other = |current: &Option<Ownership>| declaration.conflict(current.as_ref()).cloned();
     let apps = declaration.apps.keys().filter_map(|id| Some((id.clone(), other(&state.apps.get(id)?.ownership)?)));
     let jobs = declaration.jobs.keys().filter_map(|name| Some((name.clone(), other(&state.jobs.get(name)?.record.ownership)?)));
-    let (apps, jobs): (BTreeMap<_, _>, BTreeMap<_, _>) = (apps.collect_map(), jobs.collect_map());
+    let (apps, jobs): (BTreeMap<_, _>, BTreeMap<_, _>) = (apps.collect::<BTreeMap<_, _>>(), jobs.collect::<BTreeMap<_, _>>());
     (!apps.is_empty() || !jobs.is_empty()).then_some(Error::OtherOwners { apps, jobs })
 }
 
@@ -217,7 +218,7 @@ fn plan_apps(
     let is_own = |app: &AppId| state.apps.get(app).is_none_or(|record| declaration.owns(&record.ownership));
     let mut forced = change::plan_within(state, limits, change::Request { force: true, ..change })?;
     let replaced = forced.deployment.apps().into_iter().flat_map(|app| state.deployments_of(app));
-    let replaced: BTreeMap<_, _> = replaced.map(|deployment| (&deployment.id, deployment)).collect_map();
+    let replaced: BTreeMap<_, _> = replaced.map(|deployment| (&deployment.id, deployment)).collect();
     if !replaced.values().flat_map(|deployment| deployment.apps()).all(is_own) {
         return planned;
     }
@@ -233,15 +234,15 @@ fn plan_jobs(state: &ClusterState, request: &Request, jobs_max: usize, errors: &
         Job { disabled: current.map_or(job.disabled, |current| current.job.disabled), ..job.clone() }
     };
     let removed: BTreeSet<&JobName> =
-        request.declaration.iter().flat_map(|declaration| declaration.removed_jobs(state)).collect_set();
+        request.declaration.iter().flat_map(|declaration| declaration.removed_jobs(state)).collect();
     let mut commands = Vec::new();
     match plan_set(state, jobs.iter().map(complete).collect(), &removed, jobs_max, request.now) {
-        Ok(definitions) => commands.push_all(definitions.into_iter().flatten()),
-        Err(rejected) => errors.push_all(rejected.into_iter().map(|(index, error)| Error::Job(index, error))),
+        Ok(definitions) => commands.extend(definitions.into_iter().flatten()),
+        Err(rejected) => errors.extend(rejected.into_iter().map(|(index, error)| Error::Job(index, error))),
     }
-    match plan_removals(state, &removed, &jobs.iter().map(|job| &job.name).collect_set(), request.now) {
+    match plan_removals(state, &removed, &jobs.iter().map(|job| &job.name).collect::<BTreeSet<_>>(), request.now) {
         Ok(removals) => commands.extend(removals),
-        Err(rejected) => errors.push_all(rejected.into_iter().map(Error::Removal)),
+        Err(rejected) => errors.extend(rejected.into_iter().map(Error::Removal)),
     }
     commands
 }
@@ -252,7 +253,7 @@ fn plan_notifiers(state: &ClusterState, request: &Request, errors: &mut Vec<Erro
     if let Some(declaration) = declaration.filter(|declaration| !declaration.take_over) {
         let owners = declaration.notifiers.iter().filter_map(|name| Some((name, state.notifiers.get(name)?.owner.as_ref()?)));
         let others = owners.filter(|(_, owner)| **owner != declaration.owner);
-        errors.push_all(others.map(|(name, owner)| Error::OtherNotifierOwner(name.clone(), owner.clone())));
+        errors.extend(others.map(|(name, owner)| Error::OtherNotifierOwner(name.clone(), owner.clone())));
     }
     let Some(notifiers) = &request.notifiers else { return Vec::new() };
     let commands = notifier_change::plan_set(state, notifiers, declaration, at);
@@ -269,13 +270,13 @@ fn plan_notifiers(state: &ClusterState, request: &Request, errors: &mut Vec<Erro
         is_complete
             || !matches!(conflict, NotifierConflict::NoJob(..) | NotifierConflict::InUse(..) | NotifierConflict::Cycle(..))
     };
-    errors.push_all(outcome.conflicts().into_iter().filter(is_certain).map(Error::Notifier));
+    errors.extend(outcome.conflicts().into_iter().filter(is_certain).map(Error::Notifier));
     commands
 }
 
 /// A warning if an app returns to a version whose secrets have been replaced since.
 fn newer_secrets(state: &ClusterState, id: &AppId, version: Timestamp) -> Option<String> {
-    let names: BTreeSet<_> = state.replaced_secrets(&state.apps.get(id)?.versions.get(&version)?.options).collect_set();
+    let names: BTreeSet<_> = state.replaced_secrets(&state.apps.get(id)?.versions.get(&version)?.options).collect();
     let first = names.first()?;
     let names = names.iter().map(|name| name.as_str()).collect_vec().join(", ");
     Some(format!(

@@ -3,9 +3,10 @@
 
 use crate::app::App;
 use crate::ids::{AppId, DeploymentId, TaskId};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::time::Timestamp;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize, Serializer};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -106,7 +107,7 @@ impl Deployment {
 
     /// The apps that wait for an earlier step.
     pub fn waiting_apps(&self) -> BTreeSet<&AppId> {
-        self.steps.0.by_app.keys().filter(|app| self.is_waiting(app)).collect_set()
+        self.steps.0.by_app.keys().filter(|app| self.is_waiting(app)).collect()
     }
 
     /// Whether an app waits for an earlier step.

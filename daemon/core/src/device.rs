@@ -3,8 +3,8 @@
 //! The masters only count them: [`GPUS`] as the standard resource, any other as the custom resource `device/NAME`. So offers, reservations,
 //! shares and quotas need no code for them. Which device a task gets is the decision of its node.
 
-use crate::ordered::BTreeMap;
 use crate::resources::{CustomValue, ResourceName, Scalars};
+use std::collections::BTreeMap;
 
 /// The name of the device that the resource `gpus` counts.
 pub const GPUS: &str = "gpus";

@@ -1,7 +1,7 @@
 //! What a node puts into the directory of a task before it starts the task: `fetch` of Marathon and Chronos, and `command.uris` of
 //! Mesos. Any part of an address after its host may be secret, so no message and no `Debug` contains one.
 
-use crate::ordered::Collect;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

@@ -7,11 +7,11 @@
 
 use crate::agent::Agent;
 use crate::ids::AgentId;
-use crate::ordered::Collect;
 use crate::scaling::{DRAINED, kill_drained};
 use crate::state::{ClusterState, Command};
 use crate::task::{Task, Workload};
 use crate::time::Timestamp;
+use itertools::Itertools;
 
 /// Returns the commands that kill tasks of `agent` now, and when to decide again even if nothing has changed. Both are empty if the agent
 /// is not draining.

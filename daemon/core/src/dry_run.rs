@@ -12,7 +12,6 @@ use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::leader::{LaunchKey, LaunchQueue, Scheduler};
 use crate::one_off::OneOffKind;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::rollout::RolloutStep;
 use crate::rollout_steps;
 use crate::scaling::has_come_up;
@@ -20,6 +19,8 @@ use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::task::{Reason, Task, TaskState, TaskStatus};
 use crate::time::{Millis, Now, Timestamp};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The limit of the work for one request. The unit is one look at an instance.

@@ -3,10 +3,10 @@
 
 use crate::app::Failures;
 use crate::ids::AgentId;
-use crate::ordered::{BTreeMap, Collect};
 use crate::sparse::{Sparse, unset};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Recent failures by agent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ impl FailuresByAgent {
     /// The failures that still count at `now`.
     pub fn recent(&self, now: Timestamp, wait: Millis) -> BTreeMap<AgentId, Failures> {
         let recent = self.0.iter().filter(|(_, failures)| is_recent(failures, now, wait));
-        recent.map(|(agent, failures)| (agent.clone(), *failures)).collect_map()
+        recent.map(|(agent, failures)| (agent.clone(), *failures)).collect()
     }
 }
 

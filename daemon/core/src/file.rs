@@ -1,10 +1,10 @@
 //! Files that a definition gives to its tasks.
 
 use crate::ids::ContentHash;
-use crate::ordered::BTreeMap;
 use crate::secret::SecretRef;
 use data_encoding::BASE64;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 

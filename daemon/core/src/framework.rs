@@ -13,7 +13,6 @@
 use crate::health::Checks;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
 use crate::image::TaskImage;
-use crate::ordered::BTreeSet;
 use crate::reservation::{NamedResources, ReservationAction};
 use crate::resources::{Allocation, Scalars};
 use crate::task::{Program, Reason, Task, TaskSpec, TaskState};
@@ -21,6 +20,7 @@ use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
 use crate::variables::Variables;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 

@@ -3,10 +3,10 @@
 use crate::agent::AgentInfo;
 use crate::framework::{ExecutorInfo, Framework, TaskInfo};
 use crate::ids::{FrameworkId, Role, TaskId};
-use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::Privilege;
 use crate::task::{ExecutorPart, Program, TaskSpec, Workload};
 use crate::template::Template;
+use std::collections::BTreeMap;
 
 /// SIGCONT, which has no effect on a running program. An executor is asked to stop by its agent, over Mesos' executor API. With
 /// another signal, systemd would terminate it before it has stopped its tasks.
@@ -53,7 +53,7 @@ pub fn executor_spec(executor: &ExecutorInfo, framework: &Framework, role: &Role
         ("MESOS_SUBSCRIPTION_BACKOFF_MAX", "2secs"),
     ]
     .into_iter()
-    .collect_map();
+    .collect();
     env.extend(spec.env.iter());
     let process = ExecutorPart::Process {
         info: executor.info.clone(),
@@ -62,7 +62,7 @@ pub fn executor_spec(executor: &ExecutorInfo, framework: &Framework, role: &Role
     };
     TaskSpec {
         env: env.into(),
-        properties: [("KillSignal".to_owned(), EXECUTOR_KILL_SIGNAL.to_owned())].into_iter().collect_map(),
+        properties: [("KillSignal".to_owned(), EXECUTOR_KILL_SIGNAL.to_owned())].into_iter().collect(),
         executor: Some(Box::new(process)),
         ..spec
     }

@@ -11,7 +11,8 @@
 //! Unconnected parts of the graph are placed below each other. Apart from sorting, the time is proportional to the number of
 //! nodes and edges.
 
-use crate::ordered::{BTreeMap, Collect, Order, PushAll};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// The positions of nodes and edges.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -183,12 +184,12 @@ struct Part {
 
 impl Part {
     fn new(nodes: &[usize], edges: &[(usize, (usize, usize))], column_of: &[usize]) -> Self {
-        let vertices: BTreeMap<usize, usize> = nodes.iter().enumerate().map(|(vertex, node)| (*node, vertex)).collect_map();
+        let vertices: BTreeMap<usize, usize> = nodes.iter().enumerate().map(|(vertex, node)| (*node, vertex)).collect();
         let length = |(from, to): (usize, usize)| column_of[to] - column_of[from];
         let mut columns = vec![Vec::new(); nodes.iter().map(|node| column_of[*node] + 1).max().unwrap_or(0)];
         nodes.iter().enumerate().for_each(|(vertex, node)| columns[column_of[*node]].push(vertex));
         let mut by_length = edges.to_vec();
-        by_length.order_by_key(|(_, edge)| length(*edge));
+        by_length.sort_by_key(|(_, edge)| length(*edge));
         let bends_max = edges.len() * BENDS_PER_EDGE;
         let mut count = nodes.len();
         let mut pairs = Vec::new();
@@ -201,7 +202,7 @@ impl Part {
             count = own.end;
             own.clone().zip(column_of[edge.0] + 1..).for_each(|(vertex, column)| columns[column].push(vertex));
             let path = std::iter::once(vertices[&edge.0]).chain(own.clone()).chain([vertices[&edge.1]]);
-            pairs.push_all(path.clone().zip(path.skip(1)));
+            pairs.extend(path.clone().zip(path.skip(1)));
             bends.push((index, own));
         }
         let mut links = Links::new(count);
@@ -253,7 +254,7 @@ impl Part {
             for vertex in column {
                 let after = self.links.after[*vertex].iter();
                 let mut indexes: Vec<usize> = after.map(|after| self.index_in_column[*after]).collect();
-                indexes.order();
+                indexes.sort();
                 for index in indexes {
                     let mut at = index + 1;
                     let mut not_below = 0;
@@ -290,7 +291,7 @@ impl Part {
         }
         // Remove empty rows.
         let mut used = rows.clone();
-        used.order();
+        used.sort();
         used.dedup();
         let new_row = |row: &i64| used.binary_search(row).expect("`used` contains all rows");
         (rows.iter().map(new_row).collect(), used.len())

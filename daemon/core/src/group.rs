@@ -6,9 +6,9 @@
 
 use crate::app::App;
 use crate::ids::GroupId;
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Most groups with a record.
 pub const GROUPS_MAX: usize = 2000;

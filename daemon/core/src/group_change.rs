@@ -6,9 +6,9 @@ use crate::change::{self, ChangeError, Edit, Limits};
 use crate::deployment::Deployment;
 use crate::group::{FormerDefinition, Group, GroupChanges, Member, paths_upwards};
 use crate::ids::{AppId, DeploymentId, GroupId};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::state::{ClusterState, Command, Rejection};
 use crate::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[cfg(test)]
 mod tests;
@@ -113,7 +113,7 @@ pub fn plan(state: &ClusterState, limits: Limits, request: Request) -> Result<Pl
     let request = change::Request { edits, force, kill_first: BTreeSet::new(), deployment, now };
     let (mut plan, regrouped) = plan_together(state, limits, groups, request)?;
     let cancelled = plan.apps.deployment.apps().into_iter().flat_map(|app| state.deployments_of(app));
-    let cancelled: BTreeMap<_, _> = cancelled.map(|cancelled| (&cancelled.id, cancelled)).collect_map();
+    let cancelled: BTreeMap<_, _> = cancelled.map(|cancelled| (&cancelled.id, cancelled)).collect();
     let remaining = cancelled.into_values().flat_map(Deployment::remaining_actions);
     plan.apps.continue_actions(&regrouped, &mut remaining.filter(|action| id.contains(&action.app)));
     Ok(plan)
@@ -132,7 +132,7 @@ pub fn plan_revert(
 ) -> Result<Plan, Error> {
     let is_changed = |group: &&Group| group.version == deployment.version && group.written_at == deployment.version;
     let written = state.groups.values().filter(is_changed);
-    let mut groups: GroupChanges = written.map(|group| (group.id.clone(), None)).collect_map();
+    let mut groups: GroupChanges = written.map(|group| (group.id.clone(), None)).collect();
     for former in state.former.values().filter(|former| former.until >= deployment.version) {
         let FormerDefinition::Group(group) = &former.definition else { continue };
         if former.until > deployment.version && !state.groups.contains_key(&group.id) {
@@ -181,10 +181,10 @@ fn define(state: &ClusterState, id: &GroupId, outlines: &BTreeMap<GroupId, Outli
         })
     };
     let dropped = state.apps_below(id.as_str()).filter(|record| is_dropped(record.app.id.as_str(), Some(&record.app)));
-    let mut edits: Edits = dropped.map(|record| (record.app.id.clone(), Edit::Remove)).collect_map();
+    let mut edits: Edits = dropped.map(|record| (record.app.id.clone(), Edit::Remove)).collect();
     edits.extend(apps.into_iter().map(|app| (app.id.clone(), Edit::Put(Box::new(app)))));
     let dropped = state.groups_within(id.as_str()).filter(|group| is_dropped(group.id.as_str(), None));
-    let mut groups: GroupChanges = dropped.map(|group| (group.id.clone(), None)).collect_map();
+    let mut groups: GroupChanges = dropped.map(|group| (group.id.clone(), None)).collect();
     for (id, outline) in outlines {
         let kept = state.groups.get(id).map(|group| &group.dependencies);
         groups.insert(id.clone(), Some(outline.dependencies.as_ref().or(kept).cloned().unwrap_or_default()));
@@ -194,8 +194,8 @@ fn define(state: &ClusterState, id: &GroupId, outlines: &BTreeMap<GroupId, Outli
 
 /// The changes after which a group has exactly these members.
 fn replace(state: &ClusterState, id: &GroupId, members: &[Member<'_>]) -> (GroupChanges, Edits) {
-    let mut edits: Edits = state.apps_below(id.as_str()).map(|record| (record.app.id.clone(), Edit::Remove)).collect_map();
-    let mut groups: GroupChanges = state.groups_within(id.as_str()).map(|group| (group.id.clone(), None)).collect_map();
+    let mut edits: Edits = state.apps_below(id.as_str()).map(|record| (record.app.id.clone(), Edit::Remove)).collect();
+    let mut groups: GroupChanges = state.groups_within(id.as_str()).map(|group| (group.id.clone(), None)).collect();
     for member in members {
         match *member {
             // The same definition would try a failed rollout again.

@@ -27,10 +27,10 @@ mod tests;
 pub use report::{ProbeReport, replace_output};
 pub use state::CheckState;
 
-use crate::ordered::BTreeSet;
 use crate::sparse::unset;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Minimum time between two probes whose failures count, whatever the definition specifies.

@@ -2,7 +2,6 @@
 
 mod prefixed;
 
-use crate::ordered::PushAll;
 use prefixed::{Prefixed, compare_shared};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -281,7 +280,7 @@ fn parent_of(path: &str) -> GroupId {
 fn resolve_path(text: &str, base: &str) -> Result<String, BadName> {
     let mut segments: Vec<&str> = Vec::new();
     if !text.starts_with('/') {
-        segments.push_all(base.split('/').filter(|segment| !segment.is_empty()));
+        segments.extend(base.split('/').filter(|segment| !segment.is_empty()));
     }
     for segment in text.split('/').filter(|segment| !segment.is_empty()) {
         match segment {

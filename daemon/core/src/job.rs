@@ -7,7 +7,6 @@ use crate::ids::{AgentId, JobName, RunId, TaskId};
 use crate::image::Container;
 use crate::job_policies::{Policies, PoolId, RETRY_DELAY_MAX_DEFAULT, RunOn};
 use crate::notifier::Notify;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use crate::ownership::Ownership;
 use crate::repair::RepairTag;
 use crate::resources::{CustomResources, Scalars};
@@ -16,7 +15,9 @@ use crate::sparse::{Sparse, unset};
 use crate::task::{Exit, Program, TaskState, Usage};
 use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A run of a [burst](crate::leader::burst) is recorded at most this long before it is due.
@@ -261,7 +262,7 @@ impl JobRecord {
     /// The median duration of the successful runs in its history.
     pub fn usual_duration(&self) -> Option<Millis> {
         let mut spans: Vec<Millis> = self.history.iter().filter_map(Run::success_duration).collect_vec();
-        spans.order();
+        spans.sort();
         let (low, high) = (spans.get(spans.len().checked_sub(1)? / 2)?, spans.get(spans.len() / 2)?);
         Some(Millis(low.0.midpoint(high.0)))
     }

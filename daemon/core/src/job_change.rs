@@ -4,12 +4,13 @@
 use crate::ids::{JobName, TaskId};
 use crate::job::{Callback, Job, Run, RunState, StopReason, Trigger};
 use crate::job_policies::{Overlap, RunOn};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::runs::{self, PastStart};
 use crate::secret::SecretError;
 use crate::state::{ClusterState, Command, JobChange, JobEntry, NotifierConflict};
 use crate::task::Task;
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 mod set;
 
@@ -234,7 +235,7 @@ fn version(state: &ClusterState, now: Timestamp) -> Timestamp {
 /// parents. If several cycles share jobs, at least one of them is returned. The time is proportional to the number of jobs and
 /// parents.
 fn cycles<'a>(state: &'a ClusterState, jobs: &'a [Job]) -> Vec<Vec<&'a JobName>> {
-    let new: BTreeMap<&JobName, &Job> = jobs.iter().map(|job| (&job.name, job)).collect_map();
+    let new: BTreeMap<&JobName, &Job> = jobs.iter().map(|job| (&job.name, job)).collect();
     let parents = |name: &JobName| {
         let job = new.get(name).copied().or_else(|| state.jobs.get(name).map(|entry| &entry.job));
         job.map(parents_of).unwrap_or_default().into_iter()

@@ -2,11 +2,11 @@
 //! the behaviour of Chronos. [`runs`](crate::runs) applies them.
 
 use crate::ids::GroupId;
-use crate::ordered::BTreeMap;
 use crate::schedule::Schedule;
 use crate::sparse::unset;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Default of [`Policies::missed_max`].
 pub const MISSED_MAX_DEFAULT: u32 = 100;

@@ -1,9 +1,9 @@
 //! The slots of a job: the union of its schedules, and when each is due.
 
 use crate::job::{Job, Trigger};
-use crate::ordered::Collect;
 use crate::schedule::Schedule;
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
 
 /// Up to this number, a slot that several schedules share is counted once.
 const COUNTED_EXACTLY_MAX: usize = 1000;

@@ -2,10 +2,10 @@
 //! written, so that one that could never start is rejected. The [`TaskSpec`] must be that of the future task, including what
 //! drover adds.
 
-use crate::ordered::{Collect, PushAll};
 use crate::sandbox;
 use crate::task::{Program, TaskSpec};
 use crate::unit::{Environment, command_line};
+use std::collections::BTreeMap;
 
 /// Maximum length of an argument and of `NAME=value`, including the terminating null byte (`MAX_ARG_STRLEN`).
 pub const STRING_BYTES_MAX: usize = 128 << 10;
@@ -45,7 +45,7 @@ pub enum TooLarge {
 /// Returns what is too large for the kernel or for systemd. Arguments and environment together are only checked if nothing else
 /// is too large.
 pub fn check(spec: &TaskSpec) -> Vec<TooLarge> {
-    let arguments = command_line(spec, &Environment::new(&spec.env.iter().collect_map()));
+    let arguments = command_line(spec, &Environment::new(&spec.env.iter().collect::<BTreeMap<_, _>>()));
     let own_count = match &spec.program {
         Program::Shell(_) => 1,
         Program::Argv(words) => words.len(),
@@ -54,7 +54,7 @@ pub fn check(spec: &TaskSpec) -> Vec<TooLarge> {
     let mut found = Vec::new();
     let is_long = |bytes: usize| bytes > STRING_BYTES_MAX;
     let variables = spec.env.iter().map(|(name, value)| (name, name.len() + value.len() + 2));
-    found.push_all(variables.clone().filter(|(_, bytes)| is_long(*bytes)).map(|(name, _)| TooLarge::Variable(name.to_owned())));
+    found.extend(variables.clone().filter(|(_, bytes)| is_long(*bytes)).map(|(name, _)| TooLarge::Variable(name.to_owned())));
     found.extend(own.iter().any(|argument| is_long(argument.len() + 1)).then_some(TooLarge::Argument));
     let environment: usize = variables.map(|(_, bytes)| bytes).sum();
     let argument_bytes: usize = arguments.iter().map(|argument| argument.len() + 1).sum();

@@ -15,7 +15,6 @@ use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, Role, TaskId};
 use crate::job::StopReason;
 use crate::liveness::{self, Expunge, contact_deadline};
 use crate::network::NetworkSettings;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::outbox;
 use crate::released_ports::{PortRelease, ReleasedPorts};
 use crate::repairs;
@@ -25,6 +24,8 @@ use crate::state::{ClusterState, Command};
 use crate::table::Table;
 use crate::time::{Millis, Now, Timestamp};
 use drover_json::json_bytes;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -363,7 +364,7 @@ impl Scheduler {
             // The limits may count an instance that is killed now for another reason, so its app waits for the next decision.
             let killed = drains::workloads_with_kills(state, &commands);
             let unhealthy = self.unhealthy.iter().filter(|(app, _)| !killed.contains(app.as_str()));
-            commands.push_all(unhealthy.flat_map(|(app, unhealthy)| unhealthy.kills(unplaced(app), now.time)));
+            commands.extend(unhealthy.flat_map(|(app, unhealthy)| unhealthy.kills(unplaced(app), now.time)));
         }
         commands.extend(self.drains.kill_immovable_instances(state, &commands, now.time));
         commands.extend(checked.alarms);
@@ -376,7 +377,7 @@ impl Scheduler {
         }
         let fits_nowhere = |key: &LaunchKey| self.queue_state.entries.get(key).is_some_and(|entry| entry.fits_nowhere);
         let unplaced_runs = self.queue_state.overdue.iter().filter(|&run| fits_nowhere(&LaunchKey::Run(run.clone()))).cloned();
-        commands.push_all(unplaced_runs.map(|run| Command::StopRun { run, reason: StopReason::NodeFull, at: now.time }));
+        commands.extend(unplaced_runs.map(|run| Command::StopRun { run, reason: StopReason::NodeFull, at: now.time }));
         commands.extend(repairs::decide(state, now.time));
         let (notifying_runs, notifying_run_at) = outbox::start_runs(state, now.time);
         commands.extend(notifying_runs);

@@ -8,7 +8,6 @@
 
 pub mod feature;
 pub mod ids;
-pub use drover_ordered as ordered;
 mod resource_sum;
 pub mod resources;
 pub mod sparse;

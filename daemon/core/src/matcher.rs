@@ -9,7 +9,6 @@ use crate::device;
 use crate::ids::{AgentId, AppId, Role};
 use crate::job::Job;
 use crate::network::NoAddress;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::permissions::Privilege;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{Allocation, Pools, Ports, Scalars};
@@ -18,7 +17,9 @@ use crate::state::VolumeWait;
 use crate::store_paths::{self, StorePath};
 use crate::template::Template;
 use crate::volume_places::VolumePlaces;
+use itertools::Itertools;
 use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[cfg(test)]
@@ -406,9 +407,9 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
     }
     if let Some(permissions) = &agent.info.permissions {
         let refused = requirements.privileges.iter().filter(|privilege| !permissions.grant(privilege));
-        reasons.push_all(refused.map(|needed| NoMatchReason::Privilege { needed: needed.clone() }));
+        reasons.extend(refused.map(|needed| NoMatchReason::Privilege { needed: needed.clone() }));
     }
-    reasons.push_all(agent.info.lacks(&requirements.abilities).map(NoMatchReason::Lacks));
+    reasons.extend(agent.info.lacks(&requirements.abilities).map(NoMatchReason::Lacks));
     if requirements.abilities.contains(&Ability::ClusterNetwork) {
         reasons.extend(agent.no_address().map(NoMatchReason::Network));
     }

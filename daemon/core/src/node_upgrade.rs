@@ -10,9 +10,9 @@
 
 use crate::agent::{Agent, Cordon, Drain};
 use crate::ids::{AgentId, AppId};
-use crate::ordered::BTreeMap;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// Among the [abilities](crate::agent::AgentInfo::abilities) of a node that has a command or a unit for upgrades.

@@ -1,10 +1,11 @@
 //! Notifiers: where the masters send [notices](crate::notice), and the fields with which apps and jobs name them.
 
 use crate::ids::{JobName, NotifierName, OwnerName, SecretName};
-use crate::ordered::{BTreeSet, Collect};
 use crate::sparse::unset;
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// Most notifiers of a cluster.
 pub const NOTIFIERS_MAX: usize = 100;

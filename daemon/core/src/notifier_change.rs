@@ -3,9 +3,9 @@
 use crate::declaration::Declaration;
 use crate::ids::NotifierName;
 use crate::notifier::Notifier;
-use crate::ordered::Collect;
 use crate::state::{ClusterState, Command, NotifierConflict};
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
 
 #[cfg(test)]
 mod tests;

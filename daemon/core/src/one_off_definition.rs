@@ -4,10 +4,10 @@ use crate::app::{App, Constraint, Operator};
 use crate::container::Network;
 use crate::health::Checks;
 use crate::one_off::OneOffKind;
-use crate::ordered::Collect;
 use crate::sandbox::{NOTIFYING, plain_path};
 use crate::task::Program;
 use crate::written_paths::WrittenPaths;
+use itertools::Itertools;
 
 impl App {
     /// Whether a `beforeDeploy` that has succeeded for `other` need not run for this definition.

@@ -7,12 +7,13 @@
 use crate::ids::{JobName, NotifierName};
 use crate::notice::{Notice, Queue, Receipt};
 use crate::notifier::Notifier;
-use crate::ordered::{BTreeMap, Collect};
 use crate::runs;
 use crate::state::{BURST, ClusterState, Command, PACE};
 use crate::task::Exit;
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 pub use crate::notice::Recipient;
 
@@ -147,7 +148,7 @@ pub fn run_for(state: &ClusterState, job: &JobName, notices: &[Notice], dropped:
     ];
     let mut command = runs::manual_run(state, job, Vec::new(), now)?;
     if let Command::StartRun { run, .. } = &mut command {
-        run.env = env.into_iter().map(|(name, value)| (name.to_owned(), value)).collect_map();
+        run.env = env.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
     }
     Some(command)
 }

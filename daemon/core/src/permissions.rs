@@ -5,8 +5,8 @@
 //! [`crate::sandbox::privileges`] returns those that a task needs.
 
 use crate::ids::Role;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// In [`Permissions::users`]: all accounts of the node, including root.
 pub const ANY_USER: &str = "*";
@@ -99,11 +99,11 @@ pub enum Privilege {
 impl Permissions {
     /// Allows everything, for a machine on which only its own administrator defines tasks.
     pub fn all(capabilities: impl IntoIterator<Item = &'static str>) -> Self {
-        let only = |text: &str| std::iter::once(text.to_owned()).collect_set();
-        let everything = || std::iter::once((EVERYTHING.to_owned(), only(EVERYTHING))).collect_map();
+        let only = |text: &str| std::iter::once(text.to_owned()).collect::<BTreeSet<_>>();
+        let everything = || std::iter::once((EVERYTHING.to_owned(), only(EVERYTHING))).collect::<BTreeMap<_, _>>();
         Self {
             users: only(ANY_USER),
-            capabilities: capabilities.into_iter().map(str::to_owned).collect_set(),
+            capabilities: capabilities.into_iter().map(str::to_owned).collect(),
             writable: only(EVERYTHING),
             credentials: everything(),
             volumes: PathsByScope::new(),
@@ -117,7 +117,7 @@ impl Permissions {
     /// The directories that are shared with a role, or with one that contains it.
     pub fn shared_with(&self, role: &Role) -> BTreeSet<&str> {
         let own = self.shared.iter().filter(|(granted, _)| role.is_within(granted));
-        own.flat_map(|(_, paths)| paths).map(String::as_str).collect_set()
+        own.flat_map(|(_, paths)| paths).map(String::as_str).collect()
     }
 
     /// Whether a task may have the privilege.

@@ -4,9 +4,10 @@
 use crate::app::App;
 use crate::change::{self, ChangeError, Edit, Plan, Request};
 use crate::ids::AppId;
-use crate::ordered::{BTreeSet, Collect};
 use crate::state::{AppRecord, ClusterState};
 use crate::time::Timestamp;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 
 /// As [`change::plan`], with the apps whose `beforeDeploy` has to succeed before the changed ones start.
 pub(crate) fn plan(state: &ClusterState, mut request: Request) -> Result<Plan, ChangeError> {

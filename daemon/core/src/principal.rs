@@ -1,9 +1,9 @@
 //! Principals: the holders of API tokens. [`crate::access`] decides what their grants allow.
 
 use crate::ids::{GroupId, Role};
-use crate::ordered::BTreeSet;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// The rights of a principal.

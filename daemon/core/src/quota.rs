@@ -5,9 +5,9 @@
 //! not. The roles of apps and jobs without a role of their own are `apps` and `jobs`.
 
 use crate::ids::Role;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::resources::{CustomValue, Pool, ResourceName, Scalars};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The quota of a role.
@@ -95,7 +95,7 @@ impl FromIterator<(QuotaResource, u64)> for Limit {
 impl Quota {
     /// The custom resources that have a guarantee or a limit.
     pub fn custom_names(&self) -> BTreeSet<&ResourceName> {
-        self.guarantee.custom.iter().map(|(name, _)| name).chain(self.limit.custom_milli.keys()).collect_set()
+        self.guarantee.custom.iter().map(|(name, _)| name).chain(self.limit.custom_milli.keys()).collect()
     }
 
     /// Why a role with this quota that has `used` already may not use `more`. `None`: it may.

@@ -11,11 +11,12 @@
 
 use crate::agent::Agent;
 use crate::ids::{AgentId, AppId};
-use crate::ordered::{BTreeMap, Collect};
 use crate::resources::Ports;
 use crate::state::{ClusterState, Command};
 use crate::table::Table;
 use crate::task::{Task, Workload};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The ports that apps have released, on all agents.
@@ -65,7 +66,8 @@ impl ReleasedPorts {
                 continue;
             }
             let known = self.agents.get_or_insert_with(id.clone(), AgentPorts::default);
-            let before = std::mem::replace(&mut known.used, state.tasks_of_agent(id).flat_map(ports_of).collect_map());
+            let before =
+                std::mem::replace(&mut known.used, state.tasks_of_agent(id).flat_map(ports_of).collect::<BTreeMap<_, _>>());
             // A port that was only in use between two calls also moves to the end.
             known.free.retain(|port| !known.used.contains_key(port) && !before.contains_key(port));
             for (port, app) in before.into_iter().filter(|(port, _)| !known.used.contains_key(port)) {

@@ -10,10 +10,10 @@
 
 use crate::ids::JobName;
 use crate::job_policies::RunOn;
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::table::Table;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Maximum number of slots in the time range of a backfill.

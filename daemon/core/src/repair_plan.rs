@@ -8,11 +8,12 @@ use crate::ids::JobName;
 use crate::job::{Job, Run, RunState};
 use crate::job_change::parents_of;
 use crate::job_policies::RunOn;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::repair::{Chain, JOBS_MAX, Repair, RepairKind, RepairSlot, RepairTag, SLOTS_MAX, STEPS_MAX, Step};
 use crate::state::{ClusterState, JobEntry};
 use crate::task::TaskState;
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 /// What a client requests for a job.
@@ -97,7 +98,7 @@ impl Results {
 pub fn relatives(state: &ClusterState, request: &Request) -> Result<BTreeSet<JobName>, PlanError> {
     let members = members(state, request)?;
     let parents = members.iter().flat_map(|name| parents_in(state, name));
-    Ok(parents.chain(members.iter().copied()).cloned().collect_set())
+    Ok(parents.chain(members.iter().copied()).cloned().collect::<BTreeSet<_>>())
 }
 
 /// The jobs with a schedule that a job is, or follows.
@@ -185,7 +186,7 @@ impl<'a> Planner<'a> {
     fn failed_slots(&self) -> BTreeSet<Timestamp> {
         let jobs = self.members.iter().filter(|job| self.request.kind != RepairKind::Skip || ***job == self.request.job);
         let results = jobs.flat_map(|job| self.results_in(job, Timestamp(i64::MIN)..=Timestamp(i64::MAX)));
-        results.filter(|(_, step)| *step > Step::Succeeded).map(|(slot, _)| slot).collect_set()
+        results.filter(|(_, step)| *step > Step::Succeeded).map(|(slot, _)| slot).collect()
     }
 
     /// The slots of a job in a time range that its schedule no longer starts.
@@ -215,9 +216,9 @@ impl<'a> Planner<'a> {
 
     fn plan(&self, jobs: &BTreeSet<&'a JobName>, slots: &[Timestamp]) -> Plan {
         let in_chain = |job: &JobName| {
-            parents_in(self.state, job).into_iter().filter(|parent| jobs.contains(parent)).cloned().collect_set()
+            parents_in(self.state, job).into_iter().filter(|parent| jobs.contains(parent)).cloned().collect::<BTreeSet<_>>()
         };
-        let chain: Chain = jobs.iter().map(|job| ((*job).clone(), in_chain(job))).collect_map();
+        let chain: Chain = jobs.iter().map(|job| ((*job).clone(), in_chain(job))).collect();
         let order: Vec<&JobEntry> = parents_first(&chain).into_iter().filter_map(|job| self.state.jobs.get(job)).collect_vec();
         let (mut to_do, mut previews, mut duration) = (Vec::new(), Vec::new(), Some(Millis(0)));
         for slot in slots.iter().map(|slot| self.plan_slot(&chain, &order, *slot)) {
@@ -245,7 +246,7 @@ impl<'a> Planner<'a> {
         let horizon = next.map_or(without_schedule, |next| Timestamp(at.0.midpoint(next.0))) + Millis(1);
         let mut slot = RepairSlot { at, horizon, steps: BTreeMap::new() };
         // The jobs that also follow another root, and those that follow a skipped job.
-        let (mut joined, mut behind) = (BTreeSet::new(), [requested].into_iter().collect_set());
+        let (mut joined, mut behind) = (BTreeSet::new(), [requested].into_iter().collect::<BTreeSet<_>>());
         for entry in order {
             let (job, name, run_on) = (&entry.job, &entry.job.name, entry.job.policies.run_on);
             let parents = &chain[name];
@@ -347,8 +348,8 @@ fn members<'a>(state: &'a ClusterState, request: &'a Request) -> Result<BTreeSet
         return Err(PlanError::UnknownJob(job.clone()));
     }
     let heads = match request.kind {
-        _ if request.only => return Ok([job].into_iter().collect_set()),
-        RepairKind::Backfill => [job].into_iter().collect_set(),
+        _ if request.only => return Ok([job].into_iter().collect::<BTreeSet<_>>()),
+        RepairKind::Backfill => [job].into_iter().collect::<BTreeSet<_>>(),
         RepairKind::Rerun | RepairKind::Skip => reach([job], |name| parents_in(state, name)),
     };
     let members = reach(heads, |name| state.children_of(name).collect_vec());

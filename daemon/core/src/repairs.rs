@@ -6,11 +6,11 @@
 
 use crate::ids::JobName;
 use crate::job::{Cause, Run};
-use crate::ordered::{Collect, PushAll};
 use crate::repair::{Repair, RepairChange, RepairSlot, Step};
 use crate::runs::unused_id;
 use crate::state::{ClusterState, Command, JobEntry};
 use crate::time::Timestamp;
+use itertools::Itertools;
 
 #[cfg(test)]
 mod tests;
@@ -31,7 +31,7 @@ pub fn decide(state: &ClusterState, now: Timestamp) -> Vec<Command> {
         }
         let admitted = released.into_iter().filter(|entry| admits_run(state, &entry.job.name));
         let starts = admitted.map(|entry| start(state, repair, slot, entry, now));
-        commands.push_all(starts.filter(|start| state.check_size_limit(std::slice::from_ref(start)).is_ok()));
+        commands.extend(starts.filter(|start| state.check_size_limit(std::slice::from_ref(start)).is_ok()));
     }
     commands
 }

@@ -17,10 +17,11 @@ pub use plan::{
 };
 
 use crate::ids::{BadName, FrameworkTaskId, Role};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::resources::{Pool, Pools, Ports, Scalars};
 use crate::time::Timestamp;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of dynamic reservations of an agent. Each is listed in its offers.
 pub const RESERVATIONS_MAX: usize = 100;

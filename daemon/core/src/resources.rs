@@ -8,10 +8,10 @@ pub use custom::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceNam
 pub use ports::Ports;
 
 use crate::ids::Role;
-use crate::ordered::BTreeMap;
 use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 

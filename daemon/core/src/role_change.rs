@@ -2,12 +2,13 @@
 //! It gets all errors together.
 
 use crate::ids::Role;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use crate::quota::{Limit, Quota, QuotaResource};
 use crate::resources::{CUSTOM_RESOURCES_MAX, Scalars};
 use crate::state::{ClusterState, Command, WEIGHT_DEFAULT};
 use crate::time::Timestamp;
+use itertools::Itertools;
 use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of roles in one request.
 pub const CHANGES_MAX: usize = 1000;
@@ -112,7 +113,7 @@ pub fn plan(
         errors.push(RoleChangeError { index: 0, field: RoleField::Role, why, can_be_forced: false });
     }
     if !errors.is_empty() {
-        errors.order_by_key(|error| error.index);
+        errors.sort_by_key(|error| error.index);
         return Err(errors);
     }
     Ok(commands(state, changes, now))
@@ -208,7 +209,7 @@ fn commands(state: &ClusterState, changes: &[RoleChange], at: Timestamp) -> Vec<
         let new = new.clone().filter(|new| *new != quota(state, role))?;
         Some((role.clone(), Some(new).filter(|new| *new != Quota::default())))
     });
-    let quotas: BTreeMap<Role, Option<Quota>> = new_quotas.collect_map();
+    let quotas: BTreeMap<Role, Option<Quota>> = new_quotas.collect();
     let quotas = (!quotas.is_empty()).then_some(Command::SetQuotas { quotas, at });
     weights.chain(quotas).collect_vec()
 }

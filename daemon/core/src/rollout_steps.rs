@@ -11,12 +11,13 @@ use crate::health::{Verdict, replace_output};
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::one_off::{OneOff, OneOffKind, OneOffState};
-use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::rollout::{Held, Rollout, RolloutFailure, RolloutPhase, RolloutStep};
 use crate::scaling::has_come_up;
 use crate::settling::{Settling, is_current};
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A rollout fails when its canaries have failed this often.
 pub const CANARY_FAILURES_MAX: u32 = 3;
@@ -126,7 +127,7 @@ pub fn fail(
     let plan = |restore: bool| {
         let returning = stopped.iter().skip(usize::from(is_awaited));
         let restored = returning.filter(|_| restore).filter_map(|one| Some((one.app.id.clone(), restoring(state, one)?)));
-        let edits = restored.collect_map();
+        let edits = restored.collect::<BTreeMap<_, _>>();
         let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment: next.clone(), now };
         let mut plan = change::plan(state, request).map_err(|error| error.to_string())?;
         plan.changes.iter_mut().for_each(|change| change.notifies_rollback = true);
@@ -292,7 +293,7 @@ fn dependents<'a>(state: &'a ClusterState, deployment: &Deployment, app: &AppId)
     let mut unvisited = vec![app.as_str()];
     while let Some(path) = unvisited.pop().filter(|_| !waiting.is_empty()) {
         let direct = state.apps.values().filter(|record| state.depends_on(&record.app, path));
-        unvisited.push_all(direct.map(|record| record.app.id.as_str()).filter(|id| found.insert(id)));
+        unvisited.extend(direct.map(|record| record.app.id.as_str()).filter(|id| found.insert(id)));
     }
     let stopped = waiting.into_iter().filter(|id| *id != app && found.contains(id.as_str()));
     stopped.filter_map(|id| state.apps.get(id)).filter(|record| record.rollout.is_some()).collect_vec()

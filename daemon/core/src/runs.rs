@@ -24,11 +24,12 @@ use crate::feature::Feature;
 use crate::ids::{JobName, RunId};
 use crate::job::{Cause, Job, LEASE_DEFAULT, Run, RunState};
 use crate::job_policies::NODE_WAIT_MAX;
-use crate::ordered::{BTreeMap, Collect, Order};
 use crate::state::{ClusterState, Command};
 use crate::time::{CLOCK_DIFFERENCE_MAX, Millis, Timestamp, clock_was_set_back};
+use itertools::Itertools;
 use starts::Starts;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 mod callbacks;
 mod chains;
@@ -115,7 +116,7 @@ pub fn decide<'a, 'b>(state: &'a ClusterState, jobs: impl IntoIterator<Item = &'
     // Starts come before finishes. The start of a run sets the job's successes to zero in the records of its dependents, and
     // the success of a run that finishes now must remain.
     decision.commands.splice(0..0, chains::children_first(state, &starting, starts));
-    decision.requests.order_by_key(|open| (Reverse(open.job.high_priority), open.run.queued_at, &open.run.id));
+    decision.requests.sort_by_key(|open| (Reverse(open.job.high_priority), open.run.queued_at, &open.run.id));
     decision
 }
 

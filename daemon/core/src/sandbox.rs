@@ -34,8 +34,9 @@ pub(crate) use property::{stack_limit, start_timeout};
 pub use value::{PropertyValue, parse_signal};
 pub(crate) use value::{parse_bool, signal_name};
 
-use crate::ordered::{BTreeMap, Collect, PushAll};
+use itertools::Itertools;
 use property::look_up;
+use std::collections::BTreeMap;
 use table::known;
 
 /// The systemd service manager that runs the tasks of a node.
@@ -104,7 +105,7 @@ pub fn check_with_user(properties: &BTreeMap<String, String>, user: Option<&str>
     let mut errors = check(properties);
     errors.extend(user.and_then(check_user));
     if user.is_none() {
-        errors.push_all(properties.iter().filter(|(name, text)| has_no_effect(name, text)).map(|(name, text)| PropertyError {
+        errors.extend(properties.iter().filter(|(name, text)| has_no_effect(name, text)).map(|(name, text)| PropertyError {
             property: name.clone(),
             why: format!("{text} has no effect on a task that runs as a dynamic user: name a user, or leave the property out"),
         }));
@@ -121,7 +122,7 @@ pub fn check_of_job(properties: &BTreeMap<String, String>, user: Option<&str>) -
     let of_apps = NOTIFYING.iter().filter(|name| properties.contains_key(**name));
     // `EXTEND_TIMEOUT_USEC=` also extends `RuntimeMaxSec=`.
     let why = "is for apps: a job that systemd listens to could put off the end of its `maxCompletionTime` for ever";
-    errors.push_all(of_apps.map(|name| PropertyError { property: (*name).to_owned(), why: why.into() }));
+    errors.extend(of_apps.map(|name| PropertyError { property: (*name).to_owned(), why: why.into() }));
     errors
 }
 

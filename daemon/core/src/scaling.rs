@@ -12,7 +12,6 @@ use crate::every_node::is_deployed;
 use crate::health::Verdict;
 use crate::ids::{AgentId, AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, Order, PushAll};
 use crate::rollout::RolloutStep;
 use crate::sandbox;
 use crate::settling::{Settling, is_current, is_outdated};
@@ -20,9 +19,10 @@ use crate::state::{AppRecord, ClusterState, Command};
 use crate::store_paths;
 use crate::task::{Task, TaskState};
 use crate::time::{CLOCK_DIFFERENCE_MAX, Millis, Timestamp, clock_was_set_back};
+use itertools::Itertools;
 use std::cell::LazyCell;
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 mod every_node;
 mod held;
@@ -141,7 +141,7 @@ pub fn decide<'a>(
                 let remaining = state
                     .instances_of_app(id)
                     .filter(|instance| !instance.is_being_killed() && !is_killed_at_deadline(state, *instance, now));
-                scaling.commands.push_all(remaining.map(|instance| kill(instance, "its app was deleted", now)));
+                scaling.commands.extend(remaining.map(|instance| kill(instance, "its app was deleted", now)));
             }
         }
     }
@@ -184,15 +184,15 @@ impl Scaling {
     ) {
         self.wakes.extend(instances.wake_at.map(|at| (at, app.id.clone())));
         let desired = app.instances as usize;
-        let kill_first: BTreeSet<&TaskId> = state.deployments_of(&app.id).flat_map(|d| &d.kill_first).collect_set();
+        let kill_first: BTreeSet<&TaskId> = state.deployments_of(&app.id).flat_map(|d| &d.kill_first).collect();
 
         for &instance in &instances.overdue {
             self.commands.push(kill(instance, "it did not start in time", now));
         }
-        self.commands.push_all(instances.surplus.iter().map(|&instance| kill(instance, "the app was scaled down", now)));
+        self.commands.extend(instances.surplus.iter().map(|&instance| kill(instance, "the app was scaled down", now)));
         if instances.new.len() > desired {
             let victims = victims(state, app, instances, instances.new.len() - desired, &kill_first);
-            self.commands.push_all(victims.into_iter().map(|instance| kill(instance, "the app was scaled down", now)));
+            self.commands.extend(victims.into_iter().map(|instance| kill(instance, "the app was scaled down", now)));
         } else if let Some(unhealthy) = instances.unhealthy(record, app) {
             self.unhealthy.insert(app.id.clone(), unhealthy);
         }
@@ -242,8 +242,8 @@ impl Scaling {
         // If the app has also been scaled down, it does not need more than the desired number. Those that are up are killed
         // last.
         let surplus = running.len().saturating_sub(desired);
-        running.order_by_key(|&instance| instances.kill_order(app, instance));
-        killed.push_all(running.into_iter().take(spare.max(replaceable_not_up).max(surplus)));
+        running.sort_by_key(|&instance| instances.kill_order(app, instance));
+        killed.extend(running.into_iter().take(spare.max(replaceable_not_up).max(surplus)));
         let (drained, outdated): (Vec<Instance<'_>>, Vec<Instance<'_>>) =
             killed.into_iter().partition(|instance| state.is_leaving(instance.task()));
         // Their replacements may fit on no other agent, so they stay at least until these have been launched.
@@ -254,8 +254,8 @@ impl Scaling {
         if !bound.is_empty() {
             self.outdated.insert(app.id.clone(), bound.iter().map(|instance| instance.id().clone()).collect());
         }
-        self.commands.push_all(outdated.into_iter().map(|instance| kill(instance, REPLACED, now)));
-        self.commands.push_all(replaced.iter().map(|instance| kill_leaving(state, instance.task(), now)));
+        self.commands.extend(outdated.into_iter().map(|instance| kill(instance, REPLACED, now)));
+        self.commands.extend(replaced.iter().map(|instance| kill_leaving(state, instance.task(), now)));
         let allows_additional = limits.max_capacity > desired;
         if allows_additional { Vec::new() } else { unreplaced.iter().map(|instance| instance.task().id.clone()).collect() }
     }
@@ -432,7 +432,7 @@ impl<'a> Instances<'a> {
         if failed.is_empty() {
             return None;
         }
-        failed.order_by_key(|instance| (instance.has_been_healthy(), Reverse(instance.staged_at()), instance.id()));
+        failed.sort_by_key(|instance| (instance.has_been_healthy(), Reverse(instance.staged_at()), instance.id()));
         let remaining = || self.new.iter().chain(&self.old).copied();
         let present = remaining().filter(|&instance| has_failed(instance) || self.counts_as_present(instance)).count();
         let last_failure = record.last_failure.as_ref().map(|last| last.at);

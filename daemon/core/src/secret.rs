@@ -2,9 +2,9 @@
 //! it is proposed.
 
 use crate::ids::{SecretKeyId, SecretName};
-use crate::ordered::BTreeMap;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Largest value, in bytes. It is half of what the kernel allows for one variable.
 pub const VALUE_BYTES_MAX: usize = 64 << 10;

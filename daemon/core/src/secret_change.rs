@@ -7,11 +7,11 @@
 use crate::change::{self, ChangeError, Edit};
 use crate::ids::{AppId, DeploymentId, JobName, SecretName};
 use crate::job::Job;
-use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::preparations;
 use crate::secret::{SECRETS_MAX, SealedValue};
 use crate::state::{ClusterState, Command, NewSecret, Rejection};
 use crate::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[cfg(test)]
 mod tests;
@@ -55,12 +55,12 @@ pub fn plan(
 ) -> Result<Plan, Error> {
     let mut after = state.clone();
     let mut commands = vec![put(&mut after, name, value, now)?];
-    let edits = edits_of_apps(&after, name).collect_map();
+    let edits = edits_of_apps(&after, name).collect::<BTreeMap<_, _>>();
     let mut apps =
         preparations::plan(&after, change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now })?;
     apps.take_over_steps(&after);
     commands.extend((!apps.changes.is_empty()).then(|| apps.command()));
-    commands.push_all(after.users_of_secret(name).1.into_iter().filter_map(|job| update_job(&after, &job.name, now)));
+    commands.extend(after.users_of_secret(name).1.into_iter().filter_map(|job| update_job(&after, &job.name, now)));
     Ok(Plan { commands: state.atomic(commands), apps })
 }
 

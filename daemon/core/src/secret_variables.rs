@@ -1,9 +1,9 @@
 //! Turns the values of a task's secrets into variables. The agent calls it, because only the node has them with the task's others.
 
 use crate::kernel_limits::{self, TooLarge};
-use crate::ordered::{BTreeMap, Collect};
 use crate::task::{Program, TaskSpec};
 use crate::unit::Environment;
+use std::collections::BTreeMap;
 
 /// Returns the content of [`CONTENTS_VARIABLES`](crate::unit::CONTENTS_VARIABLES). `values` has the value of each of the task's `secret_env`.
 ///
@@ -18,7 +18,7 @@ pub fn secret_variables(spec: &TaskSpec, values: &BTreeMap<&str, &[u8]>) -> Resu
         let why = || format!("the secret of the variable {name} is not text, or has a null character; use it as a file");
         secrets.insert(*name, text.ok_or_else(why)?);
     }
-    let all: BTreeMap<&str, &str> = spec.env.iter().chain(secrets.clone()).collect_map();
+    let all: BTreeMap<&str, &str> = spec.env.iter().chain(secrets.clone()).collect();
     // The node's own program is empty with an image, and the kernel's limits are about the same for any.
     let program = if spec.image.is_some() { Program::Shell(String::new()) } else { spec.program.clone() };
     match kernel_limits::check(&TaskSpec { env: all.clone().into(), program, ..spec.clone() }).into_iter().next() {

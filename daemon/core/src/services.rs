@@ -14,10 +14,11 @@
 use crate::certificate::CertificateReport;
 use crate::ids::{AgentId, AppId, TaskId};
 use crate::network::{NetworkSettings, Scope, Subnet};
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::route::Route;
 use crate::table::Table;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -347,9 +348,9 @@ pub const APPS_WITH_ERRORS_MAX: usize = 100;
 impl Services {
     /// Returns the changes that lead to `next`, in an order in which they can be applied.
     pub fn changes_to(&self, next: &Self) -> Vec<ServiceChange> {
-        let apps: BTreeSet<&AppId> = self.apps.keys().chain(next.apps.keys()).collect_set();
+        let apps: BTreeSet<&AppId> = self.apps.keys().chain(next.apps.keys()).collect();
         let apps = apps.into_iter().flat_map(|app| Service::changes(app, self.apps.get(app), next.apps.get(app)));
-        let nodes: BTreeSet<&AgentId> = self.nodes.keys().chain(next.nodes.keys()).collect_set();
+        let nodes: BTreeSet<&AgentId> = self.nodes.keys().chain(next.nodes.keys()).collect();
         let nodes = nodes.into_iter().filter_map(|id| ServiceNode::change(id, self.nodes.get(id), next.nodes.get(id)));
         let mut changes: Vec<ServiceChange> = apps.chain(nodes).collect_vec();
         changes.extend((self.network != next.network).then_some(ServiceChange::SetNetwork { settings: next.network }));
@@ -463,10 +464,10 @@ impl Service {
         }
         let instances = before.map(|before| &before.instances);
         let gone = instances.into_iter().flatten().filter(|(task, _)| !after.instances.contains_key(*task));
-        changes.push_all(gone.map(|(task, _)| ServiceChange::RemoveInstance { app: app.clone(), task: task.clone() }));
+        changes.extend(gone.map(|(task, _)| ServiceChange::RemoveInstance { app: app.clone(), task: task.clone() }));
         let is_new = |task: &TaskId, instance| instances.and_then(|instances| instances.get(task)) != Some(instance);
         let changed = after.instances.iter().filter(|(task, instance)| is_new(task, instance));
-        changes.push_all(changed.map(|(task, instance)| ServiceChange::SetInstance {
+        changes.extend(changed.map(|(task, instance)| ServiceChange::SetInstance {
             app: app.clone(),
             task: task.clone(),
             instance: instance.clone(),

@@ -8,12 +8,12 @@ use crate::container::HostVolume;
 use crate::download::Download;
 use crate::ids::TaskId;
 use crate::image::Container;
-use crate::ordered::BTreeMap;
 use crate::program::Program;
 use crate::resource_limits::ResourceLimits;
 use crate::secret::SecretRef;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Most entries of `init`, of `sidecars`, and of each `scratch`.
 pub const ENTRIES_MAX: usize = 16;

@@ -4,7 +4,6 @@
 use crate::container::{ContainerOptions, Network, Parameter};
 use crate::ids::{TaskId, VolumeId};
 use crate::image::TaskImage;
-use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::is_within;
 use crate::resources::Scalars;
 use crate::secret::SecretRef;
@@ -13,6 +12,8 @@ use crate::task::{Program, TaskSpec};
 use crate::task_options::TaskOptions;
 use crate::variables::Variables;
 use crate::volume::{BoundVolume, INSTANCE_VARIABLE, VolumeRequest};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// The name of the step that holds the network.
 const NETWORK_STEP: &str = "_network";

@@ -11,12 +11,12 @@ use crate::download::Source;
 use crate::health::Probe;
 use crate::job::Job;
 use crate::nix_path::{HASH_BYTES, STORE};
-use crate::ordered::{BTreeSet, Collect};
 use crate::sandbox;
 use crate::sidecar::INIT_TIMEOUT_DEFAULT;
 use crate::task::{Program, TaskSpec};
 use crate::template::Template;
 use crate::time::Millis;
+use std::collections::BTreeSet;
 
 pub use crate::nix_path::{StorePath, in_text, is_whole_path};
 
@@ -45,7 +45,7 @@ pub fn of_run(job: &Job, arguments: &[String]) -> BTreeSet<StorePath> {
 /// The paths in a template and in `more` texts. A program in an image only has the archive of that, if any: its other paths are
 /// in the image.
 fn of<'a>(template: Template<'a>, more: &mut dyn Iterator<Item = &'a str>) -> BTreeSet<StorePath> {
-    let mut paths = template.images().filter_map(|source| source.archive()).collect_set();
+    let mut paths = template.images().filter_map(|source| source.archive()).collect::<BTreeSet<_>>();
     let has_image = template.image.is_some();
     let on_node = || template.options.all_sidecars().filter(|one| !one.has_image(has_image));
     if has_image && on_node().next().is_none() {

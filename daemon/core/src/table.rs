@@ -323,8 +323,8 @@ impl<'de, K: Key + Deserialize<'de>, V: Any + Send + Sync + Deserialize<'de>> De
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ordered::BTreeMap;
     use proptest::prelude::*;
+    use std::collections::BTreeMap;
 
     /// Names are stored in both forms, and found by their text in both.
     #[test]

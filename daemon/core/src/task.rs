@@ -11,7 +11,6 @@ use crate::health::{Checks, Health, Verdict};
 use crate::ids::{AgentId, AppId, FrameworkId, FrameworkTaskId, JobName, Role, RunId, TaskId};
 use crate::image::TaskImage;
 use crate::network::Scope;
-use crate::ordered::BTreeMap;
 use crate::reservation::VolumeKey;
 use crate::resources::{Allocation, Scalars};
 use crate::sparse::Sparse;
@@ -20,6 +19,7 @@ use crate::time::{Millis, Timestamp};
 use crate::variables::Variables;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 

@@ -9,13 +9,13 @@ use crate::file::{FileContent, TaskFile};
 use crate::health::HealthCheck;
 use crate::ids::{ContentHash, GroupId, TaskId};
 use crate::network::ClusterNetwork;
-use crate::ordered::BTreeMap;
 use crate::resource_limits::ResourceLimits;
 use crate::secret::SecretRef;
 use crate::sidecar::{Mount, Sidecar, StepOf};
 use crate::sparse::unset;
 use crate::volume::VolumeRequest;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Part of [`App`](crate::app::App), [`Job`](crate::job::Job), [`TaskInfo`](crate::framework::TaskInfo) and
 /// [`TaskSpec`](crate::task::TaskSpec). They omit it while it is empty, and it omits each field that is not set.

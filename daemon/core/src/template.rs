@@ -12,7 +12,6 @@ use crate::framework::TaskInfo;
 use crate::health::Checks;
 use crate::image::{Container, ImageSource, TaskImage};
 use crate::job::Job;
-use crate::ordered::{BTreeMap, Collect, PushAll};
 use crate::permissions::Privilege;
 use crate::resources::Scalars;
 use crate::sandbox;
@@ -20,7 +19,9 @@ use crate::task::{KILL_GRACE_DEFAULT, Program, TaskSpec, Workload};
 use crate::task_options::TaskOptions;
 use crate::time::Millis;
 use crate::variables::Variables;
+use itertools::Itertools;
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 #[cfg(test)]
 mod tests;
@@ -208,9 +209,9 @@ impl<'a> Template<'a> {
         }
         // A framework gets its directories through its role.
         let of_node = self.options.all_host_volumes().filter(|_| self.name.is_some());
-        needed.push_all(of_node.filter_map(|volume| volume.privilege(&scope)));
+        needed.extend(of_node.filter_map(|volume| volume.privilege(&scope)));
         let devices = device::wanted(&self.options.devices, self.resources);
-        needed.push_all(devices.map(|(name, _)| Privilege::Device { name: name.to_owned(), workload: scope.to_string() }));
+        needed.extend(devices.map(|(name, _)| Privilege::Device { name: name.to_owned(), workload: scope.to_string() }));
         needed
     }
 

@@ -1,10 +1,10 @@
 //! The environment variables of a task. A cluster has a hundred thousand tasks with some twenty variables each, so they are
 //! stored as one text.
 
-use crate::ordered::{BTreeMap, Collect};
 use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// Variables in the order of their names. Serialized like a `BTreeMap<String, String>`.
@@ -99,7 +99,7 @@ impl From<NamedValues<'_>> for Variables {
 
 impl<const N: usize> From<[(String, String); N]> for Variables {
     fn from(variables: [(String, String); N]) -> Self {
-        variables.into_iter().collect_map().into()
+        variables.into_iter().collect::<BTreeMap<_, _>>().into()
     }
 }
 
@@ -107,7 +107,7 @@ impl<const N: usize> From<[(String, String); N]> for Variables {
 impl Extend<(String, String)> for Variables {
     fn extend<I: IntoIterator<Item = (String, String)>>(&mut self, variables: I) {
         let known = self.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
-        *self = known.chain(variables).collect_map().into();
+        *self = known.chain(variables).collect::<BTreeMap<_, _>>().into();
     }
 }
 

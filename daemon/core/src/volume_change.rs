@@ -1,9 +1,9 @@
 //! What operators do with volumes, and the steps of the leader that follow. [`crate::volume_transfer`] has the phases.
 
 use crate::ids::{AgentId, TaskId, VolumeId};
-use crate::ordered::Collect;
 use crate::volume::{VOLUMES_MAX, Volume};
 use crate::volume_transfer::Transfer;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

@@ -1,11 +1,12 @@
 //! Decisions about moves of volumes: which ones move together, when the tasks are stopped, and when a transfer cannot succeed any more.
 
 use crate::ids::VolumeId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use crate::resources::Scalars;
 use crate::state::ClusterState;
 use crate::volume::{Volume, VolumeOwner};
 use crate::volume_transfer::Phase;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The tasks are stopped after this number of passes, however much they write.
 const PASSES_MAX: usize = 5;
@@ -40,7 +41,7 @@ pub fn companions<'a>(state: &'a ClusterState, owner: &VolumeOwner, instance: u3
         }
     }
     let mut found: Vec<&Volume> = found.into_values().collect_vec();
-    found.order_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
+    found.sort_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
     found
 }
 
@@ -61,7 +62,7 @@ pub fn room(state: &ClusterState, volumes: &[&Volume], used: &dyn Fn(&Volume) ->
         }
     };
     let disk_bytes = volumes.iter().map(beyond_definition).fold(0, u64::saturating_add);
-    let instances: BTreeSet<(&VolumeOwner, u32)> = volumes.iter().map(|volume| (&volume.owner, volume.instance)).collect_set();
+    let instances: BTreeSet<(&VolumeOwner, u32)> = volumes.iter().map(|volume| (&volume.owner, volume.instance)).collect();
     instances.into_iter().filter_map(of_task).fold(Scalars { disk_bytes, ..Scalars::default() }, |sum, task| sum.plus(&task))
 }
 

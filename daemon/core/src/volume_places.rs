@@ -5,12 +5,11 @@
 
 use crate::data_nodes::names;
 use crate::ids::{AgentId, VolumeId};
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::state::{ClusterState, VolumeWait};
 use crate::task::{Task, TaskSpec};
 use crate::template::Template;
 use crate::volume::{BoundVolume, INSTANCE_VARIABLE, Volume, VolumeOwner, VolumeRequest};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The places of the missing tasks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -6,10 +6,11 @@
 
 use crate::app::{App, Constraint, Operator, UnreachableStrategy};
 use crate::container::ContainerOptions;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::sandbox::{SERVICES, plain_path};
 use crate::task::{TaskSpec, Workload};
 use crate::task_options::TaskOptions;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The label with the paths that instances may write at the same time, and may leave behind on a node. They are separated by
@@ -61,11 +62,11 @@ impl WrittenPaths {
         let properties = [properties].into_iter().chain(task.all_sidecars().map(|one| &one.properties));
         let opened =
             properties.filter_map(|properties| properties.get("ReadWritePaths")).flat_map(|text| text.split_whitespace());
-        let mut paths: BTreeSet<String> = volumes.chain(opened).map(plain_path).collect_set();
+        let mut paths: BTreeSet<String> = volumes.chain(opened).map(plain_path).collect();
         if !paths.is_empty() {
             let shared = shared().unwrap_or_default().split_whitespace().filter(|path| path.starts_with('/')).map(plain_path);
             let exempt: BTreeSet<String> =
-                shared.chain(VOLATILE.iter().chain(SERVICES).map(|path| (*path).to_owned())).collect_set();
+                shared.chain(VOLATILE.iter().chain(SERVICES).map(|path| (*path).to_owned())).collect();
             paths.retain(|path| !is_within_any(path, &exempt));
         }
         Self(paths)

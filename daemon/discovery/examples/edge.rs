@@ -3,12 +3,12 @@
 //! any, and serves until its input ends.
 
 use drover_core::ids::{AppId, TaskId};
-use drover_core::ordered::BTreeSet;
 use drover_core::resources::Ports;
 use drover_core::services::{
     EdgeReport, InstanceState, Service, ServiceChange, ServiceInstance, ServicePort, Services, ServicesRevision,
 };
 use drover_discovery::{EdgeConfig, edge};
+use std::collections::BTreeSet;
 use std::io::Read;
 use std::net::{IpAddr, Ipv4Addr};
 use std::process::{Command, Stdio};

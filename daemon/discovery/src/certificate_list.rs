@@ -9,8 +9,7 @@
 //! If an ECDSA and an RSA certificate only differ in the last step, both are listed, and HAProxy takes one that the client supports.
 
 use drover_core::certificate::Validity;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect, Order};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The file with the preferred default certificate.
 const DEFAULT_FILE: &str = "default.pem";
@@ -46,7 +45,7 @@ impl<'a> Coverage<'a> {
     /// Of the certificates that `counts` selects.
     pub(crate) fn of(certificates: &'a [Certificate], counts: fn(&Certificate) -> bool) -> Self {
         let counted = certificates.iter().rev().filter(|certificate| counts(certificate));
-        Self(counted.flat_map(|one| one.names.iter().map(move |name| (name.as_str(), one))).collect_map())
+        Self(counted.flat_map(|one| one.names.iter().map(move |name| (name.as_str(), one))).collect::<BTreeMap<_, _>>())
     }
 
     /// Of the operator's valid certificates.
@@ -63,7 +62,7 @@ impl<'a> Coverage<'a> {
 /// The content of HAProxy's `crt-list`. Each certificate is listed with the names for which it was chosen.
 pub(crate) fn list(certificates: &[Certificate]) -> String {
     let mut sorted: Vec<&Certificate> = certificates.iter().collect();
-    sorted.order_by_key(|&certificate| (!certificate.is_valid, certificate.is_managed, &certificate.file));
+    sorted.sort_by_key(|&certificate| (!certificate.is_valid, certificate.is_managed, &certificate.file));
     let chosen = choose(&sorted, &Coverage::supplied(certificates));
     let mut names: HashMap<&str, Vec<&str>> = HashMap::new();
     let mut excluded: HashMap<String, Vec<String>> = HashMap::new();
@@ -109,7 +108,7 @@ fn choose<'a>(sorted: &[&'a Certificate], supplied: &Coverage<'_>) -> BTreeMap<&
         }
     }
     let is_valid = |holders: &[&Certificate]| holders.iter().any(|holder| holder.is_valid);
-    let valid: BTreeSet<&str> = chosen.iter().filter(|(_, holders)| is_valid(holders)).map(|(name, _)| *name).collect_set();
+    let valid: BTreeSet<&str> = chosen.iter().filter(|(_, holders)| is_valid(holders)).map(|(name, _)| *name).collect();
     chosen
         .retain(|name, _| valid.contains(name) || wildcard_of(name).is_none_or(|wildcard| !valid.contains(wildcard.as_str())));
     chosen

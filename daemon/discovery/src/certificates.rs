@@ -6,9 +6,8 @@
 use crate::certificate_list::Certificate;
 use crate::files;
 use drover_core::certificate::Validity;
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::time::Timestamp;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;

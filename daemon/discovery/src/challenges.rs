@@ -6,8 +6,8 @@
 use crate::certificate_list::{Certificate, Coverage};
 use crate::config::EdgeConfig;
 use drover_core::certificate::CertificateReport;
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::services::Services;
+use std::collections::BTreeSet;
 
 /// Precedes the token in the path of a challenge.
 const PREFIX: &str = "/.well-known/acme-challenge/";
@@ -27,7 +27,7 @@ impl Challenges {
         let supplied = Coverage::supplied(certificates);
         let hosts =
             services.certificates.keys().filter(|host| config.acme_challenges.is_none() || supplied.get(host).is_none());
-        Self { thumbprint: Some(thumbprint.clone()), hosts: hosts.cloned().collect_set() }
+        Self { thumbprint: Some(thumbprint.clone()), hosts: hosts.cloned().collect() }
     }
 
     /// The rule of a frontend that has set `txn.host`. `add_file` stores the list of host names, and returns its path.

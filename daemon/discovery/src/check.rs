@@ -4,8 +4,8 @@
 use crate::render::{Configuration, app_at};
 use anyhow::Context;
 use drover_core::ids::AppId;
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::services::Services;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::sync::Arc;

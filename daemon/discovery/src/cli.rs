@@ -1,7 +1,6 @@
 //! Sends commands to HAProxy's master process, which forwards them to its workers.
 
 use crate::check::alerts;
-use drover_core::ordered::Order;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -92,7 +91,7 @@ fn processes(response: &str) -> Processes {
             _ => {}
         }
     }
-    old.order();
+    old.sort();
     let mut old = old.into_iter().map(|(_, pid)| pid);
     // After a failed reload, HAProxy 3.1 and newer list all workers as old, although the newest one still accepts connections.
     if has_failed && processes.worker.is_none() {

@@ -1,7 +1,7 @@
 //! Configuration of an edge. `droverd` fills it in; each default is defined once, here.
 
-use drover_core::ordered::BTreeSet;
 use drover_core::resources::Ports;
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;

@@ -28,12 +28,11 @@ use crate::worker::Worker;
 use anyhow::{Context, bail};
 use draining::draining;
 use drover_core::ids::{AppId, TaskId};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::sandbox::Manager;
 use drover_core::services::{APPS_WITH_ERRORS_MAX, EdgeReport, RoutingError, ServiceDefinition, Services, ServicesRevision};
 use drover_systemd::Systemd;
 use futures_util::future::BoxFuture;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -351,7 +350,7 @@ impl Edge {
             warn!(ports = ?taken, "other programs use ports of apps, which are therefore not served");
         }
         self.worker(pid).await?.refresh_servers().await?;
-        let addresses: BTreeSet<SocketAddr> = draining(&current.services, &self.workers).into_values().flatten().collect_set();
+        let addresses: BTreeSet<SocketAddr> = draining(&current.services, &self.workers).into_values().flatten().collect();
         let worker = self.worker(pid).await?;
         let lacks_servers = worker.update_instances(&configuration, &addresses).await?;
         let has_changed_structure = worker.digest != configuration.digest;
@@ -475,7 +474,7 @@ impl Edge {
         if is_usable {
             self.behind = None;
         }
-        let drained = draining(&current.services, &self.workers).into_keys().collect_set();
+        let drained = draining(&current.services, &self.workers).into_keys().collect::<BTreeSet<_>>();
         let report = EdgeReport { is_down: true, ..self.report(current, drained, &configuration) };
         Ok(Iteration { report: is_usable.then_some(report), pause })
     }
@@ -509,7 +508,7 @@ impl Edge {
         self.rejected
             .retain(|app, (rejected, _)| services.apps.get(app).is_some_and(|service| service.definition == *rejected));
         self.conditions.rejected_apps =
-            self.rejected.iter().map(|(app, (_, message))| (app.clone(), message.clone())).collect_map();
+            self.rejected.iter().map(|(app, (_, message))| (app.clone(), message.clone())).collect();
         if self.config.https_port.is_some() {
             let (mut all, directories) =
                 (Vec::new(), [Some(&self.config.certificates), self.config.managed_certificates.as_ref()]);
@@ -520,7 +519,7 @@ impl Edge {
             self.conditions.certificates = all;
         }
         let configuration = self.render(services);
-        let wanted: BTreeSet<u16> = configuration.ports.difference(own_ports).copied().collect_set();
+        let wanted: BTreeSet<u16> = configuration.ports.difference(own_ports).copied().collect();
         let taken = match wanted.is_empty() {
             true => BTreeSet::new(),
             false => {
@@ -528,7 +527,7 @@ impl Edge {
                 wanted
                     .into_iter()
                     .filter(|port| listening.contains(port) || ports::is_bound(&self.config.listen, *port))
-                    .collect_set()
+                    .collect::<BTreeSet<_>>()
             }
         };
         if taken == self.conditions.taken_ports {
@@ -559,22 +558,21 @@ impl Edge {
     /// The draining instances without connections in any process, and whether these are all draining instances.
     async fn drained(&self, services: &Services) -> anyhow::Result<(BTreeSet<TaskId>, bool)> {
         let draining = draining(services, &self.workers);
-        let addresses: BTreeSet<SocketAddr> = draining.values().flatten().copied().collect_set();
+        let addresses: BTreeSet<SocketAddr> = draining.values().flatten().copied().collect();
         let mut busy = BTreeSet::new();
         for worker in self.workers.values() {
             busy.extend(worker.busy(&addresses).await.context("HAProxy's worker does not respond")?);
         }
         let all = draining.len();
         let is_drained = |addresses: &BTreeSet<SocketAddr>| addresses.is_disjoint(&busy);
-        let drained: BTreeSet<TaskId> =
-            draining.into_iter().filter(|(_, at)| is_drained(at)).map(|(task, _)| task).collect_set();
+        let drained: BTreeSet<TaskId> = draining.into_iter().filter(|(_, at)| is_drained(at)).map(|(task, _)| task).collect();
         let are_all_drained = drained.len() == all;
         Ok((drained, are_all_drained))
     }
 
     fn report(&self, current: &ServicesRevision, drained: BTreeSet<TaskId>, configuration: &Configuration) -> EdgeReport {
         let errors = configuration.routing_errors.iter().take(APPS_WITH_ERRORS_MAX);
-        let mut routing_errors = errors.map(|(app, errors)| (app.clone(), errors.clone())).collect_map();
+        let mut routing_errors = errors.map(|(app, errors)| (app.clone(), errors.clone())).collect::<BTreeMap<_, _>>();
         for app in out_of_reach(&current.services, configuration).into_iter().take(APPS_WITH_ERRORS_MAX - routing_errors.len())
         {
             routing_errors.entry(app.clone()).or_default().push(RoutingError {
@@ -782,5 +780,5 @@ fn out_of_reach<'a>(services: &Services, configuration: &'a Configuration) -> BT
         let mut instances = services.apps.get(app).into_iter().flat_map(|service| service.instances.values());
         instances.any(|instance| instance.socket(*target, false).is_none() && instance.socket(*target, true).is_some())
     });
-    ports.map(|(app, _)| app).collect_set()
+    ports.map(|(app, _)| app).collect()
 }

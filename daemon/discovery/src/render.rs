@@ -14,10 +14,9 @@ use crate::challenges::Challenges;
 use crate::config::EdgeConfig;
 use crate::files::digest_of;
 use drover_core::ids::AppId;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use drover_core::services::labels::{Claim, Labels, Mode, Origin, Rule};
 use drover_core::services::{InstanceState, RoutingError, ServicePort, Services, Target};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -150,7 +149,7 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
     let statistics = config.statistics.map(|address| address.port());
     let https = config.https_port.filter(|_| !node.certificates.is_empty());
     let shared: Vec<u16> = [config.http_port, https].into_iter().flatten().collect();
-    let edge_ports: BTreeSet<u16> = [config.http_port, config.https_port, statistics].into_iter().flatten().collect_set();
+    let edge_ports: BTreeSet<u16> = [config.http_port, config.https_port, statistics].into_iter().flatten().collect();
     let mut ports = claim_ports(&mut entries, config, node, &edge_ports, &mut errors);
     ports.extend(shared.iter().copied().chain(statistics));
     let hosts = claim_hosts(&mut entries, &mut errors);
@@ -199,7 +198,7 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
         let instances = Arc::new(Instances::of(services, &apps));
         (name, Backend { apps, identity, port, hosts, instances, text: text.0 })
     };
-    let backends: BTreeMap<String, Backend> = entries.into_iter().map(backend).collect_map();
+    let backends: BTreeMap<String, Backend> = entries.into_iter().map(backend).collect();
     if !ports.iter().any(is_free) {
         // Newer releases of HAProxy reject a configuration without any listener, and would keep the ports of the last app open.
         body.section("\nfrontend idle");
@@ -244,7 +243,7 @@ impl Configuration {
         if changed.iter().any(|((_, before), after)| before.definition != after.definition) {
             return false;
         }
-        let changed: BTreeSet<&AppId> = changed.into_iter().map(|((app, _), _)| app).collect_set();
+        let changed: BTreeSet<&AppId> = changed.into_iter().map(|((app, _), _)| app).collect();
         for backend in self.backends.values_mut().filter(|backend| backend.apps.iter().any(|(app, _)| changed.contains(app))) {
             let instances = Instances::of(services, &backend.apps);
             if instances != *backend.instances {
@@ -340,7 +339,7 @@ fn entries<'a>(
         apps.push((app, &service.definition.ports, rules, deployment));
     }
     // The oldest app of a deployment group defines the settings and the names of the backends, and all provide instances.
-    apps.order_by_key(|(.., deployment)| deployment.as_ref().map(|group| group.started_at.clone()));
+    apps.sort_by_key(|(.., deployment)| deployment.as_ref().map(|group| group.started_at.clone()));
     let mut oldest: HashMap<String, &Vec<ServicePort>> = HashMap::new();
     let mut entries: Vec<Entry<'_>> = Vec::new();
     let mut positions: HashMap<String, usize> = HashMap::new();

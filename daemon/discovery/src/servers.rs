@@ -1,8 +1,7 @@
 //! The servers of a running HAProxy: reads their state, and computes the commands that change it.
 
 use crate::render::{Instances, UNUSED_ADDRESS};
-use drover_core::ordered::{BTreeMap, BTreeSet};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 
 /// A server of a backend, which can be assigned to an instance.

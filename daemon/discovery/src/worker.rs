@@ -9,8 +9,7 @@ use crate::metrics::COMMANDS;
 use crate::render::{ACME, Configuration, Instances, successor};
 use crate::servers::{self, Server};
 use anyhow::{Context, bail};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -51,7 +50,7 @@ impl Worker {
         }
         let digest = response.lines().find_map(|line| line.strip_prefix("description: drover ")).unwrap_or_default().trim();
         let frontends = response.lines().filter_map(|line| line.split_once(",FRONTEND,"));
-        let ports = frontends.filter_map(|(name, _)| name.rsplit_once('_')?.1.parse().ok()).collect_set();
+        let ports = frontends.filter_map(|(name, _)| name.rsplit_once('_')?.1.parse().ok()).collect::<BTreeSet<_>>();
         Ok(Self {
             cli,
             pid,
@@ -161,14 +160,18 @@ impl Worker {
                 loaded.servers.iter().filter_map(|server| Some((server, server.address.filter(|at| addresses.contains(at))?)));
             servers.extend(located.map(|(server, address)| ((backend.clone(), server.name.clone()), address)));
         }
-        let backends: BTreeSet<&String> = servers.iter().map(|((backend, _), _)| backend).collect_set();
+        let backends: BTreeSet<&String> = servers.iter().map(|((backend, _), _)| backend).collect();
         if backends.is_empty() {
             return Ok(BTreeSet::new());
         }
         let commands: Vec<String> = backends.into_iter().map(|backend| format!("show stat {backend} 4 -1")).collect();
         let connections = servers::connections(&self.cli.execute(self.pid, &commands).await?);
         let has_connections = |server: &(String, String)| connections.get(server).is_some_and(|count| *count > 0);
-        Ok(servers.into_iter().filter(|(server, _)| has_connections(server)).map(|(_, address)| address).collect_set())
+        Ok(servers
+            .into_iter()
+            .filter(|(server, _)| has_connections(server))
+            .map(|(_, address)| address)
+            .collect::<BTreeSet<_>>())
     }
 }
 

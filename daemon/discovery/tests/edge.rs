@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
 use drover_core::ids::{AppId, TaskId};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::resources::Ports;
 use drover_core::route::Route;
 use drover_core::services::{
@@ -11,6 +10,7 @@ use drover_core::services::{
     Target,
 };
 use drover_discovery::{EdgeConfig, LabelPermissions, edge};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::unix::net::UnixStream;

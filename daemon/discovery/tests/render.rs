@@ -3,11 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
 use drover_core::ids::{AppId, TaskId};
-use drover_core::ordered::BTreeMap;
 use drover_core::services::{InstanceState, RoutingError, Service, ServiceInstance, ServicePort, Services, Target};
 use drover_discovery::{Certificate, Configuration, EdgeConfig, LabelPermissions, NodeConditions, render};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
+use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;

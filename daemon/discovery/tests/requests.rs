@@ -3,10 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
 use drover_core::ids::{AppId, TaskId};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::route::Route;
 use drover_core::services::{InstanceState, Service, ServiceInstance, ServicePort, ServiceRoute, Services, Target};
 use drover_discovery::{Certificate, EdgeConfig, NodeConditions, render};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;

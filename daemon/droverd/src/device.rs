@@ -2,7 +2,6 @@
 //! unit that the agent starts.
 
 use anyhow::{Context, bail, ensure};
-use drover_core::ordered::Order;
 use drover_core::unit::DEVICE_COPIES;
 use nix::errno::Errno;
 use nix::sys::stat::{Mode, SFlag, mknod};
@@ -45,7 +44,7 @@ pub(crate) fn copy(paths: &[String], directory: &Path, mode: u32) -> anyhow::Res
         found.with_context(|| format!("the device {path} of [agent.devices] cannot be used on this node"))?;
         ensure!(nodes.len() > before, "{path} of [agent.devices] is no device on this node, and contains none");
     }
-    nodes.order_by(|a, b| a.0.cmp(&b.0));
+    nodes.sort_by(|a, b| a.0.cmp(&b.0));
     nodes.dedup_by(|a, b| a.0 == b.0);
     DirBuilder::new().recursive(true).mode(mode).create(directory)?;
     let copy_one = |(node, original): (PathBuf, Metadata)| {

@@ -16,9 +16,9 @@ mod warnings;
 
 use anyhow::Context;
 use drover_agent::{IMAGES_FILE, NodeImages, PROGRESS_FILE};
-use drover_core::ordered::BTreeSet;
 use drover_images::{Digest, Policy, Progress, Reference, Store};
 use files::read_json;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

@@ -13,12 +13,12 @@ mod secrets;
 mod support;
 
 use drover_api::routes::{ROUTES, Rule};
-use drover_core::ordered::BTreeSet;
 use drover_pki::client::ClusterClient;
 use drover_pki::join::{JoinOptions, join};
 use drover_pki::tls::Expect;
 use drover_pki::{Credentials, Role};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use support::{Master, Reply, request, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

@@ -6,10 +6,10 @@ mod support;
 
 use drover_agent::simulate;
 use drover_core::agent::unreserved;
-use drover_core::ordered::BTreeMap;
 use drover_core::resources::{Ports, Scalars};
 use drover_pki::{Credentials, Role, directory};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use support::protobuf::{Message, field, number};
 use support::{Master, Reply, eventually, request, soon};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};

@@ -4,8 +4,8 @@
 
 mod support;
 
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_telemetry::Instrument;
+use std::collections::{BTreeMap, BTreeSet};
 use support::{Master, eventually};
 
 const PAGE: &str = include_str!("../../../docs/reference/metrics.md");

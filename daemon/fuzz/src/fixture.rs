@@ -3,12 +3,12 @@
 use drover_core::agent::{AgentInfo, TASKS_MAX, unreserved};
 use drover_core::ids::AgentId;
 use drover_core::leader::Scheduler;
-use drover_core::ordered::BTreeMap;
 use drover_core::resources::{Ports, Scalars};
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::{Millis, Now, Timestamp};
 use drover_core::unit::NodeFacts;
 use drover_master::inputs::{FuzzRequest, respond};
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Duration;
 

@@ -6,7 +6,6 @@ use crate::record::{Outcome, Position, Record, Row, Source, finished_at, key, sp
 use crate::store::{Bytes, COUNTS, Error, INDEX, META, META_KEY, Meta, RECORDS, decode_count, guarded};
 use drover_api::drover::Time;
 use drover_core::job::Run;
-use drover_core::ordered::Order;
 use drover_core::state::JobEntry;
 use drover_core::time::Timestamp;
 use redb::{Database, ReadOnlyTable, ReadableDatabase, ReadableTable};
@@ -123,7 +122,7 @@ impl Reader {
         let runs = entry.record.history.iter().filter(|run| times.contains(&finished_at(run)) && !run.is_skipped());
         let mut in_state: Vec<Row> = runs.map(Row::in_state).collect();
         in_state.retain(|row| before.is_none_or(|before| (row.at, &row.tie) < (before.at, &before.tie)));
-        in_state.order_by(|a, b| (a.at, &a.tie).cmp(&(b.at, &b.tie)));
+        in_state.sort_by(|a, b| (a.at, &a.tie).cmp(&(b.at, &b.tie)));
         let mut stored = self.scan(subject(&entry.job.name, entry.record.created_at), times, before, Row::decode).peekable();
         std::iter::from_fn(move || {
             let Some(next) = stored.peek() else { return in_state.pop() };

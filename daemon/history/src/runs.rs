@@ -4,10 +4,10 @@ use crate::reader::{ALL_TIMES, Cursor, Reader};
 use crate::record::{Outcome, Record, Row, Source};
 use drover_api::drover::{self as api, HistoryBucket, JobHistory, Percentiles, RunCounts, RunStatistics, SkippedSlots};
 use drover_core::job::Run;
-use drover_core::ordered::{Collect, Order};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::{Millis, Timestamp};
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// Number of measured runs from which on `mem` is called too high.
@@ -51,7 +51,7 @@ impl Reader {
         if is_first && filter.outcomes.is_empty() && filter.times.end == ALL_TIMES.end {
             let mut live: Vec<&Run> = state.runs_of_job(&entry.job.name).collect();
             live.retain(|run| is_on_node(run.host.as_deref().unwrap_or_default()));
-            live.order_by_key(|run| Reverse(run.queued_at));
+            live.sort_by_key(|run| Reverse(run.queued_at));
             page.runs.extend(live.into_iter().map(api::Run::from));
         }
         let runs_max = page.runs.len() + filter.limit;
@@ -59,7 +59,7 @@ impl Reader {
         let (mut all, mut buckets, mut last) = (Tally::default(), vec![Tally::default(); count], None);
         let rows = self.rows_before(entry, filter.times.clone(), filter.before.as_ref());
         // A run that has finished since `state` was copied is still among the unfinished ones.
-        let live = state.runs_of_job(&entry.job.name).map(Row::tie_of).collect_set();
+        let live = state.runs_of_job(&entry.job.name).map(Row::tie_of).collect::<BTreeSet<_>>();
         let is_wanted = |row: &Row| filter.outcomes.is_empty() || filter.outcomes.contains(&row.outcome);
         for row in rows.filter(|row| is_wanted(row) && is_on_node(&row.node) && !live.contains(row.tie.as_str())) {
             all.add(&row);

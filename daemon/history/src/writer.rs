@@ -7,7 +7,6 @@ use crate::queue::{Item, Queue, Shared};
 use crate::record::{Changes, Position, Record, finished_at};
 use crate::store::{self, Commit, Error, FILE, Retention, Tables, guarded};
 use drover_core::job::Run;
-use drover_core::ordered::Order;
 use drover_core::state::ClusterState;
 use drover_core::time::{Millis, Now, Timestamp};
 use redb::Database;
@@ -239,6 +238,6 @@ fn seeds(state: &ClusterState) -> Vec<(Timestamp, &Run)> {
     let records = state.jobs.values().map(|entry| &entry.record);
     let runs = records.flat_map(|record| record.history.iter().map(|run| (record.created_at, run)));
     let mut runs: Vec<_> = runs.filter(|(_, run)| !run.is_skipped()).collect();
-    runs.order_by_key(|(_, run)| finished_at(run));
+    runs.sort_by_key(|(_, run)| finished_at(run));
     runs
 }

@@ -1,6 +1,6 @@
 //! An unpacked image, and the users in it.
 
-use drover_core::ordered::BTreeMap;
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! What a node accepts of the JSON documents of an image, in OCI's and in Docker's format.
 
-use drover_core::ordered::BTreeMap;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};

@@ -13,7 +13,7 @@
 //! reference, or to remove something. The lock on `work/<digest>` is held for the whole pull. The lock on `image.json` keeps an
 //! image from being removed at the moment at which it is found.
 
-use drover_core::ordered::{BTreeSet, Order};
+use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -177,7 +177,7 @@ impl Store {
         for path in entries(&self.directory.join("references"))? {
             records.extend(read::<ReferenceRecord>(&path)?);
         }
-        records.order_by(|a, b| (&a.reference, &a.digest).cmp(&(&b.reference, &b.digest)));
+        records.sort_by(|a, b| (&a.reference, &a.digest).cmp(&(&b.reference, &b.digest)));
         // Several secrets may have pulled the same.
         records.dedup_by(|a, b| a.reference == b.reference && a.digest == b.digest);
         let mut all = Vec::new();
@@ -198,7 +198,7 @@ impl Store {
             let used = existing(self.record_path(&digest).metadata().and_then(|metadata| metadata.modified())).at(&path)?;
             all.extend(used.map(|used| (used, digest)));
         }
-        all.order();
+        all.sort();
         Ok(all)
     }
 

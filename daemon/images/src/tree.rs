@@ -3,9 +3,8 @@
 //! The paths of a layer are only ever looked up in this tree, never on the disk. The tree is written once, when it is complete:
 //! each name is created in a directory that was just created, and fails if it exists. That is why no path can leave the root.
 
-use drover_core::ordered::BTreeMap;
 use std::cell::OnceCell;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};

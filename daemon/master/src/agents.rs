@@ -27,7 +27,6 @@ use drover_api::agent::{EncodedServices, MasterMessage};
 use drover_consensus::Consensus;
 use drover_core::ids::AgentId;
 use drover_core::leader::edges::Edges;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::state::ClusterState;
 use drover_core::table::Table;
 use drover_core::time::Millis;
@@ -35,8 +34,9 @@ use drover_pki::client::{self, Body};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::{Response, StatusCode};
+use itertools::Itertools;
 use serde::Serialize;
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -251,7 +251,7 @@ impl Agents {
 
     /// The time of the last message of each agent, by the monotonic clock.
     pub(crate) fn last_contacts(&self) -> BTreeMap<AgentId, Duration> {
-        self.contacts().iter().map(|(id, contact)| (id.clone(), contact.last_contact)).collect_map()
+        self.contacts().iter().map(|(id, contact)| (id.clone(), contact.last_contact)).collect()
     }
 
     /// When the timeout of an agent starts, by the monotonic clock: at its last message.
@@ -318,7 +318,7 @@ impl Agents {
         // Both while the edges are locked: another update must not be overwritten.
         self.edges.send_modify(|edges| {
             update(Arc::make_mut(edges));
-            let down = edges.down().cloned().collect_set();
+            let down = edges.down().cloned().collect::<BTreeSet<_>>();
             self.down_edges.send_if_modified(|before| std::mem::replace(before, down) != *before);
         });
     }

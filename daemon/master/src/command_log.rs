@@ -3,12 +3,12 @@
 
 use drover_core::ids::AppId;
 use drover_core::job::{AttemptReport, Skipped};
-use drover_core::ordered::Collect;
 use drover_core::repair::RepairChange;
 use drover_core::reservation::ReservationChange;
 use drover_core::rollout::RolloutStep;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::Workload;
+use itertools::Itertools;
 use tracing::{debug, info};
 
 /// The message and the ids for a command.

@@ -13,7 +13,8 @@ use drover_core::ids::{FrameworkId, Role};
 use drover_core::leader::frameworks::{FrameworkCall, FrameworkEvent, NamedTask, SubscribedFrameworks};
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{LAUNCHES_MAX, Scheduler};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 

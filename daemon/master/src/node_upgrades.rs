@@ -12,8 +12,9 @@ use drover_consensus::{Consensus, Member, MemberRole};
 use drover_core::ids::AgentId;
 use drover_core::leader::upgrades::{self, Observations, Voter};
 use drover_core::node_upgrade::{Upgrade, UpgradeOrder};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::time::Millis;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -93,7 +94,7 @@ impl NodeUpgrades {
                 (agent, report)
             });
         }
-        let reports = join_all(replies).await.into_iter().collect_map();
+        let reports = join_all(replies).await.into_iter().collect::<BTreeMap<_, _>>();
         let leading_for = Millis::from_secs(leading_since.elapsed().as_secs());
         let (_, state) = self.consensus.copy();
         // The replies belong to the orders of this record.

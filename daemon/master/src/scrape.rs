@@ -9,11 +9,11 @@ use drover_consensus::{Consensus, MemberRole};
 use drover_core::agent::Reachability;
 use drover_core::job::RunState;
 use drover_core::leader::LaunchQueue;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use drover_telemetry::{Format, PROCESS, Samples, observe_process};
+use std::collections::BTreeMap;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -203,7 +203,7 @@ pub(crate) async fn count_leaders(consensus: Consensus, shutdown: CancellationTo
 
 /// A count for each label, so that it has a sample even if nothing is counted.
 fn zeros(labels: &[&'static str]) -> BTreeMap<&'static str, u32> {
-    labels.iter().map(|label| (*label, 0)).collect_map()
+    labels.iter().map(|label| (*label, 0)).collect()
 }
 
 #[cfg(test)]

@@ -12,7 +12,6 @@ use drover_consensus::tasks;
 use drover_consensus::tasks::join_all;
 use drover_consensus::{Consensus, Member, MemberRole};
 use drover_core::ids::{SecretKeyId, SecretName};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::secret::{SealedValue, SecretRef};
 use drover_core::state::ClusterState;
 use drover_pki::Credentials;
@@ -24,7 +23,9 @@ use futures_util::stream::FuturesUnordered;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -200,7 +201,7 @@ impl SecretKeys {
                     Err(why) => (StatusCode::INTERNAL_SERVER_ERROR, why),
                     Ok(()) => {
                         let keys = self.texts_of(&request.ids);
-                        let response = Exchange { keys, ids: self.known().keys.keys().cloned().collect_set() };
+                        let response = Exchange { keys, ids: self.known().keys.keys().cloned().collect() };
                         (StatusCode::OK, drover_json::to_string(&response))
                     }
                 }
@@ -345,7 +346,7 @@ impl SecretKeys {
     }
 
     fn missing(&self, state: &ClusterState) -> BTreeSet<SecretKeyId> {
-        named_keys(state).into_iter().filter(|id| !self.has(id)).collect_set()
+        named_keys(state).into_iter().filter(|id| !self.has(id)).collect()
     }
 
     fn key(&self, id: &SecretKeyId) -> Option<SealingKey> {
@@ -369,5 +370,5 @@ impl SecretKeys {
 /// The keys of the current values and of new ones. A lost key is not among them once all its values are set again.
 fn named_keys(state: &ClusterState) -> BTreeSet<SecretKeyId> {
     let of_values = state.secrets.values().filter_map(|record| Some(&record.current()?.key));
-    of_values.chain(&state.secret_key).cloned().collect_set()
+    of_values.chain(&state.secret_key).cloned().collect()
 }

@@ -12,14 +12,14 @@ use drover_consensus::Consensus;
 use drover_consensus::tasks;
 use drover_core::agent::Agent;
 use drover_core::ids::VolumeId;
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::{ClusterState, Command};
 use drover_core::table::Table;
 use drover_core::volume::Volume;
 use drover_core::volume_change::VolumeChange;
 use drover_core::volume_moves::{is_worth_another_pass, obstacle};
 use drover_core::volume_transfer::{Phase, Transfer};
-use std::collections::HashMap;
+use itertools::Itertools;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
@@ -154,7 +154,7 @@ impl VolumeTransfers {
         };
         let deletable = state.discarded.values().filter(|volume| state.agents.get(&volume.agent).is_some_and(Agent::is_up));
         let deletions = deletable.map(|volume| Work::Delete { directory: volume.id.clone() });
-        in_transfer.iter().filter_map(|id| of_transfer(state.volumes.get(id)?)).chain(deletions).collect_set()
+        in_transfer.iter().filter_map(|id| of_transfer(state.volumes.get(id)?)).chain(deletions).collect()
     }
 
     async fn carry_out(self: Arc<Self>, work: Work) {

@@ -2,8 +2,8 @@
 //! its response. The service may be of another release.
 
 use crate::error::{Error, cannot};
-use drover_ordered::BTreeMap;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::net::UnixStream;
 use std::thread;

@@ -6,7 +6,7 @@ use crate::error::{Error, cannot};
 use crate::namespace::{get, set};
 use crate::plan::{NODE_LINK, is_name};
 use crate::surroundings::Surroundings;
-use drover_ordered::BTreeMap;
+use std::collections::BTreeMap;
 use std::fs;
 
 /// The result of [`choose`], for the next process.

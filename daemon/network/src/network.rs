@@ -14,8 +14,8 @@ use crate::surroundings::{Paths, ROUTE_PROTOCOL, Surroundings, update_paths, wan
 use crate::table::Table;
 use crate::task_links::TaskLinks;
 use crate::tunnel::{Tunnel, public_key, remove_link};
-use drover_ordered::{BTreeMap, BTreeSet};
 use ipnet::Ipv4Net;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::MetadataExt;

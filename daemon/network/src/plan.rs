@@ -1,9 +1,9 @@
 //! The desired state of a node's network. Root reads it, so all text in it is checked before it becomes part of a command or a rule.
 
 use crate::error::{Error, cannot};
-use drover_ordered::{BTreeMap, BTreeSet};
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read};
 use std::net::{Ipv4Addr, SocketAddr};

@@ -7,7 +7,7 @@
 
 use crate::plan::{NODE_LINK, Plan, TUNNEL_LINK, Transport};
 use crate::table::{Set, TABLE, Table};
-use drover_ordered::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
 

@@ -12,7 +12,7 @@ use crate::programs::attempt;
 use crate::rules::identifier;
 use crate::surroundings::{Link, read_links};
 use crate::table::{Set, Table};
-use drover_ordered::BTreeMap;
+use std::collections::BTreeMap;
 use std::mem::{replace, take};
 use std::time::Instant;
 

@@ -4,9 +4,9 @@ use crate::error::Error;
 use crate::plan::{NODE_LINK, Plan, Subnet, Transport, is_name};
 use crate::programs::{ip_where_possible, parse_list, run};
 use crate::rules::NODE_TTL;
-use drover_ordered::BTreeMap;
 use ipnet::Ipv4Net;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 /// Marks drover's routes on the node. No routing daemon has this number.

@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use crate::programs::nft;
-use drover_ordered::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 /// The family and the name of the table with the rules, in the router and on the node.

@@ -7,8 +7,8 @@ use crate::plan::{Plan, ROUTER_NAMESPACE, TASK_LINK_PREFIX, TASK_NAMESPACES, lin
 use crate::programs::{ip, ip_where_possible, remove_connections};
 use crate::shortcut::Shortcut;
 use crate::surroundings::read_links;
-use drover_ordered::BTreeMap;
 use ipnet::Ipv4Net;
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;

@@ -5,7 +5,7 @@ use crate::namespace::{Namespace, has_link};
 use crate::plan::{Plan, ROUTER_NAMESPACE, TUNNEL_LINK};
 use crate::programs::{find_program, ip, run};
 use crate::surroundings::read_links;
-use drover_ordered::BTreeMap;
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;

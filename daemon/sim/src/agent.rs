@@ -13,10 +13,10 @@ use drover_core::app::KILL_GRACE_DEFAULT;
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::network::NodeNetwork;
 use drover_core::node::{AgentState, Effect, Keepalive, MasterDetector, ProbeSchedule};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::time::Millis;
 use drover_core::unit::{Assignment, Ledger, Record, UnitPatch, ledger_text};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Number of lines above which the ledger is compacted. Much lower than in a real agent, so that it happens during a run.

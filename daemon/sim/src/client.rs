@@ -20,7 +20,6 @@ use drover_core::network::ClusterNetwork;
 use drover_core::notifier::{Channel, Format, Notifier, Notify, Setting};
 use drover_core::notifier_change;
 use drover_core::one_off::{OneOffCommand, TIMEOUT_DEFAULT};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::quota::{Limit, Quota};
 use drover_core::repair::{RepairChange, RepairKind};
 use drover_core::repair_plan;
@@ -35,6 +34,7 @@ use drover_core::task;
 use drover_core::task_options::TaskOptions;
 use drover_core::time::{Millis, Timestamp};
 use drover_core::written_paths::SHARED_LABEL;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 /// A client with one request.

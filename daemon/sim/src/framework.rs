@@ -16,10 +16,10 @@ use drover_core::health::Checks;
 use drover_core::ids::{FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
 use drover_core::leader::frameworks::{FrameworkCall, FrameworkEvent};
 use drover_core::leader::offers::Offer;
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::resources::Scalars;
 use drover_core::time::Millis;
 use drover_core::variables::Variables;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// All frameworks and their streams.

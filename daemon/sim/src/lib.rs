@@ -36,7 +36,7 @@ pub use world::EPOCH;
 
 use drover_core::event::Event;
 use drover_core::ids::TaskId;
-use drover_core::ordered::BTreeMap;
+use std::collections::BTreeMap;
 
 /// An error built into the simulation on purpose, to test that the invariants detect it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

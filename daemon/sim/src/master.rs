@@ -16,11 +16,10 @@ use drover_core::ids::{AgentId, FrameworkId};
 use drover_core::leader::frameworks::FrameworkCall;
 use drover_core::leader::session::{Session, SessionInput};
 use drover_core::leader::{Decision, LaunchQueue, Scheduler};
-use drover_core::ordered::BTreeMap;
 use drover_core::outbox::Batch;
 use drover_core::state::{ClusterState, Rejection, STATE_VERSION};
 use drover_core::time::Millis;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 /// How often an agent sends a heartbeat.

@@ -9,13 +9,13 @@ pub(crate) use host::{CallId, Entry, Message, OnSynced, PersistentState, SETTING
 
 use crate::plan::Ms;
 use drover_consensus::has_majority;
-use drover_core::ordered::BTreeMap;
 use host::{Host, Process, Types};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{RaftMetrics, ReadPolicy};
 use runtime::{Executor, Instant};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 use storage::Machine;
 use tokio::sync::oneshot;

@@ -30,7 +30,6 @@ use drover_core::instance::Instance;
 use drover_core::job::Cause;
 use drover_core::leader::drains::IMMOVABLE;
 use drover_core::leader::{Decision, LaunchKey};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::resources::Scalars;
 use drover_core::scaling::ReplacementLimits;
 use drover_core::settling::{Settling, is_current};
@@ -38,6 +37,7 @@ use drover_core::state::{Applied, ClusterState, Command};
 use drover_core::task::{Task, TaskState, Workload};
 use drover_core::time::Timestamp;
 use drover_core::unit::{Ledger, LedgerTask, Phase, unit_name};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use crate::raft::Entry;

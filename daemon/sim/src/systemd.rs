@@ -4,12 +4,12 @@
 
 use drover_core::ids::TaskId;
 use drover_core::node::{CallError, Completion, Effect, StartOutcome};
-use drover_core::ordered::BTreeMap;
 use drover_core::task::Usage;
 use drover_core::time::Timestamp;
 use drover_core::unit::{
     ActiveState, FIELD_TASK, JournalResult, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitPatch, UnitPlan,
 };
+use std::collections::BTreeMap;
 
 /// Behaviour of a task's program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -20,10 +20,9 @@ use crate::systemd::{CallId, Scheduled};
 use crate::{Coverage, Failure, Mutant, Options};
 use drover_core::leader::session::SessionInput;
 use drover_core::node::{Completion, Effect};
-use drover_core::ordered::BTreeMap;
 use drover_core::time::{Now, Timestamp};
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::time::Duration;
 
 /// Wall clock at the start of each run: 2024-05-01T12:00:00Z, in milliseconds.

@@ -1,9 +1,9 @@
 //! Instances that keep their task: they are resized, or restarted by their node. The masters are lost at each step of both.
 
 use drover_core::event::EventKind;
-use drover_core::ordered::BTreeSet;
 use drover_core::task::{Task, TaskState};
 use drover_sim::{Coverage, Crash, Fault, Ms, Options, Place, Plan, Program, Request, run};
+use std::collections::BTreeSet;
 
 /// An app with one instance that writes a directory of its node.
 fn put_app(cpus_milli: u64) -> Request {

@@ -9,11 +9,11 @@ use drover_core::event::{Event, EventKind};
 use drover_core::ids::JobName;
 use drover_core::job::{Job, Run, RunState, SkipReason, Trigger};
 use drover_core::job_policies::{Missed, Overlap, Policies, RunOn};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::schedule::{self, Schedule};
 use drover_core::task::{Program, TaskState};
 use drover_core::time::{Millis, Timestamp};
 use drover_sim::{EPOCH, Fault, Ms, Options, Place, Plan, Request, run};
+use std::collections::{BTreeMap, BTreeSet};
 
 const MINUTE: Ms = 60_000;
 

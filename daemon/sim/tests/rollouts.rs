@@ -4,10 +4,10 @@
 
 use drover_core::event::EventKind;
 use drover_core::ids::TaskId;
-use drover_core::ordered::BTreeMap;
 use drover_core::rollout::RolloutPolicy;
 use drover_core::time::Millis;
 use drover_sim::{Crash, Fault, Ms, Mutant, Options, Place, Plan, Program, Release, Report, Request, RolloutAction, run};
+use std::collections::BTreeMap;
 
 /// When the first act starts. Release 0 is up by then.
 const START: Ms = 15_000;

@@ -4,9 +4,8 @@ mod tree;
 
 pub use tree::{Counters, Process, Tree};
 
-use drover_core::ordered::{BTreeSet, Collect};
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -18,7 +17,7 @@ pub fn enforced_controllers(manager_cgroup: Option<&Path>) -> BTreeSet<String> {
     let directory = manager_cgroup.map_or(PathBuf::from(ROOT), |path| Path::new(ROOT).join(path));
     // The hierarchy of version 1 has no such file. In a hybrid setup it lists the controllers that version 1 does not use.
     let Ok(text) = std::fs::read_to_string(directory.join("cgroup.controllers")) else { return BTreeSet::new() };
-    text.split_whitespace().map(str::to_owned).collect_set()
+    text.split_whitespace().map(str::to_owned).collect()
 }
 
 /// Detects failed forks, which exceed `TasksMax=` of a unit. The counters of a control group cannot be read after its last

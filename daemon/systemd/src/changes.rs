@@ -5,10 +5,9 @@
 
 use crate::names::{SYSTEMD, may_be_own_unit, may_be_task_unit, unit_of};
 use crate::value::{self, Properties};
-use drover_core::ordered::BTreeMap;
 use drover_core::unit::{ActiveState, UnitPatch};
 use futures_util::{Stream, StreamExt};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, mpsc};
 use zbus::message::Message;

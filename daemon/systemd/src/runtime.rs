@@ -4,9 +4,9 @@
 //! An environment file is written before its unit is started. systemd reads it then, and again when an operator restarts the
 //! unit. It is removed with the task.
 
-use drover_core::ordered::BTreeSet;
 use drover_core::sandbox::{KEPT_OF_SYSTEMD, NOTIFY_SOCKET};
 use drover_core::unit::{EnvironmentFile, NodeFacts, SKELETON};
+use std::collections::BTreeSet;
 use std::fs::{DirBuilder, OpenOptions, Permissions, create_dir_all, read_dir, remove_file, set_permissions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};

@@ -5,8 +5,8 @@
 //!
 //! [`ContentsPlan::covers`]: drover_core::unit::ContentsPlan::covers
 
-use drover_core::ordered::BTreeSet;
 use drover_core::unit::{FILES_COVERS, FILES_NODE, FILES_VIEW};
+use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};

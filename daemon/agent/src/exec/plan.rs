@@ -3,10 +3,10 @@
 use crate::companion::{Companion, RunningTask};
 use drover_api::exec::{NodeExec, Open};
 use drover_core::container::Network;
-use drover_core::ordered::Collect;
 use drover_core::sandbox::has_private_network;
 use drover_core::task::Program;
 use drover_core::unit::{LedgerTask, NodeFacts, ObservedUnit, Phase, PropertyValue, container_name};
+use itertools::Itertools;
 use std::net::IpAddr;
 
 /// A unit has the task's limit of memory, but at least this, because it also runs droverd and a shell.

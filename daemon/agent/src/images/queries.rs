@@ -8,10 +8,11 @@ use drover_api::agent::NodeReply;
 use drover_api::drover::{self as api, ApiVersion, ImageOperation, Time};
 use drover_core::ids::TaskId;
 use drover_core::node::FetchOutcome;
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::unit::{Ledger, download_unit_name, plan_requested_pull, pull_unit_name};
 use drover_images::{Listed, Reference, Store};
 use drover_systemd::Systemd;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 use tracing::info;
@@ -104,7 +105,7 @@ impl Images {
         let node = &self.0.node;
         let digests = || {
             let all = background::block_in_place(|| stored(node)).map_err(|error| format!("{error:#}"))?;
-            Ok::<BTreeSet<String>, String>(all.iter().map(|listed| listed.digest.to_string()).collect_set())
+            Ok::<BTreeSet<String>, String>(all.iter().map(|listed| listed.digest.to_string()).collect::<BTreeSet<_>>())
         };
         let before = digests()?;
         if before.is_empty() {

@@ -1,8 +1,8 @@
 //! The state of the pulls and prunes that operators have requested, and the progress of any pull.
 
 use drover_api::drover::{ImageOperation, PullProgress};
-use drover_core::ordered::Collect;
 use drover_images::Progress;
+use itertools::Itertools;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -10,13 +10,13 @@ use crate::{background, programs, services_file};
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::network::NodeNetwork;
 use drover_core::node::FetchOutcome;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::services::{Services, ServicesRevision};
 use drover_core::task::TaskSpec;
 use drover_core::unit::{NodeFacts, container_name};
 use drover_network::{Plan, ROUTER_NAMESPACE, Status};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -136,7 +136,9 @@ impl Keeper {
             status.problem.get_or_insert(format!("cannot write the resolv.conf of a task: {error}"));
         }
         let named = tasks.iter().filter(|(_, spec)| spec.uses_cluster_resolver() && written.is_ok());
-        let outcomes = named.filter_map(|(task, spec)| Some((task.clone(), self.outcome(task, spec, &status)?))).collect_map();
+        let outcomes = named
+            .filter_map(|(task, spec)| Some((task.clone(), self.outcome(task, spec, &status)?)))
+            .collect::<BTreeMap<_, _>>();
         let reached = Reached { mtu: status.mtu, report: self.report(status), outcomes };
         self.reached.send_if_modified(|known| std::mem::replace(known, reached) != *known);
         self.resolv_confs.heal_mounts(tasks, systemd).await;

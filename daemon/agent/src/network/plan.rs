@@ -6,12 +6,13 @@
 use drover_core::container::PortMapping;
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::network::{self, Scope};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::services::Services;
 use drover_core::task::TaskSpec;
 use drover_core::unit::{container_name, slice_of};
 use drover_network::{Peer, Plan, Protocol, PublishedPort, Subnet, Task, Transport};
 use drover_systemd::cgroup::group_of_slice;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -49,7 +50,7 @@ pub(super) fn plan(
         },
         mtu: settings.mtu,
         is_behind_nat: services.nodes.get(own).and_then(|node| node.peer.as_ref()?.endpoint).is_some(),
-        peers: peers.collect_map(),
+        peers: peers.collect(),
         tasks: BTreeMap::new(),
         control_groups: [(control_group(task_slice), BTreeSet::new())].into(),
         reachable: BTreeMap::new(),
@@ -93,7 +94,7 @@ fn published(mapping: &PortMapping) -> impl Iterator<Item = PublishedPort> {
 fn audiences(scope: &Scope) -> BTreeSet<String> {
     let text = scope.as_str();
     let around = text.match_indices('/').map(|(at, _)| &text[..at]).filter(|path| !path.is_empty());
-    around.chain(["/", text]).map(str::to_owned).chain([zone(scope)]).collect_set()
+    around.chain(["/", text]).map(str::to_owned).chain([zone(scope)]).collect()
 }
 
 fn zone(scope: &Scope) -> String {

@@ -2,12 +2,12 @@
 
 use super::plan::Tasks;
 use drover_core::ids::TaskId;
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::services::resolv_conf;
 use drover_core::task::TaskSpec;
 use drover_core::unit::{NAMES, NAMES_FILES, RESOLV_CONF, UnitPlan, mounted_resolv_conf, names_directory, unit_name};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
+use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
 use std::net::Ipv4Addr;
@@ -58,7 +58,7 @@ impl ResolvConfs {
         }
         if self.has_unused {
             let needed: BTreeSet<PathBuf> =
-                self.written.iter().map(|task| PathBuf::from(names_directory(task, &self.runtime))).collect_set();
+                self.written.iter().map(|task| PathBuf::from(names_directory(task, &self.runtime))).collect();
             let all = Path::new(&self.runtime).join(NAMES).read_dir().into_iter().flatten().flatten();
             all.map(|entry| entry.path()).filter(|path| !needed.contains(path)).try_for_each(fs::remove_dir_all)?;
             self.has_unused = false;

@@ -2,8 +2,8 @@
 //! is in the node's namespace, where it reaches the node's name servers.
 
 use super::daemons::{Daemon, after_router, identity, named, service};
-use drover_core::ordered::Collect;
 use drover_core::unit::PropertyValue;
+use itertools::Itertools;
 use std::net::Ipv4Addr;
 use std::path::Path;
 

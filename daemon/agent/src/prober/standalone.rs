@@ -3,11 +3,11 @@
 use super::Prober;
 use drover_core::health::{AddressKind, Checks, Endpoint, Health, HealthCheck, HttpRequest, PortRef, Probe};
 use drover_core::ids::{AppId, TaskId};
-use drover_core::ordered::BTreeMap;
 use drover_core::permissions::Permissions;
 use drover_core::task::{Program, Reason, TaskSpec, TaskState, TaskStatus, Workload};
 use drover_core::time::{Millis, Timestamp};
 use drover_core::unit::{Ledger, LedgerTask, NodeFacts, Phase};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
 use tokio::sync::watch;

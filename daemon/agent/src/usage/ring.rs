@@ -134,8 +134,8 @@ impl<const N: usize> Mean<N> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ordered::BTreeMap;
     use proptest::prelude::*;
+    use std::collections::BTreeMap;
 
     const STEP: u64 = 10;
     const MOST: usize = 6;

@@ -3,8 +3,8 @@
 use super::tree::walk_tree;
 use drover_api::agent::VolumeUsage;
 use drover_core::ids::VolumeId;
-use drover_core::ordered::{Collect, Order};
 use drover_core::unit::is_volume_id;
+use itertools::Itertools;
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::Path;
@@ -51,7 +51,7 @@ impl Meter {
             }
         }
         let mut all = self.0.iter().filter_map(|(id, last)| Some((id.clone(), last.usage?))).collect_vec();
-        all.order_by(|a, b| a.0.cmp(&b.0));
+        all.sort_by(|a, b| a.0.cmp(&b.0));
         all
     }
 }

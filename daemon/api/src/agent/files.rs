@@ -1,7 +1,7 @@
 //! The files in the sandbox of a task, as its agent describes them to the leader.
 
 use data_encoding::BASE64;
-use drover_core::ordered::Collect;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
 /// Most bytes of a file in one [`FilePage`].

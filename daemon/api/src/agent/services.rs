@@ -1,8 +1,8 @@
 //! Service changes in the form in which they are sent. Thousands of agents get the same ones, so they are encoded once.
 
-use drover_core::ordered::Collect;
 use drover_core::services::ServiceChange;
 use drover_json::Encoded;
+use itertools::Itertools;
 use serde::Serialize;
 use std::sync::Arc;
 

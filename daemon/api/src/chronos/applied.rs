@@ -7,10 +7,10 @@ use crate::read::{Dialect, Reading};
 use crate::template::network::NetworkMode;
 use drover_core::ids::JobName;
 use drover_core::job::Job;
-use drover_core::ordered::BTreeSet;
 use drover_core::state::ClusterVersion;
 use drover_core::time::Timestamp;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// A job in a file.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use crate::template::network::{CLUSTER_NETWORK, NetworkMode};
 use crate::template::secrets::RefView;
 use drover_core::container::{ContainerOptions, HostVolume, Network};
 use drover_core::image::{Container, ContainerKind, ImageSource};
-use drover_core::ordered::Collect;
 use drover_core::task_options::TaskOptions;
+use itertools::Itertools;
 use serde::Serialize;
 
 /// Reads a container, without its network.

@@ -12,14 +12,15 @@ use drover_core::ids::{GroupId, JobName};
 use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger};
 use drover_core::job_policies::{Policies, SCHEDULES_MAX};
 use drover_core::kernel_limits::{self, TooLarge};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::Scalars;
 use drover_core::run_spec::largest_spec;
 use drover_core::schedule::{self, Part, Schedule};
 use drover_core::task_options::TaskOptions;
 use drover_core::time::{Millis, Timestamp};
 use drover_core::{sandbox, store_paths};
+use itertools::Itertools;
 use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Schedule of a job that is posted without one: once, immediately.
 pub const SCHEDULE_WHEN_MISSING: &str = "R1//PT24H";

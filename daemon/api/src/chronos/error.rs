@@ -2,7 +2,7 @@
 //! and list all validation errors with their paths.
 
 use drover_core::job_change::JobChangeError;
-use drover_core::ordered::Collect;
+use itertools::Itertools;
 use serde_json::{Value, json};
 
 pub use crate::validation::ValidationErrors;

@@ -8,8 +8,8 @@ use drover_core::container::Network;
 use drover_core::ids::GroupId;
 use drover_core::image::Container;
 use drover_core::network::ClusterNetwork;
-use drover_core::ordered::BTreeMap;
 use drover_core::task_options::TaskOptions;
+use std::collections::BTreeMap;
 
 /// Sets the network of the job `at`, and validates its container. `before`: the network of the job that it replaces.
 pub(super) fn read(

@@ -10,10 +10,11 @@ use drover_core::job::{Job, Trigger};
 use drover_core::job_policies::{
     LATENESS_MIN, MISSED_MAX, Missed, Overlap, POOL_NAME_BYTES_MAX, POOLS_MAX, Policies, RunOn, SPREAD_MAX,
 };
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::time::Millis;
+use itertools::Itertools;
 use serde::Serialize;
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// The words of each choice, the default first. `None` is `concurrent`.
 const MISSED: [(&str, Missed); 3] = [("latest", Missed::Latest), ("skip", Missed::Skip), ("all", Missed::All)];
@@ -202,7 +203,7 @@ fn pools(at: &JsonField<'_>, errors: &mut ValidationErrors) -> BTreeMap<String, 
         }
         Some((name.to_owned(), limit.whole(errors, 1..=COUNT_MAX)?))
     };
-    entries.into_iter().filter_map(pool).collect_map()
+    entries.into_iter().filter_map(pool).collect()
 }
 
 fn choice<T: Copy>(at: &JsonField<'_>, all: &[(&str, T)], errors: &mut ValidationErrors) -> Option<T> {

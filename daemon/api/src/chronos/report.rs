@@ -4,14 +4,15 @@ use super::shown;
 use drover_core::ids::JobName;
 use drover_core::job::{Run, RunState, Trigger};
 use drover_core::job_change::parents_of;
-use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::run_spec::task_id;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::task::TaskState;
 use drover_core::time::{Millis, Timestamp};
+use itertools::Itertools;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// Returns the times of a job's newest successful runs, from queueing to exit, in milliseconds.
@@ -106,7 +107,7 @@ pub fn summary(state: &ClusterState) -> Summary<'_> {
 /// Statistics and runs of a job, newest first.
 pub fn stat(state: &ClusterState, entry: &JobEntry, durations: Durations<'_>) -> Stat {
     let mut live: Vec<&Run> = state.runs_of_job(&entry.job.name).collect_vec();
-    live.order_by_key(|run| Reverse(run.queued_at));
+    live.sort_by_key(|run| Reverse(run.queued_at));
     let finished = entry.record.history.iter().rev();
     Stat {
         histogram: Histogram::of(durations(entry)),
@@ -130,7 +131,7 @@ pub fn percentile<'a>(state: &'a ClusterState, which: &str, durations: Durations
         Some(Percentile { job_name_label: entry.job.name.as_str(), time })
     };
     let mut lines: Vec<Percentile<'_>> = state.jobs.values().filter_map(line).collect_vec();
-    lines.order_by(|a, b| b.time.total_cmp(&a.time));
+    lines.sort_by(|a, b| b.time.total_cmp(&a.time));
     lines
 }
 
@@ -170,7 +171,7 @@ pub fn graph_csv(state: &ClusterState) -> String {
 
 /// The graph in Graphviz' format.
 pub fn graph_dot(state: &ClusterState) -> String {
-    let numbers: BTreeMap<&JobName, usize> = state.jobs.keys().zip(1..).collect_map();
+    let numbers: BTreeMap<&JobName, usize> = state.jobs.keys().zip(1..).collect();
     let mut text = String::from("digraph G {\n");
     for (name, number) in &numbers {
         writeln!(text, "  {number} [ label=\"{name}\" ];").expect("writing to text");
@@ -223,7 +224,7 @@ fn current_state(runs: &[&Run]) -> String {
 impl Histogram {
     fn of(times: Vec<u64>) -> Self {
         let mut times: Vec<f64> = times.into_iter().map(|time| time as f64).collect();
-        times.order_by(f64::total_cmp);
+        times.sort_by(f64::total_cmp);
         let mean = if times.is_empty() { 0.0 } else { times.iter().sum::<f64>() / times.len() as f64 };
         Self {
             p75: quantile(&times, 0.75),

@@ -11,13 +11,14 @@ use crate::template::secrets::RefView;
 use crate::units::period;
 use drover_core::app::Operator;
 use drover_core::job::{EPSILON_DEFAULT, Job, RETRY_DELAY_DEFAULT, Trigger};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::run_spec::without_arguments;
 use drover_core::runs::rewritten_schedule;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::task::Program;
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// The version of Chronos' API that a client uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -152,7 +153,7 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
             .secret_env
             .iter()
             .map(|(name, secret)| (name.as_str(), RefView { secret: secret.name.as_str() }))
-            .collect_map(),
+            .collect(),
         arguments: &job.arguments,
         high_priority: job.high_priority,
         run_as_user: job.user.as_deref().unwrap_or_default(),

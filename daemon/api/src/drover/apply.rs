@@ -2,10 +2,11 @@
 
 use super::{ApiVersion, Time, ValidationError};
 use crate::{chronos, notifier, v2};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// Default of `[master.limits] proposal`: the largest [`ApplyRequest`] that masters accept, in bytes.
 pub const APPLY_BYTES_DEFAULT: usize = 16 << 20;

@@ -1,9 +1,10 @@
 //! The cluster as a whole: its status, nodes, masters and join tokens.
 
 use super::{ApiVersion, ListCounts, NodeCordon, Pressure, Time, Use, Warning, is_zero};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::{agent, resources};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 /// Response of `GET /status`.
@@ -381,7 +382,7 @@ impl Resources {
             resources::CustomValue::Ranges(ranges) => CustomAmount::Items(range_texts(ranges)),
             resources::CustomValue::Set(items) => CustomAmount::Items(items.iter().cloned().collect_vec()),
         };
-        self.custom = custom.iter().map(|(name, value)| (name.to_string(), amount(value))).collect_map();
+        self.custom = custom.iter().map(|(name, value)| (name.to_string(), amount(value))).collect();
         self
     }
 

@@ -5,11 +5,11 @@ use super::{ApiVersion, NodeState, Run, RunState, Skipped, TaskHealth, TaskState
 use drover_core::event::EventKind;
 use drover_core::exec::ExecUse;
 use drover_core::ids::FrameworkId;
-use drover_core::ordered::Collect;
 use drover_core::task;
 use drover_core::volume::VolumeOwner;
 use drover_core::volume_change::VolumeEvent;
 use drover_core::volume_transfer::Phase;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
 /// An event.

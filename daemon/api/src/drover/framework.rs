@@ -1,8 +1,8 @@
 //! Registered frameworks, and the resources that they are offered.
 
 use super::{ApiVersion, Resources, Time};
-use drover_core::ordered::BTreeMap;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Response of `GET /frameworks`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

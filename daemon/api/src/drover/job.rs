@@ -1,8 +1,8 @@
 //! Jobs in lists, and their runs.
 
 use super::{ApiVersion, ExitStatus, ListCounts, Repair, RepairKind, TaskState, Time};
-use drover_core::ordered::Collect;
 use drover_core::{job, run_spec, task};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
 /// Response of `GET /jobs`.

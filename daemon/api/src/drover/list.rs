@@ -1,7 +1,7 @@
 //! Counters that all lists have.
 
-use drover_core::ordered::BTreeMap;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Number of items in a list, of which a response may contain only a part. All zero if the responding master is too old to send
 /// them.

@@ -1,8 +1,8 @@
 //! Lines of `/logs`: the journal entries of tasks, merged from all nodes.
 
 use super::{ExitStatus, TaskState, Time};
-use drover_core::ordered::BTreeMap;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Body of `POST /logs`: the position after which to continue. With many nodes it would not fit into a URL.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

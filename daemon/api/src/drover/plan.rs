@@ -2,9 +2,10 @@
 
 use super::file::FileChange;
 use super::{ApiVersion, SubjectKind};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Response of `POST /plan`. The request changes nothing.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -151,7 +152,7 @@ fn parts(change: &FieldChange) -> Option<Vec<FieldChange>> {
 }
 
 fn compare(mut before: BTreeMap<String, Value>, mut after: BTreeMap<String, Value>) -> Vec<FieldChange> {
-    let paths: BTreeSet<String> = before.keys().chain(after.keys()).cloned().collect_set();
+    let paths: BTreeSet<String> = before.keys().chain(after.keys()).cloned().collect();
     let change = |path: String| {
         let (before, after) = (before.remove(&path), after.remove(&path));
         (before != after).then_some(FieldChange { path, before, after, parts: Vec::new() })

@@ -5,9 +5,9 @@
 
 use super::{ApiVersion, Time};
 use drover_core::ids::JobName;
-use drover_core::ordered::Collect;
 use drover_core::repair::{self, RepairEnd};
 use drover_core::state::ClusterState;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
 /// Request to continue a chain from what failed. An empty body means `{}`.

@@ -3,11 +3,11 @@
 use super::{ApiVersion, Resources, ValidationError};
 use crate::quota;
 use drover_core::ids;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::quota::{Limit, Quota, QuotaResource};
 use drover_core::resources::{ResourceName, Scalars};
 use drover_core::role_change::{RoleChange, RoleField};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Response of `GET /roles`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -125,7 +125,7 @@ impl From<Limit> for QuotaAmounts {
             mem_bytes: limit.mem_bytes,
             disk_bytes: limit.disk_bytes,
             gpus: limit.gpus,
-            custom: limit.custom_milli.iter().map(|(name, milli)| (name.to_string(), *milli as f64 / 1000.0)).collect_map(),
+            custom: limit.custom_milli.iter().map(|(name, milli)| (name.to_string(), *milli as f64 / 1000.0)).collect(),
         }
     }
 }

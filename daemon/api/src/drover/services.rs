@@ -2,11 +2,12 @@
 
 use super::ApiVersion;
 use drover_core::ids::{AgentId, AppId, TaskId};
-use drover_core::ordered::{BTreeMap, Collect, PushAll};
 use drover_core::services::{
     InstanceState, RoutingError, Service, ServiceChange, ServiceInstance, ServicePort, Services, Target,
 };
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -144,7 +145,7 @@ pub fn targets(services: &Services, filter: &TargetFilter) -> Vec<TargetGroup> {
             let instances =
                 service.instances.iter().filter(|(_, instance)| port.is_some() || instance.cluster_address().is_some());
             let instances = instances.filter(|(_, instance)| !filter.is_ready || instance.state == InstanceState::Ready);
-            groups.push_all(instances.filter_map(|instance| target(app, app_labels, at, port, instance)));
+            groups.extend(instances.filter_map(|instance| target(app, app_labels, at, port, instance)));
         }
     }
     groups

@@ -1,8 +1,8 @@
 //! Past, current and future runs in a time span.
 
 use super::{ApiVersion, Run, Time};
-use drover_core::ordered::BTreeMap;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Response of `GET /runs`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,8 +2,8 @@
 
 use super::{ApiVersion, Time};
 use drover_core::node_upgrade::{self as record, BootState, Reboot};
-use drover_core::ordered::BTreeMap;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Request to upgrade nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

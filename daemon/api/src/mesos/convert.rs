@@ -25,10 +25,11 @@ pub use task::task_info;
 use super::messages as wire;
 use drover_core::framework::{Capability, FrameworkInfo};
 use drover_core::ids::{FrameworkId, FrameworkTaskId, Role};
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::sandbox;
 use drover_core::time::Millis;
+use itertools::Itertools;
 use prost::Message as _;
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 const NOT_SUPPORTED: &str = "is not supported";
@@ -64,7 +65,7 @@ pub fn framework_info(info: &wire::FrameworkInfo) -> Result<FrameworkInfo, Strin
         errors.0.extend(sandbox::check_user(&info.user).map(|error| format!("user {}", error.why)));
     }
     let capabilities: BTreeSet<Capability> =
-        info.capabilities.iter().filter_map(|capability| supported(capability.r#type())).collect_set();
+        info.capabilities.iter().filter_map(|capability| supported(capability.r#type())).collect();
     let is_multi_role = capabilities.contains(&Capability::MultiRole);
     errors.add_if(is_multi_role && info.role.is_some(), "role", "must not be set with the capability MULTI_ROLE; use 'roles'");
     errors.add_if(!is_multi_role && !info.roles.is_empty(), "roles", "must not be set without the capability MULTI_ROLE");
@@ -72,7 +73,7 @@ pub fn framework_info(info: &wire::FrameworkInfo) -> Result<FrameworkInfo, Strin
     for name in names.iter().filter(|name| Role::parse(name).is_err()) {
         errors.add("roles", format_args!("must be valid; {name:?} is not"));
     }
-    let roles: BTreeSet<Role> = names.iter().map(|name| Role::new(*name)).collect_set();
+    let roles: BTreeSet<Role> = names.iter().map(|name| Role::new(*name)).collect();
     errors.add_if(roles.len() < names.len(), "roles", "must not contain a role twice");
     errors.add_if(roles.len() > ROLES_MAX, "roles", "must not be more than 100");
     let failover_timeout = errors.check("failover_timeout", duration(info.failover_timeout())).unwrap_or_default();

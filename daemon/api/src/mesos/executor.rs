@@ -12,9 +12,10 @@ use drover_core::framework::EXECUTOR_DATA_BYTES_MAX;
 use drover_core::health::cut;
 use drover_core::ids::{AgentId, FrameworkTaskId};
 use drover_core::node::ExecutorStatus;
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::task::{ExecutorPart, ExecutorUpdate, TaskSpec, Workload};
+use itertools::Itertools;
 use prost::{DecodeError, Message as _};
+use std::collections::BTreeSet;
 
 /// Maximum length of the message of a status, in bytes. A longer one is cut.
 const MESSAGE_BYTES_MAX: usize = 4096;
@@ -61,7 +62,7 @@ pub fn request(call: &Call) -> Result<Request, String> {
             // An invalid one was refused when it was sent alone. Many executors exit if they cannot subscribe.
             let updates = subscribe.unacknowledged_updates.iter();
             let updates = updates.filter_map(|update| read_update(update, &call.executor_id).ok());
-            Ok(Request::Subscribe { tasks: tasks.collect_set(), updates: updates.collect_vec() })
+            Ok(Request::Subscribe { tasks: tasks.collect(), updates: updates.collect_vec() })
         }
         CallType::Update => {
             let update = call.update.as_ref().ok_or_else(|| missing("update"))?;

@@ -28,11 +28,12 @@ pub use task::task_id;
 use agent::{Agent, AgentDetails, AgentSummary, registered_agents};
 use cluster::{Empty, seconds};
 use drover_core::ids::FrameworkId;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::ClusterState;
 use framework::{Framework, FrameworkSummary, frameworks_with_tasks};
+use itertools::Itertools;
 use role::list_roles;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use task::TaskList;
 use v1::message::One;
 
@@ -169,5 +170,5 @@ pub fn flags(server: &ServerInfo) -> impl Serialize {
 fn list_flags(server: &ServerInfo) -> BTreeMap<&'static str, String> {
     let master = &server.master;
     let cluster = server.cluster_name.iter().map(|name| ("cluster", name.clone()));
-    cluster.chain([("hostname", master.name.clone()), ("port", master.port.to_string())]).collect_map()
+    cluster.chain([("hostname", master.name.clone()), ("port", master.port.to_string())]).collect()
 }

@@ -4,9 +4,9 @@
 #![allow(dead_code, reason = "only the schemas of these types are used")]
 
 use crate::{chronos, drover, v2};
-use drover_core::ordered::BTreeMap;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 macro_rules! inline_schemas {
     ($($type:ty => $schema:tt,)*) => {$(

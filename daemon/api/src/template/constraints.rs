@@ -4,7 +4,7 @@ use crate::read::JsonField;
 use crate::validation::ValidationErrors;
 use drover_core::app::{Constraint, Operator};
 use drover_core::constraint;
-use drover_core::ordered::Collect;
+use itertools::Itertools;
 
 /// Most constraints of an app or job. Each may be a regular expression, which takes milliseconds to compile.
 const CONSTRAINTS_MAX: usize = 100;

@@ -4,8 +4,8 @@ use crate::read::JsonField;
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
 use drover_core::download::{DOWNLOADS_MAX, Download, DownloadPart};
-use drover_core::ordered::Collect;
 use drover_core::task_options::TaskOptions;
+use itertools::Itertools;
 use serde::Serialize;
 
 /// A download as it is returned.

@@ -8,11 +8,12 @@ use crate::validation::ValidationErrors;
 use drover_core::file::{FileContent, PATH_BYTES_MAX, TaskFile};
 use drover_core::ids::ContentHash;
 use drover_core::image::Container;
-use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::permissions::is_within;
 use drover_core::task_options::TaskOptions;
 use drover_core::unit::check_file_path;
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// Longest name of a file or directory in Linux, in bytes.
 const NAME_BYTES_MAX: usize = 255;
@@ -48,7 +49,7 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     let items = at.list_up_to(FILES_MAX, errors)?;
     let mut files: Vec<TaskFile> = items.iter().filter_map(|item| read_file(item, &mut sum, errors)).collect_vec();
     check_sum(sum).unwrap_or_else(|why| at.error(errors, why));
-    files.order_by(|a, b| a.path.cmp(&b.path));
+    files.sort_by(|a, b| a.path.cmp(&b.path));
     Some(files)
 }
 

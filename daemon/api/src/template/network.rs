@@ -7,9 +7,9 @@ use drover_core::feature::Feature;
 use drover_core::ids::GroupId;
 use drover_core::image::Container;
 use drover_core::network::{ClusterNetwork, REACHABLE_FROM_MAX, Scope};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::sandbox;
 use drover_core::task_options::TaskOptions;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the cluster network, for the APIs in which networks have names. In a request, every name means it.
 pub(crate) const CLUSTER_NETWORK: &str = "cluster";
@@ -80,7 +80,7 @@ pub(crate) const NEEDS_IMAGE: &str = "must be cluster or host: only a task with 
 pub(crate) fn read_reachable_from(at: &JsonField<'_>, group: &GroupId, errors: &mut ValidationErrors) -> Option<Vec<Scope>> {
     let items = at.list_up_to(REACHABLE_FROM_MAX, errors)?;
     let read = |item: &JsonField<'_>| Scope::resolve(item.text(errors)?, group).map_err(|bad| item.error(errors, bad.0)).ok();
-    Some(items.iter().filter_map(read).collect_set().into_iter().collect())
+    Some(items.iter().filter_map(read).collect::<BTreeSet<_>>().into_iter().collect())
 }
 
 /// Sets who may reach the app or job at `path`, and rejects what its `network` excludes.

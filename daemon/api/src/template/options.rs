@@ -10,8 +10,8 @@ use crate::validation::ValidationErrors;
 use drover_core::app::App;
 use drover_core::ids::GroupId;
 use drover_core::network::Scope;
-use drover_core::ordered::Collect;
 use drover_core::task_options::TaskOptions;
+use itertools::Itertools;
 use serde::Serialize;
 
 /// `at` is the app or job.

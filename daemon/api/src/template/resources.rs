@@ -3,11 +3,12 @@
 use crate::read::JsonField;
 use crate::validation::ValidationErrors;
 use drover_core::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resource_limits::{ResourceLimits, UNLIMITED};
 use drover_core::resources::Scalars;
 use drover_core::task_options::TaskOptions;
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// Most CPUs of a task.
 pub(crate) const CPUS_MAX: f64 = 1_000_000.0;

@@ -6,9 +6,9 @@ use crate::read::{JsonField, SecretScope};
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
 use drover_core::ids::{GroupId, SecretName};
-use drover_core::ordered::BTreeMap;
 use drover_core::secret::SecretRef;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// The permissions of a file with a secret, unless the definition sets others.
 pub(crate) const FILE_MODE: u32 = 0o400;

@@ -6,11 +6,11 @@ use crate::units;
 use crate::validation::ValidationErrors;
 use drover_core::ids::{GroupId, JobName};
 use drover_core::image::Container;
-use drover_core::ordered::Collect;
 use drover_core::permissions::{is_within, overlaps};
 use drover_core::sidecar::Mount;
 use drover_core::unit::check_volume_path;
 use drover_core::volume::{REQUESTS_MAX, VolumeOwner, VolumeRequest};
+use itertools::Itertools;
 use serde::Serialize;
 use serde_json::Value;
 

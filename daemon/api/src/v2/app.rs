@@ -20,13 +20,14 @@ use crate::template::secrets::ValueView;
 use drover_core::app::{self, KillSelection};
 use drover_core::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
 use drover_core::instance::Instance;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::Scalars;
 use drover_core::settling::{self, Settling};
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::{Program, TaskFailure, TaskState};
 use drover_core::time::{Millis, Timestamp};
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An app as it is returned.
 #[derive(Debug, Clone, Serialize)]

@@ -11,11 +11,12 @@ use drover_core::health::{
 };
 use drover_core::ids::{AppId, TaskId};
 use drover_core::kernel_limits;
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::ClusterState;
 use drover_core::task;
 use drover_core::time::Millis;
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 /// Most health checks of one app.
 const CHECKS_MAX: usize = 10;
@@ -140,14 +141,14 @@ fn readiness_check(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
         errors.push(&format!("{}/timeoutSeconds", at.path), "must be less than 'intervalSeconds'");
     }
     let ready_codes = match at.get("httpStatusCodesForReady") {
-        None => std::iter::once(200).collect_set(),
+        None => std::iter::once(200).collect::<BTreeSet<_>>(),
         Some(codes) => {
             let items = codes.list(errors).unwrap_or_default();
             if items.is_empty() {
                 codes.error(errors, "must have at least one status code");
             }
             let code = |item: &JsonField<'_>| item.whole(errors, 100..=999).and_then(|code| u16::try_from(code).ok());
-            items.iter().filter_map(code).collect_set()
+            items.iter().filter_map(code).collect::<BTreeSet<_>>()
         }
     };
     Some(ReadinessCheck {

@@ -12,9 +12,9 @@ use crate::template::secrets::RefView;
 use drover_core::app::App;
 use drover_core::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network};
 use drover_core::image::{Container, ContainerKind, ImageSource};
-use drover_core::ordered::Collect;
 use drover_core::task::TaskSpec;
 use drover_core::unit::check_paths_of_node;
+use itertools::Itertools;
 use serde::Serialize;
 
 /// Members that are only accepted if they are blank, with the reason.

@@ -18,7 +18,6 @@ use drover_core::ids::{AppId, GroupId, Role};
 use drover_core::kernel_limits::TooLarge;
 use drover_core::notifier::Notify;
 use drover_core::one_off::OneOffCommand;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::rollout::RolloutPolicy;
 use drover_core::route::Route;
 use drover_core::services::ServiceDefinition;
@@ -28,7 +27,9 @@ use drover_core::task::Program;
 use drover_core::time::{Millis, Timestamp};
 use drover_core::volume::{VolumeOwner, VolumeRequest};
 use drover_core::{app_spec, kernel_limits, sandbox, store_paths};
+use itertools::Itertools;
 use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Most instances of one app.
 pub const INSTANCES_MAX: u32 = 100_000;

@@ -4,9 +4,10 @@ use super::Time;
 use super::checks::{self, ReadinessCheckResult};
 use drover_core::deployment::{Action, ActionKind, Deployment};
 use drover_core::ids::{AppId, DeploymentId};
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::ClusterState;
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 /// An item of `/v2/deployments`.
 #[derive(Debug, Clone, Serialize)]

@@ -9,9 +9,9 @@ use super::task::{addresses, app_and_version};
 use drover_core::deployment::{ActionKind, Deployment};
 use drover_core::event::{Event, EventKind};
 use drover_core::health::Health;
-use drover_core::ordered::Collect;
 use drover_core::task::{Task, TaskState};
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use serde_json::{Value, json};
 
 /// The first event of a stream, which describes the client: type and data.

@@ -5,8 +5,9 @@ use crate::read::JsonField;
 use crate::template::read_seconds;
 use drover_core::app::{KillSelection, PortDefinition, UnreachableStrategy, UpgradeStrategy};
 use drover_core::ids::Role;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::time::Millis;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Members for custom executors, which apps do not have. They are accepted if they are blank.
 pub(crate) const UNSUPPORTED: [&str; 1] = ["executorResources"];
@@ -179,7 +180,7 @@ pub(super) fn accepted_roles(at: &JsonField<'_>, errors: &mut ValidationErrors) 
     if items.is_empty() {
         at.error(errors, "must not be empty: leave it out to accept any");
     }
-    Some(items.iter().filter_map(|item| role(item, errors)).collect_set())
+    Some(items.iter().filter_map(|item| role(item, errors)).collect::<BTreeSet<_>>())
 }
 
 /// Removes the accepted roles whose resources an app with the role `own` is never offered. If none remains, it accepts unreserved

@@ -6,10 +6,11 @@ use super::deployment::Step;
 use super::embed::Embed;
 use drover_core::group::Member;
 use drover_core::ids::{AppId, GroupId};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// A group as it is returned.
 #[derive(Debug, Clone, Serialize)]

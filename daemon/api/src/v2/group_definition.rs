@@ -9,12 +9,12 @@ use drover_core::app::App;
 use drover_core::group::{DEPENDENCIES_MAX, GROUPS_MAX};
 use drover_core::group_change::{GroupEdit, Outline};
 use drover_core::ids::{AppId, GroupId};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::permissions::is_within;
 use drover_core::state::ClusterState;
 use drover_core::state::ClusterVersion;
 use drover_core::time::Timestamp;
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The members that define a group.
 const STRUCTURE: [&str; 3] = ["apps", "groups", "dependencies"];
@@ -245,7 +245,7 @@ fn read_dependencies(at: &JsonField<'_>, id: &GroupId, errors: &mut ValidationEr
         let base = if text.starts_with("..") { id.clone() } else { id.parent() };
         GroupId::resolve(text, &base).map(|path| path.to_string()).map_err(|error| item.error(errors, error.0)).ok()
     });
-    Some(paths.collect_set())
+    Some(paths.collect::<BTreeSet<_>>())
 }
 
 fn read_version(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Timestamp> {

@@ -10,8 +10,9 @@ use drover_core::container::{Network, PORT_MAPPINGS_MAX, PortMapping};
 use drover_core::health::{AddressKind, Endpoint, HealthCheck, PortRef, Probe};
 use drover_core::ids::{AppId, GroupId};
 use drover_core::network::{ClusterNetwork, Scope};
-use drover_core::ordered::{BTreeMap, Collect};
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// A mapping that has neither of its ports gets this number plus its index. Marathon chooses a random one.
 const FIRST_UNNUMBERED_PORT: u16 = 30_000;

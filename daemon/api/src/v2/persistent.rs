@@ -8,8 +8,8 @@ use crate::read::JsonField;
 use crate::template::volumes::{check_name, read_size};
 use drover_core::app::App;
 use drover_core::image::SANDBOX;
-use drover_core::ordered::Collect;
 use drover_core::volume::VolumeRequest;
+use itertools::Itertools;
 use serde::Serialize;
 
 /// Members of `persistent` that are only accepted if they are blank.

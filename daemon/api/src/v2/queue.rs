@@ -6,10 +6,11 @@ use super::embed::Embed;
 use drover_core::ids::AgentId;
 use drover_core::leader::{LaunchKey, LaunchQueue};
 use drover_core::matcher::NoMatchReason;
-use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// The launch queue.
 #[derive(Debug, Clone, Serialize)]
@@ -195,7 +196,7 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
     // That only explains the other reasons.
     let why = why.iter().filter(|reason| !matches!(reason, NoMatchReason::OldInstance { .. }));
     let mut names: Vec<&'static str> = why.map(name).collect_vec();
-    names.order_by_key(|name| REASONS.iter().position(|reason| reason == name));
+    names.sort_by_key(|name| REASONS.iter().position(|reason| reason == name));
     names.dedup();
     names
 }

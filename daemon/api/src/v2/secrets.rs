@@ -13,9 +13,10 @@ use drover_core::container::HostVolume;
 use drover_core::file::{FileContent, TaskFile};
 use drover_core::ids::{AppId, GroupId, SecretName};
 use drover_core::image::SANDBOX;
-use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::secret::SecretRef;
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// The beginning of the paths of a [`placeholder`].
 const PLACEHOLDER: &str = "/.drover-secret";
@@ -94,7 +95,7 @@ impl SecretMembers {
             app.secret_notation.volumes.insert(path.clone(), container_path);
             app.options.files.push(TaskFile { path, content: FileContent::Secret(secret), mode: FILE_MODE });
         }
-        app.options.files.order_by(|a, b| a.path.cmp(&b.path));
+        app.options.files.sort_by(|a, b| a.path.cmp(&b.path));
     }
 }
 
@@ -116,7 +117,7 @@ pub(super) fn remove_entries(app: &mut App) {
 pub(super) fn env(app: &App) -> BTreeMap<&str, ValueView<'_>> {
     let plain = app.env.iter().map(|(name, value)| (name.as_str(), ValueView::Plain(Secret(value.as_str()))));
     let named = app.options.secret_env.iter().map(|(name, secret)| (name.as_str(), ValueView::Named(reference(app, secret))));
-    plain.chain(named).collect_map()
+    plain.chain(named).collect()
 }
 
 /// How an app names a secret.
@@ -130,7 +131,7 @@ pub(super) fn sources(app: &App) -> BTreeMap<&str, SourceView<'_>> {
         app.options.secret_variables().chain(app.options.pull_secrets()).chain(in_volumes(app).map(|(_, secret)| secret));
     let used = used.map(|secret| (reference(app, secret).secret, &secret.name));
     let aliases = app.secret_notation.aliases.iter().map(|(alias, name)| (alias.as_str(), name));
-    aliases.chain(used).map(|(alias, name)| (alias, SourceView { source: name.as_str() })).collect_map()
+    aliases.chain(used).map(|(alias, name)| (alias, SourceView { source: name.as_str() })).collect()
 }
 
 /// The secrets in `container.volumes` of an app.

@@ -1,6 +1,6 @@
 //! Label selectors: `a==1, b in (x,y), c!=2`. A label set matches if all comma-separated terms match.
 
-use drover_core::ordered::BTreeMap;
+use std::collections::BTreeMap;
 
 /// A parsed selector.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -16,13 +16,14 @@ use drover_core::container::{ContainerOptions, Network};
 use drover_core::ids::TaskId;
 use drover_core::image::SANDBOX;
 use drover_core::kernel_limits::{self, TooLarge};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::permissions::{is_within, overlaps};
 use drover_core::sidecar::{ENTRIES_MAX, Mount, SCRATCH, Sidecar, StepKind};
 use drover_core::task::{Program, TaskSpec};
 use drover_core::unit::{check_file_path, check_volume_path};
 use drover_core::{app_spec, sandbox};
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// What a sidecar reserves unless it says otherwise.
@@ -373,7 +374,7 @@ impl<'a> SidecarView<'a> {
             cpus: (one.cpus_milli > 0).then(|| Decimal::milli(one.cpus_milli)),
             mem: (one.mem_bytes > 0).then(|| Decimal::mebibytes(one.mem_bytes)),
             resource_limits: ResourceLimits::of(&one.limits),
-            env: plain.chain(named).collect_map(),
+            env: plain.chain(named).collect(),
             inherit_env: one.omits_app_env.then_some(false),
             volumes: one.volumes.as_deref().map(MountView::of),
             scratch: MountView::of(&one.scratch),

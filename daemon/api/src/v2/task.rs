@@ -4,12 +4,12 @@ use super::Time;
 use super::checks::{self, HealthCheckResult};
 use drover_core::app::App;
 use drover_core::ids::{AgentId, AppId, TaskId};
-use drover_core::ordered::{Collect, Order};
 use drover_core::services::host_ports;
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::{TaskState, Workload};
 use drover_core::time::Timestamp;
 use drover_core::volume::VolumeRequest;
+use itertools::Itertools;
 use serde::Serialize;
 use std::borrow::Cow;
 use std::net::{IpAddr, SocketAddr};
@@ -153,7 +153,7 @@ pub fn text<'a>(state: &ClusterState, apps: impl Iterator<Item = &'a App>) -> St
         let name = app.id.task_prefix();
         let running = state.tasks_of_app(&app.id).filter(|task| task.visible_state() == TaskState::Running).collect_vec();
         let mut line = |cell: String, mut cells: Vec<String>| {
-            cells.order();
+            cells.sort();
             out.push_str(&format!("{name}\t{cell}\t"));
             cells.iter().for_each(|cell| out.push_str(&format!("{cell}\t")));
             out.push('\n');

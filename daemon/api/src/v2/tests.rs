@@ -9,11 +9,11 @@ use drover_core::app::App;
 use drover_core::change::{self, Edit, Request};
 use drover_core::event::{Event, EventKind};
 use drover_core::ids::{AppId, DeploymentId};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::time::{Millis, Timestamp};
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 
 mod containers;
 mod every_node;

@@ -4,11 +4,11 @@ use crate::deployment::{Action, ActionKind, Deployment};
 use crate::framework::FrameworkInfo;
 use crate::ids::{DeploymentId, FrameworkId, PrincipalName, TaskId};
 use crate::join_token::NodeRole;
-use crate::ordered::BTreeMap;
 use crate::principal::Principal;
 use crate::state::{AppChange, Rejection};
 use crate::task::Program;
 use crate::time::Timestamp;
+use std::collections::BTreeMap;
 
 fn app(id: &str) -> AppId {
     AppId::parse(id).unwrap()

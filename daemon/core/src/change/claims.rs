@@ -5,9 +5,10 @@ use super::overlay::Overlay;
 use crate::app::App;
 use crate::ids::AppId;
 use crate::network::Scope;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::services::labels::{Claim, Labels, Rule};
 use crate::services::{RoutingError, ServiceDefinition};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The errors by app, for changed apps that request a claim of another app. An app keeps the claims that it already has, including those that
 /// it has shared with another app since before this check existed. If two apps in one request want the same claim, the first by
@@ -20,21 +21,21 @@ pub(super) fn errors(apps: &Overlay<'_>) -> BTreeMap<AppId, Vec<RoutingError>> {
     let changed: Vec<(&AppId, Labels, Labels)> = changed.collect_vec();
     let (mut kept, mut requested, mut new_hosts) = (Vec::new(), Vec::new(), Vec::new());
     for (id, now, before) in &changed {
-        let had: BTreeSet<Claim<'_>> = before.claims().map(|(_, claim)| claim.key()).collect_set();
+        let had: BTreeSet<Claim<'_>> = before.claims().map(|(_, claim)| claim.key()).collect();
         for (rule, claim) in now.claims() {
             match had.contains(&claim.key()) {
                 true => kept.push((claim.key(), *id, now)),
                 false => requested.push((*id, now, rule, claim.key())),
             }
         }
-        let had: BTreeSet<(&str, bool)> = hosts(before).map(|(rule, host)| (host, rule.is_shared)).collect_set();
-        new_hosts.push_all(hosts(now).filter(|(rule, host)| !had.contains(&(*host, rule.is_shared))).map(|new| (*id, new)));
+        let had: BTreeSet<(&str, bool)> = hosts(before).map(|(rule, host)| (host, rule.is_shared)).collect();
+        new_hosts.extend(hosts(now).filter(|(rule, host)| !had.contains(&(*host, rule.is_shared))).map(|new| (*id, new)));
     }
     if requested.is_empty() && new_hosts.is_empty() {
         return BTreeMap::new();
     }
     let positions: BTreeMap<Claim<'_>, usize> =
-        requested.iter().enumerate().map(|(position, (.., claim))| (*claim, position)).collect_map();
+        requested.iter().enumerate().map(|(position, (.., claim))| (*claim, position)).collect();
     let mut holders: Vec<Option<(&AppId, Option<String>)>> = vec![None; requested.len()];
     let mut holder_of = |claim: Claim<'_>, id, labels: &Labels| {
         let position = *positions.get(&claim)?;
@@ -43,7 +44,7 @@ pub(super) fn errors(apps: &Overlay<'_>) -> BTreeMap<AppId, Vec<RoutingError>> {
     for (claim, id, labels) in kept {
         holder_of(claim, id, labels);
     }
-    let mut users: Users<'_> = new_hosts.iter().map(|(_, (_, host))| (*host, Vec::new())).collect_map();
+    let mut users: Users<'_> = new_hosts.iter().map(|(_, (_, host))| (*host, Vec::new())).collect();
     for record in apps.state.apps.values().filter(|record| !apps.after.contains_key(&record.app.id)) {
         let labels = read(&record.app);
         for (_, claim) in labels.claims() {

@@ -2,8 +2,8 @@
 
 use crate::app::App;
 use crate::ids::AppId;
-use crate::ordered::BTreeMap;
 use crate::state::ClusterState;
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
 /// The current apps, with the changed ones on top.

@@ -1,9 +1,9 @@
 //! `docker.parameters`: the options of `docker run` that have a meaning here (docs/reference/images.md#parameters).
 
 use super::paths::check_target;
-use crate::ordered::{BTreeMap, BTreeSet, Order, PushAll};
 use crate::sandbox::{all_capabilities, check_capability, check_env, check_user, is_capability_of_its_own};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// Maximum length of a value.
@@ -142,7 +142,7 @@ impl RunOptions {
             };
             errors.extend(result.err().map(|why| (index, why)));
         }
-        errors.order();
+        errors.sort();
         if errors.is_empty() { Ok(options) } else { Err(errors) }
     }
 
@@ -265,7 +265,7 @@ fn tmpfs_options(text: &str) -> Result<Vec<String>, String> {
         }
     }
     // For crun, a later option does not undo an earlier one.
-    options.push_all(
+    options.extend(
         [(!is_executable).then_some("noexec"), (!is_writable).then_some("ro")].into_iter().flatten().map(str::to_owned),
     );
     Ok(options)

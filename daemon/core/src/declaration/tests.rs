@@ -6,11 +6,11 @@ use crate::app::App;
 use crate::change::{self, Edit, Request};
 use crate::ids::{DeploymentId, GroupId};
 use crate::job_change::{DefinitionRules, plan_put};
-use crate::ordered::BTreeSet;
 use crate::principal::Grant;
 use crate::state::JobEntry;
 use crate::state::tests_jobs::job;
 use crate::task::Program;
+use std::collections::BTreeSet;
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);
 

@@ -7,8 +7,8 @@ use crate::ids::AppId;
 use crate::job::Job;
 use crate::leader::placement_preview;
 use crate::matcher::NoMatchReason;
-use crate::ordered::BTreeMap;
 use crate::state::ClusterState;
+use std::collections::BTreeMap;
 
 /// Most checks of a definition against a node, in one request: for example, 250 apps on 200 nodes.
 const CHECKS_MAX: usize = 50_000;

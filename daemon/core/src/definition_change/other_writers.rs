@@ -3,9 +3,10 @@
 use crate::app::{App, Constraint};
 use crate::data_nodes::{allowed_by_name, with_data};
 use crate::ids::AppId;
-use crate::ordered::{BTreeMap, Collect};
 use crate::state::{AppChange, ClusterState};
 use crate::written_paths::{SHARED_LABEL, WrittenPaths, with_parents};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::ops::Bound;
 
 /// Most other apps that are compared with one.
@@ -19,8 +20,7 @@ pub(super) struct Writers<'a> {
 
 impl<'a> Writers<'a> {
     pub(super) fn after(state: &'a ClusterState, changes: &'a [AppChange]) -> Self {
-        let changed: BTreeMap<&AppId, Option<&App>> =
-            changes.iter().map(|change| (&change.id, change.to.as_ref())).collect_map();
+        let changed: BTreeMap<&AppId, Option<&App>> = changes.iter().map(|change| (&change.id, change.to.as_ref())).collect();
         let unchanged = state.apps.values().map(|record| &record.app).filter(|app| !changed.contains_key(&app.id));
         let mut by_path: BTreeMap<String, Vec<&App>> = BTreeMap::new();
         for app in unchanged.chain(changed.values().copied().flatten()) {

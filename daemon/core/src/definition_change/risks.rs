@@ -7,10 +7,10 @@ use crate::app::{App, PortDefinition, Program};
 use crate::data_nodes::{allowed_by_name, names, warn_if_shared, with_data};
 use crate::feature::Feature;
 use crate::ids::AppId;
-use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::services::renamed_port;
 use crate::state::{AppChange, ClusterState};
 use crate::written_paths::{SHARED_LABEL, WrittenPaths};
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 /// The warnings about these changes.
@@ -18,7 +18,7 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
     let mut warnings = Vec::new();
     // Most changes have no dependencies, and most clusters have many apps.
     let apps = std::cell::LazyCell::new(|| {
-        let mut apps: BTreeSet<&str> = state.apps.keys().map(AppId::as_str).collect_set();
+        let mut apps: BTreeSet<&str> = state.apps.keys().map(AppId::as_str).collect();
         for change in changes {
             _ = if change.to.is_some() { apps.insert(change.id.as_str()) } else { apps.remove(change.id.as_str()) };
         }
@@ -36,7 +36,7 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
         }
         warnings.extend(without_port_variable(app));
         if let Some(before) = before {
-            warnings.push_all(
+            warnings.extend(
                 [path_dropped(state, before, app), without_instances(before, app), labels_moved(before, app)]
                     .into_iter()
                     .flatten(),

@@ -3,10 +3,11 @@
 
 use crate::app::App;
 use crate::ids::AppId;
-use crate::ordered::{BTreeMap, Collect};
 use crate::services::ServiceDefinition;
 use crate::services::labels::{Labels, Origin};
 use crate::state::{AppChange, ClusterState};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// Most apps with the same port that one port is compared with.
 const COMPARED_MAX: usize = 16;
@@ -24,10 +25,10 @@ pub(super) fn warnings(state: &ClusterState, changes: &[AppChange]) -> Vec<Strin
     if new.is_empty() {
         return Vec::new();
     }
-    let changed: BTreeMap<&AppId, Option<&App>> = changes.iter().map(|change| (&change.id, change.to.as_ref())).collect_map();
+    let changed: BTreeMap<&AppId, Option<&App>> = changes.iter().map(|change| (&change.id, change.to.as_ref())).collect();
     let unchanged = state.apps.values().map(|record| &record.app).filter(|app| !changed.contains_key(&app.id));
     let kept = changed.values().copied().flatten().flat_map(ports).filter(|port| !is_new(port));
-    let mut holders: BTreeMap<u16, Vec<Port<'_>>> = new.iter().map(|port| (number(*port), Vec::new())).collect_map();
+    let mut holders: BTreeMap<u16, Vec<Port<'_>>> = new.iter().map(|port| (number(*port), Vec::new())).collect();
     for port in unchanged.flat_map(ports).chain(kept) {
         holders.entry(number(port)).and_modify(|holders| holders.push(port));
     }

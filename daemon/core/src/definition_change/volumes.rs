@@ -3,9 +3,10 @@
 
 use crate::app::App;
 use crate::job::Job;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::state::{ClusterState, Command};
 use crate::volume::{Volume, VolumeOwner, VolumeRequest};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of volumes that a warning names.
 const NAMED_MAX: usize = 3;
@@ -66,7 +67,7 @@ impl<'a> After<'a> {
             waits.insert(user, owners.len());
             open.extend(owners);
         }
-        open.push_all(waits.iter().filter(|(_, count)| **count == 0).map(|(user, _)| user.clone()));
+        open.extend(waits.iter().filter(|(_, count)| **count == 0).map(|(user, _)| user.clone()));
         while let Some(owner) = open.pop() {
             for user in borrowers.remove(&owner).into_iter().flatten() {
                 let count = waits.entry(user.clone()).or_default();
@@ -74,7 +75,7 @@ impl<'a> After<'a> {
                 open.extend((*count == 0).then_some(user));
             }
         }
-        waits.into_iter().filter(|(_, count)| *count > 0).map(|(user, _)| user).collect_set()
+        waits.into_iter().filter(|(_, count)| *count > 0).map(|(user, _)| user).collect()
     }
 }
 
@@ -90,7 +91,7 @@ pub(super) fn errors<'a>(
     if defined.clone().all(|(_, requests)| requests.iter().all(VolumeRequest::is_own)) {
         return Vec::new();
     }
-    let after = After { state, changed: removed.map(|owner| (owner, &[][..])).chain(defined).collect_map() };
+    let after = After { state, changed: removed.map(|owner| (owner, &[][..])).chain(defined).collect() };
     let deadlocked = after.deadlocked();
     let mut errors = Vec::new();
     for (user, requests) in &after.changed {
@@ -125,7 +126,7 @@ pub fn warn_if_left(state: &ClusterState, commands: &[Command]) -> Vec<String> {
     let mut changed: Vec<(VolumeOwner, Option<&[VolumeRequest]>)> = Vec::new();
     for command in commands.iter().flat_map(Command::members) {
         match command {
-            Command::ChangeApps { changes, .. } => changed.push_all(changes.iter().map(|change| {
+            Command::ChangeApps { changes, .. } => changed.extend(changes.iter().map(|change| {
                 (VolumeOwner::App(change.id.clone()), change.to.as_ref().map(|app| app.options.volumes.as_slice()))
             })),
             Command::PutJob { job, .. } => changed.extend(owner_of(&job.name).map(|before| {

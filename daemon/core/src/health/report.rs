@@ -7,7 +7,7 @@
 //! The output can contain secrets. It is always in this form, so that it can be removed from any text that contains a cause.
 
 use super::{CAUSE_BYTES_MAX, HttpRequest, ProbeResult, cut};
-use crate::ordered::Collect;
+use itertools::Itertools;
 use std::net::SocketAddr;
 
 /// Precedes the output, which contains no quotation mark and is followed by one.

@@ -3,10 +3,11 @@
 use super::{JobChangeError, cycles, define, fill_in_secrets, parents_of, version};
 use crate::ids::JobName;
 use crate::job::Job;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use crate::runs::PastStart;
 use crate::state::{ClusterState, Command};
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Plans the definitions of `jobs`, which may depend on each other in any order, together with the removal of `removed`.
 /// Returns `None` for each job that does not change.
@@ -22,7 +23,7 @@ pub fn plan_set(
     jobs_max: usize,
     now: Timestamp,
 ) -> Result<Vec<Option<Command>>, Vec<(usize, JobChangeError)>> {
-    let indexes: BTreeMap<JobName, usize> = jobs.iter().enumerate().map(|(index, job)| (job.name.clone(), index)).collect_map();
+    let indexes: BTreeMap<JobName, usize> = jobs.iter().enumerate().map(|(index, job)| (job.name.clone(), index)).collect();
     let error_of = |cycle: Vec<&JobName>| (indexes[cycle[0]], JobChangeError::Cycle(cycle.into_iter().cloned().collect()));
     let mut errors: Vec<(usize, JobChangeError)> = cycles(state, &jobs).into_iter().map(error_of).collect();
     let mut commands = Vec::with_capacity(jobs.len());
@@ -53,7 +54,7 @@ pub fn plan_set(
         }
         commands.push(is_change.then_some(command));
     }
-    errors.order_by_key(|(index, _)| *index);
+    errors.sort_by_key(|(index, _)| *index);
     if errors.is_empty() { Ok(commands) } else { Err(errors) }
 }
 

@@ -2,7 +2,6 @@
 //! whenever it decides about the owner.
 
 use super::changes::{Changes, WorkloadId};
-use crate::ordered::PushAll;
 use crate::state::ClusterState;
 use crate::table::{Boxed, Set, Table, keys};
 use crate::volume::VolumeOwner;
@@ -32,7 +31,7 @@ impl Borrowers {
                 .chain(old.iter().flat_map(|app| &app.options.volumes))
                 .filter_map(|request| request.of.as_deref())
             {
-                owners.push_all(user.neighbours(of).iter().map(WorkloadId::of_owner));
+                owners.extend(user.neighbours(of).iter().map(WorkloadId::of_owner));
             }
             self.set(&WorkloadId::of_owner(&user), owners);
         }
@@ -42,7 +41,7 @@ impl Borrowers {
         let apps = changes.apps.iter().cloned().map(WorkloadId::App);
         let mut woken = Vec::new();
         for owner in apps.chain(changes.jobs.iter().cloned().map(WorkloadId::Job)) {
-            woken.push_all(self.by_owner.get(&owner).cloned().unwrap_or_default());
+            woken.extend(self.by_owner.get(&owner).cloned().unwrap_or_default());
         }
         woken.into_iter().for_each(|borrower| changes.add(borrower));
     }

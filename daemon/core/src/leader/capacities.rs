@@ -7,7 +7,6 @@ use crate::agent::Agent;
 use crate::ids::{AgentId, AppId, Role};
 use crate::matcher::utilization_of;
 use crate::network::{Addresses, Subnet};
-use crate::ordered::{Collect, Order};
 use crate::quota::unreserved_part;
 use crate::reservation::Transfer;
 use crate::resource_sum::ResourceSum;
@@ -16,6 +15,7 @@ use crate::state::ClusterState;
 use crate::table::Table;
 use crate::task::TaskSpec;
 use imbl::OrdSet;
+use itertools::Itertools;
 use litemap::LiteMap;
 use std::borrow::Cow;
 use std::ops::Bound;
@@ -311,7 +311,7 @@ impl AgentCapacities {
         self.change(id, |capacity| {
             capacity.held.retain(|held| held.hold.app != *app);
             capacity.held.extend(hold.map(|hold| Held { hold, resources: Pools::default(), tasks: 0 }));
-            capacity.held.order_by(|a, b| {
+            capacity.held.sort_by(|a, b| {
                 (a.hold.comes_last, a.hold.version, &a.hold.app).cmp(&(b.hold.comes_last, b.hold.version, &b.hold.app))
             });
         });

@@ -8,7 +8,6 @@ use crate::job::{Run, RunState};
 use crate::network::NetworkSettings;
 use crate::notice::{Alarm, Subject};
 use crate::notifier::Notifier;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::resources::Scalars;
 use crate::runs::is_usable;
 use crate::settling::is_current;
@@ -16,6 +15,8 @@ use crate::state::{AppRecord, Bounds, ClusterState, ClusterVersion, Command, Job
 use crate::table::Table;
 use crate::task::{Task, TaskState, Workload};
 use crate::volume::{VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An app, a job, or a framework with one of its roles. A decision checks all tasks of one together.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

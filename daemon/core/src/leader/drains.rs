@@ -15,7 +15,6 @@ use crate::agent::Reachability;
 use crate::draining;
 use crate::framework::Launch;
 use crate::ids::{AgentId, AppId, JobName};
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::quota::unreserved_part;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::Scalars;
@@ -25,7 +24,9 @@ use crate::state::{AppRecord, ClusterState, Command};
 use crate::task::{Task, Workload};
 use crate::time::Timestamp;
 use crate::volume::Volume;
+use itertools::Itertools;
 use litemap::LiteMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -92,7 +93,7 @@ impl Drains {
     pub(super) fn kill_unmoved_tasks(&mut self, state: &ClusterState, changes: &Changes, now: Timestamp) -> Vec<Command> {
         let deadlines = &mut self.deadlines;
         let changed = changes.agents.iter().filter(|agent| state.is_draining(agent) || deadlines.contains(agent));
-        let mut agents: BTreeSet<AgentId> = changed.cloned().collect_set();
+        let mut agents: BTreeSet<AgentId> = changed.cloned().collect();
         agents.extend(std::iter::from_fn(|| deadlines.pop(now)));
         let mut commands = Vec::new();
         for agent in &agents {
@@ -147,7 +148,7 @@ impl Drains {
             // It may only not fit because of the quotas, or of the replacements above, and these may be launched elsewhere.
             pending.fit_nowhere = fitting == 0 && place(state, &mut free.clone(), app, 1, ports, now) == 0;
             let killed = instances.iter().take(fitting).filter_map(|id| state.tasks.get(id));
-            commands.push_all(killed.map(|task| kill_leaving(state, task, now)));
+            commands.extend(killed.map(|task| kill_leaving(state, task, now)));
         }
         commands
     }
@@ -162,14 +163,14 @@ impl Drains {
         let mut killed = workloads_with_kills(state, decided);
         for agent in self.deadlines.keys() {
             let others = state.tasks_of_agent(agent).filter(|task| !state.is_on_every_node(task));
-            let by_app: BTreeMap<&str, &Task> = others.map(|task| (task.spec.workload.name(), task)).collect_map();
+            let by_app: BTreeMap<&str, &Task> = others.map(|task| (task.spec.workload.name(), task)).collect();
             if by_app.is_empty() {
                 let last =
                     state.tasks_of_agent(agent).filter(|task| task.is_active() && !killed.contains(task.spec.workload.name()));
-                commands.push_all(last.map(|task| kill_drained(task.id.clone(), LAST_TASK, now)));
+                commands.extend(last.map(|task| kill_drained(task.id.clone(), LAST_TASK, now)));
             } else if by_app.keys().all(|app| !killed.contains(app)) && waits_for(state, agent, now).is_none() {
                 killed.extend(by_app.keys());
-                commands.push_all(by_app.values().map(|task| kill_drained(task.id.clone(), IMMOVABLE, now)));
+                commands.extend(by_app.values().map(|task| kill_drained(task.id.clone(), IMMOVABLE, now)));
             }
         }
         commands
@@ -184,7 +185,7 @@ pub(super) fn workloads_with_kills<'a>(state: &'a ClusterState, commands: &[Comm
         }
         _ => None,
     });
-    killed.map(|task| task.spec.workload.name()).collect_set()
+    killed.map(|task| task.spec.workload.name()).collect()
 }
 
 /// What the drain of an agent waits for. `None`: the agent has no tasks, or only instances that cannot move.

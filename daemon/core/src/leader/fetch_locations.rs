@@ -4,10 +4,9 @@
 
 use crate::ids::AgentId;
 use crate::image::ImageName;
-use crate::ordered::{BTreeSet, Collect};
 use crate::store_paths::StorePath;
 use litemap::LiteMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// Maximum number of images and sets of paths. The one that was recorded longest ago is removed first.
 const ENTRIES_MAX: usize = 1000;
@@ -42,7 +41,7 @@ struct Locations {
 impl FetchLocations {
     /// The agents that probably have this.
     pub(super) fn agents_with(&self, fetched: &Fetched) -> BTreeSet<AgentId> {
-        self.entries.get(fetched).into_iter().flat_map(|entry| entry.agents.iter().cloned()).collect_set()
+        self.entries.get(fetched).into_iter().flat_map(|entry| entry.agents.iter().cloned()).collect()
     }
 
     /// Records that `agent` has this, or is about to fetch it.

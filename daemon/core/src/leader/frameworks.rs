@@ -16,15 +16,16 @@ use crate::framework_spec;
 use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
 use crate::kernel_limits;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::reservation::{RESERVATIONS_MAX, ReservationChange, Transfer, VOLUMES_MAX};
 use crate::resources::Scalars;
 use crate::state::{ClusterState, Command};
 use crate::task::{ExecutorPart, Task, TaskSpec, Workload};
 use crate::time::{Millis, Now, Timestamp};
 use drover_json::json_bytes;
+use itertools::Itertools;
 use litemap::LiteMap;
 use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -83,7 +84,7 @@ impl Launches<'_> {
             return Err(LaunchError::Rejected(why.to_owned()));
         }
         self.bytes += bytes;
-        self.commands.push_all(commands);
+        self.commands.extend(commands);
         Ok(())
     }
 }
@@ -168,7 +169,7 @@ impl Scheduler {
         // Also those of earlier decisions, because the commands of a decision may be lost.
         unhealthy_tasks.retain(is_unhealthy);
         unhealthy_tasks.extend(changes.framework_tasks.iter().filter(|id| is_unhealthy(id)).cloned());
-        commands.push_all(unhealthy_tasks.iter().map(|task| Command::KillUnhealthy {
+        commands.extend(unhealthy_tasks.iter().map(|task| Command::KillUnhealthy {
             task: task.clone(),
             why: "its health checks failed".to_owned(),
             at: now.time,
@@ -334,7 +335,7 @@ impl Scheduler {
         launches: &mut Launches<'_>,
     ) {
         let is_own = |id: &&OfferId| self.frameworks.book.get(id).is_some_and(|offer| offer.framework == *framework);
-        let own: BTreeSet<OfferId> = offers.iter().filter(is_own).cloned().collect_set();
+        let own: BTreeSet<OfferId> = offers.iter().filter(is_own).cloned().collect();
         let ended: Vec<Arc<Offer>> = own.iter().filter_map(|id| self.end_offer(id)).collect_vec();
         if operations.is_empty() {
             for offer in &ended {
@@ -489,7 +490,7 @@ fn names_launched_task(call: &FrameworkCall, commands: &[Command]) -> bool {
         FrameworkCall::Reconcile { framework, tasks } => (framework, tasks.as_slice()),
         _ => return false,
     };
-    let names: BTreeSet<&str> = tasks.iter().map(|task| task.name.as_str()).collect_set();
+    let names: BTreeSet<&str> = tasks.iter().map(|task| task.name.as_str()).collect();
     commands.iter().flat_map(Command::launches).any(|launch| match &launch.spec.workload {
         Workload::Framework { framework: owner, task, .. } => owner == framework && names.contains(task.as_str()),
         _ => false,

@@ -5,8 +5,8 @@ use super::Scheduler;
 use super::changes::ChangedApp;
 use super::holds::holds_of;
 use crate::ids::AgentId;
-use crate::ordered::Collect;
 use crate::state::ClusterState;
+use itertools::Itertools;
 
 impl Scheduler {
     /// Updates the holds of the changed apps. Returns the agents on which a task may fit now that did not fit before.

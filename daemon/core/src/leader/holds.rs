@@ -12,12 +12,13 @@ use crate::data_nodes::DataNodes;
 use crate::every_node::NodeFit;
 use crate::ids::{AgentId, AppId, Role};
 use crate::matcher::{PortRequest, port_requests};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::resources::{Ports, Scalars};
 use crate::state::ClusterState;
 use crate::task::Task;
 use crate::time::Timestamp;
 use crate::volume::VolumeOwner;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What the instances of an app need on an agent to return to their data.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -93,7 +94,7 @@ fn vacancies<'a>(state: &'a ClusterState, app: &App) -> Vec<(AgentId, Option<&'a
     }
     if !app.has_own_volumes() {
         let Some(nodes) = DataNodes::of(state, app, |_| false) else { return Vec::new() };
-        let stopping: BTreeMap<&AgentId, &Task> = state.tasks_of_app(&app.id).map(|task| (&task.agent, task)).collect_map();
+        let stopping: BTreeMap<&AgentId, &Task> = state.tasks_of_app(&app.id).map(|task| (&task.agent, task)).collect();
         return nodes.vacant().map(|agent| (agent.clone(), stopping.get(agent).copied())).collect_vec();
     }
     let owner = VolumeOwner::App(app.id.clone());

@@ -3,11 +3,12 @@
 use crate::app::{App, Failures};
 use crate::ids::{AgentId, AppId, Role, RunId, TaskId};
 use crate::job_policies::PoolId;
-use crate::ordered::{BTreeMap, Collect};
 use crate::resources::Scalars;
 use crate::state::ClusterState;
 use crate::table::keys;
 use crate::time::Timestamp;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// Identifies a launch.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

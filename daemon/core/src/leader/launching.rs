@@ -9,7 +9,6 @@ use super::{LAUNCHES_MAX, Scheduler};
 use crate::framework::Launch;
 use crate::ids::{AgentId, Role};
 use crate::job_policies::PoolId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::quota::Limit;
 use crate::resources::Scalars;
 use crate::scaling::LAUNCH_TIMEOUT;
@@ -18,8 +17,9 @@ use crate::time::Timestamp;
 use crate::volume::VolumeOwner;
 use crate::volume_places::VolumePlaces;
 use drover_json::json_bytes;
+use itertools::Itertools;
 use litemap::LiteMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Upper limit for the size of a `LaunchTask` command without the values of its launch, in bytes of JSON.
 const COMMAND_BYTES: u64 = 100;

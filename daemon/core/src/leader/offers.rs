@@ -9,10 +9,11 @@
 
 use super::timers::Timers;
 use crate::ids::{AgentId, FrameworkId, OfferId, Role};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::resources::{Pool, Pools, Scalars};
 use crate::table::{Table, keys};
+use itertools::Itertools;
 use litemap::LiteMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -15,7 +15,6 @@ use crate::job::{Job, LEASE_DEFAULT, Run};
 use crate::matcher::{NoMatchReason, Offered, Rank, Requirements, allocate, count_tasks, fits, no_match_reasons};
 use crate::network::NoAddress;
 use crate::one_off::OneOffKind;
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::quota::unreserved_part;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{Pools, Scalars};
@@ -29,7 +28,7 @@ use crate::volume::VolumeOwner;
 use crate::volume_places::VolumePlaces;
 use std::borrow::Cow;
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 

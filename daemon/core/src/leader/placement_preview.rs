@@ -12,13 +12,14 @@ use crate::ids::{AgentId, Role};
 use crate::job::Job;
 use crate::matcher::{NoMatchReason, Offered, Requirements, count_tasks, no_match_reasons};
 use crate::network::NoAddress;
-use crate::ordered::{BTreeMap, Collect};
 use crate::quota::{QuotaReason, unreserved_part};
 use crate::resources::{Pools, Scalars};
 use crate::state::ClusterState;
 use crate::task::Task;
 use crate::volume::VolumeOwner;
 use crate::volume_places::VolumePlaces;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Returns for each agent why one more instance of `app` does not fit there; empty if it does. The definition need not be the
@@ -59,11 +60,11 @@ pub(super) fn name_old_instances<'a>(
     reasons: impl Iterator<Item = (&'a AgentId, &'a mut Vec<NoMatchReason>)>,
 ) {
     let old: BTreeMap<&AgentId, &Task> =
-        state.tasks_of_app(&app.id).filter(|task| is_old(task)).map(|task| (&task.agent, task)).collect_map();
+        state.tasks_of_app(&app.id).filter(|task| is_old(task)).map(|task| (&task.agent, task)).collect();
     if old.is_empty() {
         return;
     }
-    let mut reasons: BTreeMap<&AgentId, &mut Vec<NoMatchReason>> = reasons.collect_map();
+    let mut reasons: BTreeMap<&AgentId, &mut Vec<NoMatchReason>> = reasons.collect();
     if reasons.values().any(|reasons| reasons.is_empty()) {
         return;
     }

@@ -10,7 +10,6 @@ use crate::ids::{AgentId, AppId, JobName, Role, RunId, TaskId};
 use crate::instance::Instance;
 use crate::job_policies::PoolId;
 use crate::matcher::{NoMatchReason, no_match_reasons};
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::quota::{Limit, QuotaReason};
 use crate::released_ports::ReleasedPorts;
 use crate::resources::Scalars;
@@ -19,7 +18,9 @@ use crate::state::ClusterState;
 use crate::table::Table;
 use crate::task::Task;
 use crate::time::Timestamp;
+use itertools::Itertools;
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
@@ -111,7 +112,7 @@ impl LaunchQueue {
             let of_quota = quota_reason.iter().filter(|_| !is_reserved()).cloned();
             (id.clone(), of_quota.chain(reasons).collect_vec())
         });
-        let mut reasons: BTreeMap<AgentId, Vec<NoMatchReason>> = reasons.collect_map();
+        let mut reasons: BTreeMap<AgentId, Vec<NoMatchReason>> = reasons.collect();
         if let LaunchKey::App(id) = key
             && let Some(record) = state.apps.get(id)
         {
@@ -335,7 +336,7 @@ impl QueueState {
             refused.next = None;
             let reserved = reserved(role);
             let fitting = refused.launches.iter().filter(|(_, wanted)| !reserved.is_zero() && reserved.contains(wanted));
-            retried.push_all(fitting.map(|(position, _)| (role.clone(), position.clone())));
+            retried.extend(fitting.map(|(position, _)| (role.clone(), position.clone())));
         }
         self.mark_refused_untried(retried);
     }
@@ -355,7 +356,7 @@ impl QueueState {
             // Launches that come before it are tried first, and may use what is allowed.
             let is_first =
                 |next: &QueuePosition| self.untried.get(role).and_then(BTreeSet::first).is_none_or(|untried| next < untried);
-            retried.push_all(next.iter().filter(|next| is_first(next)).map(|next| (role.clone(), next.clone())));
+            retried.extend(next.iter().filter(|next| is_first(next)).map(|next| (role.clone(), next.clone())));
             refused.next = next.or_else(|| refused.launches.last_key_value().map(|(position, _)| position.clone()));
         }
         self.mark_refused_untried(retried);

@@ -10,12 +10,13 @@
 
 use super::offers::Offer;
 use crate::ids::Role;
-use crate::ordered::{BTreeMap, Collect};
 use crate::quota::{Limit, Quota, QuotaReason, QuotaResource, unreserved_part};
 use crate::resource_sum::ResourceSum;
 use crate::resources::{Allocation, Scalars};
 use crate::state::{ClusterState, RoleRecord};
 use crate::table::Table;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// The quotas, with what counts for them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -60,7 +61,7 @@ impl Quotas {
             self.records = state.roles.clone();
             let quotas = state.roles.iter().filter_map(|(role, record)| Some((role, record.quota.clone()?)));
             let unused = |quota| RoleQuota { quota, consumed: Scalars::ZERO, offered: Scalars::ZERO };
-            self.by_role = quotas.map(|(role, quota)| (role.clone(), unused(quota))).collect_map();
+            self.by_role = quotas.map(|(role, quota)| (role.clone(), unused(quota))).collect();
             if !self.by_role.is_empty() {
                 offers.for_each(|offer| self.add_offer(offer));
             }

@@ -11,13 +11,14 @@ use super::quotas::Quotas;
 use crate::agent::Agent;
 use crate::app::{App, Operator};
 use crate::ids::{AgentId, AppId, TaskId};
-use crate::ordered::{BTreeMap, Collect, Order};
 use crate::scaling::{MOVED, ReplacementLimits, is_fully_up};
 use crate::state::{ClusterState, Command};
 use crate::task::{Reason, TaskState, TaskStatus};
 use crate::time::Timestamp;
 use crate::written_paths::WrittenPaths;
+use itertools::Itertools;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// Maximum number of moves in a plan.
 pub const MOVES_MAX: usize = 1000;
@@ -188,7 +189,7 @@ impl Planner {
         // The instances that have not been moved, the youngest last.
         let mut by_agent: BTreeMap<&AgentId, Vec<&TaskId>> = BTreeMap::new();
         let mut instances = state.instances_of_app(&app.id).filter(|instance| instance.is_active()).collect_vec();
-        instances.order_by_key(|instance| instance.staged_at());
+        instances.sort_by_key(|instance| instance.staged_at());
         instances.iter().for_each(|instance| by_agent.entry(instance.agent()).or_default().push(instance.id()));
         let mut moves = Vec::new();
         // The values of nodes whose instances have found no better node. Others with these values have no more instances.

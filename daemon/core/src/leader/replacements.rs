@@ -5,12 +5,12 @@ use super::Scheduler;
 use super::changes::Changes;
 use super::placement::reasons_against;
 use crate::ids::{AgentId, AppId, TaskId};
-use crate::ordered::BTreeMap;
 use crate::resources::Scalars;
 use crate::scaling::REPLACED;
 use crate::state::{ClusterState, Command};
 use crate::task::Task;
 use crate::time::Timestamp;
+use std::collections::BTreeMap;
 
 impl Scheduler {
     /// Kills the instances whose replacements will fit. `outdated`: those of the changed apps that their upgrade strategy allows to

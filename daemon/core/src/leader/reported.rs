@@ -5,10 +5,10 @@ use crate::agent::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, AgentInfo, HOST_BYTES_MA
 use crate::device::DEVICES_MAX;
 use crate::framework::EXECUTOR_DATA_BYTES_MAX;
 use crate::health::{BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckResult, cut};
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
 use crate::task::TaskStatus;
 use litemap::LiteMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum length of a status message. The errors of a unit may take several lines.
 const MESSAGE_BYTES_MAX: usize = 4096;

@@ -9,12 +9,13 @@ use super::launch::role_of_app;
 use super::quotas::Quotas;
 use crate::app::App;
 use crate::ids::{AgentId, AppId, TaskId};
-use crate::ordered::{BTreeSet, Collect};
 use crate::quota::{Limit, unreserved_part};
 use crate::resources::{Allocation, Scalars};
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::task::Task;
 use crate::time::Timestamp;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 
 /// The instances that would keep running if `app` became the definition now. Other changes of the same request are not counted.
 pub fn preview(state: &ClusterState, app: &App) -> Vec<TaskId> {

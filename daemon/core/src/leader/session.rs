@@ -13,13 +13,14 @@ use crate::feature::Feature;
 use crate::health::Health;
 use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
 use crate::job::{LEAD_MAX, Run};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::reservation::volume_keys;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
 use crate::task::{Task, TaskSpec, TaskState, TaskStatus};
 use crate::time::{Millis, Now, Timestamp};
 use crate::unit::{Assignment, TaskAssignment};
 use crate::written_paths::WrittenPaths;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -358,7 +359,7 @@ impl Session {
         let all = || state.tasks_of_agent(&self.agent);
         let to_kill = all().filter(|task| task.kill.is_some() && !was_sent(&task.id));
         let drains: BTreeMap<TaskId, Drain> =
-            to_kill.filter_map(|task| Some((task.id.clone(), self.drain(state, task)?))).collect_map();
+            to_kill.filter_map(|task| Some((task.id.clone(), self.drain(state, task)?))).collect();
         let is_killed = |task: &Task| task.kill.is_some() && !drains.contains_key(&task.id);
         let backoff = |task: &Task| {
             state
@@ -368,7 +369,7 @@ impl Session {
         };
         let to_send =
             |task: &Task| SentTask { is_killed: is_killed(task), spec: Arc::clone(&task.spec), backoff: backoff(task) };
-        let now: BTreeMap<TaskId, SentTask> = all().map(|task| (task.id.clone(), to_send(task))).collect_map();
+        let now: BTreeMap<TaskId, SentTask> = all().map(|task| (task.id.clone(), to_send(task))).collect();
         let has_changed = |id: &TaskId| before.is_none_or(|before| before.get(id) != now.get(id));
         let tasks = all().filter(|task| has_changed(&task.id)).map(|task| TaskAssignment {
             id: task.id.clone(),
@@ -383,7 +384,7 @@ impl Session {
             full: before.is_none(),
             tasks: tasks.collect_vec(),
             removed: before.into_iter().flatten().map(|(id, _)| id).filter(|id| !now.contains_key(*id)).cloned().collect_vec(),
-            volumes: volume_keys(&agent.reservations).collect_set(),
+            volumes: volume_keys(&agent.reservations).collect(),
         };
         let unstarted = assignment.tasks.iter().filter(|task| task.committed_seq == 0);
         self.due_at = unstarted.filter_map(|task| state.run_of_task(&task.id)).map(Run::due).max();

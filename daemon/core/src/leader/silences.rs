@@ -16,9 +16,10 @@
 
 use crate::ability::Ability;
 use crate::ids::AgentId;
-use crate::ordered::{BTreeMap, Collect};
 use crate::state::ClusterState;
 use crate::time::Millis;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long the leader must have run without a delay, and without a message of the silent agent.

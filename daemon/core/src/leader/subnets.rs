@@ -6,9 +6,9 @@ use crate::agent::Agent;
 use crate::feature::Feature;
 use crate::ids::AgentId;
 use crate::network::{NetworkSettings, Numbers};
-use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::state::{ClusterState, Command};
 use crate::time::Timestamp;
+use std::collections::BTreeSet;
 
 /// What the scheduler keeps about the cluster network.
 #[derive(Debug, Clone, Default)]
@@ -37,7 +37,7 @@ impl Subnets {
         let (waiting, numbers) = if state.network.is_some_and(|current| current.has_same_subnets(&settings)) {
             (&self.waiting, &*state.subnet_numbers)
         } else {
-            all = state.agents.values().filter(|agent| is_able(agent)).map(|agent| agent.info.id.clone()).collect_set();
+            all = state.agents.values().filter(|agent| is_able(agent)).map(|agent| agent.info.id.clone()).collect();
             unused = Numbers::default();
             (&all, &unused)
         };
@@ -47,7 +47,7 @@ impl Subnets {
             subnet: settings.subnet(index),
             at,
         };
-        commands.push_all(waiting.iter().zip(numbers.free(count)).map(assign));
+        commands.extend(waiting.iter().zip(numbers.free(count)).map(assign));
         let left_out = waiting.len().saturating_sub(count.saturating_sub(numbers.used()) as usize);
         if left_out > 0 {
             self.warnings.push(format!(

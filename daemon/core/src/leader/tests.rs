@@ -13,13 +13,13 @@ use crate::event::EventKind;
 use crate::ids::DeploymentId;
 use crate::job::{Job, Trigger};
 use crate::matcher::NoMatchReason;
-use crate::ordered::BTreeMap;
 use crate::resources::{Pool, Ports};
 use crate::runs;
 use crate::schedule;
 use crate::state::{Applied, ClusterVersion};
 use crate::task::{Reason, Task, TaskState, TaskStatus, Workload};
 use crate::unit::{Assignment, Ledger, Record};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 mod agents;

@@ -1,6 +1,6 @@
 //! A set of deadlines, at most one per key.
 
-use crate::ordered::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Deadlines of type `T` by key.
 #[derive(Debug, Clone)]

@@ -14,12 +14,13 @@ use crate::node_upgrade::{
     Advance, BootState, LINE_BYTES_MAX, LOG_LINES_MAX, RUNS_COMMAND, Reboot, SWITCHES_CLOSURE, UNIT, Upgrade, UpgradeChange,
     UpgradeFailure, UpgradeReport, UpgradeSettings, UpgradeStep, UpgradedNode,
 };
-use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use crate::settling::Settling;
 use crate::state::{ClusterState, Command};
 use crate::task::Task;
 use crate::time::{Millis, Timestamp, clock_was_set_back};
+use itertools::Itertools;
 use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// No step times out this soon after a change of leader, because agents and masters have to connect first.
 const LEADER_GRACE: Millis = Millis::from_secs(30);
@@ -80,7 +81,7 @@ pub fn plan(
         .flat_map(|last| &last.nodes)
         .filter(|node| node.own_drain.is_some())
         .map(|node| (&node.agent, node))
-        .collect_map();
+        .collect();
     let (mut nodes, mut errors) = (Vec::new(), Vec::new());
     for (agent, closure) in requested {
         let unreachable =
@@ -101,7 +102,7 @@ pub fn plan(
         return Err(errors);
     }
     let missing = state.apps.values().map(|record| (record.app.id.clone(), missing_count(state, &record.app, now)));
-    let mut unhealthy: BTreeMap<AppId, u32> = missing.filter(|(_, missing)| *missing > 0).collect_map();
+    let mut unhealthy: BTreeMap<AppId, u32> = missing.filter(|(_, missing)| *missing > 0).collect();
     // Instances that are down because the last upgrade has left their node drained have to return before the next wave.
     if let Some(last) = last.filter(|_| nodes.iter().any(|node| node.own_drain.is_some())) {
         let stays = |app: &AppId| state.apps.get(app).is_some_and(|record| has_data(&record.app));
@@ -116,7 +117,7 @@ pub fn plan(
 /// The pending nodes in the order in which they start, unless the leader changes. Those that a failed upgrade has left drained come first.
 pub fn queue<'a>(upgrade: &'a Upgrade, voters: &[Voter]) -> Vec<&'a UpgradedNode> {
     let mut pending: Vec<&UpgradedNode> = upgrade.nodes.iter().filter(|node| node.step == UpgradeStep::Pending).collect_vec();
-    pending.order_by_key(|node| (node.own_drain.is_none(), voter_of(voters, node).map(|voter| voter.is_leader)));
+    pending.sort_by_key(|node| (node.own_drain.is_none(), voter_of(voters, node).map(|voter| voter.is_leader)));
     pending
 }
 
@@ -344,7 +345,7 @@ fn obstacle(state: &ClusterState, agent: &Agent, has_closure: bool) -> Option<St
 /// The apps whose instances on a node stop with it, because they cannot move.
 pub fn apps_with_data<'a>(state: &'a ClusterState, agent: &AgentId) -> BTreeSet<&'a AppId> {
     let apps = state.tasks_of_agent(agent).filter_map(|task| state.apps.get(task.spec.instance_of()?));
-    apps.filter(|record| has_data(&record.app)).map(|record| &record.app.id).collect_set()
+    apps.filter(|record| has_data(&record.app)).map(|record| &record.app.id).collect()
 }
 
 /// Instances of an app with `everyNode` do not move either, but they also run on cordoned nodes, and a wave always stops several.

@@ -4,14 +4,15 @@ use super::changes::{ChangedApp, Changes, WorkloadId};
 use super::queue::QueuePosition;
 use super::{LaunchKey, QueuedLaunch, Scheduler, role_of_app, role_of_jobs};
 use crate::ids::{AgentId, AppId, Role, TaskId};
-use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::resources::Scalars;
 use crate::runs::{self, RunDecision};
 use crate::scaling::{self, Scaling};
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::time::{Millis, Now, Timestamp};
 use crate::{alarms, one_off_steps, rollout_steps};
+use itertools::Itertools;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// What the changed apps and jobs need. The commands are kept apart, because launches come between them.
@@ -56,7 +57,7 @@ impl Scheduler {
         let one_offs = one_off_steps::decide(state, &records, now.time);
         scaling.commands.extend(one_offs.commands);
         self.recheck.apps.extend(one_offs.dependents);
-        scaling.wakes.push_all(rollouts.wakes.into_iter().chain(one_offs.wakes));
+        scaling.wakes.extend(rollouts.wakes.into_iter().chain(one_offs.wakes));
         scaling.wakes.extend(alarms.app_wakes);
         runs.wakes.extend(alarms.job_wakes);
         self.update_timers(changes, &scaling, &runs);

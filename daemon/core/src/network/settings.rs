@@ -1,7 +1,7 @@
 //! The settings of the cluster network: `[master.network]` of the leader, replicated once something uses the network.
 
 use super::subnet::Subnet;
-use crate::ordered::Collect;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::Ipv4Addr;

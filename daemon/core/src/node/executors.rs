@@ -16,11 +16,11 @@ use super::effect::ExecutorEffect;
 use super::input::{ExecutorEvent, ExecutorStatus};
 use super::units::Units;
 use crate::ids::{FrameworkTaskId, TaskId};
-use crate::ordered::{BTreeMap, BTreeSet, Collect, Order, PushAll};
 use crate::resources::Scalars;
 use crate::task::{ExecutorUpdate, Reason, TaskState, TaskStatus, Workload};
 use crate::time::Now;
 use crate::unit::{ActiveState, Ledger, LedgerTask, ObservedUnit, Phase, UnitAction, unit_name};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How long an executor may have no subscription, or a new one no task, before it is stopped. In Mesos it also has a minute to
@@ -158,7 +158,7 @@ impl Executors {
         let connection = self.connections.entry(id.clone()).or_insert_with(|| Connection::new(executor, now));
         connection.subscription = Some(subscription);
         connection.since = now;
-        connection.undelivered = undelivered.collect_set();
+        connection.undelivered = undelivered.collect();
         connection.killed.clear();
         connection.is_shut_down = false;
     }
@@ -260,7 +260,7 @@ impl Executors {
             connection.was_used |= was_sent || !is_killed;
             if !is_received {
                 if is_killed {
-                    decision.actions.push_all(lacking.iter().map(|(id, task)| {
+                    decision.actions.extend(lacking.iter().map(|(id, task)| {
                         let why = task.kill_reason().unwrap_or("another task of its group was killed");
                         kill_undelivered(id, task, why, ledger, now)
                     }));
@@ -269,7 +269,7 @@ impl Executors {
                 if !connection.is_ready(process) {
                     continue;
                 }
-                lacking.order_by_key(|(_, task)| task.spec.group_member().map(|member| member.position));
+                lacking.sort_by_key(|(_, task)| task.spec.group_member().map(|member| member.position));
                 let tasks = lacking.iter().map(|(id, _)| (*id).clone()).collect();
                 self.effects.push((executor.clone(), ExecutorEffect::LaunchGroup { tasks }));
             }

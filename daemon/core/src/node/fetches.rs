@@ -13,7 +13,6 @@
 use super::effect::Effect;
 use crate::ids::TaskId;
 use crate::image::ImageSource;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::secret::SecretRef;
 use crate::sidecar::StepKind;
 use crate::store_paths::{self, StorePath};
@@ -22,6 +21,8 @@ use crate::unit::{
     Fetch, Ledger, NodeFacts, Phase, download_unit_name, fetch_unit_name, has_contents, plan_contents, plan_download,
     plan_fetch, plan_pull, pull_unit_name,
 };
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -151,7 +152,7 @@ impl Fetches {
             (None, Some(_), Needs::Network(_)) => Fetch::SlowNetwork,
             (None, Some(_), _) => Fetch::Slow { count: needs.count() },
         };
-        waiting.map(|(id, steps)| (id.clone(), steps.next().map_or(Fetch::Present, |needs| state(id, needs)))).collect_map()
+        waiting.map(|(id, steps)| (id.clone(), steps.next().map_or(Fetch::Present, |needs| state(id, needs)))).collect()
     }
 
     /// Records the result of a fetch.
@@ -197,7 +198,7 @@ impl Fetches {
     pub(super) fn paths(&self) -> BTreeSet<&StorePath> {
         let all = self.named.values().flat_map(|steps| &steps.all);
         let all = all.filter_map(|named| if let Needs::Paths(paths) = named { Some(paths.iter()) } else { None });
-        all.flatten().collect_set()
+        all.flatten().collect()
     }
 
     /// Fetches what a task needs next, unless that is being fetched for another.

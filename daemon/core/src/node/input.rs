@@ -4,12 +4,12 @@ use super::fetches::FetchOutcome;
 use crate::health::Health;
 use crate::ids::{FrameworkTaskId, TaskId};
 use crate::image::ImageSource;
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::reservation::VolumeKey;
 use crate::secret::SecretRef;
 use crate::store_paths::StorePath;
 use crate::task::{ExecutorUpdate, TaskState, Usage};
 use crate::unit::{Assignment, JournalResult, ListedUnit, ObservedUnit, StartError, UnitPatch};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -10,10 +10,11 @@ use crate::health::{
     ProbeResult, Response, cut,
 };
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::task::{TaskSpec, TaskState, Workload};
 use crate::time::{Millis, Now};
 use crate::unit::{Ledger, LedgerTask};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 

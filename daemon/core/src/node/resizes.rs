@@ -3,9 +3,9 @@
 use super::effect::Effect;
 use super::units::Units;
 use crate::ids::TaskId;
-use crate::ordered::BTreeMap;
 use crate::task::TaskSpec;
 use crate::unit::{Ledger, NodeFacts, Phase, limits_of_running, unit_name};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// For each resized task, the description whose limits its unit has or is getting.

@@ -9,7 +9,6 @@ use super::status_texts::StatusTexts;
 use super::units::Units;
 use crate::health::Health;
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::permissions::Permissions;
 use crate::reservation::VolumeKey;
 use crate::restarts::MASTERS_AWAY;
@@ -21,6 +20,8 @@ use crate::unit::{
     Assignment, JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, LedgerTask, ListedUnit, NodeFacts, ObservedUnit,
     ReconcileInput, Record, StartError, TaskAssignment, UnitAction, counting_slice, reconcile,
 };
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Maximum number of starts in progress. More would only add latency, because PID 1 handles them one by one.
@@ -173,7 +174,7 @@ impl AgentState {
                 self.leaderless_since = None;
                 let tasks = self.ledger.tasks.iter();
                 self.outbox =
-                    tasks.filter(|(_, task)| task.status.is_some() && !task.is_step()).map(|(id, _)| id.clone()).collect_set();
+                    tasks.filter(|(_, task)| task.status.is_some() && !task.is_step()).map(|(id, _)| id.clone()).collect();
                 self.sent.clear();
                 self.send_at = (!self.outbox.is_empty()).then_some(now.monotonic);
             }
@@ -369,7 +370,7 @@ impl AgentState {
     fn changes_of(&self, assignment: Assignment) -> Option<Record> {
         let Assignment { generation, full, tasks, removed, volumes } = assignment;
         let ledger = &self.ledger;
-        let listed: BTreeSet<&TaskId> = tasks.iter().map(|task| &task.id).collect_set();
+        let listed: BTreeSet<&TaskId> = tasks.iter().map(|task| &task.id).collect();
         let removed: Vec<TaskId> = if full {
             ledger
                 .tasks
@@ -458,7 +459,7 @@ impl AgentState {
     /// Stops the listed [`counting_slice`]s that have neither a task nor a unit. An agent or a call may have ended before it did that.
     fn stop_abandoned_slices(&mut self, listed: &[ListedUnit]) {
         let slices = listed.iter().filter(|unit| unit.name.ends_with(".slice") && unit.active == "active");
-        let mut abandoned = slices.map(|slice| slice.name.clone()).collect_set();
+        let mut abandoned = slices.map(|slice| slice.name.clone()).collect::<BTreeSet<_>>();
         if abandoned.is_empty() || !self.has_full_assignment {
             return;
         }
@@ -467,7 +468,7 @@ impl AgentState {
             abandoned.remove(&slice);
         }
         let stop = |unit| Effect::Unload { unit, has_failed: false, reason: "it has no task" };
-        self.pending_effects.push_all(abandoned.into_iter().map(stop));
+        self.pending_effects.extend(abandoned.into_iter().map(stop));
     }
 
     fn handle_start_result(&mut self, task: TaskId, unit: String, outcome: StartOutcome) {
@@ -476,7 +477,7 @@ impl AgentState {
         if let (StartOutcome::JobFailed | StartOutcome::Rejected(_), Some(failed)) = (&outcome, self.units.known().get(&unit)) {
             self.facts.failed_devices.retain(|path| !failed.devices.contains(path));
             // Reversed, so that a task with several does not keep getting the first of them.
-            self.facts.failed_devices.push_all(failed.devices.iter().rev().cloned());
+            self.facts.failed_devices.extend(failed.devices.iter().rev().cloned());
         }
         match outcome {
             StartOutcome::Started | StartOutcome::JobFailed => {
@@ -663,13 +664,13 @@ impl AgentState {
             .map(|(task, _)| task)
             .filter(|task| self.status_texts.may_report(task, now))
             .cloned()
-            .collect_set()
+            .collect()
     }
 
     fn collect_garbage(&mut self, now: Timestamp) {
         let is_due = |at: &Timestamp| *at + DIRECTORY_KEPT <= now;
         // Other tasks of a group may still use the scratch directories of a removed one.
-        let in_use = self.ledger.tasks.iter().filter_map(|(id, task)| task.spec.scratch_holder(id)).collect_set();
+        let in_use = self.ledger.tasks.iter().filter_map(|(id, task)| task.spec.scratch_holder(id)).collect::<BTreeSet<_>>();
         let kept = self.ledger.kept_directories.iter().filter(|(id, _)| !in_use.contains(*id));
         let tasks: Vec<TaskId> =
             kept.filter(|(_, at)| is_due(at)).map(|(id, _)| id.clone()).take(GARBAGE_TASKS_MAX).collect_vec();

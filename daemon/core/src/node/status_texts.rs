@@ -4,7 +4,7 @@
 //! for the text alone is sent only after a pause, which doubles as long as the text keeps changing.
 
 use crate::ids::TaskId;
-use crate::ordered::BTreeMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// First and longest pause.

@@ -5,10 +5,11 @@
 use super::effect::Effect;
 use super::input::CallError;
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::task::Usage;
 use crate::time::Timestamp;
 use crate::unit::{ActiveState, Ledger, ListedUnit, ObservedUnit, UnitPatch, UnitPlan, is_unit_of_a_task, unit_name};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 /// The list does not show that a main process has exited while others of its unit keep running. With each list, this
@@ -50,7 +51,7 @@ impl Units {
 
     /// Units for which no further action is decided: their operation is in progress or has just failed.
     pub(super) fn unavailable(&self) -> BTreeSet<String> {
-        self.in_progress.union(&self.backing_off).cloned().collect_set()
+        self.in_progress.union(&self.backing_off).cloned().collect()
     }
 
     /// Whether the unit is not among the [unavailable](Self::unavailable) ones.
@@ -65,7 +66,7 @@ impl Units {
 
     /// systemd is connected and has these units.
     pub(super) fn connect(&mut self, units: Vec<ObservedUnit>) {
-        let present: BTreeSet<String> = units.iter().map(|unit| unit.name.clone()).collect_set();
+        let present: BTreeSet<String> = units.iter().map(|unit| unit.name.clone()).collect();
         self.known.values_mut().filter(|unit| !present.contains(&unit.name)).for_each(|unit| unit.is_loaded = false);
         units.into_iter().for_each(|unit| self.replace(unit.name.clone(), unit));
         self.stopped.clear();
@@ -302,7 +303,7 @@ impl Units {
     /// Removes units that no longer exist and that no task needs.
     pub(super) fn remove_stale(&mut self, ledger: &Ledger) {
         let live = ledger.tasks.iter().filter(|(_, task)| !task.is_terminal());
-        let needed: BTreeSet<String> = live.map(|(id, _)| unit_name(id)).collect_set();
+        let needed: BTreeSet<String> = live.map(|(id, _)| unit_name(id)).collect();
         self.known.retain(|name, unit| unit.is_loaded || self.in_progress.contains(name) || needed.contains(name));
         self.stopped.retain(|name| self.known.get(name).is_some_and(|unit| unit.is_loaded));
     }

@@ -5,9 +5,10 @@
 //! agents, so they count for shares and quotas. The items of ranges and sets belong to one agent, like ports.
 
 use super::ports::Ports;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use itertools::Itertools;
 use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::mem::discriminant;
 use std::sync::Arc;

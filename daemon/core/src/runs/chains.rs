@@ -1,8 +1,8 @@
 //! The order of starts in a chain of jobs.
 
 use crate::ids::JobName;
-use crate::ordered::{Collect, PushAll};
 use crate::state::{ClusterState, Command};
+use itertools::Itertools;
 
 /// Orders the starts so that each job comes after its dependents. The start of a job sets its successes to zero in the records
 /// of its dependents, which could then no longer start. `jobs` is sorted, and `starts` has the commands of each.
@@ -26,6 +26,6 @@ pub(super) fn children_first(state: &ClusterState, jobs: &[&JobName], mut starts
         }
     }
     // Jobs that depend on each other have no order.
-    ordered.push_all(starts.into_iter().flatten());
+    ordered.extend(starts.into_iter().flatten());
     ordered
 }

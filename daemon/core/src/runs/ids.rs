@@ -2,9 +2,9 @@
 
 use crate::ids::RunId;
 use crate::job::Run;
-use crate::ordered::Collect;
 use crate::state::JobEntry;
 use crate::time::Timestamp;
+use std::collections::BTreeSet;
 
 /// An id for a run, made from `time` or the next millisecond that no other run of the job uses. A run on request may have
 /// started in the same millisecond as a slot, and all slots before the creation of the job have the same `time`.
@@ -19,7 +19,7 @@ pub(super) fn unused_ids<'a>(
     time: Timestamp,
 ) -> impl Iterator<Item = RunId> {
     let first = entry.record.last_run_number.map_or(time.0, |last| time.0.max(last.saturating_add(1)));
-    let taken = unfinished.map(|run| &run.id).collect_set();
+    let taken = unfinished.map(|run| &run.id).collect::<BTreeSet<_>>();
     let is_unused = move |id: &RunId| !taken.contains(id) && entry.record.history.iter().all(|run| run.id != *id);
     (first..).map(|ms| RunId::of(&entry.job.name, ms)).filter(is_unused)
 }

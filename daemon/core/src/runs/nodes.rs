@@ -9,9 +9,10 @@ use crate::constraint::CompiledConstraint;
 use crate::ids::AgentId;
 use crate::job::{Cause, Job, Run, RunState};
 use crate::job_policies::Overlap;
-use crate::ordered::{BTreeMap, Collect};
 use crate::state::{ClusterState, Command, JobEntry};
 use crate::time::Timestamp;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// Whether runs for this node are made and kept. An agent that restarts misses none.
 pub(crate) fn is_usable(agent: &Agent) -> bool {

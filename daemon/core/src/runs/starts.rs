@@ -17,9 +17,9 @@ use super::slots::{later_than, newest_after, skip};
 use crate::feature::Feature;
 use crate::job::{Cause, LEAD_MAX, Run, SkipReason, Skipped, StopReason, Trigger};
 use crate::job_policies::{Missed, Overlap};
-use crate::ordered::{Collect, PushAll};
 use crate::state::{ClusterState, Command, JobEntry};
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
 
 /// The starts of one job.
 pub(super) struct Starts<'a> {
@@ -124,7 +124,7 @@ impl Starts<'_> {
             // A run that hangs is replaced also in the middle of a backlog.
             (Overlap::Replace, Some(oldest)) if !newest_after(job, oldest, clock, 0).is_some_and(is_backlog) => {
                 skip_until(clock, 1, SkipReason::Overlap);
-                commands.push_all(self.replace());
+                commands.extend(self.replace());
             }
             _ => {}
         }

@@ -6,7 +6,6 @@ use crate::agent::{AgentInfo, unreserved};
 use crate::framework::Launch;
 use crate::ids::{AgentId, TaskId};
 use crate::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, JobRecord, Trigger};
-use crate::ordered::BTreeSet;
 use crate::resources::{Allocation, Ports, Scalars};
 use crate::run_spec::{task_id, task_spec};
 use crate::schedule;
@@ -14,6 +13,7 @@ use crate::state::{ClusterVersion, JobEntry};
 use crate::store_paths;
 use crate::task::{Program, Reason, TaskState, TaskStatus, Workload};
 use proptest::prelude::*;
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 mod definitions;

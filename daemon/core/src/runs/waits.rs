@@ -3,11 +3,12 @@
 use super::{callbacks, nodes};
 use crate::ids::{RunId, TaskId};
 use crate::job::{Job, Run, RunState, StopReason};
-use crate::ordered::{BTreeMap, Collect, Order};
 use crate::run_spec::task_id;
 use crate::state::ClusterState;
 use crate::time::Timestamp;
+use itertools::Itertools;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// Number of holders of a pool that a sentence names.
@@ -77,7 +78,7 @@ pub(super) fn blockers<'a>(job: &Job, unfinished: &[&'a Run]) -> BTreeMap<&'a Ru
     let place = |run: &'a Run| run.node.as_ref().filter(|_| job.policies.every_node);
     let mut runs = unfinished.to_vec();
     // A retry comes before a run that has not started yet.
-    runs.order_by_key(|&run| (place(run), is_queued(run), Reverse(run.attempt > 0), run.queued_at, &run.id));
+    runs.sort_by_key(|&run| (place(run), is_queued(run), Reverse(run.attempt > 0), run.queued_at, &run.id));
     let mut blockers = BTreeMap::new();
     for rivals in runs.chunk_by(|&one, &other| place(one) == place(other)) {
         blockers.extend(rivals[1..].iter().filter(|run| is_queued(run)).map(|&run| (&run.id, rivals[0])));

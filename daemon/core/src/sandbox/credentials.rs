@@ -4,8 +4,8 @@
 //! [`Permissions::credentials`](crate::permissions::Permissions). The checks in this module apply on every node.
 
 use super::paths::OF_DROVER;
-use crate::ordered::BTreeSet;
 use crate::permissions::{EVERYTHING, is_within};
+use std::collections::BTreeSet;
 
 /// Maximum number of credentials in one property.
 const COUNT_MAX: usize = 64;

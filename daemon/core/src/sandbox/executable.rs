@@ -6,8 +6,9 @@
 use super::hidden::add;
 use super::paths::plain;
 use super::value::PropertyValue;
-use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::is_within;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// The first systemd version that needs it.
 const SYSTEMD_NOEXEC: u32 = 257;

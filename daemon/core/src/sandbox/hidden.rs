@@ -7,7 +7,7 @@
 use super::paths::{OF_DROVER, SERVICES, SYSTEMD, plain};
 use super::property::may_notify;
 use super::value::PropertyValue;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The parts that stay visible: the journal, and lookups of hosts and users.
 pub const KEPT_OF_SYSTEMD: &[&str] = &["journal", "resolve", "userdb"];
@@ -26,9 +26,9 @@ pub fn hide(
     skeleton: &str,
 ) {
     let opened: BTreeSet<String> =
-        properties.get("ReadWritePaths").into_iter().flat_map(|text| text.split_whitespace()).map(plain).collect_set();
+        properties.get("ReadWritePaths").into_iter().flat_map(|text| text.split_whitespace()).map(plain).collect();
     let closed = SERVICES.iter().filter(|path| !opened.contains(**path) && **path != SYSTEMD);
-    let hidden: BTreeSet<&str> = closed.chain(OF_DROVER).chain(own).copied().collect_set();
+    let hidden: BTreeSet<&str> = closed.chain(OF_DROVER).chain(own).copied().collect();
     // The prefix `-` ignores paths that this node does not have.
     add(resolved, "InaccessiblePaths", hidden.into_iter().map(|path| format!("-{path}")));
     // ProtectSystem=strict does not cover separate mounts such as /run.
@@ -50,7 +50,7 @@ pub fn hide(
 /// Appends to a list that the task may have set.
 pub(crate) fn add(resolved: &mut BTreeMap<String, PropertyValue>, name: &str, paths: impl IntoIterator<Item = String>) {
     if let PropertyValue::Texts(list) = resolved.entry(name.to_owned()).or_insert_with(|| PropertyValue::Texts(Vec::new())) {
-        list.push_all(paths);
+        list.extend(paths);
     }
 }
 

@@ -4,7 +4,8 @@
 use super::property::{PropertyError, look_up};
 use super::value::PropertyValue;
 use super::{DEFAULTS, check, check_user};
-use crate::ordered::{BTreeMap, Collect, PushAll};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// The properties that a task with an image may set.
 const ALLOWED: &[&str] = &[
@@ -53,7 +54,7 @@ pub fn check_with_image(properties: &BTreeMap<String, String>, user: Option<&str
         None => format!("cannot be set for a task with an image; these can: {}", ALLOWED.join(", ")),
     };
     let mut errors = check(&allowed);
-    errors.push_all(others.into_keys().map(|property| PropertyError { why: why(&property), property }));
+    errors.extend(others.into_keys().map(|property| PropertyError { why: why(&property), property }));
     errors.extend(user.and_then(|user| user.splitn(2, ':').find_map(check_user)));
     errors
 }

@@ -1,6 +1,6 @@
 //! Paths that are special to the sandbox.
 
-use crate::ordered::Collect;
+use itertools::Itertools;
 
 /// Sockets and directories of services that accept requests from root or from their own user. A task gets access by
 /// naming one in `ReadWritePaths`, if its node allows that.

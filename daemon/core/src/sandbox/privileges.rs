@@ -5,8 +5,9 @@ use super::capabilities::{CAPABILITIES_KEPT, capabilities, is_capability_of_its_
 use super::paths::{SERVICES, plain};
 use super::property::{credentials, look_up};
 use super::value::{PropertyValue, parse_bool};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::permissions::Privilege;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Protections that keep root and other privileged tasks from writing, with the path that each protects. Unprivileged
 /// tasks may turn them off, because file permissions still stop a dynamic user.
@@ -29,7 +30,7 @@ const PROTECTIONS: &[(&str, &str)] = &[
 /// ([`Template::scope`](crate::template::Template::scope)). Most tasks need none.
 pub fn privileges(workload: &str, user: Option<&str>, properties: &BTreeMap<String, String>) -> Vec<Privilege> {
     let credential = |(_, path)| Privilege::Credential { path, workload: workload.to_owned() };
-    let credentials: BTreeSet<Privilege> = credentials(properties).into_iter().map(credential).collect_set();
+    let credentials: BTreeSet<Privilege> = credentials(properties).into_iter().map(credential).collect();
     besides_credentials(user, properties).into_iter().chain(credentials).collect_vec()
 }
 
@@ -42,7 +43,7 @@ fn besides_credentials(user: Option<&str>, properties: &BTreeMap<String, String>
     // For a dynamic user the bounding set grants nothing; root gets all capabilities in it.
     let of_account = if user.is_some() { held("CapabilityBoundingSet") & !mask_of(CAPABILITIES_KEPT) } else { 0 };
     let held = held("AmbientCapabilities") | of_account;
-    let mut needed: BTreeSet<Privilege> = user.map(|user| Privilege::User(user.to_owned())).into_iter().collect_set();
+    let mut needed: BTreeSet<Privilege> = user.map(|user| Privilege::User(user.to_owned())).into_iter().collect();
     needed.extend(
         capabilities()
             .filter(|(name, bit)| held & (1 << bit) != 0 && !is_capability_of_its_own(name))

@@ -2,8 +2,9 @@
 
 use super::table::{KNOWN, Known, REFUSED, known};
 use super::value::PropertyValue;
-use crate::ordered::{BTreeMap, Collect};
 use crate::time::Millis;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// Properties that contain credentials.
 const PROPERTIES: &[&str] = &["LoadCredential", "LoadCredentialEncrypted"];

@@ -2,7 +2,7 @@
 
 use super::capabilities::why_no_capability;
 use super::credentials;
-use crate::ordered::Collect;
+use itertools::Itertools;
 
 /// A value for `StartTransientUnit`. Each variant corresponds to one D-Bus signature, given in its comment.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,10 +14,11 @@ use crate::failures_by_agent::FailuresByAgent;
 use crate::health::Verdict;
 use crate::ids::AgentId;
 use crate::instance::Instance;
-use crate::ordered::{BTreeSet, Collect, Order, PushAll};
 use crate::settling::{Settling, is_current};
 use crate::state::{AppRecord, ClusterState};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
+use itertools::Itertools;
+use std::collections::BTreeSet;
 
 /// Why instances on other nodes are killed.
 const NOT_ITS_NODE: &str = "its node does not fit the constraints";
@@ -44,7 +45,7 @@ impl<'a> Nodes<'a> {
             let mut instances = state.instances_on(&agent.info.id, &app.id);
             let is_vacant = instances.is_empty();
             instances.retain(|instance| !instance.is_being_killed());
-            instances.order_by_key(|&instance| (is_current(app, instance), instance.is_running()));
+            instances.sort_by_key(|&instance| (is_current(app, instance), instance.is_running()));
             if !state.is_node_of(&app.id, &agent.info.id) {
                 nodes.misplaced.extend(instances);
             } else if let Some(best) = instances.pop() {
@@ -86,8 +87,8 @@ impl Scaling {
         }
         let (misplaced, misplaced_old): (Vec<Instance<'_>>, Vec<Instance<'_>>) =
             nodes.misplaced.iter().partition(|&&instance| is_current(app, instance));
-        self.commands.push_all(misplaced.into_iter().map(|instance| kill(instance, NOT_ITS_NODE, now)));
-        self.commands.push_all(nodes.surplus.iter().map(|&instance| kill(instance, "its node has another instance", now)));
+        self.commands.extend(misplaced.into_iter().map(|instance| kill(instance, NOT_ITS_NODE, now)));
+        self.commands.extend(nodes.surplus.iter().map(|&instance| kill(instance, "its node has another instance", now)));
 
         let fit = NodeFit::of(state, app);
         let fits =
@@ -101,11 +102,11 @@ impl Scaling {
         if replaces || record.rollout.is_some() || state.deployments_of(&app.id).next().is_some() {
             let open: BTreeSet<&AgentId> = state.open_nodes(&app.id).map(|agent| &agent.info.id).collect();
             let runs = |id: &AgentId| state.agents.get(id).is_some_and(Agent::tasks_count_as_running);
-            examined.push_all(state.instances_of_app(&app.id).filter(|it| !open.contains(it.agent()) && runs(it.agent())));
+            examined.extend(state.instances_of_app(&app.id).filter(|it| !open.contains(it.agent()) && runs(it.agent())));
         }
         let instances = Instances::among(state, app, &mut examined.iter().copied(), now);
         self.wakes.extend(instances.wake_at.map(|at| (at, app.id.clone())));
-        self.commands.push_all(instances.overdue.iter().map(|&instance| kill(instance, "it did not start in time", now)));
+        self.commands.extend(instances.overdue.iter().map(|&instance| kill(instance, "it did not start in time", now)));
         if !replaces {
             return;
         }
@@ -120,11 +121,11 @@ impl Scaling {
         // An agent that has just reconnected has not reported its tasks yet.
         let mut old: Vec<Instance<'_>> =
             instances.old.iter().copied().filter(|it| it.unreachable_since().is_none()).collect_vec();
-        old.order_by_key(|&instance| instances.kill_order(app, instance));
+        old.sort_by_key(|&instance| instances.kill_order(app, instance));
         let mut replaceable = old.into_iter().filter(|_| held.is_none()).filter(fits).peekable();
         // The nodes that a new version leaves keep the old one until the new one runs everywhere else.
         if held.is_none() && in_wave == 0 && replaceable.peek().is_none() && (come_up > 0 || app.instances == 0) {
-            self.commands.push_all(misplaced_old.into_iter().map(|instance| kill(instance, REPLACED, now)));
+            self.commands.extend(misplaced_old.into_iter().map(|instance| kill(instance, REPLACED, now)));
         }
         let next = replaceable.take(unhealthy_replaced_max(app).saturating_sub(in_wave));
         let next = next.map(|instance| instance.id().clone()).collect_vec();

@@ -4,7 +4,6 @@
 use super::{Instances, Scaling, delayed_launch_at, kill};
 use crate::app::App;
 use crate::instance::Instance;
-use crate::ordered::{Order, PushAll};
 use crate::rollout::Held;
 use crate::settling::{Settling, is_current};
 use crate::state::{AppRecord, ClusterState};
@@ -33,9 +32,9 @@ impl Scaling {
             let mut instances = Instances::among(state, &whole, &mut members, now);
             let is_healthy = |it: Instance<'_>| healthy.is_some_and(|app| it.version() <= Some(app.version));
             let mut staying = std::mem::take(&mut instances.new);
-            staying.order_by_key(|&it| (!instances.is_up(it), !is_healthy(it), it.staged_at(), it.id()));
+            staying.sort_by_key(|&it| (!instances.is_up(it), !is_healthy(it), it.staged_at(), it.id()));
             let excess = staying.split_off(staying.len().min(count as usize));
-            self.commands.push_all(excess.iter().map(|&instance| kill(instance, NOT_KEPT, now)));
+            self.commands.extend(excess.iter().map(|&instance| kill(instance, NOT_KEPT, now)));
             (instances.new, instances.new_killed) = (staying, instances.new_killed + excess.len());
 
             let failures = if is_old { record.old_failures() } else { record.failures };

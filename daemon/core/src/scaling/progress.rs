@@ -3,11 +3,11 @@
 
 use super::{Instances, ReplacementLimits, next_launch_at};
 use crate::instance::Instance;
-use crate::ordered::{Collect, Order};
 use crate::settling::{Settling, is_outdated};
 use crate::state::{AppRecord, ClusterState};
 use crate::task::TaskState;
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
 
 /// The replacement of one instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,13 +72,13 @@ pub fn replacements<'a>(
     let is_waiting = state.deployments_of(&app.id).any(|deployment| deployment.is_waiting(&app.id));
 
     let mut new = instances.new.clone();
-    new.order_by_key(|&instance| (!instances.is_up(instance), instance.staged_at(), instance.id()));
+    new.sort_by_key(|&instance| (!instances.is_up(instance), instance.staged_at(), instance.id()));
     let mut old: Vec<Instance<'_>> = state
         .instances_of_app(&app.id)
         .filter(|&instance| instance.is_being_killed() && is_outdated(state, app, instance))
         .collect_vec();
     let mut remaining = instances.old.clone();
-    remaining.order_by_key(|&instance| instances.kill_order(app, instance));
+    remaining.sort_by_key(|&instance| instances.kill_order(app, instance));
     old.extend(remaining);
 
     let launchable = desired.min(instances.new_max(app));

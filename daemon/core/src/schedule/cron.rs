@@ -2,7 +2,7 @@
 //! that a job with a day and a weekday runs when either matches.
 
 use super::calendar::{Calendar, NumberSet};
-use crate::ordered::Collect;
+use itertools::Itertools;
 
 const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const WEEKDAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];

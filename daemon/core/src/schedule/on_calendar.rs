@@ -1,7 +1,7 @@
 //! systemd's calendar events, `Mon..Fri *-*-* 03:00:00`, as in systemd.time(7) but without fractions of seconds.
 
 use super::calendar::{Calendar, NumberSet, YEARS, YearRange};
-use crate::ordered::{Collect, PushAll};
+use itertools::Itertools;
 
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
@@ -40,13 +40,13 @@ pub(super) fn parse(text: &str) -> Result<(Calendar, Option<&str>), Vec<String>>
         && !word.contains(':')
     {
         rest = others;
-        errors.push_all(read_date(&mut calendar, word).err().into_iter().flatten());
+        errors.extend(read_date(&mut calendar, word).err().into_iter().flatten());
     }
     if let [word, others @ ..] = rest
         && word.contains(':')
     {
         rest = others;
-        errors.push_all(read_time(&mut calendar, word).err().into_iter().flatten());
+        errors.extend(read_time(&mut calendar, word).err().into_iter().flatten());
     }
     if words.is_empty() || !rest.is_empty() {
         let what = if words.is_empty() { "it is empty".to_owned() } else { format!("'{}' is none of them", rest.join(" ")) };

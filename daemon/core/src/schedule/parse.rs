@@ -1,8 +1,8 @@
 //! Parses schedules in all formats. All errors are returned together.
 
 use super::{Period, Repeat, Rule, Schedule, Zone, cron, on_calendar, zone};
-use crate::ordered::{Collect, PushAll};
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
 use jiff::civil::Time;
 use jiff::fmt::temporal::Pieces;
 use std::fmt;
@@ -111,7 +111,7 @@ pub fn parse(text: &str, zone: &str, now: Timestamp) -> Result<Schedule, Vec<Val
     let calendar = match read {
         Ok(calendar) => calendar,
         Err(reasons) => {
-            errors.push_all(reasons.into_iter().map(|reason| ValidationError { part: Part::Format, reason }));
+            errors.extend(reasons.into_iter().map(|reason| ValidationError { part: Part::Format, reason }));
             return Err(errors);
         }
     };

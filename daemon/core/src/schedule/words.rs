@@ -2,7 +2,7 @@
 
 use super::calendar::{Calendar, NumberSet, YearRange};
 use super::{Period, Repeat, Rule, Schedule, Zone};
-use crate::ordered::Collect;
+use itertools::Itertools;
 
 const WEEKDAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 

@@ -1,6 +1,6 @@
 //! Names of time zones: the IANA database compiled into drover, and Java's old three-letter names.
 
-use crate::ordered::{Collect, Order};
+use itertools::Itertools;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 /// Three-letter names whose common meaning equals Java's. The others are rejected with Java's meaning in the error,
@@ -119,7 +119,7 @@ fn similar_names(text: &str) -> Vec<String> {
             close.then_some((distance, name))
         })
         .collect_vec();
-    found.order();
+    found.sort();
     found.truncate(3);
     found.into_iter().map(|(_, name)| name).collect()
 }

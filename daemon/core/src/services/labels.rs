@@ -10,8 +10,8 @@
 
 use super::{RoutingError, ServiceDefinition, ServicePort, Target};
 use crate::ids::AppId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::route::is_of_path;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::ops::Bound;
 use values::{ValueError, auth, boolean, host, list, path, port, prefix, seconds};
@@ -114,12 +114,12 @@ impl Labels {
             }
             let (default, mut idle) = (Rule::new(Origin::Labels(index), Target::Declared(index), groups.clone()), Vec::new());
             let read = rule(default, port, is_routed, &labels, &mut idle);
-            errors.push_all(idle.into_iter().filter(|_| port.tcp));
+            errors.extend(idle.into_iter().filter(|_| port.tcp));
             settings.extend(read.as_ref().ok().filter(|_| is_routed).map(|(rule, _)| rule.clone()));
             match read {
                 // The port is disabled.
                 Ok((_, false)) => {}
-                _ if !port.tcp => errors.push_all(
+                _ if !port.tcp => errors.extend(
                     labels
                         .values()
                         .map(|(label, _)| RoutingError::of_label(label, IS_UDP, "leave it out, or change the port's protocol")),
@@ -362,5 +362,5 @@ fn is_name(value: &str) -> bool {
 }
 
 fn groups(value: &str) -> BTreeSet<String> {
-    value.split(',').map(str::trim).filter(|group| !group.is_empty()).map(str::to_owned).collect_set()
+    value.split(',').map(str::trim).filter(|group| !group.is_empty()).map(str::to_owned).collect()
 }

@@ -2,11 +2,11 @@
 //! removed in between. `change` uses this to keep service ports, and the tracker to find the host ports of old instances.
 
 use crate::app::{App, PortDefinition};
-use crate::ordered::{BTreeSet, Collect};
 use crate::state::AppRecord;
 use crate::task::{Task, Workload};
+use itertools::Itertools;
 use litemap::LiteMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// The name of the port of an app that defines no ports. The user has not chosen it, so it identifies nothing.
 const DEFAULT_NAME: &str = "default";
@@ -62,7 +62,7 @@ pub(crate) fn kept_service_ports(current: &App, requested: &App) -> Vec<Option<u
 /// A port of `after` that has the service port of one in `before`, but to which no instance of `before` leads: it was renamed.
 pub fn renamed_port<'a>(before: &App, after: &'a App) -> Option<&'a PortDefinition> {
     let earlier = Pairs::of_instances(&before.ports, &after.ports)?.earlier;
-    let had: BTreeSet<u16> = numbers(&before.ports).map(|(_, port)| port).collect_set();
+    let had: BTreeSet<u16> = numbers(&before.ports).map(|(_, port)| port).collect();
     after.ports.iter().zip(earlier).find(|(port, earlier)| earlier.is_none() && had.contains(&port.port)).map(|(port, _)| port)
 }
 

@@ -1,7 +1,7 @@
 //! The resolv.conf(5) of a task that uses the cluster's resolver.
 
 use crate::ids::GroupId;
-use crate::ordered::{Collect, PushAll};
+use itertools::Itertools;
 use std::net::Ipv4Addr;
 
 /// musl ignores longer lines.
@@ -22,7 +22,7 @@ pub fn resolv_conf(resolver: Ipv4Addr, group: &GroupId, domain: &str, of_node: &
         match words.next() {
             // The last of these lines counts.
             Some("search" | "domain") => of_search = words.filter(|word| *word != ".").collect_vec(),
-            Some("options") => options.push_all(words.filter(|word| matches!(*word, "edns0" | "trust-ad"))),
+            Some("options") => options.extend(words.filter(|word| matches!(*word, "edns0" | "trust-ad"))),
             _ => {}
         }
     }

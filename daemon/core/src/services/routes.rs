@@ -4,8 +4,8 @@ use super::labels::{Labels, has_labels};
 use super::{RoutingError, ServiceDefinition, Target};
 use crate::app::App;
 use crate::container::Network;
-use crate::ordered::{BTreeSet, Collect};
 use crate::route::{Route, RoutePort};
+use std::collections::BTreeSet;
 
 /// The errors of an app's routes that their fields alone do not show: a port that the app lacks, a redirect without HTTPS, and
 /// a host name with a path that the app already has.
@@ -32,7 +32,7 @@ pub fn certified_hosts(app: &App) -> BTreeSet<String> {
     let rules = Labels::read(&ServiceDefinition::of(app)).rules;
     let of_labels = rules.into_iter().filter(|rule| !rule.is_route()).flat_map(|rule| rule.hosts);
     let of_routes = app.routes.iter().filter(|route| route.https).map(|route| route.host.clone());
-    of_labels.chain(of_routes).collect_set()
+    of_labels.chain(of_routes).collect()
 }
 
 /// The port of `app` that a route means; otherwise the reason and the remedy.

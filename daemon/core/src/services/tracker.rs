@@ -14,13 +14,14 @@ use crate::event::{Event, EventKind};
 use crate::health::Probe;
 use crate::ids::{AgentId, AppId, JobName, TaskId};
 use crate::network::{Subnet, Transport};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::route::Route;
 use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState};
 use crate::table::Table;
 use crate::task::{Task, TaskState, Workload};
 use crate::time::Timestamp;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -325,7 +326,7 @@ fn add_closing_ports(state: &ClusterState, app: &AppId, service: &mut Option<Ser
         let Some(address) = task.address.filter(|_| !has_service || task.kill.is_some()) else { continue };
         let instances = &mut service.get_or_insert_default().instances;
         let mut ports = instances.remove(&task.id).map_or_else(Vec::new, |instance| instance.ports);
-        let known: BTreeSet<u16> = ports.iter().copied().collect_set();
+        let known: BTreeSet<u16> = ports.iter().copied().collect();
         ports.extend(task.allocation.ports.iter().filter(|port| !known.contains(port)));
         instances.insert(task.id.clone(), instance_of(task, address, ports, InstanceState::Draining));
     }
@@ -342,7 +343,7 @@ impl ServiceDefinition {
                 Probe::Http { request, .. } if !request.is_tls => app.checked_port(request.endpoint),
                 Probe::Http { .. } | Probe::Tcp(_) | Probe::Command(_) => None,
             })
-            .collect_set();
+            .collect();
         let port = |(index, port): (usize, &PortDefinition)| {
             let has_protocol = |wanted| port.protocol.split(',').any(|protocol| protocol.trim() == wanted);
             ServicePort {

@@ -7,9 +7,10 @@ use crate::event::EventKind;
 use crate::feature::Feature;
 use crate::ids::{AgentId, TaskId};
 use crate::notice::Subject;
-use crate::ordered::{BTreeMap, Collect};
 use crate::task::{Reason, Task, TaskState};
 use crate::time::{Millis, Timestamp};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl ClusterState {

@@ -11,9 +11,10 @@ use crate::feature::Feature;
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::notice::{Cause, Notice, Subject};
-use crate::ordered::{BTreeSet, Collect};
 use crate::task::Task;
 use crate::time::Timestamp;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl ClusterState {
@@ -44,7 +45,7 @@ impl ClusterState {
             return Err(Rejection::Stale("the set of apps".into()));
         }
         let locked_by: BTreeSet<&DeploymentId> =
-            deployment.apps().iter().filter_map(|app| self.index.locked_by.get(*app)).collect_set();
+            deployment.apps().iter().filter_map(|app| self.index.locked_by.get(*app)).collect();
         let conflicts: Vec<DeploymentId> =
             locked_by.into_iter().filter(|id| !deployment.completes.contains(*id)).cloned().collect_vec();
         if !conflicts.is_empty() && !force {
@@ -120,7 +121,7 @@ impl ClusterState {
         self.definitions_changed_at = deployment.version;
         // A change that joins a deployment may have started a new rollout of an app that waits in it.
         let joined: BTreeSet<DeploymentId> =
-            changes.iter().filter_map(|change| self.index.locked_by.get(&change.id)).cloned().collect_set();
+            changes.iter().filter_map(|change| self.index.locked_by.get(&change.id)).cloned().collect();
         joined.iter().for_each(|id| self.update_waits(id, events.at));
         events.push(EventKind::DeploymentStarted(Box::new(deployment.clone())));
         if deployment.steps.is_empty() {
@@ -149,7 +150,7 @@ impl ClusterState {
     /// Agents [restart](crate::restarts) instances with the back-off in their assignment.
     fn reassign_for_backoff(&mut self, app: &App) {
         if self.has(Feature::Restarts) && self.apps.get(&app.id).is_some_and(|record| record.app.backoff != app.backoff) {
-            let agents = self.tasks_of_app(&app.id).map(|task| task.agent.clone()).collect_set();
+            let agents = self.tasks_of_app(&app.id).map(|task| task.agent.clone()).collect::<BTreeSet<_>>();
             agents.iter().for_each(|agent| self.raise_generation(agent));
         }
     }

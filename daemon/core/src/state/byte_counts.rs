@@ -12,7 +12,6 @@ use crate::framework::{FrameworkInfo, StatusUpdates};
 use crate::ids::{AppId, ContentHash, JobName};
 use crate::image::Container;
 use crate::job::{Job, Run};
-use crate::ordered::{BTreeMap, Collect};
 use crate::reservation::Reservation;
 use crate::secret::SealedValue;
 use crate::table::{Key, Table};
@@ -20,6 +19,7 @@ use crate::task::{Task, Workload};
 use crate::task_options::TaskOptions;
 use drover_json::json_bytes;
 use imbl::OrdSet;
+use std::collections::BTreeMap;
 
 /// Added for each task and run: its ids, states, times, and the messages of agents, which are limited.
 const RECORD_BYTES: u64 = 512;
@@ -306,7 +306,7 @@ fn options_bytes(options: &TaskOptions) -> u64 {
 impl AppBytes {
     pub(super) fn of(app: &App) -> Self {
         let labels = app.labels.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-        let labels = labels.filter(|(key, value)| key.len().max(value.len()) < LABEL_BYTES_MAX).collect_map();
+        let labels = labels.filter(|(key, value)| key.len().max(value.len()) < LABEL_BYTES_MAX).collect::<BTreeMap<_, _>>();
         let copied = (&app.program, &app.env, &app.properties, &app.checks, &app.ports, labels);
         let per_task =
             json_bytes(&copied) + 2 * container_bytes(app.container.as_deref()) + options_bytes(&app.options) + RECORD_BYTES;

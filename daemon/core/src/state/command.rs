@@ -20,7 +20,6 @@ use crate::network::{NetworkSettings, Subnet};
 use crate::node_upgrade::UpgradeChange;
 use crate::notice::{Alarm, Notice, Receipt, Subject};
 use crate::notifier::Notifier;
-use crate::ordered::BTreeMap;
 use crate::ownership::Ownership;
 use crate::principal::Principal;
 use crate::quota::Quota;
@@ -33,6 +32,7 @@ use crate::task::{TaskGroup, TaskState, TaskStatus};
 use crate::time::{Millis, Timestamp};
 use crate::volume_change::VolumeChange;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// One change of the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,12 +5,12 @@
 
 use crate::agent::Agent;
 use crate::ids::{AgentId, Role};
-use crate::ordered::BTreeMap;
 use crate::quota::unreserved_part;
 use crate::resource_sum::ResourceSum;
 use crate::resources::Scalars;
 use crate::table::{Set, Table};
 use crate::task::Task;
+use std::collections::BTreeMap;
 
 /// The consumption of all roles, as an index over agents and tasks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

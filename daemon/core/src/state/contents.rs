@@ -4,7 +4,6 @@
 use super::{ClusterState, Command, Rejection};
 use crate::file::Contents;
 use crate::ids::ContentHash;
-use crate::ordered::Collect;
 use crate::task_options::TaskOptions;
 
 impl ClusterState {
@@ -12,7 +11,7 @@ impl ClusterState {
     pub fn with_contents(&self, command: Command, given: &Contents) -> Command {
         let named = command.members().iter().flat_map(options_in).flat_map(TaskOptions::contents);
         let missing = named.filter(|hash| !self.contents.contains_key(*hash));
-        let contents: Contents = missing.filter_map(|hash| Some((hash.clone(), given.get(hash)?.clone()))).collect_map();
+        let contents: Contents = missing.filter_map(|hash| Some((hash.clone(), given.get(hash)?.clone()))).collect();
         if contents.is_empty() {
             return command;
         }

@@ -12,8 +12,8 @@ use crate::framework::Launch;
 use crate::health::Verdict;
 use crate::ids::{AgentId, AppId, TaskId};
 use crate::instance::Instance;
-use crate::ordered::Collect;
 use crate::task::{Task, Workload};
+use itertools::Itertools;
 use std::sync::Arc;
 
 impl ClusterState {

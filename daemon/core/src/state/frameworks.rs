@@ -9,9 +9,9 @@ use crate::framework::{
 };
 use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, TaskId};
-use crate::ordered::Collect;
 use crate::task::{ExecutorUpdate, Task, TaskState, Workload};
 use crate::time::{Timestamp, clock_was_set_back};
+use itertools::Itertools;
 
 /// Number of removed frameworks whose ids are remembered, so that they cannot subscribe again. As in Mesos.
 pub const REMOVED_FRAMEWORKS_KEPT: usize = 50;

@@ -9,10 +9,11 @@ use crate::group::{
     FORMER_BYTES_MAX, FORMER_MAX, Former, FormerDefinition, GROUPS_MAX, Group, GroupChanges, Member, paths_upwards,
 };
 use crate::ids::GroupId;
-use crate::ordered::Collect;
 use crate::permissions::is_within;
 use crate::time::Timestamp;
 use drover_json::json_bytes;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 impl ClusterState {
@@ -82,7 +83,7 @@ impl ClusterState {
         let of_apps = self.apps_below(id.as_str()).flat_map(|record| record.versions.keys().copied());
         let of_groups = self.groups_within(id.as_str()).flat_map(|group| [group.version, group.complete_since]);
         let of_former = self.former_within(id).flat_map(|former| [former.definition.member().version(), former.until]);
-        let all = of_apps.chain(of_groups).chain(of_former).chain([current]).map(|at| at.max(since)).collect_set();
+        let all = of_apps.chain(of_groups).chain(of_former).chain([current]).map(|at| at.max(since)).collect::<BTreeSet<_>>();
         all.into_iter().rev().take(self.bounds.app_versions.max(1) as usize).collect_vec()
     }
 

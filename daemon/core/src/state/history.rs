@@ -4,8 +4,8 @@ use super::{AppRecord, Bounds, ClusterState, JobEntry};
 use crate::app::App;
 use crate::feature::Feature;
 use crate::ids::{AppId, JobName};
-use crate::ordered::Collect;
 use crate::time::Timestamp;
+use itertools::Itertools;
 
 impl ClusterState {
     /// Lower limits also remove entries that exist already.

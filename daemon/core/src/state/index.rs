@@ -12,7 +12,6 @@ use crate::ids::{
 use crate::instance::Instance;
 use crate::job::{Job, Run, RunState};
 use crate::job_policies::PoolId;
-use crate::ordered::BTreeMap;
 use crate::principal::Principal;
 use crate::resources::Pools;
 use crate::table::{Boxed, Key, Set, Table, keys};
@@ -21,6 +20,7 @@ use crate::time::Timestamp;
 use crate::volume::{Volume, VolumeOwner};
 use imbl::{OrdMap, OrdSet};
 use litemap::LiteMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

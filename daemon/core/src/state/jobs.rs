@@ -9,9 +9,9 @@ use crate::feature::Feature;
 use crate::ids::{JobName, OwnerName, RunId, TaskId};
 use crate::job::{Job, JobRecord, Run, Trigger};
 use crate::notice::Subject;
-use crate::ordered::Collect;
 use crate::ownership::Ownership;
 use crate::time::Timestamp;
+use itertools::Itertools;
 
 impl ClusterState {
     /// The runs of a job that are not finished.
@@ -168,7 +168,7 @@ impl JobRecord {
         if let Trigger::Parents(parents) = &job.trigger {
             let is_reset = job.disabled || job.policies.run_on != before.policies.run_on;
             let kept = |parent: &JobName| if is_reset { 0 } else { old.get(parent).copied().unwrap_or(0) };
-            self.parent_successes = parents.iter().map(|parent| (parent.clone(), kept(parent))).collect_map();
+            self.parent_successes = parents.iter().map(|parent| (parent.clone(), kept(parent))).collect();
         }
         // `retain` would allocate an empty map.
         if !self.parent_slots.is_empty() {

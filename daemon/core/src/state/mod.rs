@@ -111,7 +111,6 @@ use crate::node_upgrade::Upgrade;
 use crate::notice::{Alarm, Outbox};
 use crate::notifier::Notifier;
 use crate::one_off::OneOff;
-use crate::ordered::Collect;
 use crate::ownership::Ownership;
 use crate::principal::Principal;
 use crate::quota::Quota;
@@ -125,6 +124,7 @@ use crate::time::Timestamp;
 use crate::volume::Volume;
 use imbl::OrdSet;
 use index::Index;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

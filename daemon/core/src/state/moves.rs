@@ -2,8 +2,8 @@
 
 use super::{ClusterState, Rejection};
 use crate::ids::{AppId, TaskId};
-use crate::ordered::Collect;
 use crate::task::Task;
+use itertools::Itertools;
 
 impl ClusterState {
     /// Whether an instance is replaced by one on another node: its agent is draining, or a client has requested that.

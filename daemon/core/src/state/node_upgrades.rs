@@ -6,8 +6,8 @@ use crate::agent::{Cordon, Drain};
 use crate::event::EventKind;
 use crate::node_upgrade::{Advance, OwnDrain, Upgrade, UpgradeChange, UpgradeFailure, UpgradeStep, UpgradedNode};
 use crate::notice::{Cause, Notice, Subject};
-use crate::ordered::Collect;
 use crate::time::Millis;
+use itertools::Itertools;
 use std::sync::Arc;
 
 /// The deadline of an upgrade's drain is this much later than the timeout of its step. So the upgrade fails before the drain kills

@@ -8,10 +8,11 @@ use crate::ids::{AgentId, JobName, NotifierName};
 use crate::job::{Job, Run};
 use crate::notice::{Alarm, Cause, Notice, Queue, Receipt, Subject};
 use crate::notifier::{NAMED_MAX, is_mail_address};
-use crate::ordered::{BTreeSet, Collect};
 use crate::run_spec;
 use crate::time::{Millis, Timestamp};
 use drover_json::json_bytes;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 
 /// Most waiting notices of one notifier.
 pub const NOTICES_MAX: usize = 2000;
@@ -58,12 +59,14 @@ impl ClusterState {
         let named = |name: &NotifierName| (name.clone(), None);
         match subject {
             Subject::App(id) => {
-                self.apps.get(id).iter().flat_map(|record| &record.app.notify.notifiers).map(named).collect_set()
+                self.apps.get(id).iter().flat_map(|record| &record.app.notify.notifiers).map(named).collect::<BTreeSet<_>>()
             }
             Subject::Job(name) => self.jobs.get(name).map_or_else(BTreeSet::new, |entry| {
-                entry.job.notify.notifiers.iter().map(named).chain(self.owners_of(&entry.job)).collect_set()
+                entry.job.notify.notifiers.iter().map(named).chain(self.owners_of(&entry.job)).collect::<BTreeSet<_>>()
             }),
-            Subject::Node(_) => self.notifiers.values().filter(|one| one.nodes).map(|one| named(&one.name)).collect_set(),
+            Subject::Node(_) => {
+                self.notifiers.values().filter(|one| one.nodes).map(|one| named(&one.name)).collect::<BTreeSet<_>>()
+            }
         }
     }
 

@@ -10,9 +10,9 @@ use crate::ids::{AppId, JobName, NotifierName, SecretName};
 use crate::job::{Job, Trigger};
 use crate::notice::Subject;
 use crate::notifier::{Channel, NOTIFIERS_MAX, Notifier, Notify, Setting};
-use crate::ordered::{BTreeMap, Collect, PushAll};
 use crate::time::Timestamp;
-use std::collections::VecDeque;
+use itertools::Itertools;
+use std::collections::{BTreeMap, VecDeque};
 
 /// Most apps and jobs in the message about a notifier that is in use.
 const USERS_SHOWN: usize = 5;
@@ -179,11 +179,10 @@ impl<'a> Outcome<'a> {
     fn check_users(&self, conflicts: &mut Vec<NotifierConflict>) {
         let unknown = |notify: &'a Notify| notify.notifiers.iter().filter(|name| self.notifier(name).is_none()).cloned();
         for app in self.apps.values().copied().flatten() {
-            conflicts.push_all(unknown(&app.notify).map(|name| NotifierConflict::Unknown(Subject::App(app.id.clone()), name)));
+            conflicts.extend(unknown(&app.notify).map(|name| NotifierConflict::Unknown(Subject::App(app.id.clone()), name)));
         }
         for job in self.jobs.values().copied().flatten() {
-            conflicts
-                .push_all(unknown(&job.notify).map(|name| NotifierConflict::Unknown(Subject::Job(job.name.clone()), name)));
+            conflicts.extend(unknown(&job.notify).map(|name| NotifierConflict::Unknown(Subject::Job(job.name.clone()), name)));
             let secret = job.notify.ping.as_ref().and_then(Setting::secret);
             let missing = secret.filter(|name| !self.state.secrets.contains_key(*name));
             conflicts.extend(missing.map(|name| NotifierConflict::NoPingSecret(job.name.clone(), name.clone())));
@@ -196,7 +195,7 @@ impl<'a> Outcome<'a> {
             if let Some(notifier) = notifier {
                 let member = if matches!(notifier.channel, Channel::Mail(_)) { "/mail" } else { "/webhook" };
                 let missing = notifier.secrets().filter(|secret| !self.state.secrets.contains_key(*secret));
-                conflicts.push_all(missing.map(|secret| NotifierConflict::NoSecret(name.clone(), member, secret.clone())));
+                conflicts.extend(missing.map(|secret| NotifierConflict::NoSecret(name.clone(), member, secret.clone())));
                 continue;
             }
             let (apps, jobs) = self.state.users_of_notifier(name);

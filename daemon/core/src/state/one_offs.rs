@@ -5,9 +5,9 @@ use crate::app::App;
 use crate::event::EventKind;
 use crate::ids::{AppId, TaskId};
 use crate::one_off::{ONE_OFFS_MAX, OneOff, OneOffCommand, OneOffKind, OneOffState};
-use crate::ordered::Collect;
 use crate::rollout::RolloutPhase;
 use crate::task::{Task, TaskState, Workload};
+use itertools::Itertools;
 
 impl AppRecord {
     /// The one-off task with this id, as long as it is kept.

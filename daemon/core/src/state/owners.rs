@@ -3,8 +3,8 @@
 use super::{ClusterState, Command, EventSink, OwnerChange, Rejection};
 use crate::event::EventKind;
 use crate::ids::{AppId, JobName, OwnerName};
-use crate::ordered::BTreeMap;
 use crate::ownership::Ownership;
+use std::collections::BTreeMap;
 
 /// Maximum number of owners in [`ClusterState::declared`]. Those with the latest changes are kept.
 pub const DECLARED_KEPT: usize = 1000;

@@ -3,10 +3,10 @@
 use super::{ClusterState, Rejection, RoleRecord};
 use crate::feature::Feature;
 use crate::ids::{AppId, Role, TaskId};
-use crate::ordered::BTreeMap;
 use crate::quota::Quota;
 use crate::resources::Scalars;
 use crate::task::Task;
+use std::collections::BTreeMap;
 
 /// The weight of a role whose weight is not set, in thousandths.
 pub const WEIGHT_DEFAULT: u64 = 1000;

@@ -4,9 +4,9 @@ use super::ClusterState;
 use super::index::{ByTime, take_first};
 use crate::feature::Feature;
 use crate::ids::AgentId;
-use crate::ordered::Collect;
 use crate::time::{Millis, Timestamp};
 use crate::unit::GENERATIONS_LOST;
+use itertools::Itertools;
 
 /// How long a removed node is on the list: longer than any certificate is valid.
 pub const REMOVED_KEPT: Millis = Millis::from_secs(6 * 365 * 24 * 3600);

@@ -5,9 +5,9 @@ use super::{ClusterState, EventSink, Rejection, RunOutcome};
 use crate::event::EventKind;
 use crate::ids::{JobName, RunId};
 use crate::job::{Run, RunState};
-use crate::ordered::Collect;
 use crate::repair::{Chain, REPAIRS_MAX, Repair, RepairChange, RepairEnd, RepairKind, RepairTag, Step};
 use crate::time::Timestamp;
+use itertools::Itertools;
 
 impl RepairChange {
     /// The jobs that a client must be allowed to write for this change.

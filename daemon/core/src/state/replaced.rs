@@ -5,7 +5,6 @@
 use super::{AppRecord, ClusterState, Command, JobEntry};
 use crate::ids::{AppId, JobName, NotifierName};
 use crate::notifier::Notifier;
-use crate::ordered::{Order, PushAll};
 use crate::repair::RepairChange;
 use std::sync::Arc;
 
@@ -23,14 +22,12 @@ impl Replaced {
         let (mut apps, mut jobs, mut notifiers) = (Vec::new(), Vec::new(), Vec::new());
         for command in command.members() {
             match command {
-                Command::ChangeApps { changes, .. } => {
-                    apps.push_all(changes.iter().filter_map(|one| state.apps.share(&one.id)))
-                }
+                Command::ChangeApps { changes, .. } => apps.extend(changes.iter().filter_map(|one| state.apps.share(&one.id))),
                 Command::PutJob { job, .. } => jobs.extend(state.jobs.share(&job.name)),
                 Command::MarkJobSuccess { job, .. } => jobs.extend(state.jobs.share(job)),
                 Command::RemoveJob { name, children, .. } => {
                     jobs.extend(state.jobs.share(name));
-                    jobs.push_all(children.iter().filter_map(|child| state.jobs.share(&child.job.name)));
+                    jobs.extend(children.iter().filter_map(|child| state.jobs.share(&child.job.name)));
                 }
                 Command::ChangeRepair { change, .. } => match change.as_ref() {
                     RepairChange::Start(repair) => jobs.extend(state.jobs.share(&repair.tag.job)),
@@ -41,9 +38,9 @@ impl Replaced {
                 _ => {}
             }
         }
-        apps.order_by(|a, b| a.app.id.cmp(&b.app.id));
-        jobs.order_by(|a, b| a.job.name.cmp(&b.job.name));
-        notifiers.order_by(|a, b| a.name.cmp(&b.name));
+        apps.sort_by(|a, b| a.app.id.cmp(&b.app.id));
+        jobs.sort_by(|a, b| a.job.name.cmp(&b.job.name));
+        notifiers.sort_by(|a, b| a.name.cmp(&b.name));
         Self { apps, jobs, notifiers }
     }
 

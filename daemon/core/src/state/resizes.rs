@@ -8,12 +8,12 @@ use crate::app::App;
 use crate::event::EventKind;
 use crate::feature::Feature;
 use crate::ids::TaskId;
-use crate::ordered::Collect;
 use crate::quota::unreserved_part;
 use crate::resource_limits::ResourceLimits;
 use crate::resources::{Allocation, Scalars};
 use crate::task::{Task, TaskSpec, Workload};
 use crate::time::Timestamp;
+use itertools::Itertools;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 

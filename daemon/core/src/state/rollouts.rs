@@ -9,10 +9,10 @@ use crate::feature::Feature;
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::notice::{Cause, Notice, Subject};
-use crate::ordered::Collect;
 use crate::rollout::{Held, Rollout, RolloutPhase, RolloutStep};
 use crate::secret::SecretRef;
 use crate::time::Timestamp;
+use itertools::Itertools;
 
 impl AppRecord {
     /// The instances that the app keeps now; `None`: its rollout, if it has one, may replace instances.

@@ -6,10 +6,10 @@ use crate::ids::{AgentId, RunId, TaskId};
 use crate::job::{AttemptReport, Callback, Run, RunState, Siblings, SkipReason, Skipped, StopReason, Trigger};
 use crate::job_policies::Missed;
 use crate::notice::{Cause, Notice, Subject};
-use crate::ordered::BTreeSet;
 use crate::run_spec::task_id;
 use crate::task::TaskState;
 use crate::time::Timestamp;
+use std::collections::BTreeSet;
 
 impl ClusterState {
     /// The unfinished run whose current attempt was launched as this task. The task may have terminated.

@@ -11,9 +11,10 @@ use crate::event::EventKind;
 use crate::file::FileContent;
 use crate::ids::{SecretName, TaskId};
 use crate::job::Job;
-use crate::ordered::{BTreeMap, Collect, PushAll};
 use crate::secret::{SealedValue, SecretError, SecretRecord, SecretRef};
 use crate::task_options::TaskOptions;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 impl ClusterState {
     /// The value that a task or a definition names.
@@ -50,7 +51,7 @@ impl ClusterState {
         for (list, all) in [("init", &mut options.init), ("sidecars", &mut options.sidecars)] {
             for (index, one) in all.iter_mut().enumerate() {
                 let variables = one.secret_env.iter_mut();
-                of_sidecars.push_all(variables.map(|(name, secret)| (format!("/{list}({index})/env/{name}"), true, secret)));
+                of_sidecars.extend(variables.map(|(name, secret)| (format!("/{list}({index})/env/{name}"), true, secret)));
                 of_sidecars
                     .extend(one.pull_secret.as_mut().map(|secret| (format!("/{list}({index})/container"), false, secret)));
             }

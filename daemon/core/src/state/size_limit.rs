@@ -17,7 +17,7 @@ use super::byte_counts::{
 use super::{ClusterState, Command, Rejection};
 use crate::group::FormerDefinition;
 use crate::ids::AppId;
-use crate::ordered::{Collect, Order};
+use itertools::Itertools;
 use std::fmt;
 
 /// Number of apps and jobs in the message about a full state.
@@ -47,7 +47,7 @@ impl ClusterState {
         let apps = byte_counts.apps().map(|(id, bytes)| (bytes, "app", id.as_str()));
         let jobs = byte_counts.jobs().map(|(name, bytes)| (bytes, "job", name.as_str()));
         let mut all = apps.chain(jobs).collect_vec();
-        all.order_by(|a, b| b.cmp(a));
+        all.sort_by(|a, b| b.cmp(a));
         let largest = all.iter().take(LARGEST_SHOWN).map(|(bytes, kind, name)| format!("{kind} {name} ({})", Bytes(*bytes)));
         largest.collect::<Vec<_>>().join(", ")
     }

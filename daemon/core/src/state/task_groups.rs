@@ -9,9 +9,9 @@
 use super::{ClusterState, EventSink, Rejection};
 use crate::framework::Launch;
 use crate::ids::TaskId;
-use crate::ordered::Collect;
 use crate::task::{Task, TaskGroup, TaskState};
 use crate::time::Timestamp;
+use itertools::Itertools;
 
 impl ClusterState {
     pub(super) fn launch_group(

@@ -6,9 +6,9 @@ use crate::change::{self, Edit, Plan, Request};
 use crate::deployment::Deployment;
 use crate::event::EventKind;
 use crate::ids::{AppId, DeploymentId};
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::task::Program;
 use crate::time::{Millis, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
 
 const NOW: Timestamp = Timestamp(1_704_103_200_000);
 

@@ -10,7 +10,6 @@ use crate::framework::Launch;
 use crate::ids::{AgentId, AppId, ContentHash, DeploymentId, JobName, TaskId};
 use crate::job::{Job, RunState};
 use crate::job_change::{Children, DefinitionRules, plan_put, plan_remove};
-use crate::ordered::BTreeSet;
 use crate::resources::Allocation;
 use crate::task::{Program, Reason, TaskSpec, TaskState, TaskStatus};
 use crate::task_options::TaskOptions;
@@ -18,6 +17,7 @@ use crate::time::Timestamp;
 use crate::{app_spec, run_spec, runs};
 use drover_json::json_bytes;
 use proptest::prelude::*;
+use std::collections::BTreeSet;
 
 const NOW: Timestamp = Timestamp(1_704_103_200_000);
 

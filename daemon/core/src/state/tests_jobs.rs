@@ -4,11 +4,11 @@ use super::{Bounds, ClusterState, ClusterVersion, Command, JobChange, Rejection,
 use crate::ids::{JobName, RunId};
 use crate::job::{Cause, EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, Run, RunState, Trigger};
 use crate::job_change::{Children, DefinitionRules, JobChangeError, plan_put, plan_removals, plan_remove, plan_set};
-use crate::ordered::BTreeSet;
 use crate::runs;
 use crate::schedule;
 use crate::task::{Program, TaskState};
 use crate::time::{Millis, Timestamp};
+use std::collections::BTreeSet;
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);
 

@@ -7,10 +7,10 @@ use crate::app::App;
 use crate::change::{self, Edit, Request};
 use crate::event::EventKind;
 use crate::ids::{AppId, DeploymentId, JobName, OwnerName};
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::ownership::Ownership;
 use crate::task::Program;
 use crate::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);
 

@@ -8,12 +8,12 @@ use crate::change::{self, Edit, Request};
 use crate::framework::Launch;
 use crate::health::Health;
 use crate::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::quota::{Limit, Quota, unreserved_part};
 use crate::resources::{Pool, Pools, Scalars};
 use crate::task::{Program, Reason, TaskState, TaskStatus};
 use crate::time::{Millis, Timestamp};
 use proptest::prelude::*;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const NOW: Timestamp = Timestamp(1_704_103_200_000);

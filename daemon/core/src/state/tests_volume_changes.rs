@@ -8,7 +8,6 @@ use crate::change::{self, Edit, Request};
 use crate::event::EventKind;
 use crate::framework::Launch;
 use crate::ids::{AgentId, AppId, DeploymentId, GroupId, SecretName, TaskId, VolumeId};
-use crate::ordered::BTreeSet;
 use crate::principal::Grant;
 use crate::resources::{Allocation, Scalars};
 use crate::secret::SecretRef;
@@ -18,6 +17,7 @@ use crate::volume::{BoundVolume, INSTANCE_VARIABLE, Volume, VolumeOwner, VolumeR
 use crate::volume_change::VolumeChange;
 use crate::volume_moves::{companions, obstacle};
 use crate::volume_transfer::{Phase, Transfer};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const NOW: Timestamp = Timestamp(1_704_103_200_000);

@@ -6,11 +6,11 @@ use super::{ClusterState, EventSink, Rejection};
 use crate::agent::Agent;
 use crate::event::EventKind;
 use crate::ids::{AgentId, TaskId, VolumeId};
-use crate::ordered::Collect;
 use crate::task::{KillRequest, Task, Workload};
 use crate::volume::{VOLUMES_MAX, Volume};
 use crate::volume_change::{VolumeChange, VolumeConflict, VolumeEvent};
 use crate::volume_transfer::{Phase, Transfer};
+use itertools::Itertools;
 
 impl ClusterState {
     /// The volumes of the transfer with this id. Takes time for each volume of the cluster.

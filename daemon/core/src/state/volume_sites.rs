@@ -7,11 +7,12 @@
 use super::{ClusterState, Rejection};
 use crate::framework::Launch;
 use crate::ids::{AgentId, VolumeId};
-use crate::ordered::{BTreeSet, Collect};
 use crate::task::Task;
 use crate::time::Timestamp;
 use crate::volume::{BoundVolume, VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
 use crate::volume_transfer::Phase;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// What the volumes of an instance mean for its next task.
@@ -159,7 +160,7 @@ impl ClusterState {
             (Some(BoundVolume { id, is_new }), None) => *is_new && !self.volumes.contains_key(id),
             (None, _) => false,
         };
-        let ids: BTreeSet<&VolumeId> = launch.spec.volume_ids().collect_set();
+        let ids: BTreeSet<&VolumeId> = launch.spec.volume_ids().collect();
         let is_valid = site.wait.is_none()
             && site.agent().is_none_or(|agent| *agent == launch.agent)
             && ids.len() == requests.len()

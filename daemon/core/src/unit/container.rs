@@ -17,11 +17,11 @@ use crate::container::{HostVolume, Network};
 use crate::file::TaskFile;
 use crate::ids::TaskId;
 use crate::image::{SANDBOX, TaskImage};
-use crate::ordered::{BTreeMap, Collect};
 use crate::sandbox::{OF_DROVER, PropertyError, PropertyValue};
 use crate::sidecar::{Mount, StepKind};
 use crate::task::TaskSpec;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
@@ -125,7 +125,7 @@ pub(super) fn run_image(
     devices: &[String],
 ) -> EnvironmentFile {
     use PropertyValue as V;
-    let mut env: BTreeMap<String, String> = of_node.into_iter().collect_map();
+    let mut env: BTreeMap<String, String> = of_node.into_iter().collect();
     env.extend(spec.env.iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
     env.entry("MESOS_SANDBOX".to_owned()).or_insert_with(|| SANDBOX.to_owned());
     if let Some(name) = &facts.name {

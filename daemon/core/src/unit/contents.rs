@@ -20,10 +20,11 @@ use super::facts::NodeFacts;
 use super::file_place::{FILES_VIEW, FilePlace, place_of};
 use super::name::{container_name, sandbox_directory};
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::permissions::is_within;
 use crate::sandbox::{self, Manager, PropertyError, PropertyValue};
 use crate::task::TaskSpec;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The file with the variables, in a task's [`contents_directory`].
 pub const CONTENTS_VARIABLES: &str = "variables";
@@ -153,7 +154,7 @@ pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, task: &TaskI
     for cover in &covers {
         binds.extend([(format!("{view}/{FILES_COVERS}{cover}"), cover.clone(), false), (cover.clone(), of_node(cover), false)]);
         let in_run = MOUNTS_IN_RUN.iter().filter(|_| cover == "/run");
-        binds.push_all(in_run.map(|path| ((*path).to_owned(), of_node(path), true)));
+        binds.extend(in_run.map(|path| ((*path).to_owned(), of_node(path), true)));
     }
     if let V::Binds(all) = properties.entry("BindReadOnlyPaths".to_owned()).or_insert_with(|| V::Binds(Vec::new())) {
         all.extend(binds);

@@ -12,10 +12,11 @@ use super::name::unit_name;
 use super::observed::ObservedUnit;
 use crate::device::{self, GPUS, NodeDevice};
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, Collect, Order};
 use crate::permissions::is_within;
 use crate::sandbox::{self, Manager, PropertyValue};
 use crate::task::TaskSpec;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// Journal field with the paths of a task's devices, separated by commas.
 pub const FIELD_DEVICES: &str = "DROVER_DEVICES";
@@ -98,9 +99,9 @@ pub(super) fn grant(spec: &TaskSpec, facts: &NodeFacts, holders: &Holders) -> Re
         let holder = |paths: &Vec<String>| paths.iter().find_map(|path| holders.get(path));
         let mut chosen = exclusive.iter().enumerate().filter(|(_, paths)| holder(paths).is_none()).collect_vec();
         // One that is broken or missing must not keep tasks from the others.
-        chosen.order_by_key(|(_, paths)| facts.failed_devices.iter().rposition(|failed| paths.contains(failed)));
+        chosen.sort_by_key(|(_, paths)| facts.failed_devices.iter().rposition(|failed| paths.contains(failed)));
         chosen.truncate(count);
-        chosen.order_by_key(|(number, _)| *number);
+        chosen.sort_by_key(|(number, _)| *number);
         if chosen.len() < count {
             return Err(match exclusive.iter().filter_map(holder).map(String::as_str).collect_vec() {
                 _ if count > exclusive.len() => missing(),
@@ -119,7 +120,7 @@ pub(super) fn grant(spec: &TaskSpec, facts: &NodeFacts, holders: &Holders) -> Re
         }
         grant.paths.extend(paths);
     }
-    grant.paths.order();
+    grant.paths.sort();
     grant.paths.dedup();
     Ok(grant)
 }

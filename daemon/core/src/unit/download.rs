@@ -10,9 +10,10 @@ use super::plan::SKELETON;
 use super::volumes::disk_limit;
 use crate::download::Download;
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, Collect};
 use crate::sandbox::{self, Manager, PropertyValue};
 use crate::task::{TaskSpec, Workload};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// The downloads of a task, and the unit that makes them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,7 +53,8 @@ pub(crate) fn plan_download(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -
     let is_of_view = |name: &str| name == "InaccessiblePaths" || (name == "ProtectHome" && user.is_some());
     let mut asked = spec.properties.clone();
     asked.retain(|name, _| is_of_view(name));
-    let mut properties = sandbox::resolve(&asked, user, facts.manager, facts.systemd).ok()?.into_iter().collect_map();
+    let mut properties =
+        sandbox::resolve(&asked, user, facts.manager, facts.systemd).ok()?.into_iter().collect::<BTreeMap<_, _>>();
     if facts.manager == Manager::System {
         let images = facts.images.as_ref().map(|images| &images.directory);
         let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect_vec();

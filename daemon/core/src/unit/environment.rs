@@ -7,7 +7,7 @@
 use super::facts::NodeFacts;
 use super::name::sandbox_directory;
 use crate::ids::TaskId;
-use crate::ordered::BTreeMap;
+use std::collections::BTreeMap;
 
 /// Directory of the files, below [`NodeFacts::runtime`].
 pub const ENVIRONMENTS: &str = "environment";

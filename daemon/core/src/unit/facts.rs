@@ -1,9 +1,9 @@
 //! What the agent knows about its node.
 
 use crate::device::NodeDevice;
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::permissions::Permissions;
 use crate::sandbox::Manager;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Facts about the node on which plans depend.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,11 +11,12 @@ use super::name::{fetch_unit_name, pull_unit_name, slice_of};
 use super::plan::{describe, identifier, journal_fields, usec};
 use crate::ids::TaskId;
 use crate::image::ImageSource;
-use crate::ordered::{BTreeSet, Collect};
 use crate::sandbox::PropertyValue;
 use crate::secret::SecretRef;
 use crate::store_paths::{FETCH_TIMEOUT, StorePath};
 use crate::task::Workload;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Options of the request.

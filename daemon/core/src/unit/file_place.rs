@@ -5,10 +5,11 @@
 //! * Elsewhere a directory of the node, such as `/etc`, is covered for this task by one that has the file, and a link to each
 //!   entry of the node's directory.
 
-use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::is_within;
 use crate::sandbox::{OF_DROVER, SERVICES, parse_bool, plain_path};
 use crate::volume::VolumeRequest;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// Where a task sees the directory with its files. On the node it is empty.
 pub const FILES_VIEW: &str = "/run/drover-files";

@@ -13,11 +13,12 @@
 
 use crate::app::Backoff;
 use crate::ids::{AgentId, TaskId};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::reservation::VolumeKey;
 use crate::task::{Reason, Restarts, TaskSpec, TaskState, TaskStatus};
 use crate::time::Timestamp;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Version of the format of [`Record`]. An agent rejects a ledger of a newer version.
@@ -447,7 +448,7 @@ impl Ledger {
             removed: Vec::new(),
             volumes,
         };
-        let volumes = [self.volumes.union(&self.destroyed_volumes).cloned().collect_set(), self.volumes.clone()];
+        let volumes = [self.volumes.union(&self.destroyed_volumes).cloned().collect::<BTreeSet<_>>(), self.volumes.clone()];
         let needed = &volumes[usize::from(self.destroyed_volumes.is_empty())..];
         let has_volumes = |volumes: &BTreeSet<VolumeKey>| !volumes.is_empty() || !self.destroyed_volumes.is_empty();
         let assigned = needed.iter().map(|volumes| assigned(has_volumes(volumes).then(|| volumes.clone())));

@@ -5,11 +5,12 @@
 //! * At the limit of all tasks, the kernel reclaims its cache first, because `MemoryLow=` protects all reservations.
 
 use super::facts::NodeFacts;
-use crate::ordered::{BTreeMap, Collect};
 use crate::resource_limits::UNLIMITED;
 use crate::resources::Scalars;
 use crate::sandbox::PropertyValue;
 use crate::task::TaskSpec;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// One CPU has systemd's default weight, 100.
 pub(super) const MILLI_CPUS_PER_WEIGHT: u64 = 10;
@@ -32,7 +33,7 @@ pub fn limits(resources: Scalars) -> Vec<(String, PropertyValue)> {
 
 /// The properties that give a running unit the resources and the limits of its task. Those that the task sets itself stay.
 pub fn limits_of_running(spec: &TaskSpec, facts: &NodeFacts) -> Vec<(String, PropertyValue)> {
-    let mut properties = limits(spec.resources.clone()).into_iter().collect_map();
+    let mut properties = limits(spec.resources.clone()).into_iter().collect::<BTreeMap<_, _>>();
     if !spec.properties.contains_key("CPUQuota") {
         properties.insert("CPUQuotaPerSecUSec".to_owned(), PropertyValue::U64(UNLIMITED));
     }

@@ -3,11 +3,12 @@
 
 use crate::ids::{AppId, JobName, TaskId};
 use crate::image::ImageSource;
-use crate::ordered::{BTreeSet, Collect};
 use crate::reservation::VolumeKey;
 use crate::secret::SecretRef;
 use crate::store_paths::StorePath;
 use crate::task::Workload;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 
 const PREFIX: &str = "drover-";
 const SUFFIX: &str = ".service";

@@ -7,10 +7,10 @@
 use super::facts::NodeFacts;
 use super::name::{container_name, held_network};
 use crate::ids::TaskId;
-use crate::ordered::BTreeMap;
 use crate::sandbox::{PropertyError, PropertyValue, parse_bool};
 use crate::sidecar::StepKind;
 use crate::task::TaskSpec;
+use std::collections::BTreeMap;
 
 /// The configuration of the C library's resolver.
 pub const RESOLV_CONF: &str = "/etc/resolv.conf";

@@ -15,7 +15,6 @@ use super::shared;
 use super::volumes::{check_volumes, mount_volumes};
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK};
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, Collect, PushAll};
 use crate::permissions::overlaps;
 use crate::reservation::check_container_paths;
 use crate::sandbox::{self, Manager, PropertyError, PropertyValue};
@@ -23,6 +22,8 @@ use crate::sidecar_spec::lasting;
 use crate::task::{Program, TaskSpec, VolumeMount, Workload};
 use crate::task_options::TaskOptions;
 use crate::time::Millis;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// Maximum number of units in one slice. PID 1 needs more time to start a unit that has more siblings, so further units go to
 /// the next part of the slice.
@@ -97,17 +98,16 @@ pub fn plan_with_devices(
     for download in &spec.options.downloads {
         let own = download.check().into_iter().map(|(_, why)| why.to_owned());
         let all = own.chain(download.check_with_image().filter(|_| spec.image.is_some()));
-        errors.push_all(all.map(|why| PropertyError { property: "fetch".into(), why }));
+        errors.extend(all.map(|why| PropertyError { property: "fetch".into(), why }));
     }
     let permissions = shared::permissions(spec, facts);
     let missing = spec.template().privileges().into_iter().filter(|privilege| !permissions.grant(privilege));
-    errors
-        .push_all(missing.map(|privilege| PropertyError { property: privilege.key().to_owned(), why: privilege.to_string() }));
+    errors.extend(missing.map(|privilege| PropertyError { property: privilege.key().to_owned(), why: privilege.to_string() }));
     let images = facts.images.as_ref().map(|images| &images.directory);
     let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect_vec();
     let is_own = |path: &str| own.iter().any(|own| overlaps(path, own));
     let of_drover = sandbox::credentials(&spec.properties).into_iter().filter(|(_, path)| is_own(path));
-    errors.push_all(of_drover.map(|(name, path)| PropertyError {
+    errors.extend(of_drover.map(|(name, path)| PropertyError {
         property: "credentials".into(),
         why: format!("{name} cannot be {path}, which is a directory of drover's own files on this node"),
     }));
@@ -129,9 +129,9 @@ pub fn plan_with_devices(
         Some(step) => format!("{}, {}", describe(&spec.workload), step.label()),
         None => describe(&spec.workload),
     };
-    let mut properties = base_properties(task, spec, facts).into_iter().collect_map();
+    let mut properties = base_properties(task, spec, facts).into_iter().collect::<BTreeMap<_, _>>();
     let mut of_node = network::variables(spec);
-    of_node.push_all(
+    of_node.extend(
         limits::variables(spec, facts).chain(grant.variables.iter().cloned()).chain(scratch::variable(task, spec, facts)),
     );
     let environment = match spec.image.as_deref().zip(facts.images.as_ref()) {
@@ -157,7 +157,7 @@ pub fn plan_with_devices(
         properties.insert("NotifyAccess", PropertyValue::Text("all".to_owned()));
     }
     let mut properties: BTreeMap<String, PropertyValue> =
-        properties.into_iter().map(|(name, value)| (name.to_owned(), value)).collect_map();
+        properties.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
     properties.extend(requested_properties(spec));
     // The task's own properties come last and override the defaults. Those that it must not override are rejected
     // before.
@@ -305,7 +305,7 @@ fn command(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts, of_node: &[(String
     let sandbox = format!("{}/{}", facts.state_root, sandbox_directory(task));
     let api_url = facts.api.as_ref().map(|api| format!("http://{api}"));
     let of_node = of_node.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-    let mut env: BTreeMap<&str, &str> = of_node.chain(spec.env.iter()).collect_map();
+    let mut env: BTreeMap<&str, &str> = of_node.chain(spec.env.iter()).collect();
     // Their values are in another file, which systemd reads after this one.
     env.extend(spec.options.secret_env.keys().map(|name| (name.as_str(), "")));
     env.entry("MESOS_SANDBOX").or_insert(&sandbox);

@@ -6,9 +6,10 @@ use super::ledger::{Ledger, LedgerTask, Phase};
 use super::name::unit_name;
 use super::observed::ObservedUnit;
 use crate::ids::{TaskId, VolumeId};
-use crate::ordered::{BTreeMap, Collect};
 use crate::task::Workload;
 use crate::written_paths::WrittenPaths;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// The tasks of a node that are being stopped and still have processes.
 pub(super) struct Predecessors<'a> {

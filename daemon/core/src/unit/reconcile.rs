@@ -20,11 +20,11 @@ use super::status::{
 };
 use crate::health::Health;
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::sandbox;
 use crate::task::{Reason, Restarts, TaskState, TaskStatus};
 use crate::time::Timestamp;
 use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The input of a reconciliation.

@@ -6,11 +6,12 @@ use super::name::sandbox_directory;
 use super::volumes::{bind, check_volume_path, real_sandbox};
 use crate::ids::TaskId;
 use crate::image::SANDBOX;
-use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::{is_within, overlaps};
 use crate::sandbox::{Manager, PropertyError, PropertyValue, plain_path};
 use crate::sidecar::{Mount, SCRATCH, SCRATCH_VARIABLE};
 use crate::task::TaskSpec;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// Each scratch directory of a task on the node, and where the task sees it.
 pub fn planned_scratch(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> Vec<(String, Mount)> {

@@ -6,11 +6,12 @@ use super::facts::NodeFacts;
 use super::volumes::{bind, check_volume_path, real_sandbox};
 use crate::container::HostVolume;
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::permissions::{EVERYTHING, Permissions, is_within, overlaps};
 use crate::sandbox::{self, Manager, OF_DROVER, PropertyError, PropertyValue, SERVICES, plain_path};
 use crate::task::{TaskSpec, Workload};
+use itertools::Itertools;
 use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What the sandbox replaces or protects, besides the files of drover and the sockets of services.
 const OF_SANDBOX: &[&str] = &["/dev", "/proc", "/sys", "/tmp", "/var/tmp", "/var/lib/drover", "/var/lib/private"];
@@ -60,10 +61,10 @@ pub fn check_paths_of_node(spec: &TaskSpec) -> Vec<String> {
         // The task could put a link in the way, which systemd would follow as root.
         let written = spec.properties.get("ReadWritePaths").into_iter().flat_map(|text| text.split_whitespace());
         let mut others: Vec<String> = written.map(plain_path).collect_vec();
-        others.push_all(options.host_volumes[..index].iter().map(|other| other.container_path.clone()));
-        others.push_all(options.volumes.iter().map(|other| other.path.clone()));
-        others.push_all(options.files.iter().map(|other| other.path.clone()));
-        others.push_all(spec.scratch_mounts().into_iter().map(|other| other.path));
+        others.extend(options.host_volumes[..index].iter().map(|other| other.container_path.clone()));
+        others.extend(options.volumes.iter().map(|other| other.path.clone()));
+        others.extend(options.files.iter().map(|other| other.path.clone()));
+        others.extend(spec.scratch_mounts().into_iter().map(|other| other.path));
         match others.iter().find(|other| !other.is_empty() && overlaps(container_path, other)) {
             Some(other) => {
                 Err(format!("must not overlap with {other}, which is another mount, a file or one of the ReadWritePaths"))

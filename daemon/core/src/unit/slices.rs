@@ -8,8 +8,8 @@ use super::ledger::Ledger;
 use super::limits::{MILLI_CPUS_PER_WEIGHT, WEIGHT_MAX};
 use super::name::unit_name;
 use super::observed::ObservedUnit;
-use crate::ordered::{BTreeMap, Collect};
 use crate::task::TaskSpec;
+use std::collections::BTreeMap;
 
 const MIB: u64 = 1 << 20;
 
@@ -98,7 +98,7 @@ impl<'a> SliceSums<'a> {
             let [cpu_weight, io_weight, memory_low] = SUMMED_PROPERTIES;
             (format!("{slice}.slice"), [(cpu_weight, cpu), (io_weight, io), (memory_low, sums.mem_bytes)])
         };
-        self.slices.iter().map(settings_of).collect_map()
+        self.slices.iter().map(settings_of).collect()
     }
 }
 

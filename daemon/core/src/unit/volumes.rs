@@ -12,12 +12,13 @@
 use super::facts::NodeFacts;
 use super::name::{container_name, sandbox_directory, unit_of_key};
 use crate::ids::{TaskId, VolumeId};
-use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::{is_within, overlaps};
 use crate::sandbox::{Manager, OF_DROVER, PropertyError, PropertyValue, plain_path};
 use crate::task::TaskSpec;
 use crate::volume::{VolumeOwner, VolumeRequest};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The directory among the volumes that has a directory of views for each task.
 pub const VIEWS: &str = ".views";

@@ -2,9 +2,9 @@
 //! the node would get, and no task can influence the responses to another.
 
 use super::message;
-use drover_core::ordered::BTreeMap;
 use futures_util::future::BoxFuture;
 use hickory_proto::op::ResponseCode;
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::path::PathBuf;

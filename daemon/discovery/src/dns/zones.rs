@@ -24,10 +24,10 @@
 //! and its published ports, and nothing if it has none.
 
 use drover_core::ids::{AppId, TaskId};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::services::{InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services, Target};
 use hickory_proto::rr::rdata::{PTR, SOA, SRV};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
@@ -219,8 +219,9 @@ impl Zones {
             _ => {
                 let apps = self.find_apps(labels).map(|(apps, is_all)| self.addresses(apps, is_all, self.is_on_network));
                 let instance = || self.instance(labels).or_else(|| self.numbered_instance(labels));
-                let address =
-                    |instance| Resolution::Addresses(address_of(instance, self.is_on_network).into_iter().collect_set());
+                let address = |instance| {
+                    Resolution::Addresses(address_of(instance, self.is_on_network).into_iter().collect::<BTreeSet<_>>())
+                };
                 apps.or_else(|| instance().map(address)).or_else(|| self.is_suffix(labels).then_some(Resolution::Suffix))
             }
         }
@@ -266,7 +267,7 @@ impl Zones {
     }
 
     fn leader(&self) -> Resolution<'_> {
-        Resolution::Addresses(self.services.leader.into_iter().collect_set())
+        Resolution::Addresses(self.services.leader.into_iter().collect::<BTreeSet<_>>())
     }
 
     /// The edges whose HAProxy is running. If there are none, all edges, because clients handle a refused connection better
@@ -278,7 +279,7 @@ impl Zones {
 
     fn nodes(&self, is_wanted: impl Fn(&ServiceNode) -> bool) -> Resolution<'_> {
         let wanted = self.services.nodes.values().filter(|node| is_wanted(node));
-        Resolution::Addresses(wanted.map(|node| node.address).collect_set())
+        Resolution::Addresses(wanted.map(|node| node.address).collect::<BTreeSet<_>>())
     }
 
     /// The PTR records of a name below `arpa`.
@@ -349,7 +350,7 @@ impl Zones {
     /// `is_direct`: whether instances on the cluster network have their own addresses.
     fn addresses(&self, apps: &[AppId], is_all: bool, is_direct: bool) -> Resolution<'_> {
         let instances = self.services_of(apps).flat_map(|(_, service)| instances(service, is_all));
-        Resolution::Addresses(instances.filter_map(|(_, instance)| address_of(instance, is_direct)).collect_set())
+        Resolution::Addresses(instances.filter_map(|(_, instance)| address_of(instance, is_direct)).collect::<BTreeSet<_>>())
     }
 
     /// The host ports of the ports whose indexes `choose` returns. `None` if no app has such a port.

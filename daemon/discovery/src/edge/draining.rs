@@ -3,9 +3,8 @@
 use crate::render::routes_prefix;
 use crate::worker::Worker;
 use drover_core::ids::TaskId;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::services::{InstanceState, Services};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 
 /// Draining instances with all their addresses.
@@ -19,7 +18,7 @@ pub(super) fn draining(services: &Services, workers: &BTreeMap<u32, Worker>) -> 
         for (task, instance) in service.instances.iter().filter(|(_, instance)| instance.state == InstanceState::Draining) {
             let published = instance.ports.iter().map(|port| SocketAddr::new(instance.address, *port));
             let routed = service.definition.routes.iter().filter_map(|route| instance.socket(route.target, false));
-            draining.insert(task.clone(), published.chain(routed).collect_set());
+            draining.insert(task.clone(), published.chain(routed).collect::<BTreeSet<_>>());
             match instance.cluster_address() {
                 Some(address) => by_address.entry(address.into()).or_default().push((task, String::new())),
                 // With host ports, other instances of the app may run on the node.

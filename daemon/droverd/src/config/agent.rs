@@ -5,11 +5,11 @@ use super::values::{address, fit, host_and_port, meant_as_megabytes, ports, set,
 use drover_agent::{AgentConfig, ApiListen, Manager, MetricsListen};
 use drover_core::agent::{ABSENCE_MAX, ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX};
 use drover_core::ids::{GroupId, JobName, Role};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::permissions::{ANY_USER, EVERYTHING, Permissions, is_within};
 use drover_core::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName};
 use drover_core::sandbox;
 use drover_core::unit::check_shared_directory;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
 
@@ -120,7 +120,8 @@ pub(super) fn permissions(reader: &mut Reader<'_>) -> Permissions {
         }
     }
     let privileged = reader.value("privileged", BTreeSet::new(), |value| set(value, check_scope));
-    let shared = shared.into_iter().filter_map(|(role, paths)| Some((Role::parse(&role).ok()?, paths))).collect_map();
+    let shared =
+        shared.into_iter().filter_map(|(role, paths)| Some((Role::parse(&role).ok()?, paths))).collect::<BTreeMap<_, _>>();
     Permissions {
         users,
         capabilities,
@@ -221,7 +222,7 @@ fn custom_resources(reader: &mut Reader<'_>) -> CustomResources {
         let only = value.as_table().filter(|table| table.len() == 1).and_then(|table| table.iter().next());
         let value = match only {
             None if value.is_integer() || value.is_float() => CustomValue::Milli(milli(value)?),
-            Some((key, items)) if key == "set" => CustomValue::Set(texts(items)?.into_iter().collect_set().into()),
+            Some((key, items)) if key == "set" => CustomValue::Set(texts(items)?.into_iter().collect::<BTreeSet<_>>().into()),
             Some((key, ranges)) if key == "ranges" => CustomValue::Ranges(ports(ranges)?),
             _ => return Err(r#"must be a number, { set = ["a", "b"] } or { ranges = ["1-10"] }"#.to_owned()),
         };

@@ -4,10 +4,10 @@ use super::reader::{Reader, text, texts};
 use super::values::set;
 use drover_agent::AgentConfig;
 use drover_core::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS, NodeDevice};
-use drover_core::ordered::Collect;
 use drover_core::permissions::is_within;
 use drover_core::resources::CUSTOM_RESOURCES_MAX;
 use drover_core::unit::DEVICE_COPIES;
+use std::collections::BTreeSet;
 
 /// Maximum number of apps, groups and jobs in `for`.
 const SCOPES_MAX: usize = 64;
@@ -43,7 +43,7 @@ pub(super) fn devices(reader: &mut Reader<'_>, config: &mut AgentConfig, check_s
         }
         let is_repeated =
             |path: &&String| all.iter().filter(|other| is_within(path, other) || is_within(other, path)).count() > 1;
-        for path in device.exclusive.iter().flatten().filter(is_repeated).collect_set() {
+        for path in device.exclusive.iter().flatten().filter(is_repeated).collect::<BTreeSet<_>>() {
             reader
                 .error(&format!("{key}.exclusive"), format!("{path:?} overlaps with another path, so two tasks could have it"));
         }

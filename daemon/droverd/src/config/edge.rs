@@ -2,10 +2,10 @@
 
 use super::reader::{Reader, boolean, duration, text, texts};
 use super::values::{absolute, address, ports, set, unless_off};
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::services::labels::network;
 use drover_core::time::Millis;
 use drover_discovery::{EdgeConfig, LabelPermissions};
+use std::collections::BTreeSet;
 use std::convert::identity;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -40,7 +40,7 @@ pub(super) fn edge(reader: &mut Reader<'_>) -> EdgeConfig {
     };
     let used: Vec<u16> =
         [config.http_port, config.https_port, config.statistics.map(|at| at.port())].into_iter().flatten().collect();
-    if used.iter().copied().collect_set().len() < used.len() {
+    if used.iter().copied().collect::<BTreeSet<_>>().len() < used.len() {
         reader.error("http_port", "must differ from https_port and from the port of statistics");
     }
     config

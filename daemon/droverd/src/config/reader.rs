@@ -2,8 +2,8 @@
 //! never read are unknown, which is also an error.
 
 use drover_api::units;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::time::Millis;
+use std::collections::BTreeMap;
 use toml::{Table, Value};
 
 /// An invalid setting.
@@ -89,9 +89,7 @@ impl<'f> Reader<'f> {
             return BTreeMap::new();
         };
         let tables = tables.into_iter();
-        tables
-            .map(|(name, value)| (name.clone(), self.sub_table(&format!("{key}.{name}"), Some(value), &mut read)))
-            .collect_map()
+        tables.map(|(name, value)| (name.clone(), self.sub_table(&format!("{key}.{name}"), Some(value), &mut read))).collect()
     }
 
     /// Reads all values below `key`, whatever their names are; `read` also gets the name. Leaves out invalid ones.
@@ -112,7 +110,7 @@ impl<'f> Reader<'f> {
                 None
             }
         };
-        values.into_iter().filter_map(read).collect_map()
+        values.into_iter().filter_map(read).collect()
     }
 
     fn sub_table<T>(&mut self, key: &str, value: Option<Value>, read: impl FnOnce(&mut Reader<'_>) -> T) -> T {

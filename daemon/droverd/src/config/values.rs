@@ -1,8 +1,8 @@
 //! Reads and validates values that several tables use.
 
 use super::reader::{duration, size, text, texts};
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::resources::Ports;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -85,7 +85,7 @@ pub(super) fn size_within(
 /// Reads a list of texts and validates each.
 pub(super) fn set(value: &toml::Value, check: impl Fn(&str) -> Result<(), String>) -> Result<BTreeSet<String>, String> {
     let texts = texts(value)?;
-    texts.iter().try_for_each(|text| check(text)).map(|()| texts.into_iter().collect_set())
+    texts.iter().try_for_each(|text| check(text)).map(|()| texts.into_iter().collect::<BTreeSet<_>>())
 }
 
 pub(super) fn ports(value: &toml::Value) -> Result<Ports, String> {

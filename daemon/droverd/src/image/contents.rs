@@ -3,9 +3,9 @@
 use super::files::read_json;
 use anyhow::Context;
 use drover_core::image::SANDBOX;
-use drover_core::ordered::BTreeMap;
 use drover_core::unit::{CONTENTS_FILES, CONTENTS_VARIABLES, ContainerPlan};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::chown;
 use std::path::Path;

@@ -3,13 +3,13 @@
 use anyhow::{Context, ensure};
 use drover_core::container::{HostVolume, Network, RunOptions};
 use drover_core::image::SANDBOX;
-use drover_core::ordered::{Collect, Order};
 use drover_core::sandbox::all_capabilities;
 use drover_core::unit::ContainerPlan;
 use drover_images::{Config, Settings, User};
 use nix::errno::Errno;
 use nix::sched::CloneFlags;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The `PATH` of an image that has none.
@@ -156,7 +156,7 @@ impl<'a> Bundle<'a> {
         let additional_gids: Vec<_> = additional_gids.iter().filter(|gid| **gid < settings.id_count).collect();
 
         let host = self.hostname();
-        let mut env = [("PATH", PATH), ("HOME", home), ("HOSTNAME", &host)].into_iter().collect_map();
+        let mut env = [("PATH", PATH), ("HOME", home), ("HOSTNAME", &host)].into_iter().collect::<BTreeMap<_, _>>();
         env.extend(plan.has_terminal.then_some(("TERM", "xterm")));
         env.extend(image.env.iter().filter_map(|variable| variable.split_once('=')));
         env.extend(plan.env.iter().chain(&options.env).map(|(name, value)| (name.as_str(), value.as_str())));
@@ -241,7 +241,7 @@ impl<'a> Bundle<'a> {
             add(&Path::new(SANDBOX).join(&volume.container_path), "bind", source, &options.join(","));
         }
         // A mount would cover those below it.
-        all.order_by_key(|(depth, _)| *depth);
+        all.sort_by_key(|(depth, _)| *depth);
         all.into_iter().map(|(_, mount)| mount).collect()
     }
 
@@ -256,7 +256,7 @@ impl<'a> Bundle<'a> {
             let groups = format!("0 {}", self.settings.id_count - 1);
             let mut sysctls = [("net.ipv4.ip_unprivileged_port_start", "0"), ("net.ipv4.ping_group_range", &groups)]
                 .into_iter()
-                .collect_map();
+                .collect::<BTreeMap<_, _>>();
             sysctls.extend(self.options.sysctls.iter().map(|(name, value)| (name.as_str(), value.as_str())));
             linux["sysctl"] = json!(sysctls);
         }

@@ -3,8 +3,8 @@
 
 use crate::support::{Reply, eventually, soon};
 use drover_api::routes::{Route, pattern};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

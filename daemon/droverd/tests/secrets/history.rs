@@ -3,8 +3,8 @@
 use crate::support::{Master, eventually};
 use crate::{get, start_agent, wait_for_voters};
 use drover_core::leader::burst::BURST_MIN;
-use drover_core::ordered::BTreeMap;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// More than the state keeps.
 const RUNS: usize = 25;

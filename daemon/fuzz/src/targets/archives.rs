@@ -1,8 +1,8 @@
 //! The target for the archives of `drover volumes import`.
 
 use super::disk::directory;
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_volumes::{ImportRules, Progress, export, import};
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 

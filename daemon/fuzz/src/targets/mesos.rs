@@ -11,10 +11,10 @@ use drover_core::framework_spec::task_spec;
 use drover_core::ids::{FrameworkId, Role, TaskId};
 use drover_core::leader::frameworks::FrameworkCall;
 use drover_core::node::ExecutorStatus;
-use drover_core::ordered::BTreeSet;
 use drover_core::state::Command;
 use drover_core::time::Millis;
 use prost::Message as _;
+use std::collections::BTreeSet;
 
 /// Maximum length of an error, in bytes.
 const ERROR_BYTES_MAX: usize = 1000;

@@ -109,7 +109,7 @@ pub(super) fn names(bytes: &[u8]) {
     let pool = |text: &str| serde_json::from_value::<Pool>(text.into()).expect("a pool has a name");
     assert_eq!(pool(&pool(text).to_string()), pool(text), "a pool is printed as another one");
     if let Ok(selector) = Selector::parse(text) {
-        let labels = drover_core::ordered::BTreeMap::from([("tier".to_owned(), "back".to_owned())]);
+        let labels = std::collections::BTreeMap::from([("tier".to_owned(), "back".to_owned())]);
         assert_eq!(selector.matches(&labels), selector.matches(&labels));
     }
     if let Ok(token) = text.parse::<JoinToken>() {

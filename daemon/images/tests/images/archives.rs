@@ -1,6 +1,6 @@
 //! Images from files of the Nix store, in the layouts that `dockerTools` writes.
 
-use drover_core::ordered::BTreeSet;
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
 //! Sharing, collection, and pulls that overlap or are killed.
 
-use drover_core::ordered::BTreeSet;
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::process::{Command, Stdio};

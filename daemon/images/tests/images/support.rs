@@ -1,6 +1,6 @@
 //! Layers, a registry and a node for tests.
 
-use drover_core::ordered::BTreeMap;
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -1,7 +1,8 @@
 //! Explains a failed challenge: where the name leads, and where the edges are.
 
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::ClusterState;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -14,14 +15,19 @@ const SHOWN_MAX: usize = 5;
 /// Looks the name up with the resolver of this machine.
 pub(super) async fn diagnose(host: &str, state: &ClusterState) -> String {
     let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((host, 80))).await;
-    let found = found.into_iter().flatten().flatten().map(|socket| socket.ip()).collect_set();
-    let edges = state.agents.values().filter(|agent| agent.info.is_edge).filter_map(|agent| agent.info.address).collect_set();
+    let found = found.into_iter().flatten().flatten().map(|socket| socket.ip()).collect::<BTreeSet<_>>();
+    let edges = state
+        .agents
+        .values()
+        .filter(|agent| agent.info.is_edge)
+        .filter_map(|agent| agent.info.address)
+        .collect::<BTreeSet<_>>();
     explain(host, &found, &edges)
 }
 
 fn explain(host: &str, found: &BTreeSet<IpAddr>, edges: &BTreeSet<IpAddr>) -> String {
     let list = |all: &BTreeSet<IpAddr>| all.iter().take(SHOWN_MAX).map(ToString::to_string).collect_vec().join(", ");
-    let foreign = found.difference(edges).copied().collect_set();
+    let foreign = found.difference(edges).copied().collect::<BTreeSet<_>>();
     if found.is_empty() {
         format!("{host} has no address in the DNS, and the edges are at {}: add a record that leads to them", list(edges))
     } else if foreign.is_empty() {
@@ -40,7 +46,7 @@ mod tests {
 
     #[test]
     fn each_address_that_is_no_edge_is_named() {
-        let set = |text: &str| text.split_whitespace().map(|address| address.parse().unwrap()).collect_set();
+        let set = |text: &str| text.split_whitespace().map(|address| address.parse().unwrap()).collect::<BTreeSet<_>>();
         for (found, expected) in [
             ("", "a.test has no address in the DNS, and the edges are at 192.0.2.1, 192.0.2.2: add"),
             ("192.0.2.2", "a.test points to edges (192.0.2.2): check"),

@@ -15,7 +15,6 @@ use drover_core::ids::{AgentId, TaskId};
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
 use drover_core::network::Subnet;
-use drover_core::ordered::Collect;
 use drover_core::services::ServiceChange;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::TaskState;
@@ -24,6 +23,7 @@ use drover_pki::batch::{LineProgress, Lines, TooLong, interruptible, write_line}
 use drover_pki::client::{self, Body};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
+use itertools::Itertools;
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 use drover_api::agent::{CgroupUsage, UsageReport, VolumeUsage};
 use drover_api::drover::Use;
 use drover_core::ids::{AgentId, TaskId, VolumeId};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::unit::is_volume_id;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The resource usage on all connected agents. Cheap to clone: the values are shared.
@@ -75,7 +75,7 @@ impl Reports {
         node.tasks.retain(|task, _| is_own(task));
         node.tasks.extend(report.tasks.into_iter().filter(|(task, _)| is_own(task)));
         if let Some(volumes) = report.volumes {
-            node.volumes = volumes.into_iter().filter(|(id, _)| is_volume_id(id)).take(TASKS_MAX).collect_map();
+            node.volumes = volumes.into_iter().filter(|(id, _)| is_volume_id(id)).take(TASKS_MAX).collect();
         }
     }
 

@@ -8,11 +8,11 @@
 //! Bodies are given to hyper in small pieces, and only when it has room for one; between two of them it is the client's turn.
 
 use bytes::Bytes;
-use drover_core::ordered::BTreeMap;
 use drover_pki::client::{Body, BodyError};
 use http_body_util::BodyExt;
 use hyper::Version;
 use hyper::body::{Frame, SizeHint};
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};

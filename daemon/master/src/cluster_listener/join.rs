@@ -3,7 +3,7 @@
 //! The token is checked before anything else. Then the certificate is made, but it is sent only after the use of the token has been
 //! committed. So a token for one node never admits two, even if they use different masters or the leader changes.
 
-use drover_core::ordered::Collect;
+use itertools::Itertools;
 use std::time::Duration;
 
 use drover_api::drover::code;

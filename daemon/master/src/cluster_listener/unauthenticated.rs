@@ -5,7 +5,7 @@
 //! [`MIN_TIME`] and no node has completed a handshake for [`STALL_TIME`]; the oldest is then closed. So ten thousand nodes can connect at the
 //! same time, and clients that keep connections open cannot block the port.
 
-use drover_core::ordered::BTreeMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

@@ -4,7 +4,8 @@ use super::mask::Mask;
 use super::text;
 use drover_api::drover::{ApiVersion, ExitStatus, Notification, NotificationItem};
 use drover_core::notice::{Cause, Notice, Subject};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of lines of a log in a notice.
 pub(crate) const LOG_LINES: u64 = 20;

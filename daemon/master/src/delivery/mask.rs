@@ -1,7 +1,6 @@
 //! Makes text from programs and receivers fit for a message: without secrets and control characters, and of bounded length.
 
 use drover_api::secret::HIDDEN;
-use drover_core::ordered::PushAll;
 
 /// A shorter value would be found in every text.
 const VALUE_BYTES_MIN: usize = 4;
@@ -13,7 +12,7 @@ pub(super) struct Mask(Vec<String>);
 impl Mask {
     /// Adds a value. Each of its lines counts, because a log has them apart.
     pub(super) fn add(&mut self, value: &str) {
-        self.0.push_all(value.lines().map(str::trim).filter(|line| line.len() >= VALUE_BYTES_MIN).map(str::to_owned));
+        self.0.extend(value.lines().map(str::trim).filter(|line| line.len() >= VALUE_BYTES_MIN).map(str::to_owned));
     }
 
     /// The text as one line of at most `bytes_max` bytes. Values are hidden before it is cut, so that no part of one remains.

@@ -15,14 +15,13 @@ use drover_consensus::tasks::join_all;
 use drover_core::ids::NotifierName;
 use drover_core::notice::Notice;
 use drover_core::notifier::{Channel, Notifier};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use drover_core::outbox::{self, Batch, Recipient};
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt, TryFutureExt};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -111,7 +110,7 @@ impl Deliveries {
         let mut retries: BTreeMap<Recipient, Retry> = BTreeMap::new();
         loop {
             // Before the state is copied, so that the copy has their acknowledgements.
-            finished.push_all(std::iter::from_fn(|| attempts.next().now_or_never()?));
+            finished.extend(std::iter::from_fn(|| attempts.next().now_or_never()?));
             for (to, changed_at, result) in finished.drain(..) {
                 busy.remove(&to);
                 let former = retries.remove(&to);
@@ -206,7 +205,8 @@ impl Deliveries {
         let details = join_all(positions.iter().map(|position| explain(batch.notices[*position].clone()))).await;
         let (_, state) = self.consensus.copy();
         let notifier = state.notifiers.get(name).ok_or_else(|| Failure::temporary("the notifier has been deleted"))?;
-        let mut items = self.sender.items(&state, &batch.notices, positions.into_iter().zip(details).collect_map());
+        let mut items =
+            self.sender.items(&state, &batch.notices, positions.into_iter().zip(details).collect::<BTreeMap<_, _>>());
         let outcome = loop {
             match self.sender.send(&state, notifier, owner, items.clone(), batch.dropped).await {
                 Err(failure) if failure.kind == FailureKind::TooLarge && items.len() > 1 => items.truncate(items.len() / 2),

@@ -11,10 +11,11 @@ use drover_api::drover::NotificationItem;
 use drover_core::ids::{JobName, SecretName};
 use drover_core::notice::{Cause, Notice, Subject};
 use drover_core::notifier::{Channel, Notifier, Setting};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::secret::SecretRef;
 use drover_core::state::ClusterState;
+use itertools::Itertools;
 use reqwest::Url;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What all attempts share.

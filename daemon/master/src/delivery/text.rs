@@ -1,7 +1,8 @@
 //! A message as text: for mail, for chats and for ntfy. Its parts are single lines already ([`super::mask`]).
 
 use drover_api::drover::{Notification, NotificationItem};
-use drover_core::ordered::{BTreeMap, Collect, Order, PushAll};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// Size limit of a text for a chat or ntfy, in bytes. Slack splits a message at 4,000 characters, and ntfy makes a file of it at 4,096 bytes.
 const SHORT_BYTES_MAX: usize = 3800;
@@ -77,7 +78,7 @@ fn lines(message: &Notification, list_max: usize) -> Vec<String> {
         *group = (position, group.1 + 1);
     }
     let mut groups: Vec<(usize, u32)> = groups.into_values().collect_vec();
-    groups.order();
+    groups.sort();
     let (left_out, listed) = groups.split_at(groups.len().saturating_sub(list_max));
     for &(position, times) in listed {
         let notice = &message.notices[position];
@@ -111,10 +112,10 @@ fn section(notice: &NotificationItem) -> Vec<String> {
         ("Id", Some(notice.id.clone())),
     ];
     let mut lines = vec![format!("{}{}", notice.headline, detail(notice))];
-    lines.push_all(facts.into_iter().filter_map(|(label, value)| Some(format!("{label}: {}", value?))));
+    lines.extend(facts.into_iter().filter_map(|(label, value)| Some(format!("{label}: {}", value?))));
     if !notice.log.is_empty() {
         lines.push("Last lines of the log:".to_owned());
-        lines.push_all(notice.log.iter().map(|line| format!("  {line}")));
+        lines.extend(notice.log.iter().map(|line| format!("  {line}")));
     }
     lines
 }

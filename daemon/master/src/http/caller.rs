@@ -4,11 +4,12 @@ use crate::config::Anonymous;
 use drover_api::drover::{AccessRole, WhoAmI};
 use drover_core::access::{Object, Verb, check};
 use drover_core::ids::{GroupId, Role};
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::principal::Grant;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use hyper::header::{HeaderName, HeaderValue};
+use itertools::Itertools;
+use std::collections::BTreeSet;
 
 /// Names the caller in a forwarded request. Only masters may send it.
 pub(super) const CALLER_HEADER: HeaderName = HeaderName::from_static("drover-caller");

@@ -42,7 +42,6 @@ use drover_core::access::check_all;
 use drover_core::ids::{JobName, TaskId};
 use drover_core::job::{AttemptReport, Job, Trigger};
 use drover_core::job_change::{self, Children, DefinitionRules, JobChangeError};
-use drover_core::ordered::{BTreeSet, Collect, PushAll};
 use drover_core::principal::Grant;
 use drover_core::runs::{self, PastStart, ReportError};
 use drover_core::state::{ClusterState, Command, JobEntry};
@@ -51,9 +50,11 @@ use drover_pki::client::Body;
 use hyper::header::ETAG;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
+use itertools::Itertools;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 /// Handles one request.
@@ -331,7 +332,7 @@ fn put(
     let mut warnings: Vec<String> = ignored.iter().cloned().collect_vec();
     let unknown = job_change::unknown_parents(state, &job).collect_vec();
     let more = unknown.len().saturating_sub(PARENT_WARNINGS_MAX);
-    warnings.push_all(unknown.into_iter().take(PARENT_WARNINGS_MAX).map(waits));
+    warnings.extend(unknown.into_iter().take(PARENT_WARNINGS_MAX).map(waits));
     warnings.extend((more > 0).then(|| format!("{more} more parents do not exist")));
     if let Trigger::Schedule(schedule) = &job.trigger {
         warnings.extend(schedule.ignored_offset());
@@ -370,7 +371,7 @@ fn remove(request: &ParsedRequest<'_>, name: &JobName, state: &ClusterState, now
 
 /// Kills the tasks of the jobs that the grant allows to change.
 fn kill_all(state: &ClusterState, grant: &Grant, now: Timestamp) -> HandlerResult {
-    let jobs: BTreeSet<&JobName> = state.runs.values().map(|run| &run.job).collect_set();
+    let jobs: BTreeSet<&JobName> = state.runs.values().map(|run| &run.job).collect();
     let kills = jobs.into_iter().filter_map(|job| job_change::plan_kill(state, job, "requested by a client", now).ok());
     propose(kills.filter(|commands| check_all(grant, commands, state).is_ok()).flatten().collect_vec())
 }

@@ -15,10 +15,10 @@ use super::request::is_read;
 use super::response::ApiResponse;
 use drover_consensus::ProposeError;
 use drover_core::feature::Feature;
-use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::{data_nodes, declaration};
 use hyper::Method;
+use itertools::Itertools;
 
 /// Number of attempts with [exclusive access](super::planning::PlanningState::exclusive) to apply a change before the client gets an
 /// error. Meanwhile no other changes of apps and jobs are planned. The leader's own decisions, status updates, and requests that change no

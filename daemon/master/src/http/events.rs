@@ -20,13 +20,14 @@ use drover_consensus::tasks;
 use drover_consensus::{EntryEvents, EventSubscriber, Gap};
 use drover_core::event::Event;
 use drover_core::health::cut;
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_pki::batch::batched;
 use drover_pki::client::Body;
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -3,8 +3,9 @@
 
 use super::problem::ProblemResponse;
 use drover_api::drover::{ListCounts, ValidationError};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
+use itertools::Itertools;
 use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum value of `limit`.
 const LIMIT_MAX: usize = 1000;
@@ -130,7 +131,7 @@ impl ListQuery {
         let counts = ListCounts {
             total: number(states().map(|(_, items)| items.len()).sum()),
             matched: number(matched().map(BTreeSet::len).sum()),
-            states: states().map(|(state, items)| (state.to_owned(), number(items.len()))).collect_map(),
+            states: states().map(|(state, items)| (state.to_owned(), number(items.len()))).collect(),
         };
         Some((matched().flatten().skip(self.offset).take(limit).collect_vec(), counts))
     }
@@ -154,12 +155,7 @@ impl ListQuery {
         let counts = ListCounts {
             total: in_state.iter().sum(),
             matched: u32::try_from(found.len()).unwrap_or(u32::MAX),
-            states: T::STATES
-                .iter()
-                .zip(in_state)
-                .filter(|(_, n)| *n > 0)
-                .map(|(state, n)| ((*state).to_owned(), n))
-                .collect_map(),
+            states: T::STATES.iter().zip(in_state).filter(|(_, n)| *n > 0).map(|(state, n)| ((*state).to_owned(), n)).collect(),
         };
         let end = self.limit.map_or(found.len(), |limit| self.offset.saturating_add(limit).min(found.len()));
         let Some(order) = self.order else {

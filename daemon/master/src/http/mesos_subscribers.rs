@@ -4,7 +4,8 @@ use super::encoded_events::EncodedEvents;
 use drover_api::mesos::Encoding;
 use drover_api::mesos::operator::v1::Known;
 use drover_consensus::tasks;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -120,7 +121,7 @@ impl Subscribers {
         let is_new = current.as_ref().is_some_and(|first| first.encoded_at.elapsed() < self.shared_for);
         // One permit is kept for the other encoding, whose subscribers cannot share these states.
         let states = readers.iter().filter_map(Weak::upgrade).filter(|reader| reader.first.encoding == encoding);
-        let is_full = states.map(|reader| reader.first.encoded_at).collect_set().len() >= STATES_MAX;
+        let is_full = states.map(|reader| reader.first.encoded_at).collect::<BTreeSet<_>>().len() >= STATES_MAX;
         let permit =
             if is_new || is_full || !may_read_another { None } else { Arc::clone(&self.states).try_acquire_owned().ok() };
         let first = match permit {
@@ -145,7 +146,7 @@ fn newest_for(
 ) -> (Option<Arc<FirstEvent>>, bool) {
     let readers: Vec<Arc<Reader>> = readers.iter().filter_map(Weak::upgrade).collect_vec();
     let own = readers.iter().filter(|reader| reader.caller == caller);
-    let own: BTreeSet<Instant> = own.map(|reader| reader.first.encoded_at).collect_set();
+    let own: BTreeSet<Instant> = own.map(|reader| reader.first.encoded_at).collect();
     let may_read_another = own.len() < STATES_PER_CALLER_MAX;
     let may_read = |first: &&Arc<FirstEvent>| may_read_another || own.contains(&first.encoded_at);
     let states = readers.iter().map(|reader| &reader.first).filter(may_read).filter(|first| is_usable(first));

@@ -6,10 +6,10 @@
 use super::task_index::TaskIndex;
 use crate::metrics;
 use drover_core::job::{Run, RunState};
-use drover_core::ordered::Collect;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use drover_core::time::{Millis, Timestamp};
 use drover_telemetry::Samples;
+use itertools::Itertools;
 
 /// How long a slot may be due before its job counts as in trouble.
 const LATE_AFTER: Millis = Millis::from_secs(60);

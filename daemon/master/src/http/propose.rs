@@ -7,8 +7,8 @@ use crate::command_log::CommandLog;
 use crate::metrics;
 use drover_consensus::{Proposal, ProposeError};
 use drover_core::access::check_all;
-use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command, Rejection};
+use itertools::Itertools;
 
 impl Api {
     /// Checks that the caller may write everything that the commands change.

@@ -2,10 +2,10 @@
 
 use crate::clock;
 use drover_api::request_id::{REQUEST_ID_HEADER, RequestId, TRACEPARENT_HEADER};
-use drover_core::ordered::Collect;
 use hyper::header::HeaderMap;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
+use itertools::Itertools;
 use std::sync::Arc;
 
 /// The header with the client's preferences, which a master may ignore (RFC 7240).

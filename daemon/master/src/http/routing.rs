@@ -3,8 +3,8 @@
 use super::dialect::Dialect;
 use super::rejection::Rejection;
 use drover_api::routes::{Id, Open, ROUTES, Route, pattern};
-use drover_core::ordered::Collect;
 use hyper::Method;
+use itertools::Itertools;
 use percent_encoding::percent_decode_str;
 
 /// The methods that `Allow` may name, in its order.

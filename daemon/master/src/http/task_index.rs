@@ -7,12 +7,12 @@ use drover_api::drover::TaskCounts;
 use drover_core::agent::Agent;
 use drover_core::deployment::Deployment;
 use drover_core::ids::{AgentId, AppId, DeploymentId, TaskId};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::settling::Settling;
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::table::Table;
 use drover_core::task::{Task, Workload};
 use drover_core::time::{Timestamp, clock_was_set_back};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 

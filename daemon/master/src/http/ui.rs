@@ -13,7 +13,6 @@
 use super::request::is_read;
 use super::response::{empty, text};
 use bytes::Bytes;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_pki::Sha256;
 use drover_pki::client::{self, Body};
 use flate2::{Compression, write::GzEncoder};
@@ -22,6 +21,7 @@ use hyper::header::{
     HeaderName, HeaderValue, IF_NONE_MATCH, LOCATION, REFERRER_POLICY, VARY,
 };
 use hyper::{Request, Response, StatusCode};
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -108,7 +108,7 @@ impl WebUi {
             let content = insert_assets_path(&name, content, &digest);
             (name, File::new(content))
         };
-        Self { files: files.into_iter().map(to_file).collect_map(), digest, directory: None }
+        Self { files: files.into_iter().map(to_file).collect(), digest, directory: None }
     }
 
     fn in_directory(directory: PathBuf) -> Self {

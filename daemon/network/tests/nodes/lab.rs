@@ -1,8 +1,8 @@
 //! Machines made of namespaces, on a switch of their own. Each has its own `/run`. Nothing is changed in the namespaces of the test itself.
 
 use drover_network::{Plan, Status, Subnet, TASK_NAMESPACES, TUNNEL_LINK, Task, Transport, find_program, refresh};
-use drover_ordered::BTreeMap;
 use nix::sched::{CloneFlags, setns, unshare};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};

@@ -8,9 +8,9 @@ use crate::world::{Direction, EPOCH, Event, Item, World, note};
 use drover_core::health::{Probe, ProbeResult};
 use drover_core::leader::session::SessionInput;
 use drover_core::node::{AgentState, Input, MasterDetector, ProbeRequest, ProbeSchedule, TICK};
-use drover_core::ordered::BTreeMap;
 use drover_core::time::Millis;
 use drover_core::unit::{FORMAT, NodeFacts, Record, ledger_text, read_ledger};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 

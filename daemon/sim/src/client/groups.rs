@@ -6,11 +6,11 @@ use drover_core::change::{self, Limits};
 use drover_core::feature::Feature;
 use drover_core::group_change::{self, GroupEdit, Outline};
 use drover_core::ids::{AppId, DeploymentId, GroupId};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::resources::Scalars;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task;
 use drover_core::time::{Millis, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
 
 const KILL_GRACE: Millis = Millis::from_secs(5);
 const LIMITS: Limits = Limits { apps: 100, instances: 100, instances_total: 1000, kill_grace: KILL_GRACE };

@@ -8,11 +8,11 @@ use drover_core::framework::{GroupInfo, Operation};
 use drover_core::ids::{FrameworkId, FrameworkTaskId, OfferId};
 use drover_core::leader::frameworks::{FrameworkCall, FrameworkEvent, LaunchError, NamedTask};
 use drover_core::leader::offers::Offer;
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::state::Command;
 use drover_core::task::{Task, Workload};
 use drover_core::time::{Millis, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// How long a framework refuses what it does not need once the cluster is to become idle.

@@ -7,9 +7,9 @@ use drover_core::framework::Launch;
 use drover_core::ids::{FrameworkId, Role};
 use drover_core::leader::Scheduler;
 use drover_core::leader::frameworks::{FrameworkCall, FrameworkEvent};
-use drover_core::ordered::BTreeSet;
 use drover_core::state::Command;
 use drover_core::task::Workload;
+use std::collections::BTreeSet;
 
 impl Subscriptions {
     /// The stream of a framework.

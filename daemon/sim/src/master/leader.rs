@@ -16,9 +16,9 @@ use drover_core::leader::frameworks::FrameworkEvent;
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{Next, REJECTED_PAUSE, Scheduler};
 use drover_core::network::NetworkSettings;
-use drover_core::ordered::BTreeSet;
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::{Millis, Now};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -2,14 +2,13 @@
 
 use super::runtime::Runtime;
 use drover_consensus::Settings;
-use drover_core::ordered::BTreeMap;
 use drover_core::state::Command;
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::raft::{AppendEntriesRequest, AppendResult, VoteRequest, VoteResponse};
 use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotOf, VoteOf};
 use openraft::{EntryPayload, Membership};
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::oneshot;
 

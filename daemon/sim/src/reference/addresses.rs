@@ -3,8 +3,8 @@
 use super::Violation;
 use drover_core::framework::Launch;
 use drover_core::ids::TaskId;
-use drover_core::ordered::BTreeMap;
 use drover_core::state::ClusterState;
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 const NAME: &str = "no two live tasks share an address";

@@ -3,9 +3,9 @@
 use super::Violation;
 use drover_core::app::App;
 use drover_core::ids::TaskId;
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::Workload;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The commands that were requested, launched and successful, each by the definition of its app.
 #[derive(Debug, Default)]

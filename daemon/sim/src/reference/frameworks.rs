@@ -7,11 +7,11 @@ use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
 use drover_core::leader::frameworks::FrameworkEvent;
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{Decision, Scheduler};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::{TaskState, Workload};
 use drover_core::time::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// What frameworks have received, and since when they cannot receive anything.

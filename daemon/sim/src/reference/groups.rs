@@ -3,9 +3,9 @@
 use super::violation::Violation;
 use drover_core::group::Member;
 use drover_core::ids::AppId;
-use drover_core::ordered::BTreeMap;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
+use std::collections::BTreeMap;
 
 /// The versions of all apps, after each change.
 #[derive(Debug, Default)]

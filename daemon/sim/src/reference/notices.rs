@@ -3,10 +3,10 @@
 use super::Violation;
 use drover_core::ids::RunId;
 use drover_core::notice::Cause;
-use drover_core::ordered::BTreeSet;
 use drover_core::outbox::Batch;
 use drover_core::state::{ClusterState, Command, RunOutcome};
 use drover_core::time::Timestamp;
+use std::collections::BTreeSet;
 
 /// The failed runs of jobs with a notifier, each with the time of its failure.
 #[derive(Debug, Default)]

@@ -6,10 +6,10 @@ use drover_core::ids::JobName;
 use drover_core::job::{Cause, Job, Run, RunState, SkipReason, Skipped, StopReason, Trigger};
 use drover_core::job_policies::{Missed, Overlap};
 use drover_core::leader::Decision;
-use drover_core::ordered::BTreeMap;
 use drover_core::state::{ClusterState, Command, JobEntry, RunOutcome};
 use drover_core::task::{TaskState, Workload};
 use drover_core::time::{Millis, Timestamp, clock_was_set_back};
+use std::collections::BTreeMap;
 use std::iter::successors;
 
 /// A decision runs and skips exactly the slots that the policies of their jobs state, in their order. It does so as soon as they are

@@ -3,7 +3,7 @@
 use super::Violation;
 use drover_core::framework::Launch;
 use drover_core::ids::TaskId;
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The units of all instances that have several.
 #[derive(Debug, Default)]

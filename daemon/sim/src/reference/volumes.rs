@@ -4,9 +4,9 @@
 use super::Violation;
 use drover_core::framework::Launch;
 use drover_core::ids::{AgentId, TaskId, VolumeId};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::state::{ClusterState, Command};
 use drover_core::volume_change::VolumeChange;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The owner of a volume, the number of its instance, and its name.
 type Name = (String, String, String);

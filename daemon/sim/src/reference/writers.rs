@@ -3,9 +3,9 @@
 use super::Violation;
 use drover_core::app::App;
 use drover_core::ids::{AgentId, AppId, TaskId};
-use drover_core::ordered::BTreeMap;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::Workload;
+use std::collections::BTreeMap;
 
 /// The instances that write, and where their data is.
 #[derive(Debug, Default)]

@@ -14,7 +14,6 @@ use drover_core::instance::Instance;
 use drover_core::job::{Run, RunState, Trigger};
 use drover_core::leader::holds::held_for_others;
 use drover_core::leader::{LaunchKey, role_of_app, role_of_jobs};
-use drover_core::ordered::BTreeSet;
 use drover_core::resources::{Ports, Scalars};
 use drover_core::rollout::Held;
 use drover_core::runs::{Wait, wait_of};
@@ -25,6 +24,7 @@ use drover_core::time::{Millis, Timestamp};
 use drover_core::unit::unit_name;
 use drover_core::volume::VolumeOwner;
 use drover_core::volume_places::VolumePlaces;
+use std::collections::BTreeSet;
 
 /// Time between two checks of the recovery.
 const CHECK_EVERY: Ms = 1_000;

@@ -3,7 +3,6 @@
 //! In a hybrid setup, this hierarchy still has CPU time and pressure. Values that it does not have are `None`.
 
 use super::{ROOT, init_root};
-use drover_core::ordered::Order;
 use drover_core::task::Usage;
 use drover_core::unit::MemoryUse;
 use std::fs::File;
@@ -158,7 +157,7 @@ impl Tree {
             let mut pids: Vec<u32> = std::fs::read_to_string(directory.join("cgroup.procs"))
                 .map(|text| text.lines().filter_map(|line| line.parse().ok()).collect())
                 .unwrap_or_default();
-            pids.order();
+            pids.sort();
             for pid in pids {
                 if processes.len() == LISTED_MAX {
                     return processes;
@@ -174,7 +173,7 @@ impl Tree {
             let names = children.filter_map(|child| child.file_name().into_string().ok());
             let mut below: Vec<String> = names.take(LISTED_MAX - seen).map(|name| format!("{group}/{name}")).collect();
             seen += below.len();
-            below.order_by(|a, b| b.cmp(a));
+            below.sort_by(|a, b| b.cmp(a));
             groups.extend(below);
         }
         processes

@@ -6,10 +6,11 @@ use drover_core::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network, O
 use drover_core::health::{AddressKind, Endpoint, PortRef};
 use drover_core::image::{ImageSource, TaskImage, check_reference};
 use drover_core::network::ClusterNetwork;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resources::Ports;
 use drover_core::sandbox;
 use drover_core::unit::check_host_volume;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 const DOCKER_MAPPINGS: &str = "container.docker.port_mappings";
 

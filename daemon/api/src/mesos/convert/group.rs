@@ -7,8 +7,9 @@ use super::{Errors, NOT_SUPPORTED, wire};
 use drover_core::framework::{CustomGroup, ExecutorInfo, GROUP_TASKS_MAX, GroupInfo, TaskInfo};
 use drover_core::health::cut;
 use drover_core::ids::FrameworkTaskId;
-use drover_core::ordered::{BTreeSet, Collect, PushAll};
+use itertools::Itertools;
 use prost::Message as _;
+use std::collections::BTreeSet;
 
 /// Maximum length of the text about a group that is repeated for each of its tasks, in bytes.
 const SHARED_ERROR_BYTES_MAX: usize = 512;
@@ -108,7 +109,7 @@ fn read_default_executor(executor: &wire::ExecutorInfo, errors: &mut Errors) -> 
     if !executor.resources.is_empty() {
         let mut own_errors = Errors::default();
         let parts = read_resources(&executor.resources, &mut own_errors);
-        errors.0.push_all(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
+        errors.0.extend(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
         // The resources of the executor stay free. The tasks would use these nevertheless.
         let is_for_tasks = parts.iter().any(|part| {
             part.volume.is_some() || !part.ports.is_empty() || part.scalars.gpus > 0 || !part.scalars.custom.is_empty()

@@ -4,8 +4,8 @@ use super::{resources, wire};
 use drover_core::agent::Agent;
 use drover_core::framework::{Capability, Framework};
 use drover_core::leader::offers::Offer;
-use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
+use itertools::Itertools;
 
 /// The port in the address of an agent. Mesos agents listen there; drover's agents do not.
 pub(in crate::mesos) const AGENT_PORT: u16 = 5051;

@@ -4,9 +4,9 @@
 use super::{Errors, MEGABYTE, NOT_SUPPORTED, wire};
 use drover_core::agent::Agent;
 use drover_core::ids::Role;
-use drover_core::ordered::{Collect, PushAll};
 use drover_core::reservation::{NamedResources, NamedVolume, RESERVATIONS_MAX, ReservationInfo, VOLUMES_MAX, reservations_of};
 use drover_core::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
+use itertools::Itertools;
 use std::sync::Arc;
 
 /// Maximum number of entries with custom resources in a list. Each is added to a set that may be large.
@@ -39,13 +39,13 @@ pub fn resources(pools: &Pools, agent: &Agent, is_new_format: bool, allocated_to
             ("disk", disk),
             ("gpus", part.gpus as f64),
         ];
-        resources.push_all(amounts.into_iter().filter(|(_, value)| *value > 0.0).map(|(name, value)| wire::Resource {
+        resources.extend(amounts.into_iter().filter(|(_, value)| *value > 0.0).map(|(name, value)| wire::Resource {
             name: name.to_owned(),
             r#type: wire::ValueType::Scalar.into(),
             scalar: Some(wire::Scalar { value }),
             ..resource.clone()
         }));
-        resources.push_all(part.custom.iter().map(|(name, value)| with_value(resource.clone(), name.as_str(), value)));
+        resources.extend(part.custom.iter().map(|(name, value)| with_value(resource.clone(), name.as_str(), value)));
     }
     for (pool, ports) in pools.ports.iter().filter(|(_, ports)| !ports.is_empty()) {
         resources.extend(of_pool(pool).map(|resource| with_value(resource, "ports", &CustomValue::Ranges(ports.clone()))));

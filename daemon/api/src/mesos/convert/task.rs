@@ -11,7 +11,6 @@ use drover_core::download::{DOWNLOADS_MAX, Download, DownloadPart};
 use drover_core::framework::{EXECUTOR_DATA_BYTES_MAX, ExecutorInfo, TaskInfo};
 use drover_core::health::{AddressKind, Checks, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
 use drover_core::ids::{AgentId, FrameworkTaskId};
-use drover_core::ordered::{BTreeMap, Collect, PushAll};
 use drover_core::reservation::{NamedResources, check_container_paths};
 use drover_core::resource_limits::{ResourceLimits, UNLIMITED};
 use drover_core::resources::{Ports, Scalars};
@@ -20,7 +19,9 @@ use drover_core::task::Program;
 use drover_core::task_options::TaskOptions;
 use drover_core::time::Millis;
 use drover_core::variables::Variables;
+use itertools::Itertools;
 use prost::Message;
+use std::collections::BTreeMap;
 
 /// Maximum length of the id of an agent in a task, in bytes. Those of drover's agents are shorter.
 const AGENT_ID_BYTES_MAX: usize = 255;
@@ -180,7 +181,7 @@ pub(super) fn read_executor(executor: &wire::ExecutorInfo, task: &wire::TaskInfo
     let image = process.as_ref().and_then(|process| process.image.as_ref());
     let why = "must be HOST: the executor connects to its agent at the node's loopback address";
     own_errors.add_if(image.is_some_and(|image| image.options.network != Network::Host), "container.docker.network", why);
-    errors.0.push_all(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
+    errors.0.extend(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
     // The leader fills these in, so they do not distinguish executors.
     let mut info = wire::ExecutorInfo { framework_id: None, ..executor.clone() };
     info.resources.iter_mut().for_each(|resource| resource.allocation_info = None);
@@ -231,7 +232,7 @@ fn read_environment(command: &wire::CommandInfo, errors: &mut Errors) -> Variabl
         }
     }
     let invalid = sandbox::check_env(env.iter().map(|(name, value)| (*name, *value)));
-    errors.0.push_all(invalid.into_iter().map(|error| format!("command.environment.{error}")));
+    errors.0.extend(invalid.into_iter().map(|error| format!("command.environment.{error}")));
     env.into()
 }
 

@@ -9,12 +9,13 @@ use crate::mesos::messages::{DomainInfo, Nanoseconds, Resource};
 use drover_core::ability::Ability;
 use drover_core::agent;
 use drover_core::ids::{AgentId, FrameworkId, Role};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::{Pool, Pools};
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What drover's agents support, of the things for which Mesos has names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
@@ -192,8 +193,8 @@ impl<'a> From<AgentRow<'a>> for Agent<'a> {
 
 /// What is reserved, by role.
 fn reserved<T>(pools: &Pools, view: impl Fn(&Role) -> T) -> BTreeMap<Role, T> {
-    let roles: BTreeSet<&Role> = pools.scalars.keys().map(Pool::role).filter(|role| !role.is_any()).collect_set();
-    roles.into_iter().map(|role| (role.clone(), view(role))).collect_map()
+    let roles: BTreeSet<&Role> = pools.scalars.keys().map(Pool::role).filter(|role| !role.is_any()).collect();
+    roles.into_iter().map(|role| (role.clone(), view(role))).collect()
 }
 
 /// An agent in `/slaves`.
@@ -236,7 +237,7 @@ impl<'a> From<AgentRow<'a>> for AgentSummary<'a> {
         Self {
             agent: Agent::from(&row),
             task_counts: StateCounts::new(&row.tasks),
-            framework_ids: row.tasks.iter().map(|task| task.spec.workload.framework()).collect_set(),
+            framework_ids: row.tasks.iter().map(|task| task.spec.workload.framework()).collect(),
         }
     }
 }

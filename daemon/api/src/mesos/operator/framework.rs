@@ -7,12 +7,13 @@ use drover_core::framework::{self, Capability, FrameworkInfo};
 use drover_core::ids::{AgentId, FrameworkId, OfferId, Role};
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{role_of_app, role_of_jobs};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
 use drover_core::task::{Task, TaskState};
 use drover_core::time::Millis;
+use itertools::Itertools;
 use serde::{Serialize, Serializer};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A framework with what the responses about it are made of.
 pub(super) struct FrameworkRow<'a> {
@@ -67,7 +68,7 @@ pub(super) fn list_frameworks(cluster: Cluster<'_>) -> impl Iterator<Item = fram
             checkpoint: true,
             capabilities: [Capability::TaskKillingState, Capability::PartitionAware, Capability::MultiRole]
                 .into_iter()
-                .collect_set(),
+                .collect(),
             principal: None,
             hostname: server.leader.as_ref().map(|leader| leader.host.clone()),
             webui_url: server.webui_url.clone(),
@@ -77,9 +78,9 @@ pub(super) fn list_frameworks(cluster: Cluster<'_>) -> impl Iterator<Item = fram
         subscribed_at: server.started_at,
         disconnected: None,
     };
-    let roles_of_apps = state.apps.values().map(|record| role_of_app(&record.app)).collect_set();
+    let roles_of_apps = state.apps.values().map(|record| role_of_app(&record.app)).collect::<BTreeSet<_>>();
     let apps = of_leader(FrameworkId::apps(), "marathon", roles_of_apps);
-    let jobs = of_leader(FrameworkId::jobs(), "chronos", std::iter::once(role_of_jobs()).collect_set());
+    let jobs = of_leader(FrameworkId::jobs(), "chronos", std::iter::once(role_of_jobs()).collect::<BTreeSet<_>>());
     [apps, jobs].into_iter().chain(state.frameworks.values().cloned())
 }
 
@@ -244,7 +245,7 @@ impl<'a> From<FrameworkRow<'a>> for FrameworkSummary<'a> {
         Self {
             essentials: row.essentials(),
             task_counts: StateCounts::new(&row.tasks),
-            slave_ids: row.tasks.iter().map(|task| &task.agent).collect_set(),
+            slave_ids: row.tasks.iter().map(|task| &task.agent).collect(),
         }
     }
 }

@@ -6,12 +6,13 @@ use crate::mesos::messages::Resource;
 use crate::quota;
 use crate::v2::Decimal;
 use drover_core::ids::Role;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::quota::{Quota, QuotaResource};
 use drover_core::resources::Scalars;
 use drover_core::role_change::{RoleChange, RoleField};
 use drover_core::state::{ClusterState, WEIGHT_DEFAULT};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Amounts by the name of their resource.
 type Amounts = BTreeMap<String, Decimal>;
@@ -26,11 +27,11 @@ fn decimal(resource: &QuotaResource, amount: u64) -> Decimal {
 
 /// Mesos lists no amounts of zero.
 fn amounts(scalars: &Scalars) -> Amounts {
-    QuotaResource::all_in(scalars).map(named).collect_map()
+    QuotaResource::all_in(scalars).map(named).collect()
 }
 
 fn limits(quota: &Quota) -> Amounts {
-    quota.limit.iter().map(named).collect_map()
+    quota.limit.iter().map(named).collect()
 }
 
 fn named((resource, amount): (QuotaResource, u64)) -> (String, Decimal) {
@@ -96,7 +97,8 @@ pub struct Scalar<V> {
 
 /// The quotas of all roles.
 pub fn quota_status(state: &ClusterState) -> QuotaStatus<'_> {
-    let scalars = |amounts: Amounts| amounts.into_iter().map(|(name, value)| (name, Scalar { value })).collect_map();
+    let scalars =
+        |amounts: Amounts| amounts.into_iter().map(|(name, value)| (name, Scalar { value })).collect::<BTreeMap<_, _>>();
     let info = |(name, value)| Guarantee { name, r#type: "SCALAR".to_owned(), scalar: Scalar { value } };
     let quotas = || state.roles.iter().filter_map(|(role, record)| Some((role, record.quota.as_ref()?)));
     QuotaStatus {
@@ -242,7 +244,7 @@ impl QuotaRequest {
     /// There is no guarantee, or it has a resource twice.
     pub fn to_config(&self) -> Result<QuotaConfig, String> {
         let amount = |resource: &Resource| Some((resource.name.clone(), Scalar { value: resource.scalar.as_ref()?.value }));
-        let guarantees: BTreeMap<String, Scalar<f64>> = self.guarantee.iter().filter_map(amount).collect_map();
+        let guarantees: BTreeMap<String, Scalar<f64>> = self.guarantee.iter().filter_map(amount).collect();
         if guarantees.is_empty() || guarantees.len() < self.guarantee.len() {
             return Err("guarantee must have each resource once, as a scalar, and at least one".to_owned());
         }

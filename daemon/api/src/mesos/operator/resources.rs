@@ -5,10 +5,11 @@ use crate::mesos::messages::{Resource, Scalar, ValueType};
 use crate::v2::Decimal;
 use drover_core::agent::Agent;
 use drover_core::ids::Role;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::reservation::reservations_of;
 use drover_core::resources::{Allocation, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// Amounts by name. Memory and disk are in MiB.
 #[derive(Debug, Clone, Serialize)]
@@ -45,7 +46,7 @@ impl Resources {
             mem: Decimal::mebibytes(scalars.mem_bytes),
             disk: Decimal::mebibytes(scalars.disk_bytes),
             ports: (!ranges.is_empty()).then(|| format!("[{}]", ranges.join(", "))),
-            custom: scalars.custom.iter().map(|(name, value)| (name.clone(), amount(value))).collect_map(),
+            custom: scalars.custom.iter().map(|(name, value)| (name.clone(), amount(value))).collect(),
         }
     }
 

@@ -6,10 +6,11 @@ use super::quota::RoleQuota;
 use super::resources::Resources;
 use crate::v2::Decimal;
 use drover_core::ids::{self, FrameworkId};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::Scalars;
 use drover_core::role_change::weight_milli;
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A role.
 #[derive(Debug, Clone, Serialize)]
@@ -39,8 +40,7 @@ struct Totals {
 
 pub(super) fn list_roles(cluster: Cluster<'_>) -> Vec<Role> {
     let state = cluster.state;
-    let mut totals: BTreeMap<ids::Role, Totals> =
-        state.roles.keys().map(|role| (role.clone(), Totals::default())).collect_map();
+    let mut totals: BTreeMap<ids::Role, Totals> = state.roles.keys().map(|role| (role.clone(), Totals::default())).collect();
     for framework in list_frameworks(cluster) {
         for role in framework.info.roles {
             totals.entry(role).or_default().frameworks.insert(framework.id.clone());

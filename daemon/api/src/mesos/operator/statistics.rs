@@ -4,11 +4,12 @@ use super::cluster::seconds;
 use super::task::task_id;
 use crate::agent::TaskCounters;
 use drover_core::ids::{AgentId, FrameworkId, TaskId};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resource_limits::UNLIMITED;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, Serialize)]
 struct Executor<'a> {

@@ -8,12 +8,13 @@ use crate::mesos::messages::{self as wire, ContainerStatus, Labels};
 use drover_core::app::App;
 use drover_core::container::PortMapping;
 use drover_core::ids::{AgentId, AppId, FrameworkId, Role};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resource_limits::{ResourceLimits, UNLIMITED};
 use drover_core::state::ClusterState;
 use drover_core::task::{self, TaskState, Workload};
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize, Serializer};
+use std::collections::BTreeMap;
 
 /// A list of tasks. Each is converted only when it is written, because there can be a hundred thousand.
 #[derive(Debug, Clone)]
@@ -65,7 +66,7 @@ impl Serialize for Limit {
 fn limits(ResourceLimits { cpus_milli, mem_bytes }: ResourceLimits) -> BTreeMap<&'static str, Limit> {
     let limit = |amount: u64, unit: f64| Limit(if amount == UNLIMITED { f64::INFINITY } else { amount as f64 / unit });
     let all = [("cpus", cpus_milli, 1000.0), ("mem", mem_bytes, f64::from(1 << 20))];
-    all.into_iter().filter_map(|(name, amount, unit)| Some((name, limit(amount?, unit)))).collect_map()
+    all.into_iter().filter_map(|(name, amount, unit)| Some((name, limit(amount?, unit)))).collect()
 }
 
 /// A label. Only [`Discovery`] has them in a further object, as Mesos does.

@@ -34,13 +34,13 @@ use super::role::list_roles;
 use crate::mesos::messages::{MasterInfo, Unread};
 use crate::mesos::scheduler::HEARTBEAT_INTERVAL;
 use agent::Agent;
-use drover_core::ordered::BTreeMap;
 use drover_core::state::ClusterState;
 use framework::Framework;
 use message::{List, Message, One, list, write_field};
 use quota::QuotaStatus;
 use role::Role;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use task::{Executor, Tasks};
 
 #[derive(Clone, PartialEq, prost::Message, Serialize)]

@@ -6,10 +6,11 @@ use crate::template::resources::MEBIBYTES_MAX;
 use crate::v2::error::ValidationErrors;
 use crate::v2::persistent;
 use drover_core::image::SANDBOX;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::sidecar::ENTRIES_MAX;
 use drover_core::task::KILL_GRACE_DEFAULT;
+use itertools::Itertools;
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Most endpoints, mounts and artifacts of a container, and most volumes and constraints of a pod.
 const LIST_MAX: usize = 128;

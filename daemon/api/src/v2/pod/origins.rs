@@ -2,8 +2,8 @@
 
 use crate::read::JsonField;
 use crate::v2::error::{Error, ValidationErrors};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Paths in a pod, by the paths in its app. Members without an entry have the same path in both.
 #[derive(Debug, Default)]

@@ -8,7 +8,6 @@ use crate::v2::definition::{AppUpdate, Mode, read_app};
 use crate::v2::error::{Error, ValidationErrors};
 use drover_core::health::AddressKind;
 use drover_core::ids::AppId;
-use drover_core::ordered::PushAll;
 use serde_json::{Value, json};
 
 /// Reads a whole pod. `url` is the id in the path of the request, if there is one. `search` gets the members that are ignored.
@@ -42,7 +41,7 @@ pub fn read_pod(document: &Value, url: Option<&str>, origins: &mut Origins, sear
     let mut update = update?;
     of_app.ignored.iter_mut().for_each(|member| member.path = origins.in_pod(&member.path));
     let unknown = reading.unknown_in(document, search);
-    search.ignored.push_all(unknown.into_iter().chain(of_app.ignored));
+    search.ignored.extend(unknown.into_iter().chain(of_app.ignored));
     if let AppUpdate::Definition(app) = &mut update {
         app.pod = Some(written.to_string());
         // Mesos runs the check of each container. The document of an app may only have one such check.

@@ -8,10 +8,10 @@ use crate::v2::event::condition;
 use crate::v2::task::Task as TaskView;
 use crate::v2::{Decimal, Time, checks};
 use drover_core::app::App;
-use drover_core::ordered::Collect;
 use drover_core::sidecar::step_id;
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::{Task, TaskState};
+use itertools::Itertools;
 use serde_json::{Value, json};
 
 /// The id of the instance that a task is.

@@ -7,10 +7,11 @@ use crate::ids::{AgentId, FrameworkId, Role};
 use crate::leader::capacities::AgentCapacity;
 use crate::leader::offers::{Filters, Offer};
 use crate::leader::{LaunchQueue, Scheduler};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::quota::Limit;
 use crate::resources::Ports;
 use crate::table::Table;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -95,7 +96,7 @@ impl SubscribedFrameworks {
             return reasons;
         }
         let own = offers.iter().filter(|offer| offer.framework == framework.id);
-        let offered: BTreeSet<&AgentId> = own.map(|offer| &offer.agent).collect_set();
+        let offered: BTreeSet<&AgentId> = own.map(|offer| &offer.agent).collect();
         for (id, capacity) in queue.capacities.iter().filter(|(id, _)| !offered.contains(id)) {
             let (reason, until) = self.reason(framework, &roles, queue, id, capacity);
             let group = reasons.entry(reason).or_default();

@@ -7,12 +7,12 @@ use super::updates::SentUpdates;
 use crate::framework::{Disconnection, Framework};
 use crate::ids::{AgentId, FrameworkId, Role, TaskId};
 use crate::leader::offers::OfferBook;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::state::{ClusterState, Command};
 use crate::table::Table;
 use crate::time::{Now, Timestamp};
+use itertools::Itertools;
 use litemap::LiteMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 

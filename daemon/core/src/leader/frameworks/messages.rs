@@ -3,8 +3,8 @@
 use crate::framework::{Operation, StatusUpdates};
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
 use crate::leader::offers::Offer;
-use crate::ordered::BTreeSet;
 use crate::time::Millis;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// A call of a framework that the leader's scheduler handles.

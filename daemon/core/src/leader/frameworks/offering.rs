@@ -21,14 +21,15 @@ use crate::leader::launch::scalars_of;
 use crate::leader::offers::Offer;
 use crate::leader::queue::QueuePosition;
 use crate::leader::{LAUNCHES_MAX, Scheduler};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::quota::{Limit, unreserved_part};
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{CustomResources, Pool, Pools, Ports, Scalars};
 use crate::role_change::weight_milli;
 use crate::state::ClusterState;
 use crate::time::Now;
+use itertools::Itertools;
 use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
@@ -242,8 +243,8 @@ impl Scheduler {
     fn clients(&mut self, state: &ClusterState) -> Clients {
         let by_role = self.frameworks.by_role(state);
         let shares: BTreeMap<Role, Share> =
-            by_role.keys().map(|role| (role.clone(), self.share_of_role(state, role))).collect_map();
-        let roles = shares.iter().map(|(role, share)| (share.clone(), role.clone())).collect_set();
+            by_role.keys().map(|role| (role.clone(), self.share_of_role(state, role))).collect();
+        let roles = shares.iter().map(|(role, share)| (share.clone(), role.clone())).collect::<BTreeSet<_>>();
         Clients { by_role, roles, shares, ..Clients::default() }
     }
 
@@ -251,7 +252,7 @@ impl Scheduler {
     fn update_shares(&self, state: &ClusterState, clients: &mut Clients, role: &Role) {
         let outermost = role.top_level();
         let tree =
-            clients.shares.iter_mut_from(&outermost).take_while(|(role, _)| role.as_str().starts_with(outermost.as_str()));
+            clients.shares.range_mut(outermost.clone()..).take_while(|(role, _)| role.as_str().starts_with(outermost.as_str()));
         for (role, share) in tree.filter(|(role, _)| role.is_within(&outermost)) {
             let before = std::mem::replace(share, self.share_of_role(state, role));
             clients.roles.remove(&(before, role.clone()));
@@ -309,7 +310,7 @@ impl Scheduler {
             dominant_share(used.map_or(&Scalars::ZERO, |(_, used)| used), &self.capacities.total())
         };
         let frameworks = clients.get(role).into_iter().flatten();
-        frameworks.map(|framework| (share_of(framework), framework.clone())).collect_set()
+        frameworks.map(|framework| (share_of(framework), framework.clone())).collect()
     }
 
     /// Roles that use less than they are guaranteed come first.

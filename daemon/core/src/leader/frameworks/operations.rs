@@ -5,12 +5,12 @@ use crate::agent::Agent;
 use crate::framework::{FrameworkInfo, ReservationRequest, TaskInfo};
 use crate::ids::{AgentId, FrameworkId, Role};
 use crate::leader::offers::Offer;
-use crate::ordered::BTreeSet;
 use crate::reservation::{NamedResources, NamedVolume, ReservationAction, ReservationChange, Transfer, pool_of};
 use crate::resources::{Allocation, Pool, Pools, Scalars};
 use crate::task::VolumeMount;
 use crate::time::Timestamp;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// An operation that is proposed, and whose result the framework wants to know.

@@ -2,9 +2,10 @@
 
 use crate::ids::{AgentId, Role};
 use crate::leader::queue::QueuePosition;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::quota::Limit;
 use crate::state::ClusterState;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The agents whose free resources are offered in the next round.

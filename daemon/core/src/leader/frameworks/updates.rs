@@ -5,9 +5,9 @@ use super::messages::FrameworkEvent;
 use crate::framework::StatusUpdates;
 use crate::ids::TaskId;
 use crate::leader::timers::Timers;
-use crate::ordered::{BTreeSet, Collect};
 use crate::state::ClusterState;
 use crate::table::Table;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ impl SentUpdates {
     pub(super) fn take_due(&mut self, state: &ClusterState, now: Duration) -> BTreeSet<TaskId> {
         let before = std::mem::replace(&mut self.last, state.status_updates.clone());
         let changes = state.status_updates.changes_since(&before);
-        let mut due: BTreeSet<TaskId> = changes.map(|(task, ..)| task.clone()).collect_set();
+        let mut due: BTreeSet<TaskId> = changes.map(|(task, ..)| task.clone()).collect();
         while let Some(task) = self.repeats.pop(now) {
             if let Some((_, count)) = self.sent.get_mut(&task) {
                 *count += 1;

@@ -4,13 +4,13 @@
 use super::frameworks::{Cluster, agent, info, task};
 use crate::ids::{AgentId, FrameworkId, Role};
 use crate::leader::offers::Offer;
-use crate::ordered::{BTreeMap, BTreeSet};
 use crate::quota::{Limit, Quota, unreserved_part};
 use crate::resources::{Pool, Scalars};
 use crate::role_change::quota as quota_of;
 use crate::state::{ClusterState, Command};
 use crate::time::{Millis, Timestamp};
 use proptest::prelude::*;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const GIB: u64 = 1 << 30;

@@ -1,9 +1,9 @@
 //! What edges do for an app. marathon-lb's labels and routes both become rules, and edges know nothing else.
 
 use super::values::Auth;
-use crate::ordered::BTreeSet;
 use crate::route::Route;
 use crate::services::{RoutingError, Target};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// HAProxy's mode.

@@ -1,7 +1,8 @@
 //! Parses values of labels. No valid value contains a character that is special to HAProxy.
 
-use crate::ordered::{BTreeSet, Collect};
 use crate::route::{self, is_of_path};
+use itertools::Itertools;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 /// Credentials for basic authentication.

@@ -8,8 +8,9 @@ use super::super::plan::UnitsPerSlice;
 use super::steps::Instance;
 use super::{ReconcileInput, StartBudget, StartCandidate, TaskInput, UnitAction};
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, Order, PushAll};
+use itertools::Itertools;
 use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the actions: first those of tasks in the order of their ids, then those of instances with steps, then starts, then those of units without a task.
 /// They can be executed concurrently, because each concerns a different unit or only the ledger.
@@ -39,15 +40,15 @@ pub fn reconcile(input: &ReconcileInput<'_>) -> Vec<UnitAction> {
     }
     for main in with_steps {
         let mut steps = steps.remove(main.id).unwrap_or_default();
-        steps.order_by_key(|(step, _)| step.position);
+        steps.sort_by_key(|(step, _)| step.position);
         Instance { main, steps }.decide(&mut starts, &mut actions);
     }
     start_in_rotation(input, starts, &mut actions);
     if input.has_full_assignment {
-        let claimed: BTreeSet<&String> = names.iter().collect_set();
+        let claimed: BTreeSet<&String> = names.iter().collect();
         let orphans =
             input.units.values().filter(|unit| !claimed.contains(&unit.name) && !input.in_progress.contains(&unit.name));
-        actions.push_all(orphans.filter_map(stop_orphan));
+        actions.extend(orphans.filter_map(stop_orphan));
     }
     actions
 }
@@ -63,14 +64,14 @@ fn start_in_rotation(input: &ReconcileInput<'_>, mut starts: Vec<StartCandidate<
     for task in input.ledger.tasks.values().filter(is_starting) {
         *turns.entry(task.spec.workload.name()).or_default() += 1;
     }
-    starts.order_by_key(|start| (start.task_input.task.assigned_generation, start.task_input.id));
+    starts.sort_by_key(|start| (start.task_input.task.assigned_generation, start.task_input.id));
     let mut rotation: Vec<(usize, StartCandidate<'_>)> = Vec::with_capacity(starts.len());
     for start in starts {
         let turn = turns.entry(start.task_input.task.spec.workload.name()).or_default();
         rotation.push((*turn, start));
         *turn += 1;
     }
-    rotation.order_by_key(|(turn, _)| *turn);
+    rotation.sort_by_key(|(turn, _)| *turn);
 
     let mut budget = StartBudget { units_per_slice: UnitsPerSlice::new(), starts: input.starts_max, devices: Holders::new() };
     for unit in input.units.values().filter(|unit| unit.is_loaded || input.in_progress.contains(&unit.name)) {

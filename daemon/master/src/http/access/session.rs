@@ -26,7 +26,6 @@ use crate::request_span::set_principal;
 use data_encoding::HEXLOWER;
 use drover_api::drover::{ApiVersion, LinkRequest, LinkToken, LinkUse, SessionLink, SignIn, SignedIn, ValidationError};
 use drover_api::routes::{Call, Drover, Id, Mesos, Open, RedeemLink};
-use drover_core::ordered::Collect;
 use drover_core::principal::Grant;
 use drover_pki::client::Body;
 use drover_pki::{API_TOKEN_PREFIX, random_hex, sha256_hex};
@@ -36,6 +35,7 @@ use hyper::header::{
     AUTHORIZATION, CACHE_CONTROL, COOKIE, HeaderMap, HeaderName, HeaderValue, ORIGIN, SET_COOKIE, WWW_AUTHENTICATE,
 };
 use hyper::{Request, Response, StatusCode};
+use itertools::Itertools;
 use std::sync::Arc;
 use tracing::info;
 use uuid::Uuid;

@@ -32,12 +32,13 @@ use drover_api::drover::{Applied, ApplyRequest, code};
 use drover_consensus::ProposeError;
 use drover_core::definition_change::{self, fits::Fits};
 use drover_core::ids::{DeploymentId, SecretName};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::secret::SealedValue;
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
 use hyper::StatusCode;
+use itertools::Itertools;
 use partial::EarlierAttempts;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// After a longer wait for other writes, the definitions are read again: the change is planned for the time when they were read.

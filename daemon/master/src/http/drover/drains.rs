@@ -16,14 +16,15 @@ use drover_core::ids::{AgentId, AppId};
 use drover_core::instance::Instance;
 use drover_core::leader::drains::{for_drain, waits_for};
 use drover_core::leader::placement_preview;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use drover_core::scaling::ReplacementLimits;
 use drover_core::settling::Settling;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::{Task, Workload};
 use drover_core::time::{Millis, Timestamp};
 use drover_core::written_paths::WrittenPaths;
+use itertools::Itertools;
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// When the tasks are killed that are still on a draining node, if the request does not contain a time.
@@ -92,7 +93,7 @@ pub(super) fn preview(
     let agent = &find(state, id)?.info;
     let with = parameters.iter().filter(|(name, _)| name == "with").map(|(_, id)| find(state, id));
     let with: Vec<&Agent> = with.collect::<Result<_, _>>()?;
-    let agents: BTreeSet<&AgentId> = with.into_iter().map(|other| &other.info.id).chain([&agent.id]).collect_set();
+    let agents: BTreeSet<&AgentId> = with.into_iter().map(|other| &other.info.id).chain([&agent.id]).collect();
     // The rest asks what the leader would do if the nodes were drained now.
     let mut drained = state.clone();
     for agent in &agents {
@@ -142,7 +143,7 @@ pub(super) fn preview(
         }
     };
     let mut apps: Vec<DrainedApp> = here.into_iter().map(app_on).collect_vec();
-    apps.order_by_key(|app| Reverse((app.immovable > 0, app.data.is_some())));
+    apps.sort_by_key(|app| Reverse((app.immovable > 0, app.data.is_some())));
     let more_apps = u32::try_from(apps.len().saturating_sub(APPS_MAX)).unwrap_or(u32::MAX);
     apps.truncate(APPS_MAX);
     for app in apps.iter_mut().filter(|app| app.immovable > 0).take(REASONS_MAX) {
@@ -205,7 +206,7 @@ fn why_immovable(drained: &ClusterState, app: &str) -> String {
     }
     let others = placement_preview::for_app(drained, &record.app, false);
     let others = others.into_iter().filter(|(agent, _)| agent.cordon.is_none());
-    let reasons = others.map(|(agent, reasons)| (agent.info.id.clone(), reasons)).collect_map();
+    let reasons = others.map(|(agent, reasons)| (agent.info.id.clone(), reasons)).collect::<BTreeMap<_, _>>();
     if reasons.is_empty() {
         return "there is no other node that is not cordoned".to_owned();
     }

@@ -6,10 +6,10 @@ use drover_api::files::encode;
 use drover_core::access::{Object, Verb, check};
 use drover_core::file::{FileContent, TaskFile};
 use drover_core::ids::AppId;
-use drover_core::ordered::Collect;
 use drover_core::principal::Grant;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 
 pub(super) fn show(state: &ClusterState, grant: &Grant, query: &[(String, String)]) -> Result<DefinedFiles, ProblemResponse> {
     let value = |name: &str| query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str());

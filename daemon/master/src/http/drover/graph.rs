@@ -7,9 +7,10 @@ use drover_api::drover::{ApiVersion, GraphEdge, GraphJob, JobGraph};
 use drover_core::graph_layout::lay_out;
 use drover_core::ids::JobName;
 use drover_core::job_change::parents_of;
-use drover_core::ordered::{BTreeMap, Collect, PushAll};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// Default and maximum number of jobs in one graph. A larger drawing is useless and takes long to compute.
 const JOBS_MAX: usize = 5000;
@@ -43,11 +44,11 @@ pub(super) fn find(state: &ClusterState, query: &[(String, String)], now: Timest
         }
     };
     let states = JobStates::new(state, now);
-    let indexes: BTreeMap<&JobName, usize> = jobs.keys().enumerate().map(|(index, name)| (*name, index)).collect_map();
+    let indexes: BTreeMap<&JobName, usize> = jobs.keys().enumerate().map(|(index, name)| (*name, index)).collect();
     let mut edges = Vec::new();
     for (from, parent) in &jobs {
         let children = state.children_of(from).filter_map(|child| Some((indexes.get(child)?, jobs.get(child)?)));
-        edges.push_all(children.map(|(to, child)| (indexes[from], *to, states.is_held_up_by(child, parent))));
+        edges.extend(children.map(|(to, child)| (indexes[from], *to, states.is_held_up_by(child, parent))));
     }
     let job = |entry: &&JobEntry| GraphJob {
         name: entry.job.name.to_string(),

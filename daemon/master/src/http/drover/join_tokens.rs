@@ -8,11 +8,11 @@ use crate::http::problem::{ProblemResponse, parse};
 use crate::metrics;
 use drover_api::drover::{self as api, ApiVersion, Token, TokenRequest, Tokens, UnusedToken, ValidationError};
 use drover_core::join_token::{JoinToken, NodeRole};
-use drover_core::ordered::{Collect, Order};
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Millis;
 use drover_pki::token::ID_LENGTH;
 use hyper::StatusCode;
+use itertools::Itertools;
 use std::sync::Arc;
 
 /// Maximum lifetime of a join token, in seconds.
@@ -31,7 +31,7 @@ pub(super) fn list(state: &ClusterState) -> Tokens {
         expires_at: token.expires_at.into(),
     };
     let mut tokens: Vec<UnusedToken> = unused.map(to_api).collect_vec();
-    tokens.order_by_key(|token| token.expires_at.millis());
+    tokens.sort_by_key(|token| token.expires_at.millis());
     Tokens { api_version: ApiVersion, tokens }
 }
 

@@ -12,10 +12,11 @@ use drover_consensus::tasks::join_all;
 use drover_core::agent::{Agent, Reachability};
 use drover_core::ids::AgentId;
 use drover_core::network::{NetworkSettings, Transport};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use drover_core::run_spec;
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 /// Most nodes that send packets in one test. Together they reach all 2,048 nodes of the default range.
@@ -55,10 +56,10 @@ pub(super) async fn of_subject(api: &Api, subject: &Subject) -> Vec<Warning> {
     let Some((own, members, mut known)) = api.read(|state| {
         let tasks = tasks_of(state, subject);
         let first = tasks.first().filter(|_| state.is_network_in_use())?;
-        let own: BTreeSet<AgentId> = tasks.iter().map(|task| task.agent.clone()).collect_set();
+        let own: BTreeSet<AgentId> = tasks.iter().map(|task| task.agent.clone()).collect();
         let partners = state.tasks.values().filter(|other| may_connect(first, other) || may_connect(other, first));
         let edges = edges.reports().map(|(edge, ..)| edge).filter(|_| first.spec.cluster_address().is_some());
-        let others: BTreeSet<&AgentId> = partners.map(|task| &task.agent).chain(edges).collect_set();
+        let others: BTreeSet<&AgentId> = partners.map(|task| &task.agent).chain(edges).collect();
         let members = members(state, &|id| others.contains(id) || !others.is_empty() && own.contains(id));
         // A task that has been launched waits for the network of its node.
         let waits_on = |node: &Subject| tasks.iter().any(|task| task.host == node.name && task.is_fetching());
@@ -143,7 +144,7 @@ async fn probe(api: &Api, chosen: &[(&Member, Vec<&Member>)], paths: &mut Vec<Ne
     for ((from, targets), reply) in chosen.iter().zip(replies) {
         match reply {
             Ok(NodeReply::NetworkProbed { mtu, peers }) => {
-                paths.push_all(targets.iter().zip(peers).map(|(to, peer)| NetworkPath {
+                paths.extend(targets.iter().zip(peers).map(|(to, peer)| NetworkPath {
                     from: from.host.clone(),
                     to: to.host.clone(),
                     mtu,

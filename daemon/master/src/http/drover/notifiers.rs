@@ -11,9 +11,9 @@ use drover_api::notifier::NotifierDefinition;
 use drover_core::ids::NotifierName;
 use drover_core::notice::{Cause, Notice, Subject};
 use drover_core::notifier::{Channel, Notifier};
-use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use drover_core::{notifier_change, outbox};
+use itertools::Itertools;
 
 /// Number of waiting notices that are shown.
 const NOTICES_SHOWN: usize = 20;

@@ -9,9 +9,9 @@ use drover_api::read_one_off;
 use drover_consensus::ProposeError;
 use drover_core::feature::Feature;
 use drover_core::ids::{AppId, TaskId};
-use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 
 pub(super) async fn handle(api: &Api, caller: &Caller, path: &str, body: &[u8]) -> Result<OneOffQueued, ProblemResponse> {
     let (command, task) = api.read(|state| plan(state, path, body, &clock::new_id(), clock::now()))?;

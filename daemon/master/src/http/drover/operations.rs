@@ -11,10 +11,10 @@ use drover_api::drover::{self as api, ApiVersion, Stopped, ValidationError, code
 use drover_consensus::{ProposeError, RaiseError};
 use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, FrameworkId, JobName, TaskId};
-use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Timestamp;
 use hyper::StatusCode;
+use itertools::Itertools;
 use std::sync::Arc;
 
 pub(super) async fn stop_task(api: &Arc<Api>, caller: &Caller, id: &str) -> Result<Stopped, ProblemResponse> {

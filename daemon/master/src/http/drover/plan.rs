@@ -15,9 +15,10 @@ use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{
     ApiVersion, Change, ChangeKind, FieldChange, OwnerChange, Plan, PlannedChange, SubjectKind, changed_fields,
 };
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::{ClusterState, Command};
 use effect::Effects;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 
 pub(super) fn plan(api: &Api, caller: &Caller, body: &[u8]) -> Result<Plan, ProblemResponse> {
     let request = parse(body)?;
@@ -28,7 +29,7 @@ pub(super) fn plan(api: &Api, caller: &Caller, body: &[u8]) -> Result<Plan, Prob
 pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fits, .. }: &ApplyPlan) -> Plan {
     let mut effects = Effects::new(state, commands, fits.clone());
     let mut differences = differences::of_commands(state, commands);
-    let changed: BTreeSet<&str> = commands.iter().flat_map(Command::members).flat_map(names_changed_by).collect_set();
+    let changed: BTreeSet<&str> = commands.iter().flat_map(Command::members).flat_map(names_changed_by).collect();
     let mut planned = |kind, change: &Change| {
         let is_notifier = kind == SubjectKind::Notifier;
         let is_changed = if is_notifier { change.before != change.after } else { changed.contains(change.name.as_str()) };

@@ -10,11 +10,12 @@ use crate::metrics;
 use drover_api::drover::{AccessGrant, AccessList, AccessPrincipal, AccessRequest, AccessRole, ApiVersion, ValidationError};
 use drover_consensus::ProposeError;
 use drover_core::ids::{GroupId, PrincipalName, Role};
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::principal::{Grant, Principal};
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Millis;
 use hyper::StatusCode;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// How long a token is valid by default.

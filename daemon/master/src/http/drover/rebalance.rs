@@ -13,11 +13,12 @@ use drover_core::app::App;
 use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, AppId};
 use drover_core::leader::rebalance::{self, AppPlan, Move, Stays};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::principal::Grant;
 use drover_core::scaling::ReplacementLimits;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Timestamp;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Maximum number of apps that a request names.

@@ -9,10 +9,10 @@ use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{RoleRequest, RolesRequest, ValidationError};
 use drover_core::ids::Role;
-use drover_core::ordered::{BTreeMap, PushAll};
 use drover_core::role_change::{self, CHANGES_MAX, RoleChange, RoleChangeError};
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
+use std::collections::BTreeMap;
 
 pub(super) async fn change(api: &Api, caller: &Caller, body: &[u8]) -> Result<(), ProblemResponse> {
     let request = read(body)?;
@@ -46,7 +46,7 @@ fn plan(
     for (index, role) in request.roles.iter().enumerate() {
         match role.read(|role| role_change::quota(state, role)) {
             Ok(change) => changes.push((index, change)),
-            Err(own) => errors.push_all(own.into_iter().map(|error| at(index, &error.path, error.message))),
+            Err(own) => errors.extend(own.into_iter().map(|error| at(index, &error.path, error.message))),
         }
     }
     let (indexes, changes): (Vec<usize>, Vec<RoleChange>) = changes.into_iter().unzip();
@@ -57,7 +57,7 @@ fn plan(
     };
     let can_be_forced = errors.is_empty() && others.iter().all(|error| error.can_be_forced);
     let to_api = |error: RoleChangeError| at(indexes[error.index], &RoleRequest::path_of(error.field), error.why);
-    errors.push_all(others.into_iter().map(to_api));
+    errors.extend(others.into_iter().map(to_api));
     if !can_be_forced {
         return Err(ProblemResponse::invalid(errors));
     }

@@ -5,11 +5,12 @@ use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, Run, Slot, Time, Timeline};
 use drover_core::ids::JobName;
 use drover_core::job::{self, Job};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::{Millis, Timestamp};
 use drover_history::{ALL_TIMES, Outcome, Reader, Row};
+use itertools::Itertools;
 use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 

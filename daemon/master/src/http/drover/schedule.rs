@@ -7,10 +7,10 @@ use drover_core::ids::JobName;
 use drover_core::job::{Job, Trigger};
 use drover_core::job_change::parents_of;
 use drover_core::job_policies::RunOn;
-use drover_core::ordered::Collect;
 use drover_core::schedule::{self, Part, Schedule};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use std::iter::successors;
 
 /// Default and maximum number of slots in the response.

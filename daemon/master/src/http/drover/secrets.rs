@@ -12,13 +12,14 @@ use drover_api::drover::{
 };
 use drover_consensus::ProposeError;
 use drover_core::ids::{DeploymentId, GroupId, SecretKeyId, SecretName};
-use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::secret::{SealedValue, SecretRef};
 use drover_core::secret_change;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::sealing::{SealingKey, random_value};
 use hyper::StatusCode;
+use itertools::Itertools;
 use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 /// The number of characters of a generated value. The default has 190 bits.
@@ -70,7 +71,7 @@ impl Values {
             let key = key.cloned().unwrap_or_else(SealingKey::generate);
             (name.clone(), seal(&key, name.as_str(), state.next_secret_version(name), value))
         });
-        sealed.collect_map()
+        sealed.collect()
     }
 }
 
@@ -113,8 +114,7 @@ pub(super) fn list(api: &Api) -> Secrets {
             notifiers: Vec::new(),
             readable: record.current().is_some_and(|value| api.secret_keys.has(&value.key)),
         };
-        let mut items: BTreeMap<&SecretName, SecretItem> =
-            state.secrets.iter().map(|entry| (entry.0, item(entry))).collect_map();
+        let mut items: BTreeMap<&SecretName, SecretItem> = state.secrets.iter().map(|entry| (entry.0, item(entry))).collect();
         let apps = state.apps.iter().map(|(id, record)| (true, id.as_str(), &record.app.options));
         let jobs = state.jobs.iter().map(|(name, entry)| (false, name.as_str(), &*entry.job.options));
         for (is_app, user, options) in apps.chain(jobs) {
@@ -132,7 +132,7 @@ pub(super) fn list(api: &Api) -> Secrets {
             item.filter(is_new).into_iter().for_each(|item| item.jobs.push(name.to_string()));
         }
         for (name, notifier) in &state.notifiers {
-            for secret in notifier.secrets().collect_set() {
+            for secret in notifier.secrets().collect::<BTreeSet<_>>() {
                 items.get_mut(secret).into_iter().for_each(|item| item.notifiers.push(name.to_string()));
             }
         }
@@ -302,7 +302,7 @@ fn plan(
     let replaced = apps.deployment.apps().into_iter().flat_map(|app| state.deployments_of(app)).map(|other| &other.id);
     let mut warnings: Vec<String> =
         replaced.map(|id| format!("deployment {id} is cancelled; the new one continues it")).collect_vec();
-    warnings.order();
+    warnings.sort();
     warnings.dedup();
     warnings.extend(about_key);
     let rolls = !apps.changes.is_empty();

@@ -11,12 +11,12 @@ use drover_api::drover::{
 };
 use drover_consensus::tasks;
 use drover_core::ids::AgentId;
-use drover_core::ordered::Collect;
 use drover_core::services::{EdgeReport, Tracker};
 use drover_pki::batch::{batched, write_line};
 use drover_pki::client::Body;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
+use itertools::Itertools;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;

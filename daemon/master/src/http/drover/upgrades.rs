@@ -13,11 +13,12 @@ use drover_core::feature::Feature;
 use drover_core::ids::AgentId;
 use drover_core::leader::upgrades::{self, Voter};
 use drover_core::node_upgrade::{PARALLEL_MAX, Reboot, Upgrade, UpgradeChange, UpgradeSettings, UpgradeStep, UpgradedNode};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect, Order, PushAll};
 use drover_core::state::{ClusterState, Command};
 use drover_core::store_paths::is_whole_path;
 use drover_core::time::{Millis, Timestamp};
 use hyper::StatusCode;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 const DEADLINE_DEFAULT: Millis = Millis::from_secs(3600);
 const TIMEOUT_DEFAULT: Millis = Millis::from_secs(1800);
@@ -79,8 +80,9 @@ pub(super) fn plan(state: &ClusterState, body: &[u8], id: String, now: Timestamp
     match upgrades::plan(state, id, &nodes, settings, now) {
         Ok(upgrade) if errors.is_empty() => return Ok((upgrade, request.dry_run)),
         Ok(_) => {}
-        Err(nodes) => errors
-            .push_all(nodes.into_iter().map(|(host, message)| ValidationError { path: format!("/nodes/{host}"), message })),
+        Err(nodes) => {
+            errors.extend(nodes.into_iter().map(|(host, message)| ValidationError { path: format!("/nodes/{host}"), message }))
+        }
     }
     Err(ProblemResponse::invalid(errors))
 }
@@ -120,8 +122,8 @@ fn read_nodes<'a>(
         return Vec::new();
     }
     let mut all: Vec<&Agent> = state.agents.values().collect_vec();
-    all.order_by(|a, b| a.info.host.cmp(&b.info.host));
-    let by_host: BTreeMap<&str, &Agent> = all.iter().map(|&agent| (agent.info.host.as_str(), agent)).collect_map();
+    all.sort_by(|a, b| a.info.host.cmp(&b.info.host));
+    let by_host: BTreeMap<&str, &Agent> = all.iter().map(|&agent| (agent.info.host.as_str(), agent)).collect();
     let find = |name: &str| state.agents.get(name).or_else(|| state.agent_by_host(name)).or_else(|| by_host.get(name).copied());
     let unknown = || "there is no such node: see `drover nodes list`".to_owned();
     let mut nodes: Vec<&Agent> = Vec::new();
@@ -131,7 +133,7 @@ fn read_nodes<'a>(
             None => error(format!("/nodes/{name}"), unknown()),
         }
     }
-    let named: BTreeSet<AgentId> = nodes.iter().map(|agent| agent.info.id.clone()).collect_set();
+    let named: BTreeSet<AgentId> = nodes.iter().map(|agent| agent.info.id.clone()).collect();
     let mut closures = BTreeMap::new();
     for (name, closure) in &request.closures {
         let path = format!("/closures/{name}");
@@ -164,7 +166,7 @@ fn read_nodes<'a>(
 fn warnings(state: &ClusterState, upgrade: &Upgrade, voters: &[Voter]) -> Vec<String> {
     let mut warnings = Vec::new();
     let mut warn = |names: &mut dyn Iterator<Item = &str>, text: &str| {
-        let names: Vec<&str> = names.collect_set().into_iter().collect_vec();
+        let names: Vec<&str> = names.collect::<BTreeSet<_>>().into_iter().collect_vec();
         let more = if names.len() > NAMES_MAX { format!(" and {} more", names.len() - NAMES_MAX) } else { String::new() };
         if !names.is_empty() {
             warnings.push(format!("{}{more}: {text}", names[..names.len().min(NAMES_MAX)].join(", ")));
@@ -205,7 +207,7 @@ fn warnings(state: &ClusterState, upgrade: &Upgrade, voters: &[Voter]) -> Vec<St
 fn view(api: &Api, state: &ClusterState, upgrade: &Upgrade) -> d::Upgrade {
     let mut waits = api.node_upgrades.waits(upgrade);
     let mut nodes: Vec<&UpgradedNode> = upgrade.nodes.iter().filter(|node| node.step != UpgradeStep::Pending).collect_vec();
-    nodes.order_by_key(|node| node.since);
+    nodes.sort_by_key(|node| node.since);
     nodes.extend(upgrades::queue(upgrade, &api.node_upgrades.voters()));
     let convert = |node: &UpgradedNode| {
         let is_drained = state.agents.get(&node.agent).is_some_and(|agent| node.current_drain(agent).is_some());

@@ -11,7 +11,6 @@ use crate::volume_transfers::{place_of, place_of_copy};
 use drover_api::drover::{self as api, ApiVersion, CONSISTENCY_HEADER, MoveRequest, TAR, VolumeDetail, Volumes, code};
 use drover_consensus::ProposeError;
 use drover_core::ids::AgentId;
-use drover_core::ordered::{Collect, Order};
 use drover_core::principal::Grant;
 use drover_core::state::{ClusterState, Command};
 use drover_core::volume::Volume;
@@ -21,6 +20,7 @@ use drover_pki::client::Body;
 use http_body_util::BodyExt;
 use hyper::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
+use itertools::Itertools;
 use plan::Request;
 use tracing::{info, warn};
 use view::view;
@@ -46,7 +46,7 @@ pub(super) fn list(api: &Api, parameters: &Parameters) -> Result<Volumes, Proble
     };
     api.read(|state| {
         let mut found: Vec<&Volume> = state.volumes.values().chain(state.discarded.values()).filter(is_wanted).collect_vec();
-        found.order_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
+        found.sort_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
         let (volumes, counts) = query.select(found.into_iter().map(|volume| view(api, state, volume)));
         Ok(Volumes { api_version: ApiVersion, volumes, counts })
     })

@@ -23,7 +23,6 @@ use drover_core::job_change::parents_of;
 use drover_core::job_policies::RunOn;
 use drover_core::leader::{self, LaunchKey, LaunchQueue, recent_failures};
 use drover_core::matcher::NoMatchReason;
-use drover_core::ordered::{BTreeMap, Collect, PushAll};
 use drover_core::quota::QuotaReason;
 use drover_core::resources::Scalars;
 use drover_core::run_spec;
@@ -33,6 +32,8 @@ use drover_core::settling;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use drover_core::task::{Task, Workload};
 use drover_core::time::{Millis, Timestamp};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// An older failure does not explain why an instance is starting.
 const RECENT: Millis = Millis::from_secs(60);
@@ -412,7 +413,7 @@ fn requirements(scalars: &Scalars, ports: usize, constraints: &[drover_core::app
     if scalars.gpus > 0 {
         requirements.push(format!("gpus {}", scalars.gpus));
     }
-    requirements.push_all(drover_core::device::named_in(scalars).map(|(name, count)| format!("device {name} {count}")));
+    requirements.extend(drover_core::device::named_in(scalars).map(|(name, count)| format!("device {name} {count}")));
     if ports > 0 {
         requirements.push(format!("{ports} ports"));
     }
@@ -465,7 +466,7 @@ impl<'a> ExplainedLaunch<'a> {
             .no_match_reasons
             .iter()
             .map(|(agent, reasons)| (agent, reasons.iter().map(to_node_reason).collect_vec()))
-            .collect_map();
+            .collect();
         for (agent, failures) in &self.recent_failures {
             by_agent.entry(agent).or_default().push(preference(*failures));
         }

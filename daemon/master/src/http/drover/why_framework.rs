@@ -9,9 +9,10 @@ use drover_api::drover::{ApiVersion, FrameworkState, FrameworkWhy, NodesWithoutO
 use drover_core::framework::Framework;
 use drover_core::ids::{AgentId, FrameworkId, Role};
 use drover_core::leader::frameworks::{AgentsWithoutOffer, NoOfferReason};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::state::ClusterState;
 use drover_core::time::Now;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 type Reasons = BTreeMap<NoOfferReason, AgentsWithoutOffer>;
 

@@ -19,7 +19,6 @@ use crate::http::response::ApiResponse;
 use drover_api::mesos::operator::{self, Cluster, Master, ServerInfo, task_id};
 use drover_api::routes::Mesos;
 use drover_consensus::tasks;
-use drover_core::ordered::{Collect, Order};
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::time::Timestamp;
@@ -27,6 +26,7 @@ use drover_pki::client::Body;
 use hyper::header::LOCATION;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
+use itertools::Itertools;
 use serde::Serialize;
 use server_info::server_info;
 use std::sync::Arc;
@@ -109,7 +109,7 @@ fn select_tasks<'a>(state: &'a ClusterState, parameters: &Parameters) -> Vec<&'a
             && framework.is_none_or(|id| task.spec.workload.framework().as_str() == id)
     };
     let mut tasks: Vec<&Task> = state.tasks.values().filter(is_requested).collect_vec();
-    tasks.order_by(|a, b| (b.staged_at, &b.id).cmp(&(a.staged_at, &a.id)));
+    tasks.sort_by(|a, b| (b.staged_at, &b.id).cmp(&(a.staged_at, &a.id)));
     if find(parameters, "order") == Some("asc") {
         tasks.reverse();
     }

@@ -13,12 +13,12 @@ use crate::http::problem::propose_error_status;
 use crate::http::response::empty;
 use drover_api::mesos::operator::{QuotaConfig, QuotaRequest, WeightInfo, role_field_name};
 use drover_core::ids::Role;
-use drover_core::ordered::Collect;
 use drover_core::quota::Quota;
 use drover_core::role_change::{self, CHANGES_MAX, RoleChange, RoleChangeError};
 use drover_core::state::{ClusterState, Command};
 use drover_pki::client::Body;
 use hyper::{Response, StatusCode};
+use itertools::Itertools;
 
 /// `PUT /weights`.
 pub(super) async fn put_weights(api: &Api, caller: &Caller, body: &[u8]) -> Response<Body> {

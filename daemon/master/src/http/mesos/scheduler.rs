@@ -36,14 +36,15 @@ use drover_core::framework::{self, Framework};
 use drover_core::health::cut;
 use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role};
 use drover_core::leader::frameworks::{FrameworkCall, LaunchError, NamedTask};
-use drover_core::ordered::{BTreeSet, Collect, PushAll};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::Task;
 use drover_core::time::Millis;
 use drover_pki::client::Body;
 use hyper::{HeaderMap, Response, StatusCode};
+use itertools::Itertools;
 use registration::Registration;
 use request::{CallError, find_framework, read_call};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tracing::{Instrument, debug};
 
@@ -243,7 +244,7 @@ impl Handler<'_> {
     /// The roles in a call; empty: all. `None` if one is not a role of the framework. Then the call has no effect, as in Mesos.
     fn roles(&self, roles: Option<&Roles>) -> Option<BTreeSet<Role>> {
         let names = roles.iter().flat_map(|roles| &roles.roles);
-        let roles: BTreeSet<Role> = names.map(|role| Role::new(role.as_str())).collect_set();
+        let roles: BTreeSet<Role> = names.map(|role| Role::new(role.as_str())).collect();
         let is_valid = roles.is_subset(&self.framework.info.roles);
         if !is_valid {
             debug!(?roles, "ignoring a call of framework {}, which does not have these roles", self.framework.id);
@@ -264,9 +265,8 @@ impl Handler<'_> {
                         Ok(group) => operations.push(framework::Operation::LaunchGroup(group)),
                         Err(messages) => {
                             let tasks = group.task_group.tasks.iter().zip(messages);
-                            errors.push_all(
-                                tasks.map(|(task, why)| self.invalid_task(task, Reason::ReasonTaskGroupInvalid, &why)),
-                            );
+                            errors
+                                .extend(tasks.map(|(task, why)| self.invalid_task(task, Reason::ReasonTaskGroupInvalid, &why)));
                         }
                     }
                 }

@@ -17,12 +17,13 @@ use drover_api::v2::{Error, ValidationErrors};
 use drover_core::app;
 use drover_core::change::{Edit, Plan, Request};
 use drover_core::ids::{AppId, GroupId, TaskId};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::state::AppRecord;
 use drover_core::task::Program;
 use drover_core::time::Timestamp;
 use hyper::StatusCode;
 use hyper::header::{ETAG, LOCATION};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn list(request: &ParsedRequest, context: &RequestContext<'_>) -> HandlerResult {
     let selector = match request.value("label").map(Selector::parse).transpose() {
@@ -170,7 +171,7 @@ pub(super) fn scale_down(
         let smaller = app::App { instances: app.instances.saturating_sub(*count), ..app.clone() };
         Some((id.clone(), Edit::Put(Box::new(smaller))))
     };
-    let edits: BTreeMap<AppId, Edit> = counts.iter().filter_map(smaller).collect_map();
+    let edits: BTreeMap<AppId, Edit> = counts.iter().filter_map(smaller).collect();
     for id in edits.keys() {
         request.check_version(id, current(context, id))?;
     }
@@ -203,7 +204,7 @@ pub(super) fn plan_one(request: &ParsedRequest, context: &RequestContext<'_>, id
 }
 
 fn one_edit(id: AppId, edit: Edit) -> BTreeMap<AppId, Edit> {
-    [(id, edit)].into_iter().collect_map()
+    [(id, edit)].into_iter().collect()
 }
 
 fn change_request(request: &ParsedRequest, context: &RequestContext<'_>, edits: BTreeMap<AppId, Edit>) -> Request {

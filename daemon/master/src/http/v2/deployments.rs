@@ -12,10 +12,11 @@ use drover_core::change::{self, Edit};
 use drover_core::deployment::Deployment;
 use drover_core::group_change;
 use drover_core::ids::OwnerName;
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::ownership::Ownership;
 use drover_core::state::{AppChange, ClusterState, Command};
 use hyper::StatusCode;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 
 pub(super) fn list(context: &RequestContext<'_>) -> HandlerResult {
     let deployments = context.state.deployments.values().map(|deployment| Progress::of(context.state, deployment));
@@ -76,7 +77,7 @@ pub(super) fn cancel(request: &ParsedRequest, context: &RequestContext<'_>, id: 
 fn return_to_owner(state: &ClusterState, deployment: &Deployment, changes: &mut [AppChange]) {
     let records = deployment.originals.keys().filter_map(|app| state.apps.get(app));
     let owners: BTreeSet<Option<&OwnerName>> =
-        records.map(|record| record.ownership.as_ref().map(|ownership| &ownership.owner)).collect_set();
+        records.map(|record| record.ownership.as_ref().map(|ownership| &ownership.owner)).collect();
     let (Some(Some(owner)), 1) = (owners.first(), owners.len()) else { return };
     for change in changes.iter_mut().filter(|change| !state.apps.contains_key(&change.id)) {
         change.ownership = Some(Ownership { owner: (*owner).clone(), declares_scale: false });

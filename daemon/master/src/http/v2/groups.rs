@@ -17,10 +17,11 @@ use drover_api::v2::group_definition::{GroupUpdate, read_group, unknown_group};
 use drover_api::v2::{Error, Time, ValidationErrors};
 use drover_core::group_change::{self, GroupEdit, Plan};
 use drover_core::ids::{AppId, GroupId};
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::time::Timestamp;
 use hyper::StatusCode;
 use hyper::header::{ETAG, LOCATION};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// A group, as it is or in one of its versions.
 pub(super) fn show(

@@ -12,13 +12,14 @@ use drover_api::v2::pod::{self, instance_id, killed_instance, view};
 use drover_api::v2::{Error, ValidationErrors};
 use drover_core::change::Edit;
 use drover_core::ids::AppId;
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::AppRecord;
 use drover_core::task::Task;
 use drover_core::time::Timestamp;
 use hyper::StatusCode;
 use hyper::header::{ETAG, LOCATION};
+use itertools::Itertools;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 pub(super) fn list(context: &RequestContext<'_>) -> HandlerResult {
     ok(&context.state.apps.values().filter_map(|record| view(&record.app)).collect_vec()).into()

@@ -12,12 +12,13 @@ use drover_api::v2::task::{self, app_and_version};
 use drover_api::v2::{Error, ValidationErrors};
 use drover_core::app::App;
 use drover_core::ids::{AppId, GroupId, TaskId};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use drover_core::state::Command;
 use drover_core::task::{Task, TaskState};
 use drover_core::volume_change::VolumeChange;
 use hyper::StatusCode;
+use itertools::Itertools;
 use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn list_all(request: &ParsedRequest, context: &RequestContext<'_>) -> HandlerResult {
     if request.wants_text {
@@ -147,7 +148,7 @@ pub(super) fn kill_or_wipe(
         wiped.map(|id| Command::ChangeVolumes { change: Box::new(VolumeChange::Wipe { volume: id.clone() }), at: context.now });
     // Together, so that no replacement starts with only some of its volumes.
     let mut commands = context.state.atomic(wipes.collect_vec());
-    commands.push_all(tasks.iter().filter(|task| task.kill.is_none()).map(kill));
+    commands.extend(tasks.iter().filter(|task| task.kill.is_none()).map(kill));
     Ok(if commands.is_empty() { Decision::Respond(response) } else { Decision::Propose { commands, response } })
 }
 

@@ -18,7 +18,6 @@ use drover_core::change::{self, Edit};
 use drover_core::framework::Launch;
 use drover_core::ids::{AgentId, AppId, DeploymentId, OwnerName, TaskId};
 use drover_core::leader::{LaunchQueue, Scheduler};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::ownership::Ownership;
 use drover_core::resources::{Allocation, Pool, Ports, Scalars};
 use drover_core::state::{ClusterState, Command, OwnerChange};
@@ -30,6 +29,7 @@ use hyper::header::HeaderMap;
 use hyper::http::request::Parts;
 use hyper::{Request, StatusCode};
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const T0: Timestamp = Timestamp(1_704_103_200_000);

@@ -9,9 +9,9 @@ use drover_api::v2::definition::{AppUpdate, Mode, read_app, read_apps};
 use drover_api::v2::pod::{Origins, read_pod};
 use drover_core::app::App;
 use drover_core::ids::AppId;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::ClusterState;
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// The current definitions of the apps in a request; `None` for an app that does not exist.
 pub(in crate::http) struct CurrentApps(BTreeMap<AppId, Option<App>>);
@@ -19,7 +19,7 @@ pub(in crate::http) struct CurrentApps(BTreeMap<AppId, Option<App>>);
 impl CurrentApps {
     pub(in crate::http) fn copy(state: &ClusterState, ids: impl Iterator<Item = AppId>) -> Self {
         let copy = |id: AppId| (state.apps.get(&id).map(|record| record.app.clone()), id);
-        Self(ids.map(copy).map(|(app, id)| (id, app)).collect_map())
+        Self(ids.map(copy).map(|(app, id)| (id, app)).collect::<BTreeMap<_, _>>())
     }
 
     pub(in crate::http) fn get(&self, id: &AppId) -> Option<&App> {

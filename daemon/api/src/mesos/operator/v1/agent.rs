@@ -8,7 +8,7 @@ use crate::mesos::operator::agent::{AgentRow, Capability, DrainInfo, capabilitie
 use crate::mesos::operator::cluster::MESOS_VERSION;
 use crate::mesos::operator::resources::list;
 use drover_core::agent;
-use drover_core::ordered::Collect;
+use itertools::Itertools;
 use serde::Serialize;
 
 /// An agent.

@@ -5,8 +5,8 @@ use crate::mesos::messages::{Id, Resource};
 use crate::mesos::operator::quota::{QuotaConfig, QuotaRequest, WeightInfo};
 use crate::mesos::{Encoding, decode, json};
 use drover_core::ids::{AgentId, FrameworkId};
-use drover_core::ordered::Collect;
 use drover_core::time::Millis;
+use itertools::Itertools;
 
 /// A call.
 #[derive(Debug, Clone, PartialEq)]

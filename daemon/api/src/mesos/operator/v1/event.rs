@@ -16,13 +16,13 @@ use crate::mesos::{Encoding, record};
 use drover_core::agent::Reachability;
 use drover_core::event::{Event, EventKind};
 use drover_core::ids::{AgentId, FrameworkId};
-use drover_core::ordered::Collect;
 use drover_core::resources::Pools;
 use drover_core::state::ClusterState;
 use drover_core::table::Table;
 use drover_core::task::TaskState;
 use drover_core::time::Timestamp;
 use drover_core::{framework, task};
+use itertools::Itertools;
 use std::sync::Arc;
 
 /// The agents and frameworks that a subscriber knows at its position in the log.

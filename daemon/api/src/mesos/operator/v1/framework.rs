@@ -7,7 +7,7 @@ use crate::mesos::operator::framework::FrameworkRow;
 use crate::mesos::operator::resources::list_total;
 use drover_core::framework::{self, Capability};
 use drover_core::ids::{FrameworkId, Role};
-use drover_core::ordered::Collect;
+use itertools::Itertools;
 use serde::Serialize;
 
 /// A framework.

@@ -5,8 +5,8 @@
 
 use crate::mesos::Encoding;
 use crate::mesos::messages::Nanoseconds;
-use drover_core::ordered::Collect;
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};

@@ -2,7 +2,6 @@
 
 use crate::mesos::messages::Resource;
 use crate::mesos::operator::quota;
-use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -62,8 +61,8 @@ impl From<QuotaConfig> for quota::QuotaConfig {
         let scalar = |(name, Amount { value })| (name, quota::Scalar { value: value.unwrap_or(f64::NAN) });
         Self {
             role,
-            guarantees: guarantees.into_iter().map(scalar).collect_map(),
-            limits: limits.into_iter().map(scalar).collect_map(),
+            guarantees: guarantees.into_iter().map(scalar).collect(),
+            limits: limits.into_iter().map(scalar).collect(),
         }
     }
 }

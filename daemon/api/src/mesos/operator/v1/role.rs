@@ -3,9 +3,9 @@
 use crate::mesos::messages::{Id, Resource};
 use crate::mesos::operator::resources::list_total;
 use crate::mesos::operator::role;
-use drover_core::ordered::Collect;
 use drover_core::role_change::weight_milli;
 use drover_core::state::ClusterState;
+use itertools::Itertools;
 use serde::Serialize;
 
 /// A role.

@@ -6,10 +6,10 @@ use crate::mesos::json::{Name, OptionalName};
 use crate::mesos::messages::{ContainerStatus, ExecutorType, Id, Labels, Reason, Resource, Source, TaskState};
 use crate::mesos::operator::resources::list_allocation;
 use crate::mesos::operator::task::{Discovery, Limit, Status, Task as OlderTask, task_id, wire_labels};
-use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::task;
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 

@@ -11,12 +11,13 @@ use drover_core::definition_change;
 use drover_core::ids::{AppId, JobName, NotifierName};
 use drover_core::job::Job;
 use drover_core::notifier::Notifier;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::ownership::Ownership;
 use drover_core::state::{ClusterState, Command, JobEntry};
 use drover_core::task::Program;
+use itertools::Itertools;
 use serde::Serialize;
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 
 /// The apps and jobs in the order of the request, and then those that are removed.
 pub(super) fn response(state: &ClusterState, definitions: &Definitions, plan: &definition_change::Plan) -> Applied {
@@ -27,7 +28,7 @@ pub(super) fn response(state: &ClusterState, definitions: &Definitions, plan: &d
         Command::RemoveJob { name, .. } => Some((name, command)),
         _ => None,
     });
-    let commands: BTreeMap<&JobName, &Command> = commands.collect_map();
+    let commands: BTreeMap<&JobName, &Command> = commands.collect();
     let removed_jobs =
         commands.iter().filter(|(_, command)| matches!(command, Command::RemoveJob { .. })).map(|(name, _)| *name);
     let jobs = definitions.valid.jobs.iter().flatten().map(|job| &job.name).chain(removed_jobs);
@@ -53,7 +54,7 @@ fn notifier_changes(state: &ClusterState, definitions: &Definitions, plan: &defi
         Command::ChangeNotifier { name, to, .. } => Some((name, to.as_deref())),
         _ => None,
     });
-    let changed: BTreeMap<&NotifierName, Option<&Notifier>> = changed.collect_map();
+    let changed: BTreeMap<&NotifierName, Option<&Notifier>> = changed.collect();
     let removed = changed.iter().filter(|(_, to)| to.is_none()).map(|(name, _)| *name);
     let change = |name: &NotifierName| {
         let before = state.notifiers.get(name);

@@ -12,11 +12,12 @@ use drover_core::change::ChangeError;
 use drover_core::declaration::Declaration;
 use drover_core::definition_change::Request;
 use drover_core::ids::{AppId, JobName, NotifierName, OwnerName};
-use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::time::{Millis, Timestamp};
 use hyper::StatusCode;
+use itertools::Itertools;
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// The definitions in a request.
 pub(super) struct Definitions {
@@ -90,7 +91,7 @@ impl Definitions {
         let has_files = |(_, document): &(usize, &Value)| document["files"].is_array();
         let apps = request.apps.iter().enumerate().filter(has_files).filter_map(|(index, app)| Some((id_of(app)?, index)));
         let jobs = request.jobs.iter().enumerate().filter(has_files).filter_map(|(index, job)| Some((name_of(job)?, index)));
-        let (apps, jobs) = (apps.collect_map(), jobs.collect_map());
+        let (apps, jobs) = (apps.collect::<BTreeMap<_, _>>(), jobs.collect::<BTreeMap<_, _>>());
         let mut errors = ValidationErrors::default();
         for (app, index) in self.valid.apps.iter().filter_map(|app| Some((app, apps.get(&app.id)?))) {
             self.contents.check_app(app, state, &format!("/apps/{index}"), &mut errors);
@@ -120,8 +121,8 @@ fn read_declaration(request: &ApplyRequest, errors: &mut Vec<ValidationError>) -
     Some(Declaration {
         owner,
         take_over: request.take_over,
-        apps: request.apps.iter().filter_map(|app| Some((id_of(app)?, has(app, "instances")))).collect_map(),
-        jobs: request.jobs.iter().filter_map(|job| Some((name_of(job)?, has(job, "disabled")))).collect_map(),
+        apps: request.apps.iter().filter_map(|app| Some((id_of(app)?, has(app, "instances")))).collect(),
+        jobs: request.jobs.iter().filter_map(|job| Some((name_of(job)?, has(job, "disabled")))).collect(),
         notifiers: request.notifiers.iter().filter_map(notifier_name_of).collect(),
     })
 }

@@ -10,10 +10,11 @@ use drover_core::definition_change::volumes::BadLoan;
 use drover_core::ids::{AppId, DeploymentId, JobName, NotifierName, OwnerName};
 use drover_core::job_change::JobChangeError;
 use drover_core::notice::Subject;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::NotifierConflict;
 use drover_core::volume::VolumeOwner;
 use hyper::StatusCode;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// More than the readers of apps and jobs report together, so that only conflicts with the state are left out. These can be as
 /// many as the definitions.
@@ -24,8 +25,8 @@ const LISTED_MAX: usize = 1100;
 pub(super) fn problem(request: &ApplyRequest, mut listed: Vec<ValidationError>, errors: Vec<Error>) -> ProblemResponse {
     let apps = || request.apps.iter().enumerate().filter_map(|(index, app)| Some((id_of(app)?, format!("/apps/{index}"))));
     let jobs = || request.jobs.iter().enumerate().filter_map(|(index, job)| Some((name_of(job)?, format!("/jobs/{index}"))));
-    let paths: BTreeMap<AppId, String> = apps().collect_map();
-    let job_paths: BTreeMap<JobName, String> = jobs().collect_map();
+    let paths: BTreeMap<AppId, String> = apps().collect();
+    let job_paths: BTreeMap<JobName, String> = jobs().collect();
     let path_of = |id: &AppId| paths.get(id).cloned().unwrap_or_default();
     let job_path = |name: &JobName| job_paths.get(name).cloned().unwrap_or_default();
     let notifier_path = |name: &NotifierName| {

@@ -3,8 +3,9 @@
 use drover_core::ids::JobName;
 use drover_core::job::Job;
 use drover_core::job_policies::PoolId;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::{ClusterState, Command};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
     let changes = commands.iter().flat_map(Command::members).filter_map(|command| match command {
@@ -12,7 +13,7 @@ pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
         Command::RemoveJob { name, .. } => Some((name, None)),
         _ => None,
     });
-    let changes: BTreeMap<&JobName, Option<&Job>> = changes.collect_map();
+    let changes: BTreeMap<&JobName, Option<&Job>> = changes.collect();
     let enabled = changes.values().flatten().filter(|job| !job.disabled).filter_map(|job| {
         let (name, failures) = (&job.name, state.jobs.get(&job.name)?.record.disabled_after?);
         Some(format!(
@@ -27,7 +28,7 @@ pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
 fn unequal_limits(state: &ClusterState, changes: &BTreeMap<&JobName, Option<&Job>>) -> Vec<String> {
     let changed = changes.values().flatten().copied();
     let mut pools: BTreeMap<PoolId, BTreeMap<u32, &JobName>> =
-        changed.clone().flat_map(Job::pools).map(|(pool, _)| (pool, BTreeMap::new())).collect_map();
+        changed.clone().flat_map(Job::pools).map(|(pool, _)| (pool, BTreeMap::new())).collect();
     if pools.is_empty() {
         return Vec::new();
     }

@@ -2,9 +2,10 @@
 
 use drover_core::job::Job;
 use drover_core::network::Scope;
-use drover_core::ordered::{BTreeSet, Collect, PushAll};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task_options::TaskOptions;
+use itertools::Itertools;
+use std::collections::BTreeSet;
 
 /// At most one warning for each changed app and job.
 pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
@@ -14,7 +15,7 @@ pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
         match command {
             Command::ChangeApps { changes, .. } => {
                 let apps = changes.iter().filter_map(|change| change.to.as_ref());
-                changed.push_all(apps.map(|app| (Scope::of_app(&app.id), &app.options)));
+                changed.extend(apps.map(|app| (Scope::of_app(&app.id), &app.options)));
             }
             Command::PutJob { job, .. } => changed.push((of_job(job), &job.options)),
             _ => {}
@@ -25,7 +26,7 @@ pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
     }
     let existing = state.apps.keys().map(Scope::of_app).chain(state.jobs.values().map(|entry| of_job(&entry.job)));
     let all: BTreeSet<String> =
-        existing.chain(changed.iter().map(|(scope, _)| scope.clone())).map(|scope| format!("{scope}/")).collect_set();
+        existing.chain(changed.iter().map(|(scope, _)| scope.clone())).map(|scope| format!("{scope}/")).collect();
     let names_nothing = |path: &&str| {
         let start = format!("{path}/");
         all.range(start.clone()..).next().is_none_or(|first| !first.starts_with(&start))

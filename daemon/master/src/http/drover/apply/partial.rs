@@ -2,9 +2,10 @@
 //! own result, and the next attempt makes the remaining changes.
 
 use drover_api::drover::{Applied, Change};
-use drover_core::ordered::{BTreeMap, Collect, PushAll};
 use drover_core::state::Command;
 use drover_core::time::Timestamp;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 /// What the earlier attempts of a request have proposed.
 #[derive(Default)]
@@ -38,14 +39,13 @@ impl EarlierAttempts {
     pub(super) fn complete(&self, last: Applied) -> Applied {
         let Some(first) = self.response.clone() else { return last };
         let merge = |first: Vec<Change>, last: Vec<Change>| -> Vec<Change> {
-            let mut first: BTreeMap<String, Change> =
-                first.into_iter().map(|change| (change.name.clone(), change)).collect_map();
+            let mut first: BTreeMap<String, Change> = first.into_iter().map(|change| (change.name.clone(), change)).collect();
             let since_first = |last: Change| match first.remove(&last.name) {
                 Some(first) => Change { before: first.before, owner: first.owner.or(last.owner), ..last },
                 None => last,
             };
             let mut merged: Vec<Change> = last.into_iter().map(since_first).collect_vec();
-            merged.push_all(first.into_values().filter(|change| change.after.is_none()));
+            merged.extend(first.into_values().filter(|change| change.after.is_none()));
             merged
         };
         Applied {

@@ -2,10 +2,10 @@
 
 use super::tests::{Cluster, app, daily, errors, job};
 use drover_core::deployment::Action;
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::state::{ClusterState, ClusterVersion, Command};
 use proptest::prelude::*;
 use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A request with these apps and jobs. `report<etl` is a job with the parent `etl`.
 fn files(owner: Option<&str>, names: &[&str]) -> Value {

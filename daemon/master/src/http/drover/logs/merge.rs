@@ -4,8 +4,7 @@
 //! when it has returned the last line, so a node that is ahead of others does not fill the memory.
 
 use drover_api::agent::{LogLine, LogNote};
-use drover_core::ordered::{BTreeMap, BTreeSet};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// How long a new line waits for older lines of other nodes.

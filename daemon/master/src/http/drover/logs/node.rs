@@ -5,7 +5,7 @@ use bytes::BytesMut;
 use drover_api::agent::{JOURNAL_UNREADABLE, LogLine, LogNote, LogQuery, MasterMessage};
 use drover_consensus::Consensus;
 use drover_core::ids::AgentId;
-use drover_core::ordered::Collect;
+use itertools::Itertools;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;

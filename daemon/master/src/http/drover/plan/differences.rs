@@ -5,11 +5,12 @@ use drover_api::files::as_text;
 use drover_consensus::computing;
 use drover_core::file::{Content, FileContent};
 use drover_core::ids::ContentHash;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task_options::TaskOptions;
+use itertools::Itertools;
 use similar::algorithms::{Capture, Compact, Replace, myers};
 use similar::{ChangeTag, DiffOp};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// Most bytes in the difference of one file, and in all of one plan.
@@ -31,7 +32,7 @@ pub(super) fn of_commands<'a>(state: &'a ClusterState, commands: &'a [Command]) 
             Command::PutContents { contents, .. } => new.extend(contents),
             Command::ChangeApps { changes, .. } => {
                 let apps = changes.iter().filter_map(|change| Some((&state.apps.get(&change.id)?.app, change.to.as_ref()?)));
-                changed.push_all(apps.map(|(before, after)| (after.id.as_str(), &before.options, &after.options)));
+                changed.extend(apps.map(|(before, after)| (after.id.as_str(), &before.options, &after.options)));
             }
             Command::PutJob { job, .. } => {
                 changed
@@ -48,7 +49,7 @@ pub(super) fn of_commands<'a>(state: &'a ClusterState, commands: &'a [Command]) 
     let mut all = BTreeMap::new();
     for (name, before, after) in changed {
         let (before, after) = (hashes(before), hashes(after));
-        let paths: BTreeSet<&str> = before.keys().chain(after.keys()).copied().collect_set();
+        let paths: BTreeSet<&str> = before.keys().chain(after.keys()).copied().collect();
         let paths = paths.into_iter().filter(|path| before.get(path) != after.get(path));
         all.insert(name, paths.map(|path| budget.compare(path, bytes(before.get(path)), bytes(after.get(path)))).collect_vec());
     }
@@ -61,7 +62,7 @@ fn hashes(options: &TaskOptions) -> BTreeMap<&str, &ContentHash> {
         FileContent::Stored(hash) => Some((file.path.as_str(), hash)),
         FileContent::Secret(_) => None,
     });
-    stored.collect_map()
+    stored.collect()
 }
 
 /// What is left for the differences of a plan.

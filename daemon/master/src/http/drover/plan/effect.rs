@@ -8,13 +8,14 @@ use drover_core::dry_run::{DryRun, Shortage, Unplaced};
 use drover_core::ids::{AppId, Role};
 use drover_core::job::Job;
 use drover_core::leader::{placement_preview, resizes, role_of_app, role_of_jobs};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::Scalars;
 use drover_core::scaling::ReplacementLimits;
 use drover_core::state::{AppChange, ClusterState, Command};
 use drover_core::task::Task;
 use drover_core::task_options::TaskOptions;
 use drover_core::written_paths::WrittenPaths;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 /// Maximum number of names in a sentence.

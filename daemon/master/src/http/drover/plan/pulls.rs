@@ -4,8 +4,9 @@
 use drover_api::drover::PlannedPull;
 use drover_core::app::App;
 use drover_core::image::{ImageName, ImageSource};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::state::{ClusterState, Command};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn of_commands(state: &ClusterState, commands: &[Command]) -> Vec<PlannedPull> {
     let changes = commands.iter().flat_map(Command::members).flat_map(|command| match command {

@@ -11,12 +11,13 @@ use drover_core::every_node::{LeftOut, left_out};
 use drover_core::ids::{AgentId, AppId, DeploymentId};
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch};
 use drover_core::matcher::NoMatchReason;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::scaling;
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::TaskFailure;
 use drover_core::time::{Millis, Timestamp};
+use itertools::Itertools;
 use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How long an instance may be queued before the app counts as waiting: the leader launches most with its next decision.
 const LAUNCH_TIMEOUT: Millis = Millis::from_secs(10);
@@ -48,7 +49,7 @@ pub(super) struct AppRow<'a> {
 impl<'a> AppStates<'a> {
     pub(super) fn new(state: &'a ClusterState, queue: &'a LaunchQueue, now: Timestamp) -> Self {
         let held_back = state.deployments.values().map(|deployment| (&deployment.id, deployment.waiting_apps()));
-        Self { state, now, queue, held_back: held_back.collect_map() }
+        Self { state, now, queue, held_back: held_back.collect() }
     }
 
     /// All apps, in the order of their ids.

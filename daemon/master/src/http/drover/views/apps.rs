@@ -9,8 +9,8 @@ use crate::http::listing::ListQuery;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, AppDetail, AppItem, Apps, ValidationError};
 use drover_core::ids::{AppId, GroupId};
-use drover_core::ordered::Collect;
 use drover_core::task::Task;
+use itertools::Itertools;
 
 /// Maximum number of instances in the response for one app.
 const TASKS_MAX: usize = 100;

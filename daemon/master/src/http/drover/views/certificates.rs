@@ -8,9 +8,9 @@ use drover_api::drover::{ApiVersion, CertificateItem, CertificateState, Certific
 use drover_core::certificate::HOSTS_MAX;
 use drover_core::certificate_orders::{Planner, Wait};
 use drover_core::ids::AppId;
-use drover_core::ordered::{Collect, Order};
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 
 /// `GET /certificates`.
 pub(crate) fn certificates(api: &Api) -> Certificates {
@@ -26,7 +26,7 @@ pub(crate) fn certificate_warnings(api: &Api, app: Option<&AppId>) -> Vec<Warnin
     let lacks_one = |item: &CertificateItem| matches!(item.state, CertificateState::Pending | CertificateState::Unmanaged);
     let mut items = items(api, app);
     items.retain(|item| item.state.is_problem() || (app.is_some() && lacks_one(item)));
-    items.order_by_key(|item| item.not_after);
+    items.sort_by_key(|item| item.not_after);
     let to_warning = |item: CertificateItem| {
         let is_served = item.not_after.is_some() && item.state != CertificateState::Expired;
         let severity = if is_served || lacks_one(&item) { Severity::Warning } else { Severity::Error };

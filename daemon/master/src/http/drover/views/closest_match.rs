@@ -3,10 +3,10 @@
 use super::words;
 use drover_core::ids::AgentId;
 use drover_core::matcher::NoMatchReason;
-use drover_core::ordered::BTreeMap;
 use drover_core::resources::Scalars;
 use drover_core::state::{ClusterState, VolumeWait};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// What an operator can do if an app waits for the node with its data.
 pub(in crate::http::drover) const DATA_WAY_OUT: &str = "It waits for that node. To start it elsewhere without the data, exclude the \

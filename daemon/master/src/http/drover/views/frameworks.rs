@@ -6,10 +6,11 @@ use crate::http::listing::Listed;
 use drover_api::drover::{ApiVersion, Framework, FrameworkState, Frameworks, Offer, Offers, Resources};
 use drover_core::ids::FrameworkId;
 use drover_core::leader::frameworks::SubscribedFrameworks;
-use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::state::ClusterState;
 use drover_core::{framework, leader};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,7 +79,7 @@ fn framework_to_api(state: &ClusterState, framework: &framework::Framework, offe
 /// `now`: the time of the monotonic clock by which the offers were made.
 fn list_offers(state: &ClusterState, offers: &[Arc<leader::offers::Offer>], now: Duration) -> Offers {
     let mut offers: Vec<&leader::offers::Offer> = offers.iter().map(Arc::as_ref).collect_vec();
-    offers.order_by(|a, b| (a.made_at, &a.id).cmp(&(b.made_at, &b.id)));
+    offers.sort_by(|a, b| (a.made_at, &a.id).cmp(&(b.made_at, &b.id)));
     let to_api = |offer: &leader::offers::Offer| {
         let ports = Ports::from_ranges(offer.resources.ports.values().flat_map(|ports| ports.ranges().iter().copied()));
         let node = state.agents.get(&offer.agent).map_or_else(|| offer.agent.to_string(), |agent| agent.info.host.clone());

@@ -6,10 +6,10 @@ use drover_api::drover::{Severity, SubjectKind, Warning};
 use drover_core::agent::Agent;
 use drover_core::feature::Feature;
 use drover_core::leader::placement_preview;
-use drover_core::ordered::Collect;
 use drover_core::permissions::Privilege;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use drover_core::template::Template;
+use itertools::Itertools;
 
 /// Maximum number of apps, and of jobs, that are compared with all nodes.
 const COMPARED_MAX: usize = 50;

@@ -5,12 +5,12 @@ use drover_api::drover::JobState;
 use drover_core::ids::JobName;
 use drover_core::job::{Run, RunState};
 use drover_core::job_policies::RunOn;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::runs;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::{Millis, Timestamp};
+use itertools::Itertools;
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
 
 /// How long a queued run counts as running: the leader usually starts it with its next decision.
 const START_TIMEOUT: Millis = Millis::from_secs(2);

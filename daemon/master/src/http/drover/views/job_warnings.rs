@@ -5,9 +5,9 @@ use super::warnings::{Warnings, warning};
 use super::words::sentence;
 use drover_api::drover::{Repair, Severity, SubjectKind, Warning};
 use drover_core::job::RunState;
-use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::time::{Millis, Timestamp};
+use itertools::Itertools;
 
 /// A run without `maxCompletionTime` leads to a warning if it has waited this long for its callback.
 const CALLBACK_WARNING: Millis = Millis::from_secs(3600);

@@ -12,9 +12,9 @@ use drover_api::drover::{ApiVersion, Job, JobDetail, Jobs, Repair, Run};
 use drover_core::ids::JobName;
 use drover_core::job::{self, Trigger};
 use drover_core::job_policies::RunOn;
-use drover_core::ordered::{Collect, Order};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use std::cmp::Ordering;
 
 pub(crate) fn jobs(api: &Api, parameters: &[(String, String)]) -> Result<Jobs, ProblemResponse> {
@@ -94,7 +94,7 @@ fn to_api(state: &ClusterState, entry: &JobEntry, states: &JobStates<'_>) -> Job
         Trigger::Parents(names) => parents = names.iter().map(ToString::to_string).collect_vec(),
     }
     let mut live: Vec<&job::Run> = states.live(&job.name).to_vec();
-    live.order_by_key(|run| run.slot);
+    live.sort_by_key(|run| run.slot);
     let (reason, since) = states.cause(state, entry);
     Job {
         name: job.name.to_string(),

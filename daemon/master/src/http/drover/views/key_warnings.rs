@@ -5,7 +5,7 @@ use super::words;
 use crate::http::api::Api;
 use crate::secret_keys::RESTORE_KEY;
 use drover_api::drover::{Severity, SubjectKind, Warning};
-use drover_core::ordered::Collect;
+use itertools::Itertools;
 
 /// Those about this master, and about the others if it leads.
 pub(super) fn of_masters(api: &Api) -> Vec<Warning> {

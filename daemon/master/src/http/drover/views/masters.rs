@@ -3,12 +3,12 @@
 use crate::http::api::Api;
 use drover_api::drover::{ApiVersion, LogEnd, Master, MasterRole, Masters};
 use drover_consensus::{Member, MemberRole};
-use drover_core::ordered::{Collect, Order};
+use itertools::Itertools;
 
 pub(crate) fn masters(api: &Api) -> Masters {
     let term = api.consensus.leadership().borrow().term;
     let mut masters: Vec<Master> = api.consensus.members().into_iter().map(to_api).collect_vec();
-    masters.order_by(|a, b| a.name.cmp(&b.name));
+    masters.sort_by(|a, b| a.name.cmp(&b.name));
     let version = api.read(|state| state.version.0);
     let log_end = api.consensus.log_end().map(|(term, leader, index)| LogEnd { term, leader, index });
     Masters { api_version: ApiVersion, term, version, masters, log_end }

@@ -5,8 +5,8 @@ use super::words::sentence;
 use drover_api::drover::{ApiVersion, Network, NetworkNode, Severity, SubjectKind, Warning};
 use drover_core::agent::Agent;
 use drover_core::network::{NetworkSettings, NoAddress, Transport};
-use drover_core::ordered::{Collect, Order};
 use drover_core::state::ClusterState;
+use itertools::Itertools;
 use std::net::SocketAddr;
 
 const UNSUPPORTED: &str = "it lacks ip, nft, wg or conntrack, has [agent.network] enable = false, or runs an earlier release";
@@ -24,7 +24,7 @@ pub(crate) fn network(state: &ClusterState, configured: &NetworkSettings) -> Net
         problem: agent.info.network.as_ref().map_or_else(|| Some(UNSUPPORTED.to_owned()), |_| problem_of(state, agent)),
     };
     let mut nodes: Vec<NetworkNode> = state.agents.values().map(to_api).collect_vec();
-    nodes.order_by(|a, b| a.name.cmp(&b.name));
+    nodes.sort_by(|a, b| a.name.cmp(&b.name));
     Network {
         api_version: ApiVersion,
         in_use: state.is_network_in_use(),

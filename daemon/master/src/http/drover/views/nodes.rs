@@ -7,10 +7,11 @@ use crate::http::problem::ProblemResponse;
 use drover_api::agent::CgroupUsage;
 use drover_api::drover::{ApiVersion, Node, NodeCordon, NodeState, Nodes, Resources, Use};
 use drover_core::agent::Agent;
-use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::state::ClusterState;
+use itertools::Itertools;
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(crate) fn nodes(api: &Api, parameters: &[(String, String)]) -> Result<Nodes, ProblemResponse> {
@@ -24,7 +25,7 @@ pub(crate) fn nodes(api: &Api, parameters: &[(String, String)]) -> Result<Nodes,
     Ok(api.read(|state| {
         let mut rows: Vec<Row<'_>> =
             state.agents.values().map(|agent| Row::new(state, agent, query.is_by_field())).collect_vec();
-        rows.order_by(|a, b| a.name().cmp(b.name()));
+        rows.sort_by(|a, b| a.name().cmp(b.name()));
         let (selected, counts) = query.select(rows);
         let node = |Row { agent, .. }: Row<'_>| {
             let id = &agent.info.id;
@@ -108,7 +109,7 @@ fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, usage: 
         cordon: cordon_of(state, agent),
         resources: Resources::from(info.resources.total()).with_custom(&info.resources.custom()).with_ports(&all_ports),
         used: Resources::from(used_on(state, agent)).with_ports(&Ports::from_ranges(used_ports)),
-        reserved: reserved.collect_map(),
+        reserved: reserved.collect(),
         attributes: info.attributes.clone(),
         tasks: count(state.tasks_of_agent(&info.id)),
         systemd: info.systemd,

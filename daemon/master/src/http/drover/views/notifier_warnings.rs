@@ -5,8 +5,8 @@ use super::words;
 use crate::clock;
 use crate::http::api::Api;
 use drover_api::drover::{Severity, SubjectKind, Warning};
-use drover_core::ordered::Collect;
 use drover_core::time::Millis;
+use itertools::Itertools;
 
 /// A notice leads to a warning at this age if the last attempt has failed.
 const FAILING_WARNING: Millis = Millis::from_secs(30);

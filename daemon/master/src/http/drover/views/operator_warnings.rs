@@ -4,9 +4,9 @@ use super::warnings::{Warnings, warning};
 use super::words::sentence;
 use drover_api::drover::{RolloutStatus, Severity, SubjectKind, Warning};
 use drover_core::node_upgrade::UpgradedNode;
-use drover_core::ordered::Collect;
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::time::{Millis, Timestamp};
+use itertools::Itertools;
 
 /// How long a failure that has left nothing behind leads to a warning.
 const REMEMBERED: Millis = Millis::from_secs(86_400);

@@ -8,10 +8,11 @@ use drover_api::drover::{AppState, Instance, Replacement, Rollout, RolloutStep, 
 use drover_core::deployment::{Action, ActionKind, Deployment};
 use drover_core::ids::AppId;
 use drover_core::instance;
-use drover_core::ordered::{BTreeSet, Collect, Order};
 use drover_core::scaling::progress::{InstanceReplacement, WaitsFor, replacements};
 use drover_core::time::Millis;
+use itertools::Itertools;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 /// Maximum number of apps in one step.
 const APPS_MAX: usize = 20;
@@ -68,8 +69,8 @@ fn step(
         row.is_some_and(|row| matches!(row.state, AppState::Failing | AppState::Waiting))
     };
     let stuck: BTreeSet<&AppId> =
-        actions.iter().filter(|action| is_now && is_stuck(action)).map(|action| &action.app).collect_set();
-    actions.order_by_key(|action| Reverse((action.app == *requested, stuck.contains(&action.app))));
+        actions.iter().filter(|action| is_now && is_stuck(action)).map(|action| &action.app).collect();
+    actions.sort_by_key(|action| Reverse((action.app == *requested, stuck.contains(&action.app))));
     let more = u32::try_from(actions.len().saturating_sub(APPS_MAX)).unwrap_or(u32::MAX);
     RolloutStep {
         state: match () {

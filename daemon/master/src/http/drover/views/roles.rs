@@ -6,11 +6,12 @@ use drover_api::drover::{ApiVersion, Resources, Role as ApiRole, Roles};
 use drover_core::ids::{AppId, FrameworkId, Role};
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{role_of_app, role_of_jobs};
-use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::quota::QuotaResource;
 use drover_core::resources::Scalars;
 use drover_core::role_change::{quota, weight_milli};
 use drover_core::state::ClusterState;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(crate) fn roles(api: &Api) -> Roles {
@@ -44,13 +45,13 @@ fn list_roles(state: &ClusterState, offers: &[Arc<Offer>], configured_milli: &BT
         })
         .collect_vec();
     // `eng-ops` comes after the subroles of `eng`.
-    roles.order_by(|a, b| a.name.split('/').cmp(b.name.split('/')));
+    roles.sort_by(|a, b| a.name.split('/').cmp(b.name.split('/')));
     Roles { api_version: ApiVersion, total: total.into(), roles }
 }
 
 /// The totals of each role, without those of its subroles.
 fn totals_of_roles<'a>(state: &'a ClusterState, offers: &[Arc<Offer>]) -> BTreeMap<Role, Totals<'a>> {
-    let mut roles: BTreeMap<Role, Totals<'a>> = state.roles.keys().map(|role| (role.clone(), Totals::default())).collect_map();
+    let mut roles: BTreeMap<Role, Totals<'a>> = state.roles.keys().map(|role| (role.clone(), Totals::default())).collect();
     for (id, record) in &state.apps {
         roles.entry(role_of_app(&record.app)).or_default().apps.push(id);
     }

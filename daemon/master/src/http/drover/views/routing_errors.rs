@@ -3,10 +3,11 @@
 use drover_api::drover::NotServed;
 use drover_core::app::App;
 use drover_core::ids::AgentId;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::services::labels::{Labels, Origin, Rule};
 use drover_core::services::{EdgeReport, RoutingError, ServiceDefinition};
 use drover_core::state::ClusterState;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Errors in an app's labels, errors that edges report for it, and ports that no edge serves.
 pub(in crate::http::drover) fn routing_errors(
@@ -18,7 +19,7 @@ pub(in crate::http::drover) fn routing_errors(
     let labels = Labels::read(&ServiceDefinition::of(app));
     let without_edge = labels.rules.iter().filter_map(|rule| no_edge_for(rule, edges, &host));
     let found_here = without_edge.chain(labels.errors);
-    let mut errors: BTreeMap<RoutingError, Vec<String>> = found_here.map(|error| (error, Vec::new())).collect_map();
+    let mut errors: BTreeMap<RoutingError, Vec<String>> = found_here.map(|error| (error, Vec::new())).collect();
     for (edge, report) in edges {
         for error in report.routing_errors.get(&app.id).into_iter().flatten() {
             errors.entry(error.clone()).or_default().push(host(edge));

@@ -19,12 +19,12 @@ use drover_core::job::Trigger;
 use drover_core::job_policies::RunOn;
 use drover_core::leader::LaunchQueue;
 use drover_core::leader::edges::Edges;
-use drover_core::ordered::{BTreeMap, Collect, Order, PushAll};
 use drover_core::resources::Scalars;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
 
 /// Maximum number of unhealthy apps that are listed.
 const UNHEALTHY_MAX: usize = 10;
@@ -45,7 +45,7 @@ pub(crate) fn status(api: &Api) -> Status {
     status.warnings.extend(notifier_warnings::of_notifiers(api));
     status.warnings.extend(api.read(|state| network::network_warnings(state, &api.config.network)));
     status.warnings.extend(certificates::certificate_warnings(api, None));
-    status.warnings.order_by_key(|warning| warning.severity);
+    status.warnings.sort_by_key(|warning| warning.severity);
     Status {
         cluster: api.cluster.to_string(),
         name: api.config.cluster_name.clone(),
@@ -120,7 +120,7 @@ fn agent_counts(state: &ClusterState) -> AgentCounts {
     let count_of = |cordon: CordonState| states.get(cordon.label()).copied().unwrap_or_default();
     counts.draining = count_of(CordonState::Draining);
     counts.cordoned = count_of(CordonState::Cordoned) + count_of(CordonState::Drained);
-    counts.states = states.into_iter().map(|(word, n)| (word.to_owned(), n)).collect_map();
+    counts.states = states.into_iter().map(|(word, n)| (word.to_owned(), n)).collect();
     counts
 }
 
@@ -190,7 +190,7 @@ fn job_counts(state: &ClusterState, jobs: &[(&JobEntry, JobState)]) -> JobCounts
     }
     let mut listed: Vec<&(&JobEntry, JobState)> =
         if total as usize <= CELLS_MAX { jobs.iter().collect_vec() } else { Vec::new() };
-    listed.order_by_key(|(_, state)| *state);
+    listed.sort_by_key(|(_, state)| *state);
     let (upcoming, next_of_each) = (upcoming(state, u32::MAX), upcoming(state, 1));
     JobCounts {
         total,
@@ -216,7 +216,7 @@ fn upcoming(state: &ClusterState, per_job: u32) -> Vec<NextRun> {
         let (meaning, zone) = (Some(in_words(job)), Some(schedule.zone_in_words()));
         upcoming.push(NextRun { job: name.to_string(), at: at.into(), meaning, zone, after: Vec::new() });
         if before == 0 {
-            upcoming.push_all(dependents(state, name, at));
+            upcoming.extend(dependents(state, name, at));
         }
         if before + 1 < record.remaining.unwrap_or(u32::MAX).min(per_job)
             && let Some(next) = job.slot_after(at - job.start_delay())

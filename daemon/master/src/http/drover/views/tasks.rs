@@ -11,13 +11,14 @@ use drover_api::drover::{
 use drover_core::health::Verdict;
 use drover_core::ids::{AgentId, AppId, JobName};
 use drover_core::instance::Instance;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::settling::Settling;
 use drover_core::state::ClusterState;
 use drover_core::task::{self, Workload};
 use drover_core::time::Timestamp;
 use drover_core::volume::VolumeRequest;
+use itertools::Itertools;
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
 /// The state of a running task whose health checks fail.
 const FAILING: &str = "failing";

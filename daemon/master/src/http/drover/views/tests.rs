@@ -17,13 +17,13 @@ use drover_core::ids::{AgentId, AppId, DeploymentId, JobName, RunId, TaskId};
 use drover_core::job::{Cause, Run, RunState};
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch, Scheduler};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::services::EdgeReport;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::{Program, Reason, Task, TaskState, TaskStatus, Workload};
 use drover_core::time::{Millis, Now, Timestamp};
 use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

@@ -14,13 +14,14 @@ use drover_core::ids::{AppId, JobName};
 use drover_core::job::{Run, RunState};
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch, drains};
-use drover_core::ordered::{BTreeSet, Collect, Order, PushAll};
 use drover_core::runs::{self, Wait};
 use drover_core::scaling;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use drover_core::task::{Task, TaskState, Workload};
 use drover_core::time::{Millis, Timestamp};
+use itertools::Itertools;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 /// Maximum number of warnings of one kind, so that a hundred failed jobs do not hide an unreachable node.
 pub(super) const PER_KIND_MAX: usize = 20;
@@ -49,12 +50,12 @@ impl Warnings {
     pub(super) fn add<T>(&mut self, subjects: Vec<T>, warning: impl Fn(T) -> Option<Warning>) {
         let left_out = subjects.len().saturating_sub(PER_KIND_MAX);
         self.left_out = self.left_out.saturating_add(u32::try_from(left_out).unwrap_or(u32::MAX));
-        self.list.push_all(subjects.into_iter().take(PER_KIND_MAX).filter_map(warning));
+        self.list.extend(subjects.into_iter().take(PER_KIND_MAX).filter_map(warning));
     }
 
     /// Sorts the warnings, the worst first.
     pub(super) fn sorted(mut self) -> Self {
-        self.list.order_by_key(|warning| warning.severity);
+        self.list.sort_by_key(|warning| warning.severity);
         self
     }
 }
@@ -67,7 +68,7 @@ pub(crate) fn warning(kind: SubjectKind, name: &str, severity: Severity, message
 /// Masters that do not respond, voters first.
 pub(super) fn add_masters(masters: &[Master], warnings: &mut Warnings) {
     let mut unresponsive: Vec<&Master> = masters.iter().filter(|master| !master.responds()).collect_vec();
-    unresponsive.order_by_key(|master| !master.is_voter());
+    unresponsive.sort_by_key(|master| !master.is_voter());
     let voters = masters.iter().filter(|master| master.is_voter()).count();
     let responding = masters.iter().filter(|master| master.is_voter() && master.responds()).count();
     let majority = voters / 2 + 1;
@@ -147,9 +148,9 @@ pub(super) fn add_nodes(state: &ClusterState, now: Timestamp, warnings: &mut War
     if not_up.is_empty() {
         return;
     }
-    not_up.order_by_key(|agent| Reverse(agent.reachability.since()));
+    not_up.sort_by_key(|agent| Reverse(agent.reachability.since()));
     let up: BTreeSet<&str> =
-        state.agents.values().filter(|agent| agent.is_up()).map(|agent| agent.info.host.as_str()).collect_set();
+        state.agents.values().filter(|agent| agent.is_up()).map(|agent| agent.info.host.as_str()).collect();
     warnings.add(not_up, |agent| node_warning(state, agent, up.contains(agent.info.host.as_str()), now));
 }
 
@@ -275,7 +276,7 @@ fn next_start(state: &ClusterState, tasks: &[&Task], now: Timestamp) -> String {
 pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], warnings: &mut Warnings) {
     let mut affected: Vec<&AppRow<'_>> =
         rows.iter().filter(|row| matches!(row.state, AppState::Failing | AppState::Waiting)).collect_vec();
-    affected.order_by_key(|row| row.state != AppState::Failing);
+    affected.sort_by_key(|row| row.state != AppState::Failing);
     warnings.add(affected, |row| app_warning(states, row));
 }
 
@@ -432,7 +433,7 @@ pub(super) fn add_jobs(
 ) {
     let mut failed: Vec<&JobEntry> =
         jobs.iter().filter(|(_, state)| *state == JobState::Failed).map(|(entry, _)| *entry).collect_vec();
-    failed.order_by_key(|entry| Reverse(entry.record.last_error));
+    failed.sort_by_key(|entry| Reverse(entry.record.last_error));
     warnings.add(failed, |entry| Some(job_warning(state, entry, waiting_dependents(&entry.job.name), now)));
 }
 
@@ -474,9 +475,9 @@ pub(super) fn add_runs(state: &ClusterState, queue: &LaunchQueue, now: Timestamp
     });
     let mut waiting: Vec<(&JobName, &LaunchKey, &QueuedLaunch)> = waiting.collect_vec();
     // One warning for each job.
-    waiting.order_by_key(|(job, _, queued)| (*job, queued.since));
+    waiting.sort_by_key(|(job, _, queued)| (*job, queued.since));
     waiting.dedup_by_key(|(job, ..)| *job);
-    waiting.order_by_key(|(.., queued)| queued.since);
+    waiting.sort_by_key(|(.., queued)| queued.since);
     warnings.add(waiting, |(job, key, queued)| {
         let reasons = queue.no_match_reasons(state, key);
         let closest = ClosestMatch::new(state, &reasons);

@@ -3,10 +3,10 @@
 use crate::http::problem::ProblemResponse;
 use drover_api::check_volume_name;
 use drover_core::ids::{AppId, JobName};
-use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::volume::{Volume, VolumeOwner};
 use hyper::StatusCode;
+use itertools::Itertools;
 
 /// `OWNER:NAME[:INSTANCE]`.
 struct Reference<'a> {

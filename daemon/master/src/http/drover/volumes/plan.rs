@@ -10,7 +10,6 @@ use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, VolumeId};
 use drover_core::leader::placement_preview::for_move;
 use drover_core::matcher::NoMatchReason;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::principal::Grant;
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
@@ -19,7 +18,9 @@ use drover_core::volume::{Volume, VolumeOwner};
 use drover_core::volume_change::{VolumeChange, VolumeConflict};
 use drover_core::volume_moves::{companions, room};
 use drover_core::volume_transfer::{Phase, Transfer};
+use itertools::Itertools;
 use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of nodes whose reasons are in an error.
 const NODES_SHOWN: usize = 5;
@@ -226,7 +227,7 @@ fn choose_node<'a>(
     let size = room.disk_bytes;
     let free_disk = |agent: &Agent| state.free_on(&agent.info.id).total().disk_bytes;
     let mut nodes: BTreeMap<&AgentId, (&Agent, BTreeSet<NoMatchReason>)> = BTreeMap::new();
-    let instances: BTreeSet<(&VolumeOwner, u32)> = volumes.iter().map(|volume| (&volume.owner, volume.instance)).collect_set();
+    let instances: BTreeSet<(&VolumeOwner, u32)> = volumes.iter().map(|volume| (&volume.owner, volume.instance)).collect();
     for (agent, reasons) in instances.into_iter().flat_map(|(owner, instance)| for_move(state, owner, instance, room)) {
         if is_candidate(&agent.info.id) {
             nodes.entry(&agent.info.id).or_insert_with(|| (agent, BTreeSet::new())).1.extend(reasons);

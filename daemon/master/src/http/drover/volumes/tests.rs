@@ -7,12 +7,12 @@ use crate::http::problem::ProblemResponse;
 use drover_core::ability::Ability;
 use drover_core::agent::{AgentInfo, Cordon, unreserved};
 use drover_core::ids::{AgentId, GroupId};
-use drover_core::ordered::BTreeSet;
 use drover_core::principal::Grant;
 use drover_core::resources::{Ports, Scalars};
 use drover_core::state::{ClusterState, Command};
 use drover_core::volume_change::VolumeChange;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 fn apply(state: &mut ClusterState, change: VolumeChange) {
     assert_eq!(state.apply(&Command::ChangeVolumes { change: Box::new(change), at: NOW }).result, Ok(()));

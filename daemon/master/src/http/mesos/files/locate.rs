@@ -11,11 +11,11 @@ use drover_api::mesos::operator::task_id;
 use drover_core::access::{Object, Verb, check};
 use drover_core::agent::Agent;
 use drover_core::ids::{AgentId, FrameworkId, TaskId};
-use drover_core::ordered::Collect;
 use drover_core::principal::Grant;
 use drover_core::state::ClusterState;
 use drover_core::task::{Task, Workload};
 use hyper::StatusCode;
+use itertools::Itertools;
 
 /// A file in a sandbox.
 #[derive(Debug, PartialEq, Eq)]

@@ -4,12 +4,12 @@ use crate::metrics::STATUSES;
 use drover_api::drover;
 use drover_api::mesos::operator::Cluster;
 use drover_core::agent::Reachability;
-use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
 use drover_core::task::TaskState;
 use drover_core::time::Timestamp;
 use drover_telemetry::{Format, Instrument, Samples};
+use std::collections::BTreeMap;
 
 /// The states of tasks that the replicated state contains.
 const LIVE: [TaskState; 5] =
@@ -64,7 +64,7 @@ pub(super) fn snapshot(cluster: Cluster<'_>, now: Timestamp) -> BTreeMap<String,
     put("master/frameworks_disconnected", disconnected as f64);
     put("master/frameworks_inactive", disconnected as f64);
 
-    let mut live: BTreeMap<TaskState, f64> = LIVE.into_iter().map(|state| (state, 0.0)).collect_map();
+    let mut live: BTreeMap<TaskState, f64> = LIVE.into_iter().map(|state| (state, 0.0)).collect();
     for task in state.tasks.values().filter(|task| !task.spec.is_executor()) {
         *live.entry(task.visible_state()).or_default() += 1.0;
     }
@@ -104,5 +104,5 @@ fn reported_statuses() -> BTreeMap<String, f64> {
         let (state, count) = line.split_once("{state=\"")?.1.split_once("\"} ")?;
         Some((state.to_owned(), count.parse().ok()?))
     };
-    page.lines().filter_map(read).collect_map()
+    page.lines().filter_map(read).collect()
 }

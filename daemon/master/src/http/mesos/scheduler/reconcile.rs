@@ -5,9 +5,9 @@ use drover_api::mesos::messages::{Reason, Source, TaskStatus};
 use drover_core::framework::Framework;
 use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId};
 use drover_core::leader::frameworks::NamedTask;
-use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
+use itertools::Itertools;
 
 /// All tasks of a framework that have not terminated, or whose last update it has not acknowledged.
 pub(super) fn all_tasks(state: &ClusterState, framework: &FrameworkId) -> Vec<NamedTask> {

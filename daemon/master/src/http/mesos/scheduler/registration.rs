@@ -23,11 +23,11 @@ use drover_core::feature::Feature;
 use drover_core::framework::{Framework, FrameworkInfo};
 use drover_core::ids::{FrameworkId, Role};
 use drover_core::leader::frameworks::FrameworkCall;
-use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Timestamp;
 use drover_pki::client::Body;
 use hyper::{Response, StatusCode};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tracing::Instrument;
 
@@ -74,7 +74,7 @@ impl Registration {
 /// What a framework sends about itself, and the roles for which it wants no offers.
 fn read_info(subscribe: &Subscribe) -> Result<(FrameworkInfo, BTreeSet<Role>), String> {
     let info = convert::framework_info(&subscribe.framework_info)?;
-    let suppressed: BTreeSet<Role> = subscribe.suppressed_roles.iter().map(|role| Role::new(role.as_str())).collect_set();
+    let suppressed: BTreeSet<Role> = subscribe.suppressed_roles.iter().map(|role| Role::new(role.as_str())).collect();
     let unknown = suppressed.difference(&info.roles).next();
     match unknown {
         Some(other) => Err(format!("suppressed_roles contains {other}, which is not a role of the framework")),
@@ -204,7 +204,7 @@ pub(super) async fn update(
     if has_other_id || (&info.principal, &info.user, info.checkpoint) != (&known.principal, &known.user, known.checkpoint) {
         return Err(CallError::bad_request("the id, principal, user and checkpoint of a framework cannot be changed"));
     }
-    let wanted: BTreeSet<Role> = info.roles.difference(&suppressed).cloned().collect_set();
+    let wanted: BTreeSet<Role> = info.roles.difference(&suppressed).cloned().collect();
     let command = Command::SubscribeFramework { id: framework.id.clone(), info: Box::new(info), at: clock::now() };
     let proposed = api.propose(caller, command).await;
     proposed.map_err(|error| match error {

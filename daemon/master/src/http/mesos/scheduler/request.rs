@@ -101,11 +101,11 @@ pub(super) fn find_framework<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ordered::BTreeSet;
     use drover_core::state::Command;
     use drover_core::time::Timestamp;
     use hyper::header::{HeaderName, HeaderValue};
     use serde_json::{Value, json};
+    use std::collections::BTreeSet;
 
     type Header = (&'static str, &'static str);
 
