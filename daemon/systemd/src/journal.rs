@@ -23,7 +23,7 @@ use systemd::journal::{Journal, OpenOptions};
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Longest field that is read, in bytes; longer ones are cut. journald splits lines at 48 KiB by default.
-pub(crate) const FIELD_BYTES_MAX: usize = 64 * 1024;
+const FIELD_BYTES_MAX: usize = 64 * 1024;
 
 /// Message id of journald's entries about dropped messages (`SD_MESSAGE_JOURNAL_DROPPED`).
 const DROPPED: &str = "a596d6fe7bfa4994828e72309e95d61e";

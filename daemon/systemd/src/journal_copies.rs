@@ -3,9 +3,8 @@
 //! journald appends an entry, and then adds it to the index of each of its fields. If the file becomes full during that, it writes the
 //! entry again into the next file. Equal lines that arrive together have the same time and hash too, but all indexes have them.
 
-use crate::journal::{FIELD_BYTES_MAX, open};
 use std::io;
-use systemd::journal::Journal;
+use systemd::journal::{Journal, OpenOptions};
 
 /// Compares each entry with the one that was read before it, in either direction.
 #[derive(Default)]
@@ -33,8 +32,10 @@ impl Copies {
     fn lacks_an_index(&mut self, cursor: &str) -> io::Result<bool> {
         let journal = match &mut self.journal {
             Some(journal) => journal,
-            none => none.insert(open()?),
+            none => none.insert(OpenOptions::default().local_only(true).open()?),
         };
+        // A field that is cut would match nothing.
+        journal.set_data_threshold(0)?;
         // Opens new journal files.
         journal.wait(Some(std::time::Duration::ZERO))?;
         journal.match_flush()?;
@@ -44,9 +45,7 @@ impl Copies {
         let mut fields = Vec::new();
         journal.restart_data();
         while let Some(field) = journal.enumerate_data()? {
-            // A longer one may be cut, and would match nothing.
-            let value = field.value().filter(|_| field.data().len() < FIELD_BYTES_MAX);
-            fields.extend(value.map(|value| (String::from_utf8_lossy(field.name()).into_owned(), value.to_vec())));
+            fields.extend(field.value().map(|value| (String::from_utf8_lossy(field.name()).into_owned(), value.to_vec())));
         }
         for (name, value) in fields {
             journal.match_add(&name, value)?;
