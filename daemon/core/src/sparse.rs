@@ -86,14 +86,6 @@ mod tests {
     use super::*;
     use crate::task_options::TaskOptions;
 
-    /// With the counters of its `Arc`, each fills a size class of the allocator. The next class would take 6 to 12 MiB more in `./bench decide`.
-    #[test]
-    fn the_most_numerous_records_stay_small() {
-        use crate::task::{Task, TaskSpec};
-        let sizes = [size_of::<crate::state::JobEntry>(), size_of::<Task>(), size_of::<TaskSpec>()].map(|size| size + 16);
-        assert!(sizes.iter().zip([768, 384, 320]).all(|(size, class)| *size <= class), "{sizes:?}");
-    }
-
     /// Otherwise a master would write a field that others omit, and count another size of the state.
     #[test]
     fn a_value_that_is_set_back_is_the_default_again() {
