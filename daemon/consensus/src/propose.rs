@@ -34,15 +34,6 @@ const ENTRY_BYTES: usize = 1 << 20;
 /// Number of entries in flight.
 const IN_FLIGHT: usize = 2;
 
-/// After an entry with the groups of this many callers, the next one [waits to be filled](ProposalBatcher::wait_for_more).
-const BUSY_GROUPS: usize = 16;
-
-/// Most times that it then lets the other tasks run.
-const YIELDS_MAX: usize = 8;
-
-/// Longest time that it then waits for the last entry. The links may be slow, or the majority lost.
-const FILL_TIMEOUT: Duration = Duration::from_millis(50);
-
 /// Length of the queue. When it is full, callers get [`ProposeError::TooBusy`].
 const QUEUE_MAX: usize = 4096;
 
@@ -250,7 +241,6 @@ struct ProposalBatcher {
 
 impl ProposalBatcher {
     async fn run(mut self, replies: TaskTracker) {
-        let mut last_groups = 0;
         loop {
             if self.deferred.is_none() {
                 let Some(first) = self.queue.recv().await else { return };
@@ -258,15 +248,11 @@ impl ProposalBatcher {
             }
             // Whatever is proposed until a permit is free goes into the same entry.
             let permit = self.in_flight.clone().acquire_owned().await.expect("the semaphore is never closed");
-            if last_groups >= BUSY_GROUPS {
-                self.wait_for_more(last_groups).await;
-            }
             self.wait_for_lease().await;
             let groups = self.next_groups();
             if groups.is_empty() {
                 continue;
             }
-            last_groups = groups.len();
             let mut batches = Vec::with_capacity(groups.len());
             let mut callers = Vec::with_capacity(groups.len());
             for group in groups {
@@ -285,23 +271,6 @@ impl ProposalBatcher {
                 drop(permit);
                 reply(callers, result);
             });
-        }
-    }
-
-    /// Many small entries would take the processors from the requests. So those that have arrived are handled first, and an entry with
-    /// fewer callers than the last waits for the result of that.
-    async fn wait_for_more(&self, last_groups: usize) {
-        for _ in 0..YIELDS_MAX {
-            let before = self.queue.len();
-            tokio::task::yield_now().await;
-            if self.queue.len() == before {
-                break;
-            }
-        }
-        const { assert!(IN_FLIGHT == 2, "the next entry has one permit, and the last entry the other") };
-        // The first group is deferred.
-        if self.queue.len() + 1 < last_groups {
-            drop(tokio::time::timeout(FILL_TIMEOUT, self.in_flight.acquire()).await);
         }
     }
 
