@@ -27,5 +27,5 @@ pub use definition::{Kind, SCHEDULE_WHEN_MISSING, parse, read_job, read_job_with
 pub use error::{Error, ValidationErrors};
 pub use policies::{run_on, several_schedules};
 pub use report::{Durations, Leader, Percentile, Stat, graph_csv, graph_dot, metrics, percentile, stat, summary};
-pub use shown::{JobView, Version, command, job, jobs, search, simple_changes};
+pub use shown::{JobView, Version, command, job, jobs, search};
 pub use update::keep_own_members;

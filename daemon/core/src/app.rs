@@ -334,7 +334,7 @@ impl App {
     }
 
     /// [`App::same_config`] for a caller that has a copy already.
-    pub fn has_config_of(&self, mut copy: App) -> bool {
+    fn has_config_of(&self, mut copy: App) -> bool {
         copy.instances = self.instances;
         copy.version = self.version;
         copy.last_scaling_at = self.last_scaling_at;

@@ -181,36 +181,6 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
     }
 }
 
-/// The paths of the members that differ in the views of a job, if only its command and its resources have changed, as in most deployments.
-/// Comparing the views takes longer than applying the change.
-pub fn simple_changes(before: &JobEntry, after: &JobEntry) -> Option<Vec<&'static str>> {
-    let (old, new) = (&before.job, &after.job);
-    macro_rules! are_equal {
-        ($($field:ident)*; $($text:ident)*) => {{
-            let Job { program: _, resources: _, changed_at: _, $($field,)* $($text),* } = old;
-            // With AVX-512, `memcmp` takes hundreds of cycles for the dangling pointer of an empty text.
-            $(*$field == new.$field &&)* $((($text.is_empty() && new.$text.is_empty()) || *$text == new.$text))&&*
-        }};
-    }
-    let is_rest_equal = are_equal!(
-        name trigger arguments retries retry_delay epsilon disabled concurrent soft_error high_priority user container env constraints
-        run_time_max properties lease kill_grace notify options policies; contact contact_name description
-    );
-    let slots = |JobEntry { record, .. }: &JobEntry| (record.next, record.last_slot, record.remaining);
-    let (from, to) = (&old.resources, &new.resources);
-    if !is_rest_equal || slots(before) != slots(after) || old.is_shell() != new.is_shell() {
-        return None;
-    }
-    let members = [
-        ("/command", command(old) != command(new)),
-        ("/cpus", from.cpus_milli != to.cpus_milli),
-        ("/disk", from.disk_bytes != to.disk_bytes),
-        ("/gpus", from.gpus != to.gpus),
-        ("/mem", from.mem_bytes != to.mem_bytes),
-    ];
-    Some(members.into_iter().filter_map(|(path, differs)| differs.then_some(path)).collect_vec())
-}
-
 /// The schedule as Chronos rewrites it. The first of several stays as it was written: the next slot may belong to another.
 pub(super) fn schedule(entry: &JobEntry) -> Option<String> {
     match &entry.job.trigger {

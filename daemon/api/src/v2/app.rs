@@ -20,7 +20,6 @@ use crate::template::secrets::ValueView;
 use drover_core::app::{self, KillSelection};
 use drover_core::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
 use drover_core::instance::Instance;
-use drover_core::resources::Scalars;
 use drover_core::settling::{self, Settling};
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::{Program, TaskFailure, TaskState};
@@ -132,32 +131,6 @@ impl<'a> App<'a> {
             ..Self::definition(app, &Embed::default())
         }
     }
-}
-
-/// The paths of the members that differ in the [whole definitions](App::whole_definition) of an app, if only its `cmd`, its resources and
-/// its number of instances have changed. Comparing the definitions takes nearly as long as applying the change.
-pub fn simple_changes(before: &app::App, after: &app::App) -> Option<Vec<&'static str>> {
-    // Other frequent changes, which need no copy to be found.
-    if before.env != after.env || before.container != after.container {
-        return None;
-    }
-    let has_other_cmd = match (&before.program, &after.program) {
-        (Program::Shell(old), Program::Shell(new)) => old != new,
-        (old, new) => (old == new).then_some(false)?,
-    };
-    // The view lacks custom resources.
-    let (Scalars { cpus_milli, mem_bytes, disk_bytes, gpus, custom: _ }, to) = (&before.resources, &after.resources);
-    let members = [
-        ("/cmd", has_other_cmd),
-        ("/cpus", *cpus_milli != to.cpus_milli),
-        ("/disk", *disk_bytes != to.disk_bytes),
-        ("/gpus", *gpus != to.gpus),
-        ("/instances", before.instances != after.instances),
-        ("/mem", *mem_bytes != to.mem_bytes),
-    ];
-    let rest = app::App { program: before.program.clone(), resources: before.resources.clone(), ..after.clone() };
-    let paths = members.into_iter().filter_map(|(path, differs)| differs.then_some(path));
-    before.has_config_of(rest).then(|| paths.collect_vec())
 }
 
 #[derive(Debug, Clone, Serialize)]
