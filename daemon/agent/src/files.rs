@@ -148,7 +148,7 @@ fn first_names(
 fn fitting(entries: impl Iterator<Item = FileEntry>, more: bool) -> FileList {
     let (mut list, mut bytes) = (FileList { entries: Vec::new(), more }, 0);
     for entry in entries {
-        bytes += drover_json::json_bytes(&entry) as usize;
+        bytes += drover_core::json::json_bytes(&entry) as usize;
         if bytes > LIST_BYTES_MAX {
             return FileList { more: true, ..list };
         }

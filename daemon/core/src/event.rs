@@ -7,11 +7,11 @@ use crate::exec::ExecUse;
 use crate::health::Health;
 use crate::ids::{AgentId, AppId, FrameworkId, JobName, NotifierName, OwnerName, SecretName, TaskId};
 use crate::job::{Run, Skipped};
+use crate::json::json_bytes;
 use crate::task::{Program, Task};
 use crate::time::Timestamp;
 use crate::volume::Volume;
 use crate::volume_change::VolumeEvent;
-use drover_json::json_bytes;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

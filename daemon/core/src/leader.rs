@@ -13,6 +13,7 @@
 use crate::allocator::Shares;
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, Role, TaskId};
 use crate::job::StopReason;
+use crate::json::json_bytes;
 use crate::liveness::{self, Expunge, contact_deadline};
 use crate::network::NetworkSettings;
 use crate::outbox;
@@ -23,7 +24,6 @@ use crate::scaling::Unhealthy;
 use crate::state::{ClusterState, Command};
 use crate::table::Table;
 use crate::time::{Millis, Now, Timestamp};
-use drover_json::json_bytes;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -8,6 +8,7 @@
 
 pub mod feature;
 pub mod ids;
+pub mod json;
 mod resource_sum;
 pub mod resources;
 pub mod sparse;

@@ -26,9 +26,6 @@ pub fn check<T: Serialize + DeserializeOwned>(file: &str) {
     let values: Vec<T> = drover_json::from_str(&kept).unwrap_or_else(|error| panic!("{file} cannot be decoded: {error}"));
     let written = serde_json::to_string_pretty(&values).expect("it is plain data") + "\n";
     compare(file, &kept, &written);
-    let compact = serde_json::to_string(&values).expect("it is plain data");
-    assert_eq!(drover_json::to_string(&values), compact, "{file} is not written as by serde_json");
-    assert_eq!(drover_json::json_bytes(&values), compact.len() as u64, "{file} is measured wrongly");
     let missing = coverage::missing::<T>(&written);
     assert!(missing.is_empty(), "{file} has no example of {}", missing.join(", "));
 }

@@ -7,8 +7,8 @@
 //! ```
 
 use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
+use crate::json::json_bytes;
 use crate::services::{APPS_WITH_ERRORS_MAX, EdgeReport};
-use drover_json::json_bytes;
 use litemap::LiteMap;
 use std::time::Duration;
 

@@ -15,13 +15,13 @@ use crate::framework::{ExecutorInfo, Launch, Operation, ReservationRequest, Task
 use crate::framework_spec;
 use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
+use crate::json::json_bytes;
 use crate::kernel_limits;
 use crate::reservation::{RESERVATIONS_MAX, ReservationChange, Transfer, VOLUMES_MAX};
 use crate::resources::Scalars;
 use crate::state::{ClusterState, Command};
 use crate::task::{ExecutorPart, Task, TaskSpec, Workload};
 use crate::time::{Millis, Now, Timestamp};
-use drover_json::json_bytes;
 use itertools::Itertools;
 use litemap::LiteMap;
 use std::borrow::Cow;

@@ -183,10 +183,10 @@ mod tests {
     use crate::agent::{UsedPorts, unreserved};
     use crate::health::{Health, Response};
     use crate::ids::{AgentId, Role, TaskId};
+    use crate::json::json_bytes;
     use crate::permissions::Permissions;
     use crate::task::{ExecutorUpdate, Reason, TaskState};
     use crate::time::Timestamp;
-    use drover_json::json_bytes;
 
     /// Long, and never to be cut in the middle of a character.
     fn long() -> String {

@@ -12,12 +12,12 @@ use crate::framework::{FrameworkInfo, StatusUpdates};
 use crate::ids::{AppId, ContentHash, JobName};
 use crate::image::Container;
 use crate::job::{Job, Run};
+use crate::json::json_bytes;
 use crate::reservation::Reservation;
 use crate::secret::SealedValue;
 use crate::table::{Key, Table};
 use crate::task::{Task, Workload};
 use crate::task_options::TaskOptions;
-use drover_json::json_bytes;
 use imbl::OrdSet;
 use std::collections::BTreeMap;
 

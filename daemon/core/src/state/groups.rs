@@ -9,9 +9,9 @@ use crate::group::{
     FORMER_BYTES_MAX, FORMER_MAX, Former, FormerDefinition, GROUPS_MAX, Group, GroupChanges, Member, paths_upwards,
 };
 use crate::ids::GroupId;
+use crate::json::json_bytes;
 use crate::permissions::is_within;
 use crate::time::Timestamp;
-use drover_json::json_bytes;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::ops::Bound;

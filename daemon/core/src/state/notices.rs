@@ -6,11 +6,11 @@
 use super::{ClusterState, Rejection, RunOutcome};
 use crate::ids::{AgentId, JobName, NotifierName};
 use crate::job::{Job, Run};
+use crate::json::json_bytes;
 use crate::notice::{Alarm, Cause, Notice, Queue, Receipt, Subject};
 use crate::notifier::{NAMED_MAX, is_mail_address};
 use crate::run_spec;
 use crate::time::{Millis, Timestamp};
-use drover_json::json_bytes;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 

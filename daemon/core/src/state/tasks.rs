@@ -9,12 +9,12 @@ use crate::framework::Launch;
 use crate::health::{Health, Verdict};
 use crate::ids::{AgentId, TaskId};
 use crate::job::{Attempt, RunState};
+use crate::json::json_bytes;
 use crate::notice::Cause;
 use crate::quota::unreserved_part;
 use crate::reservation::VolumeKey;
 use crate::task::{KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
 use crate::time::Timestamp;
-use drover_json::json_bytes;
 use std::sync::Arc;
 
 impl ClusterState {

@@ -9,10 +9,10 @@ use crate::declaration::Declaration;
 use crate::ids::{AppId, DeploymentId, GroupId, JobName, OwnerName};
 use crate::job::Job;
 use crate::job_change::{DefinitionRules, plan_put};
+use crate::json::json_bytes;
 use crate::principal::Grant;
 use crate::task::Program;
 use crate::time::Timestamp;
-use drover_json::json_bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);

@@ -10,12 +10,12 @@ use crate::framework::Launch;
 use crate::ids::{AgentId, AppId, ContentHash, DeploymentId, JobName, TaskId};
 use crate::job::{Job, RunState};
 use crate::job_change::{Children, DefinitionRules, plan_put, plan_remove};
+use crate::json::json_bytes;
 use crate::resources::Allocation;
 use crate::task::{Program, Reason, TaskSpec, TaskState, TaskStatus};
 use crate::task_options::TaskOptions;
 use crate::time::Timestamp;
 use crate::{app_spec, run_spec, runs};
-use drover_json::json_bytes;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 

@@ -3,10 +3,10 @@
 use super::operations::Accepted;
 use super::{LaunchError, Launches, plan_launches};
 use crate::framework::{CustomGroup, GroupInfo, Launch};
+use crate::json::json_bytes;
 use crate::leader::Scheduler;
 use crate::state::{ClusterState, Command};
 use crate::task::{ExecutorPart, GroupMember, TaskGroup};
-use drover_json::json_bytes;
 use std::sync::Arc;
 
 impl Scheduler {
