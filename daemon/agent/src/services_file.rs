@@ -62,12 +62,12 @@ impl ServicesReader {
         file.read_to_end(&mut text)?;
         let mut lines = text.split_inclusive(|byte| *byte == b'\n');
         if is_new {
-            self.services = Some(Arc::new(drover_json::from_slice(lines.next().unwrap_or_default())?));
+            self.services = Some(Arc::new(serde_json::from_slice(lines.next().unwrap_or_default())?));
         }
         for line in lines {
             match &mut self.services {
                 Some(services) if line.ends_with(b"\n") => {
-                    let changes: Vec<ServiceChange> = drover_json::from_slice(line)?;
+                    let changes: Vec<ServiceChange> = serde_json::from_slice(line)?;
                     changes.into_iter().for_each(|change| Arc::make_mut(services).apply(change));
                 }
                 _ => *rest = line.to_vec(),
@@ -111,7 +111,7 @@ impl ServicesFile {
         match (std::mem::replace(&mut self.state, FileState::Outdated), difference) {
             (FileState::Outdated, _) => Ok(()),
             (FileState::Current { mut file, first, appended }, Some(changes)) if appended < first.max(APPENDED_BYTES_MIN) => {
-                let mut line = drover_json::to_vec(&changes);
+                let mut line = drover_core::json::to_vec(&changes);
                 line.push(b'\n');
                 file.write_all(&line)?;
                 self.state = FileState::Current { file, first, appended: appended + line.len() };
@@ -143,7 +143,7 @@ impl ServicesFile {
         // They only exist after a crash, and may then be names of the present file.
         fs::remove_file(&new).ok();
         fs::remove_file(&link).ok();
-        let mut text = drover_json::to_vec(services);
+        let mut text = drover_core::json::to_vec(services);
         text.push(b'\n');
         let mut file = File::create_new(&new)?;
         file.set_permissions(Permissions::from_mode(0o644))?;

@@ -312,7 +312,7 @@ impl Session {
                         self.leader_expiry.set(keepalive.expires_at());
                     }
                     let LineProgress::Line(line) = arrived else { continue };
-                    match drover_json::from_slice(&line).map_err(DisconnectReason::Malformed)? {
+                    match serde_json::from_slice(&line).map_err(DisconnectReason::Malformed)? {
                         MasterMessage::Ping => {}
                         MasterMessage::Rejected { reason } => return Err(DisconnectReason::Rejected(reason)),
                         // The reply to a later Hello, or the masters have changed.
@@ -454,7 +454,7 @@ impl Session {
             StatusCode::MISDIRECTED_REQUEST => {
                 let body = response.into_body().collect().await.map(|body| body.to_bytes()).unwrap_or_default();
                 Err(DisconnectReason::NotLeader(
-                    drover_json::from_slice(&body).ok().and_then(|response: NotLeader| response.leader),
+                    serde_json::from_slice(&body).ok().and_then(|response: NotLeader| response.leader),
                 ))
             }
             status => Err(DisconnectReason::Status(status)),

@@ -218,7 +218,7 @@ impl Running {
     async fn forward_reports(&self, reports: &mut BufReader<UnixStream>) -> bool {
         let (volume, order, mut line) = (&self.transfer.volume, &self.transfer.order, Vec::new());
         while reports.read_until(b'\n', &mut line).await.is_ok_and(|length| length > 0) {
-            match drover_json::from_slice(&line) {
+            match serde_json::from_slice(&line) {
                 Ok(next @ (TransferReport::Running { .. } | TransferReport::Exporting { .. })) => {
                     report(&self.reports, &next).await
                 }
@@ -237,7 +237,7 @@ impl Running {
     fn properties(&self, job: &TransferJob) -> Vec<(String, PropertyValue)> {
         use PropertyValue as V;
         let Shared { facts, droverd, .. } = &*self.shared;
-        let job_text = drover_json::to_string(job);
+        let job_text = drover_core::json::to_string(job);
         let command = |words: &[&str]| exec(words.iter().map(|word| (*word).to_owned()).collect_vec());
         let mut all = vec![("ExecStart", command(&[droverd, "transfer", &job_text]))];
         if job.order == TransferOrder::Export {

@@ -113,7 +113,7 @@ impl Machine {
         }
         // Before the files are read, because the unit writes its result before it stops.
         let is_running = systemd.observe(UNIT).await?.is_some_and(|unit| !unit.has_exited());
-        let intent = read(&self.intent)?.map(|text| drover_json::from_str::<Intent>(&text)).transpose()?;
+        let intent = read(&self.intent)?.map(|text| serde_json::from_str::<Intent>(&text)).transpose()?;
         let intent = match (intent.filter(|intent| intent.id == order.id), is_running) {
             (Some(_), true) => return Ok(UpgradeReport::Running),
             (Some(intent), false) => intent,

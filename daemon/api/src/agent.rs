@@ -119,150 +119,146 @@ pub const CERTIFICATE_PATH: &str = "/agent/v1/certificate";
 /// Path prefix of the streams that an agent opens on request.
 pub const STREAMS_PATH: &str = "/agent/v1/streams/";
 
-drover_json::tagged!(
-    /// Messages from an agent to the leader.
-    #[derive(Debug, Clone, PartialEq, Serialize)]
-    #[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
-    pub enum AgentMessage {
-        /// The first message; sent again when `info` changes.
-        Hello {
-            /// The newest supported protocol version, see [`Protocols`].
-            protocol: u32,
-            /// The oldest supported protocol version; `None` if it is the newest, too.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
-            oldest: Option<u32>,
-            /// Resources, attributes and versions of the agent.
-            info: Box<AgentInfo>,
-            /// Generation of the agent's current assignment.
-            generation: u64,
-            /// Whether the agent wants [`MasterMessage::Services`]. Edges and agents with a subnet always get them.
-            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-            follows_services: bool,
-            /// Whether the agent replies to [`MasterMessage::Query`]. Older agents close the session when they receive one.
-            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-            answers_queries: bool,
-            /// Whether the agent replies to [`MasterMessage::Services`] with `confirm`. Older agents ignore that field.
-            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-            confirms_services: bool,
-        },
-        /// Sent at the interval of [`MasterMessage::Welcome`].
-        Heartbeat,
-        /// Status updates, repeated until they are acknowledged. After `Welcome` the agent sends the newest status of each task,
-        /// acknowledged or not.
-        Statuses {
-            /// Oldest first.
-            statuses: Vec<TaskStatus>,
-        },
-        /// An edge has applied [`MasterMessage::Services`], or an instance that is being stopped there has no connections left.
-        /// Another agent has received [`MasterMessage::Services`] with `confirm`; its report only contains the revision.
-        ServicesApplied(EdgeReport),
-        /// Resource usage of tasks. Only sent if [`MasterMessage::Welcome`] requests it: older masters close the session when they
-        /// receive it.
-        Usage(UsageReport),
-        /// An executor has sent this to its framework. Only sent by agents that [run executors](AgentInfo::runs_executors).
-        ExecutorMessage(ExecutorMessage),
-        /// The last message: the agent stops. Older masters close the session when they receive it, and wait for the agent timeout.
-        Goodbye {
-            /// How long the agent's tasks count as running in the meantime; `None` if they stop with the agent.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
-            absence: Option<Millis>,
-        },
-    }
-);
+/// Messages from an agent to the leader.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum AgentMessage {
+    /// The first message; sent again when `info` changes.
+    Hello {
+        /// The newest supported protocol version, see [`Protocols`].
+        protocol: u32,
+        /// The oldest supported protocol version; `None` if it is the newest, too.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        oldest: Option<u32>,
+        /// Resources, attributes and versions of the agent.
+        info: Box<AgentInfo>,
+        /// Generation of the agent's current assignment.
+        generation: u64,
+        /// Whether the agent wants [`MasterMessage::Services`]. Edges and agents with a subnet always get them.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        follows_services: bool,
+        /// Whether the agent replies to [`MasterMessage::Query`]. Older agents close the session when they receive one.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        answers_queries: bool,
+        /// Whether the agent replies to [`MasterMessage::Services`] with `confirm`. Older agents ignore that field.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        confirms_services: bool,
+    },
+    /// Sent at the interval of [`MasterMessage::Welcome`].
+    Heartbeat,
+    /// Status updates, repeated until they are acknowledged. After `Welcome` the agent sends the newest status of each task,
+    /// acknowledged or not.
+    Statuses {
+        /// Oldest first.
+        statuses: Vec<TaskStatus>,
+    },
+    /// An edge has applied [`MasterMessage::Services`], or an instance that is being stopped there has no connections left.
+    /// Another agent has received [`MasterMessage::Services`] with `confirm`; its report only contains the revision.
+    ServicesApplied(EdgeReport),
+    /// Resource usage of tasks. Only sent if [`MasterMessage::Welcome`] requests it: older masters close the session when they
+    /// receive it.
+    Usage(UsageReport),
+    /// An executor has sent this to its framework. Only sent by agents that [run executors](AgentInfo::runs_executors).
+    ExecutorMessage(ExecutorMessage),
+    /// The last message: the agent stops. Older masters close the session when they receive it, and wait for the agent timeout.
+    Goodbye {
+        /// How long the agent's tasks count as running in the meantime; `None` if they stop with the agent.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        absence: Option<Millis>,
+    },
+}
 
-drover_json::tagged!(
-    /// Messages from the leader to an agent.
-    #[derive(Debug, Clone, PartialEq, Serialize)]
-    #[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
-    pub enum MasterMessage {
-        /// The master is the leader and has admitted the agent.
-        Welcome {
-            /// Protocol version of this session.
-            #[serde(default = "first_protocol")]
-            protocol: u32,
-            /// Interval of the agent's `Heartbeat` and of the leader's `Ping`.
-            heartbeat: Millis,
-            /// Cluster-listener addresses of all masters, for when this one becomes unresponsive.
-            masters: Vec<String>,
-            /// Interval of usage reports; `None` if the leader wants none.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
-            usage_every: Option<Millis>,
-        },
-        /// The master rejects the agent and closes the session.
-        #[serde(rename = "refused")]
-        Rejected {
-            /// Reason as text.
-            #[serde(rename = "why")]
-            reason: String,
-        },
-        /// Sent after each [`AgentMessage::Heartbeat`], and also if that is late.
-        Ping,
-        /// The tasks that the agent must run from now on.
-        Assign {
-            /// Version of the assignment; the agent ignores an older one than its own.
-            generation: u64,
-            /// Whether `tasks` is the whole assignment. Otherwise it contains the new and changed tasks.
-            full: bool,
-            /// Assigned tasks.
-            tasks: Vec<AssignedTask>,
-            /// Tasks that are no longer assigned: the agent kills them and removes them from the ledger.
-            removed: Vec<TaskId>,
-            /// All volumes of the agent, even if not `full`. It deletes the directories of those that are missing.
-            #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-            volumes: BTreeSet<VolumeKey>,
-        },
-        /// The addresses of all apps. Edges receive changes immediately; other agents, which only resolve names, receive them at
-        /// intervals and without labels.
-        Services {
-            /// Increases with each change, also across a change of leader.
-            revision: u64,
-            /// Whether the changes start from an empty set.
-            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-            full: bool,
-            /// Changes, in the order in which to apply them.
-            changes: Vec<ServiceChange>,
-            /// Whether the next message continues this one. The agent must apply all of them together.
-            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-            more: bool,
-            /// Whether the agent must reply with [`AgentMessage::ServicesApplied`] when it has received this message. The leader
-            /// requests this for large updates, which it sends to few agents at a time, and never from edges.
-            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-            confirm: bool,
-        },
-        /// The masters have committed these status updates. The agent may remove terminated tasks.
-        Acknowledge {
-            /// Task and sequence number of its newest committed status.
-            statuses: Vec<(TaskId, u64)>,
-        },
-        /// The masters have committed the agent's `Goodbye`.
-        Goodbye {
-            /// How long the agent's tasks count as running; `None` if the agent timeout applies.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
-            absence: Option<Millis>,
-        },
-        /// Open a stream and send journal entries on it.
-        OpenLogs {
-            /// Id of the stream.
-            stream: String,
-            /// Selects the entries.
-            query: LogQuery,
-        },
-        /// Open a stream and send the reply on it. Only sent to agents whose [`AgentMessage::Hello`] has `answers_queries`.
-        Query {
-            /// Id of the stream.
-            stream: String,
-            /// The query.
-            query: NodeQuery,
-        },
-        /// A framework has sent this to one of its executors. Only sent to agents that [run executors](AgentInfo::runs_executors).
-        ExecutorMessage(ExecutorMessage),
-        /// The reader has closed this stream.
-        CloseStream {
-            /// Id of the stream.
-            stream: String,
-        },
-    }
-);
+/// Messages from the leader to an agent.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum MasterMessage {
+    /// The master is the leader and has admitted the agent.
+    Welcome {
+        /// Protocol version of this session.
+        #[serde(default = "first_protocol")]
+        protocol: u32,
+        /// Interval of the agent's `Heartbeat` and of the leader's `Ping`.
+        heartbeat: Millis,
+        /// Cluster-listener addresses of all masters, for when this one becomes unresponsive.
+        masters: Vec<String>,
+        /// Interval of usage reports; `None` if the leader wants none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        usage_every: Option<Millis>,
+    },
+    /// The master rejects the agent and closes the session.
+    #[serde(rename = "refused")]
+    Rejected {
+        /// Reason as text.
+        #[serde(rename = "why")]
+        reason: String,
+    },
+    /// Sent after each [`AgentMessage::Heartbeat`], and also if that is late.
+    Ping,
+    /// The tasks that the agent must run from now on.
+    Assign {
+        /// Version of the assignment; the agent ignores an older one than its own.
+        generation: u64,
+        /// Whether `tasks` is the whole assignment. Otherwise it contains the new and changed tasks.
+        full: bool,
+        /// Assigned tasks.
+        tasks: Vec<AssignedTask>,
+        /// Tasks that are no longer assigned: the agent kills them and removes them from the ledger.
+        removed: Vec<TaskId>,
+        /// All volumes of the agent, even if not `full`. It deletes the directories of those that are missing.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        volumes: BTreeSet<VolumeKey>,
+    },
+    /// The addresses of all apps. Edges receive changes immediately; other agents, which only resolve names, receive them at
+    /// intervals and without labels.
+    Services {
+        /// Increases with each change, also across a change of leader.
+        revision: u64,
+        /// Whether the changes start from an empty set.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        full: bool,
+        /// Changes, in the order in which to apply them.
+        changes: Vec<ServiceChange>,
+        /// Whether the next message continues this one. The agent must apply all of them together.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        more: bool,
+        /// Whether the agent must reply with [`AgentMessage::ServicesApplied`] when it has received this message. The leader
+        /// requests this for large updates, which it sends to few agents at a time, and never from edges.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        confirm: bool,
+    },
+    /// The masters have committed these status updates. The agent may remove terminated tasks.
+    Acknowledge {
+        /// Task and sequence number of its newest committed status.
+        statuses: Vec<(TaskId, u64)>,
+    },
+    /// The masters have committed the agent's `Goodbye`.
+    Goodbye {
+        /// How long the agent's tasks count as running; `None` if the agent timeout applies.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        absence: Option<Millis>,
+    },
+    /// Open a stream and send journal entries on it.
+    OpenLogs {
+        /// Id of the stream.
+        stream: String,
+        /// Selects the entries.
+        query: LogQuery,
+    },
+    /// Open a stream and send the reply on it. Only sent to agents whose [`AgentMessage::Hello`] has `answers_queries`.
+    Query {
+        /// Id of the stream.
+        stream: String,
+        /// The query.
+        query: NodeQuery,
+    },
+    /// A framework has sent this to one of its executors. Only sent to agents that [run executors](AgentInfo::runs_executors).
+    ExecutorMessage(ExecutorMessage),
+    /// The reader has closed this stream.
+    CloseStream {
+        /// Id of the stream.
+        stream: String,
+    },
+}
 
 /// What an executor and its framework send each other. It is lost if one of them is not connected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -470,7 +466,7 @@ mod tests {
         assert_eq!(Protocols::ours().shared_with(Protocols::of_hello(protocol, oldest)), Ok(1));
         // A change of services that only a later release has does not close the session.
         let services = br#"{"type":"services","revision":7,"tide":1,"changes":[{"type":"set-moon","phase":"new"}]}"#;
-        let MasterMessage::Services { changes, .. } = drover_json::from_slice(services).unwrap() else { panic!() };
+        let MasterMessage::Services { changes, .. } = serde_json::from_slice(services).unwrap() else { panic!() };
         assert_eq!(changes, [ServiceChange::Unknown]);
         let instance: ServiceInstance =
             serde_json::from_value(json!({"address": "::1", "ports": [], "state": "warming"})).unwrap();

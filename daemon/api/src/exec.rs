@@ -28,37 +28,35 @@ pub const PAYLOAD_BYTES_MAX: usize = 128 << 10;
 /// Most bytes of input that may be sent and not yet consumed.
 pub const STDIN_WINDOW_BYTES: usize = 2 << 20;
 
-drover_json::tagged!(
-    /// What a client wants in a task.
-    #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-    #[serde(tag = "type", rename_all = "kebab-case", deny_unknown_fields)]
-    pub enum Open {
-        /// Runs a command.
-        Command {
-            /// The program and its arguments. Empty for a shell.
-            #[serde(default)]
-            command: Vec<String>,
-            /// With a terminal, all output is `Stdout`.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
-            terminal: Option<Terminal>,
-        },
-        /// Connects to a TCP port in the task's network. `Stdin` and `Stdout` are the bytes, and their ends close one direction.
-        Forward {
-            /// The port as the task sees it.
-            port: u16,
-        },
-        /// Sends a file or a directory as a tar archive on `Stdout`.
-        CopyFrom {
-            /// As the task sees it; relative to its working directory.
-            path: String,
-        },
-        /// Unpacks the tar archive on `Stdin`: into `path` if that is a directory, otherwise as `path`.
-        CopyTo {
-            /// As the task sees it; relative to its working directory.
-            path: String,
-        },
-    }
-);
+/// What a client wants in a task.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", deny_unknown_fields)]
+pub enum Open {
+    /// Runs a command.
+    Command {
+        /// The program and its arguments. Empty for a shell.
+        #[serde(default)]
+        command: Vec<String>,
+        /// With a terminal, all output is `Stdout`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        terminal: Option<Terminal>,
+    },
+    /// Connects to a TCP port in the task's network. `Stdin` and `Stdout` are the bytes, and their ends close one direction.
+    Forward {
+        /// The port as the task sees it.
+        port: u16,
+    },
+    /// Sends a file or a directory as a tar archive on `Stdout`.
+    CopyFrom {
+        /// As the task sees it; relative to its working directory.
+        path: String,
+    },
+    /// Unpacks the tar archive on `Stdin`: into `path` if that is a directory, otherwise as `path`.
+    CopyTo {
+        /// As the task sees it; relative to its working directory.
+        path: String,
+    },
+}
 
 /// The terminal of a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -181,10 +179,10 @@ impl Frame {
             bytes.freeze()
         };
         match self {
-            Self::Open(open) => with(0, &drover_json::to_vec(open)),
+            Self::Open(open) => with(0, &drover_core::json::to_vec(open)),
             Self::Stdin(bytes) => with(1, bytes),
             Self::StdinEnd => with(2, &[]),
-            Self::Resize(size) => with(3, &drover_json::to_vec(size)),
+            Self::Resize(size) => with(3, &drover_core::json::to_vec(size)),
             Self::Signal(signal) => with(4, &[*signal]),
             Self::Started => with(5, &[]),
             Self::Stdout(bytes) => with(6, bytes),
@@ -211,10 +209,10 @@ impl Frame {
         let payload = message.slice(1..);
         let invalid = |error: serde_json::Error| FrameError::Payload(kind, error.to_string());
         Ok(match (kind, &payload[..]) {
-            (0, json) => Self::Open(drover_json::from_slice(json).map_err(invalid)?),
+            (0, json) => Self::Open(serde_json::from_slice(json).map_err(invalid)?),
             (1, _) => Self::Stdin(payload),
             (2, []) => Self::StdinEnd,
-            (3, json) => Self::Resize(drover_json::from_slice(json).map_err(invalid)?),
+            (3, json) => Self::Resize(serde_json::from_slice(json).map_err(invalid)?),
             (4, &[signal @ 1..=64]) => Self::Signal(signal),
             (5, []) => Self::Started,
             (6, _) => Self::Stdout(payload),

@@ -1,16 +1,17 @@
 //! Commands together with their JSON. They are encoded once, when they are proposed. The log and the messages to other masters reuse
 //! the text.
 
+use drover_core::json;
 use drover_core::state::Command;
-use drover_json::{Encoded, WithText};
-use itertools::Itertools;
+use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::value::RawValue;
 use std::sync::Mutex;
 
 /// A list of commands. Serializes as the JSON array of them.
 #[derive(Debug)]
 pub(crate) struct Batch {
-    json: Encoded,
+    json: Box<RawValue>,
     len: usize,
     /// Until they are [taken](Batch::take_commands).
     commands: Mutex<Option<Vec<Command>>>,
@@ -18,10 +19,10 @@ pub(crate) struct Batch {
 
 impl Batch {
     pub(crate) fn new(commands: Vec<Command>) -> Self {
-        Self::with_json(Encoded::new(&commands), commands)
+        Self::with_json(json::to_raw_value(&commands), commands)
     }
 
-    fn with_json(json: Encoded, commands: Vec<Command>) -> Self {
+    fn with_json(json: Box<RawValue>, commands: Vec<Command>) -> Self {
         Self { json, len: commands.len(), commands: Mutex::new(Some(commands)) }
     }
 
@@ -29,13 +30,13 @@ impl Batch {
     pub(crate) fn concat(batches: Vec<Self>) -> Self {
         let mut commands = Vec::with_capacity(batches.iter().map(Self::len).sum());
         batches.iter().for_each(|batch| commands.append(&mut batch.take_commands()));
-        Self::with_json(Encoded::concat(&batches.iter().map(|batch| &batch.json).collect_vec()), commands)
+        Self::with_json(json::concat(batches.iter().map(|batch| &*batch.json)), commands)
     }
 
     /// Moves the commands out, so that the log's cache keeps only the JSON of an applied entry. A further call decodes that JSON.
     pub(crate) fn take_commands(&self) -> Vec<Command> {
         let commands = self.commands.lock().expect("nothing panics while it is locked").take();
-        commands.unwrap_or_else(|| drover_json::from_str(self.json.get()).expect("it is the JSON of commands"))
+        commands.unwrap_or_else(|| serde_json::from_str(self.json.get()).expect("it is the JSON of commands"))
     }
 
     /// Number of commands.
@@ -57,7 +58,9 @@ impl Serialize for Batch {
 
 impl<'de> Deserialize<'de> for Batch {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        WithText::deserialize(deserializer).map(|WithText(commands, json)| Self::with_json(json, commands))
+        let json = Box::<RawValue>::deserialize(deserializer)?;
+        let commands = serde_json::from_str(json.get()).map_err(D::Error::custom)?;
+        Ok(Self::with_json(json, commands))
     }
 }
 
@@ -86,13 +89,13 @@ mod tests {
         for count in 1..=batches.len() {
             let commands: Vec<Command> = batches[..count].iter().flatten().cloned().collect();
             let joined = Batch::concat(batches[..count].iter().cloned().map(Batch::new).collect());
-            let text = drover_json::to_string(&commands);
-            for batch in [joined, drover_json::from_str(&text).unwrap()] {
+            let text = json::to_string(&commands);
+            for batch in [joined, serde_json::from_str(&text).unwrap()] {
                 assert_eq!([batch.take_commands(), batch.take_commands()], [commands.clone(), commands.clone()]);
                 assert_eq!((batch.len(), batch.bytes()), (commands.len(), text.len()));
-                assert_eq!(drover_json::to_string(&batch), text);
+                assert_eq!(json::to_string(&batch), text);
             }
         }
-        drover_json::from_str::<Batch>(r#"[{"Unheard":{"of":5}}]"#).unwrap_err();
+        serde_json::from_str::<Batch>(r#"[{"Unheard":{"of":5}}]"#).unwrap_err();
     }
 }

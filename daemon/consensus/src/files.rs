@@ -207,7 +207,7 @@ pub(crate) fn header_line(kind: &str, identity: LogIdentity, content: &[u8]) -> 
         length: content.len() as u64,
         crc: crc32fast::hash(content),
     };
-    let mut line = drover_json::to_vec(&header);
+    let mut line = drover_core::json::to_vec(&header);
     line.push(b'\n');
     line
 }
@@ -239,11 +239,11 @@ pub(crate) fn parse_with_checksum(
     let corrupt = |offset: usize, what: &str| StoreError::corrupt(path, offset as u64, what);
     let line = bytes.iter().position(|byte| *byte == b'\n').ok_or_else(|| corrupt(0, "the header is missing"))?;
     // The format first: the header of a later format may have other fields.
-    let Format { format } = drover_json::from_slice(&bytes[..line]).map_err(|_| corrupt(0, "the header is missing"))?;
+    let Format { format } = serde_json::from_slice(&bytes[..line]).map_err(|_| corrupt(0, "the header is missing"))?;
     if format > FORMAT {
         return Err(StoreError::Newer { path: path.to_owned(), found: format });
     }
-    let header: FileHeader = drover_json::from_slice(&bytes[..line]).map_err(|error| corrupt(0, &error.to_string()))?;
+    let header: FileHeader = serde_json::from_slice(&bytes[..line]).map_err(|error| corrupt(0, &error.to_string()))?;
     if header.kind != kind {
         return Err(corrupt(0, &format!("it is a {}, not a {kind}", header.kind)));
     }

@@ -173,12 +173,12 @@ impl Consensus {
 
     async fn send_request(&self, address: &str, request: &AddMasterRequest) -> Result<JoinReply, ClientError> {
         let client = ClusterClient::new(&self.inner.credentials, address, Expect::AnyMaster);
-        let body = drover_json::to_vec(request);
+        let body = drover_core::json::to_vec(request);
         let request = Request::post(MEMBERS_PATH).body(client::full(body)).expect("a constant path makes a request");
         // A leader of the previous release responds only when this master has its vote.
         let response = tokio::time::timeout(CHANGE_TIMEOUT, client.call(request, RESPONSE_LIMIT));
         let response = response.await.map_err(|_| ClientError::Timeout { address: address.to_owned() })??;
-        let body: Option<AddMasterResponse> = drover_json::from_slice(response.body()).ok();
+        let body: Option<AddMasterResponse> = serde_json::from_slice(response.body()).ok();
         Ok(match (response.status(), body) {
             (StatusCode::OK | StatusCode::NO_CONTENT, body) => {
                 JoinReply::Added(body.map_or_else(String::new, |body| body.error))

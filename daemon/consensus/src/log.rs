@@ -160,7 +160,7 @@ pub(crate) fn first_kept(dir: &Path, purged: Option<LogId>) -> Result<u64, Store
 
 fn read_value<T: serde::de::DeserializeOwned>(path: &Path, kind: &str, identity: LogIdentity) -> Result<Option<T>, StoreError> {
     let Some(bytes) = files::read_with_checksum(path, kind, Some(identity))? else { return Ok(None) };
-    drover_json::from_slice(&bytes).map(Some).map_err(|error| StoreError::corrupt(path, 0, error.to_string()))
+    serde_json::from_slice(&bytes).map(Some).map_err(|error| StoreError::corrupt(path, 0, error.to_string()))
 }
 
 fn write_value(
@@ -170,13 +170,13 @@ fn write_value(
     kind: &str,
     value: &impl serde::Serialize,
 ) -> Result<(), StoreError> {
-    let bytes = drover_json::to_vec(value);
+    let bytes = drover_core::json::to_vec(value);
     files::write_with_checksum(&dir.join(name), kind, identity, &bytes)
 }
 
 /// Decodes an entry. Fails if it is of a later version, even if it could be decoded.
 pub(crate) fn decode(dir: &Path, bytes: &[u8]) -> Result<Entry, StoreError> {
-    let entry: Entry = drover_json::from_slice(bytes).map_err(|error| match types::too_new(bytes) {
+    let entry: Entry = serde_json::from_slice(bytes).map_err(|error| match types::too_new(bytes) {
         Some(too_new) => StoreError::TooNew { path: dir.to_owned(), too_new },
         None => StoreError::corrupt(dir, 0, format!("an entry of the log cannot be read: {error}")),
     })?;
@@ -253,7 +253,7 @@ impl Writer {
     fn append(&mut self, entries: &[Entry]) -> Result<(), StoreError> {
         let encode = |entry| {
             let mut bytes = Vec::with_capacity(types::room_for(entry));
-            drover_json::append(&mut bytes, entry);
+            serde_json::to_writer(&mut bytes, entry).expect("plain data can be encoded");
             bytes
         };
         let bytes: Vec<Vec<u8>> = entries.iter().map(encode).collect();

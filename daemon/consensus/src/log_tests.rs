@@ -30,10 +30,10 @@ fn a_log_of_format_1_is_read() {
     let EntryPayload::Normal(payload) = &entries[2].payload else { panic!("{:?}", entries[2]) };
     assert_eq!(payload.batch.len(), 1);
     for (entry, text) in entries.iter().zip(ENTRIES) {
-        assert_eq!(drover_json::to_string(entry), text);
+        assert_eq!(drover_core::json::to_string(entry), text);
     }
-    let vote: Vote = drover_json::from_str(VOTE_VALUE).unwrap();
-    assert_eq!(drover_json::to_string(&vote), VOTE_VALUE);
+    let vote: Vote = serde_json::from_str(VOTE_VALUE).unwrap();
+    assert_eq!(drover_core::json::to_string(&vote), VOTE_VALUE);
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn entry(index: u64, bytes: usize) -> Entry {
 #[tokio::test]
 async fn everything_written_is_there_after_a_restart() {
     let mut test = TestLog::new().await;
-    let vote: Vote = drover_json::from_str(VOTE_VALUE).unwrap();
+    let vote: Vote = serde_json::from_str(VOTE_VALUE).unwrap();
     test.log.save_vote(&vote).await.unwrap();
     let first = test.log.try_get_log_entries(0..1).await.unwrap().remove(0).log_id;
     test.log.purge(first).await.unwrap();

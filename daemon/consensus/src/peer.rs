@@ -153,5 +153,5 @@ impl Peer {
 
 /// Decodes a response. The format of an error depends on the peer's release, so it is only text here.
 pub(crate) fn decode<A: DeserializeOwned>(response: &[u8]) -> Result<A, CallError> {
-    drover_json::from_slice::<Result<A, &RawValue>>(response).map_err(CallError::failed)?.map_err(CallError::failed)
+    serde_json::from_slice::<Result<A, &RawValue>>(response).map_err(CallError::failed)?.map_err(CallError::failed)
 }

@@ -47,7 +47,7 @@ pub(crate) struct Request {
 pub(crate) fn read_request(dir: &Path) -> Result<Option<Request>, StoreError> {
     let path = dir.join(REQUEST);
     match std::fs::read(&path) {
-        Ok(text) => drover_json::from_slice(&text).map(Some).map_err(|error| StoreError::corrupt(&path, 0, error.to_string())),
+        Ok(text) => serde_json::from_slice(&text).map(Some).map_err(|error| StoreError::corrupt(&path, 0, error.to_string())),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(StoreError::io("read", &path)(error)),
     }

@@ -115,7 +115,7 @@ impl Consensus {
             RpcError::malformed(too_new)
         };
         let work = if message.len() > LARGE_ENTRY { message.len() } else { 0 };
-        let request: Append = computing(work, || drover_json::from_slice(message))
+        let request: Append = computing(work, || serde_json::from_slice(message))
             .map_err(|error| types::too_new(message).map_or_else(|| RpcError::malformed(error), reject))?;
         check_sender(sender, &request.vote)?;
         request.entries.iter().try_for_each(types::check_entry_version).map_err(reject)?;
@@ -159,7 +159,7 @@ impl Consensus {
             let chunk = next_chunk(&mut body).await?.filter(|_| start.len() <= SHORT_LIMIT);
             start.extend(chunk.ok_or_else(|| RpcError::malformed("the snapshot's header is incomplete or too long"))?);
         };
-        let header: SnapshotHeader = drover_json::from_slice(&start[..header_bytes]).map_err(RpcError::malformed)?;
+        let header: SnapshotHeader = serde_json::from_slice(&start[..header_bytes]).map_err(RpcError::malformed)?;
         check_sender(sender, &header.vote)?;
         tracing::info!(from = %sender.name, snapshot = %header.meta.snapshot_id, "receiving a snapshot");
         let snapshots = self.inner.snapshots.clone();
@@ -185,7 +185,7 @@ async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, RpcError> {
 
 async fn read<T: DeserializeOwned>(body: Incoming) -> Result<T, RpcError> {
     let bytes = wire::collect(body, SHORT_LIMIT).await.map_err(RpcError::malformed)?;
-    drover_json::from_slice(&bytes).map_err(RpcError::malformed)
+    serde_json::from_slice(&bytes).map_err(RpcError::malformed)
 }
 
 fn encode(result: Result<impl Serialize, impl Display>) -> Bytes {

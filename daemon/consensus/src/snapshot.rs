@@ -118,9 +118,9 @@ impl SnapshotDir {
     pub(crate) fn write(&self, meta: &SnapshotMeta, state: &ClusterState) -> Result<(), StoreError> {
         let started = Instant::now();
         let metadata = Metadata { state_version: state.version.0, meta: meta.clone().into() };
-        let mut content = drover_json::to_vec(&metadata);
+        let mut content = drover_core::json::to_vec(&metadata);
         content.push(b'\n');
-        drover_json::append(&mut content, state);
+        serde_json::to_writer(&mut content, state).expect("plain data can be encoded");
         let unfinished = self.unfinished();
         files::write_with_checksum(&unfinished.0, KIND, self.identity, &content)?;
         metrics::SNAPSHOT.observe_duration([], started.elapsed());
@@ -193,12 +193,12 @@ fn decode(path: &Path, content: &[u8]) -> Result<Content, StoreError> {
     let line = content.iter().position(|byte| *byte == b'\n');
     let line = line.ok_or_else(|| StoreError::corrupt(path, 0, "the metadata are missing"))?;
     // The version first: the metadata of a later version may have other fields.
-    let Version { state_version } = drover_json::from_slice(&content[..line]).map_err(unreadable)?;
+    let Version { state_version } = serde_json::from_slice(&content[..line]).map_err(unreadable)?;
     check_supported(state_version).map_err(|too_new| StoreError::TooNew { path: path.to_owned(), too_new })?;
-    let metadata: Metadata = drover_json::from_slice(&content[..line]).map_err(unreadable)?;
+    let metadata: Metadata = serde_json::from_slice(&content[..line]).map_err(unreadable)?;
     // As text, like the commands of entries: a decoder for bytes would be a second copy of the code for all their types.
     let text = str::from_utf8(&content[line + 1..]).map_err(|error| StoreError::corrupt(path, 0, error.to_string()))?;
-    let mut state: ClusterState = drover_json::from_str(text).map_err(unreadable)?;
+    let mut state: ClusterState = serde_json::from_str(text).map_err(unreadable)?;
     state.rebuild_indexes();
     let StoredMeta { last_log_id, last_membership, .. } = metadata.meta;
     Ok(Content { meta: SnapshotMeta { last_log_id, last_membership }, state })

@@ -73,7 +73,7 @@ pub(crate) fn check_entry_version(entry: &Entry) -> Result<(), TooNew> {
 
 /// Checks whether the JSON of an entry, or of a message with entries, failed to decode because it contains an unsupported version.
 pub(crate) fn too_new(bytes: &[u8]) -> Option<TooNew> {
-    let newest = drover_json::from_slice(bytes).ok().as_ref().and_then(newest_version);
+    let newest = serde_json::from_slice(bytes).ok().as_ref().and_then(newest_version);
     newest.and_then(|newest| check_supported(newest).err())
 }
 

@@ -198,7 +198,7 @@ impl Wal {
         let number = self.segments.back().map_or(1, |segment| segment.number + 1);
         let path = self.segment_path(number);
         let header = Header { format: FORMAT, identity: self.identity, number };
-        let bytes = frame(HEADER, &[&drover_json::to_vec(&header)]);
+        let bytes = frame(HEADER, &[&drover_core::json::to_vec(&header)]);
         let file = files::write_atomically(&path, &[&bytes])?;
         let file = Arc::new(SegmentFile { path, file });
         self.segments.push_back(Segment { file, number, length: bytes.len() as u64, next_index });
@@ -272,11 +272,11 @@ impl Wal {
             format: u32,
         }
         let unreadable = |error: serde_json::Error| StoreError::corrupt(path, 0, error.to_string());
-        let Format { format } = drover_json::from_slice(payload).map_err(unreadable)?;
+        let Format { format } = serde_json::from_slice(payload).map_err(unreadable)?;
         if format > FORMAT {
             return Err(StoreError::Newer { path: path.to_owned(), found: format });
         }
-        let header: Header = drover_json::from_slice(payload).map_err(unreadable)?;
+        let header: Header = serde_json::from_slice(payload).map_err(unreadable)?;
         if header.identity != self.identity {
             return Err(StoreError::Foreign { path: path.to_owned(), found: header.identity, wanted: self.identity });
         }

@@ -24,7 +24,7 @@ pub fn secret_variables(spec: &TaskSpec, values: &BTreeMap<&str, &[u8]>) -> Resu
     match kernel_limits::check(&TaskSpec { env: all.clone().into(), program, ..spec.clone() }).into_iter().next() {
         Some(TooLarge::Variable(name)) => Err(format!("the secret of the variable {name} is too long; use it as a file")),
         Some(TooLarge::Environment(why)) => Err(format!("with its secrets, its environment has {why}; use them as files")),
-        _ if spec.image.is_some() => Ok(drover_json::to_string(&secrets)),
+        _ if spec.image.is_some() => Ok(crate::json::to_string(&secrets)),
         // All variables, because those with names that systemd rejects are numbered.
         _ => Ok(Environment::new(&all).text()),
     }

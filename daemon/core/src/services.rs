@@ -220,85 +220,83 @@ pub enum InstanceState {
     NotReady,
 }
 
-drover_json::tagged!(
-    /// A change of [`Services`].
-    #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-    #[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
-    pub enum ServiceChange {
-        /// An app was added or changed. Its instances are kept.
-        Define {
-            /// The app.
-            app: AppId,
-            /// The new definition.
-            definition: ServiceDefinition,
-        },
-        /// An app was removed with all its instances.
-        Remove {
-            /// The app.
-            app: AppId,
-        },
-        /// An instance was added or changed.
-        SetInstance {
-            /// Its app.
-            app: AppId,
-            /// Its task.
-            task: TaskId,
-            /// Its new state.
-            instance: ServiceInstance,
-        },
-        /// An instance was removed.
-        RemoveInstance {
-            /// Its app.
-            app: AppId,
-            /// Its task.
-            task: TaskId,
-        },
-        /// A node was added or changed.
-        SetNode {
-            /// The node's agent.
-            agent: AgentId,
-            /// Its new state.
-            node: ServiceNode,
-        },
-        /// A node was removed.
-        RemoveNode {
-            /// The node's agent.
-            agent: AgentId,
-        },
-        /// The settings of the cluster network have changed.
-        SetNetwork {
-            /// See [`Services::network`].
-            settings: Option<NetworkSettings>,
-        },
-        /// The subnet of the receiver has changed. No other node gets this.
-        SetSubnet {
-            /// See [`Services::subnet`].
-            subnet: Option<Subnet>,
-        },
-        /// A task on the cluster network was launched, has changed or has terminated.
-        SetAddress {
-            /// The task.
-            task: TaskId,
-            /// `None`: it has terminated.
-            address: Option<TaskAddress>,
-        },
-        /// The ACME account has changed.
-        SetThumbprint {
-            /// See [`Services::thumbprint`].
-            thumbprint: Option<String>,
-        },
-        /// A host name was added, has another certificate or was removed.
-        SetCertificate {
-            /// The host name.
-            host: String,
-            /// See [`Services::certificates`]. `None`: it was removed.
-            version: Option<u64>,
-        },
-        /// A change that a later release has added. It is ignored.
-        #[serde(other)]
-        Unknown,
-    }
-);
+/// A change of [`Services`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum ServiceChange {
+    /// An app was added or changed. Its instances are kept.
+    Define {
+        /// The app.
+        app: AppId,
+        /// The new definition.
+        definition: ServiceDefinition,
+    },
+    /// An app was removed with all its instances.
+    Remove {
+        /// The app.
+        app: AppId,
+    },
+    /// An instance was added or changed.
+    SetInstance {
+        /// Its app.
+        app: AppId,
+        /// Its task.
+        task: TaskId,
+        /// Its new state.
+        instance: ServiceInstance,
+    },
+    /// An instance was removed.
+    RemoveInstance {
+        /// Its app.
+        app: AppId,
+        /// Its task.
+        task: TaskId,
+    },
+    /// A node was added or changed.
+    SetNode {
+        /// The node's agent.
+        agent: AgentId,
+        /// Its new state.
+        node: ServiceNode,
+    },
+    /// A node was removed.
+    RemoveNode {
+        /// The node's agent.
+        agent: AgentId,
+    },
+    /// The settings of the cluster network have changed.
+    SetNetwork {
+        /// See [`Services::network`].
+        settings: Option<NetworkSettings>,
+    },
+    /// The subnet of the receiver has changed. No other node gets this.
+    SetSubnet {
+        /// See [`Services::subnet`].
+        subnet: Option<Subnet>,
+    },
+    /// A task on the cluster network was launched, has changed or has terminated.
+    SetAddress {
+        /// The task.
+        task: TaskId,
+        /// `None`: it has terminated.
+        address: Option<TaskAddress>,
+    },
+    /// The ACME account has changed.
+    SetThumbprint {
+        /// See [`Services::thumbprint`].
+        thumbprint: Option<String>,
+    },
+    /// A host name was added, has another certificate or was removed.
+    SetCertificate {
+        /// The host name.
+        host: String,
+        /// See [`Services::certificates`]. `None`: it was removed.
+        version: Option<u64>,
+    },
+    /// A change that a later release has added. It is ignored.
+    #[serde(other)]
+    Unknown,
+}
 
 /// A revision of the services.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

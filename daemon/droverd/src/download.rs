@@ -27,7 +27,7 @@ pub(crate) fn main(Options { clear, any_user }: Options) -> ExitCode {
         // The error of the parser could quote an address.
         None => std::io::read_to_string(std::io::stdin())
             .ok()
-            .and_then(|text| drover_json::from_str::<DownloadOrder>(&text).ok())
+            .and_then(|text| serde_json::from_str::<DownloadOrder>(&text).ok())
             .ok_or_else(|| "the order is of another release of drover".to_owned())
             // The downloads are worth more than the report of their progress.
             .and_then(|order| order.execute(&|progress| _ = publish(progress))),

@@ -26,7 +26,7 @@ pub(crate) struct Options {
     #[arg(long)]
     clean_up: bool,
     /// What to do, in JSON.
-    #[arg(value_parser = |text: &str| drover_json::from_str::<TransferJob>(text))]
+    #[arg(value_parser = |text: &str| serde_json::from_str::<TransferJob>(text))]
     job: TransferJob,
 }
 

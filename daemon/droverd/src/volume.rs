@@ -26,7 +26,7 @@ pub(crate) struct Options {
 
 /// Executes the order. The last line of a failure is its reason, which the agent reports.
 pub(crate) fn main(Options { order }: Options) -> ExitCode {
-    let result = match drover_json::from_str(&order) {
+    let result = match serde_json::from_str(&order) {
         _ if order == view::NAMESPACE_ORDER => view::hold_namespace(),
         Ok(VolumeOrder::Prepare { volumes, user, views, sandbox, disk_limit }) => {
             prepare(&volumes, &user, &views, &sandbox, disk_limit)
@@ -120,7 +120,7 @@ fn create(volume: &PlannedVolume) -> anyhow::Result<()> {
     fs::set_permissions(parent, std::os::unix::fs::PermissionsExt::from_mode(0o700))?;
     let old = fs::read_to_string(&record).ok();
     let is_current = old.as_ref().is_some_and(|old| *old == content || !volume.is_own);
-    let old = old.filter(|_| !is_current).and_then(|old| drover_json::from_str::<VolumeRecord>(&old).ok());
+    let old = old.filter(|_| !is_current).and_then(|old| serde_json::from_str::<VolumeRecord>(&old).ok());
     for path in old.iter().flat_map(|old| &old.files).filter(|path| !volume.record.files.contains(path)) {
         if let Err(error) = leftovers::remove(directory, Path::new(path)) {
             eprintln!("cannot clean up the former file {path} in {}, ignoring: {error}", volume.record.volume);

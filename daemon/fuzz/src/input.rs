@@ -6,11 +6,9 @@ use serde::de::DeserializeOwned;
 /// Parses a `T`, writes it and parses it again. Panics if the two values differ. Returns the value if the bytes are a valid
 /// `T`.
 pub(crate) fn check_round_trip<T: DeserializeOwned + Serialize + PartialEq + std::fmt::Debug>(bytes: &[u8]) -> Option<T> {
-    let read: T = drover_json::from_slice(bytes).ok()?;
-    assert_eq!(serde_json::from_slice::<T>(bytes).ok().as_ref(), Some(&read), "serde_json reads another value");
-    let written = drover_json::to_vec(&read);
-    assert_eq!(serde_json::to_vec(&read).ok().as_ref(), Some(&written), "serde_json writes other bytes");
-    let again: T = drover_json::from_slice(&written).unwrap_or_else(|error| {
+    let read: T = serde_json::from_slice(bytes).ok()?;
+    let written = drover_core::json::to_vec(&read);
+    let again: T = serde_json::from_slice(&written).unwrap_or_else(|error| {
         panic!("a written value cannot be parsed again: {error}: {}", String::from_utf8_lossy(&written))
     });
     assert_eq!(read, again, "the value is different after writing and parsing");

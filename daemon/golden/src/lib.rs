@@ -23,7 +23,7 @@ use serde::de::DeserializeOwned;
 /// If the check fails.
 pub fn check<T: Serialize + DeserializeOwned>(file: &str) {
     let kept = std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{file}: {error}"));
-    let values: Vec<T> = drover_json::from_str(&kept).unwrap_or_else(|error| panic!("{file} cannot be decoded: {error}"));
+    let values: Vec<T> = serde_json::from_str(&kept).unwrap_or_else(|error| panic!("{file} cannot be decoded: {error}"));
     let written = serde_json::to_string_pretty(&values).expect("it is plain data") + "\n";
     compare(file, &kept, &written);
     let missing = coverage::missing::<T>(&written);

@@ -41,7 +41,7 @@ impl Changes {
             }
         }
         // The commands of `exec` are hidden when a viewer's response is encoded.
-        let encoded = drover_api::secret::reveal(true, || drover_json::Encoded::new(list));
+        let encoded = drover_api::secret::reveal(true, || drover_core::json::to_raw_value(list));
         Self { at: Timestamp(list[0].event.at.millis()), names, list: encoded }
     }
 }
@@ -87,6 +87,6 @@ impl Reader {
 
     fn changes_at(&self, position: Position) -> Option<Vec<RecordedChange>> {
         let Record::Changes(changes) = self.record(position)? else { return None };
-        self.read(|_| Ok(drover_json::from_str(changes.list.get())?))
+        self.read(|_| Ok(serde_json::from_str(changes.list.get())?))
     }
 }

@@ -7,10 +7,10 @@ use drover_api::notifier::NotifierDefinition;
 use drover_api::{chronos, secret, v2};
 use drover_core::event::{Event, EventKind};
 use drover_core::ids::JobName;
+use drover_core::json::to_value;
 use drover_core::notifier::Notifier;
 use drover_core::state::{AppRecord, ClusterState, JobEntry, Replaced};
 use drover_core::time::Timestamp;
-use drover_json::to_value;
 use serde_json::Value;
 use std::sync::Arc;
 

@@ -61,7 +61,7 @@ impl Reader {
                     break;
                 }
                 bytes += json.value().len();
-                records.push((position, drover_json::from_slice(json.value())?));
+                records.push((position, serde_json::from_slice(json.value())?));
             }
             Ok(Some(Piece { span, records }))
         })?

@@ -58,7 +58,7 @@ impl ReadTables {
     fn open(database: &Database) -> Result<Self, Error> {
         let transaction = database.begin_read()?;
         let meta = transaction.open_table(META)?;
-        let Meta { coverage, .. } = drover_json::from_slice(meta.get(META_KEY)?.ok_or_else(Error::invalid)?.value())?;
+        let Meta { coverage, .. } = serde_json::from_slice(meta.get(META_KEY)?.ok_or_else(Error::invalid)?.value())?;
         let (records, index) = (transaction.open_table(RECORDS)?, transaction.open_table(INDEX)?);
         Ok(Self { records, index, counts: transaction.open_table(COUNTS)?, coverage })
     }
@@ -160,7 +160,7 @@ impl Reader {
     pub(crate) fn record(&self, position: Position) -> Option<Record> {
         self.read(|tables| {
             let json = tables.records.get(position.encode().as_slice())?.ok_or_else(Error::invalid)?;
-            Ok(drover_json::from_slice(json.value())?)
+            Ok(serde_json::from_slice(json.value())?)
         })
     }
 

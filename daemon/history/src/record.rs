@@ -4,8 +4,8 @@ use drover_core::ids::JobName;
 use drover_core::job::{Run, RunState, Skipped};
 use drover_core::task::TaskState;
 use drover_core::time::Timestamp;
-use drover_json::Encoded;
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 /// The subject of all changes. No job has an empty name.
 pub(crate) const CHANGES: &[u8] = &[0];
@@ -35,7 +35,7 @@ pub(crate) struct Changes {
     /// What filters need: for each change a line with its app, its job and its principal, separated by tabs.
     pub(crate) names: String,
     /// The changes in the format of the API. Deleting the record does not decode them.
-    pub(crate) list: Encoded,
+    pub(crate) list: Box<RawValue>,
 }
 
 /// The result of a run, or that there was none.

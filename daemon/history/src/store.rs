@@ -172,7 +172,7 @@ pub(crate) fn write(
     let mut transaction = database.begin_write()?;
     let commit = {
         let mut meta_table = transaction.open_table(META)?;
-        let meta: Option<Meta> = meta_table.get(META_KEY)?.map(|json| drover_json::from_slice(json.value())).transpose()?;
+        let meta: Option<Meta> = meta_table.get(META_KEY)?.map(|json| serde_json::from_slice(json.value())).transpose()?;
         let mut tables = Tables {
             records: transaction.open_table(RECORDS)?,
             index: transaction.open_table(INDEX)?,
@@ -183,7 +183,7 @@ pub(crate) fn write(
         };
         let commit = change(&mut tables)?;
         if commit != Commit::No {
-            meta_table.insert(META_KEY, drover_json::to_vec(&tables.meta).as_slice())?;
+            meta_table.insert(META_KEY, drover_core::json::to_vec(&tables.meta).as_slice())?;
         }
         commit
     };
@@ -230,7 +230,7 @@ impl Tables<'_> {
         if let Some(seed) = known {
             self.remove(seed)?;
         }
-        let json = drover_json::to_vec(record);
+        let json = drover_core::json::to_vec(record);
         self.records.insert(position.encode().as_slice(), json.as_slice())?;
         self.index.insert(index_key.as_slice(), row.as_slice())?;
         self.meta.bytes += json.len() as u64 + OVERHEAD_BYTES;
@@ -262,7 +262,7 @@ impl Tables<'_> {
         for entry in self.records.iter()?.take(PRUNED_MAX) {
             let (position, json) = entry?;
             if bytes <= self.retention.bytes {
-                match drover_json::from_slice::<Record>(json.value())?.at() {
+                match serde_json::from_slice::<Record>(json.value())?.at() {
                     // It must not keep those after it until its time has come.
                     at if clock_was_set_back(at, now) => continue,
                     at if at >= cutoff => break,
@@ -278,7 +278,7 @@ impl Tables<'_> {
 
     fn remove(&mut self, position: Position) -> Result<(), Error> {
         let json = self.records.remove(position.encode().as_slice())?.ok_or_else(Error::invalid)?.value().to_vec();
-        let record: Record = drover_json::from_slice(&json)?;
+        let record: Record = serde_json::from_slice(&json)?;
         let (subject, index_key, _) = record.index_entry(position);
         self.index.remove(index_key.as_slice())?.ok_or_else(Error::invalid)?;
         self.meta.bytes = self.meta.bytes.saturating_sub(json.len() as u64 + OVERHEAD_BYTES);

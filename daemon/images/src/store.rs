@@ -428,7 +428,7 @@ pub(crate) fn existing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error> {
-    existing(fs::read(path)).at(path)?.map(|bytes| drover_json::from_slice(&bytes)).transpose().at(path)
+    existing(fs::read(path)).at(path)?.map(|bytes| serde_json::from_slice(&bytes)).transpose().at(path)
 }
 
 fn entries(directory: &Path) -> Result<Vec<PathBuf>, Error> {

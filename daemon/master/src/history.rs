@@ -50,7 +50,7 @@ pub(crate) fn start(data_dir: &Path, credentials: &Credentials, retention: Reten
 pub(crate) async fn serve(history: Arc<History>, request: Request<Incoming>) -> Response<Body> {
     let body = timeout(PIECE_TIMEOUT, Limited::new(request.into_body(), REQUEST_BYTES_MAX).collect()).await;
     let body = body.ok().and_then(Result::ok).map(|body| body.to_bytes());
-    let Some(request) = body.and_then(|body| drover_json::from_slice::<PieceRequest>(&body).ok()) else {
+    let Some(request) = body.and_then(|body| serde_json::from_slice::<PieceRequest>(&body).ok()) else {
         return empty(StatusCode::BAD_REQUEST);
     };
     let response = tasks::blocking(move || json(StatusCode::OK, &history.reader().piece(&request)));
@@ -89,14 +89,14 @@ async fn fetch(history: &Arc<History>, credentials: &Credentials, member: &Membe
     let client = ClusterClient::new(credentials, member.address.as_str(), Expect::Master(member.id));
     let mut wanted = PieceRequest::new(history.gaps());
     while !history.gaps().is_empty() {
-        let body = client::full(drover_json::to_vec(&wanted));
+        let body = client::full(drover_core::json::to_vec(&wanted));
         let request = Request::post(HISTORY_PATH).body(body).expect("a constant path makes a request");
         let response = timeout(PIECE_TIMEOUT, client.call(request, PIECE_BYTES_MAX)).await;
         let response = response.map_err(|_| "it does not respond".to_owned())?.map_err(|error| error_chain(&error))?;
         if response.status() != StatusCode::OK {
             return Err(format!("it responds with {}", response.status()));
         }
-        let piece: Option<Piece> = drover_json::from_slice(response.body()).map_err(|error| error.to_string())?;
+        let piece: Option<Piece> = serde_json::from_slice(response.body()).map_err(|error| error.to_string())?;
         let Some(piece) = piece else { break };
         wanted.advance(&piece);
         let history = Arc::clone(history);

@@ -194,7 +194,7 @@ impl SecretKeys {
     pub(crate) async fn serve(&self, request: Request<Incoming>) -> Response<Body> {
         let body = tokio::time::timeout(EXCHANGE_TIMEOUT, Limited::new(request.into_body(), MESSAGE_BYTES_MAX).collect());
         let body = body.await.ok().and_then(Result::ok).map(|body| body.to_bytes());
-        let (status, body) = match body.and_then(|body| drover_json::from_slice::<Exchange>(&body).ok()) {
+        let (status, body) = match body.and_then(|body| serde_json::from_slice::<Exchange>(&body).ok()) {
             None => (StatusCode::BAD_REQUEST, "the request is invalid".to_owned()),
             Some(request) => {
                 match self.store(request.keys.iter().filter_map(|text| SealingKey::parse(text)).collect_vec()).await {
@@ -202,7 +202,7 @@ impl SecretKeys {
                     Ok(()) => {
                         let keys = self.texts_of(&request.ids);
                         let response = Exchange { keys, ids: self.known().keys.keys().cloned().collect() };
-                        (StatusCode::OK, drover_json::to_string(&response))
+                        (StatusCode::OK, drover_core::json::to_string(&response))
                     }
                 }
             }
@@ -305,10 +305,10 @@ impl SecretKeys {
     async fn exchange(&self, member: &Member, request: &Exchange) -> Result<Exchange, String> {
         let connect = || ClusterClient::new(&self.credentials, member.address.as_str(), Expect::Master(member.id));
         let client = self.known().clients.entry((member.id, member.address.clone())).or_insert_with(connect).clone();
-        let body = client::full(drover_json::to_vec(request));
+        let body = client::full(drover_core::json::to_vec(request));
         let request = Request::post(KEYS_PATH).body(body).expect("a constant path makes a request");
         let why = match tokio::time::timeout(EXCHANGE_TIMEOUT, client.call(request, MESSAGE_BYTES_MAX)).await {
-            Ok(Ok(response)) if response.status() == StatusCode::OK => match drover_json::from_slice(response.body()) {
+            Ok(Ok(response)) if response.status() == StatusCode::OK => match serde_json::from_slice(response.body()) {
                 Ok(response) => return Ok(response),
                 // The parser's message could quote a key.
                 Err(_) => "its response is invalid".to_owned(),

@@ -79,5 +79,5 @@ fn exchange(request: &Request) -> io::Result<Result<Status, String>> {
     let mut stream = UnixStream::connect(SOCKET)?;
     stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
     stream.write_all((serde_json::to_string(request)? + "\n").as_bytes())?;
-    Ok(drover_json::from_str(&io::read_to_string(stream)?)?)
+    Ok(serde_json::from_str(&io::read_to_string(stream)?)?)
 }

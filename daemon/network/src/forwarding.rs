@@ -23,7 +23,8 @@ pub(crate) fn choose(surroundings: &Surroundings) -> Result<BTreeMap<String, boo
     // A link that has lost its address still forwards.
     opened.extend(before.clone().into_iter().filter(|(link, _)| !is_router() && forwards(link)));
     if opened != before {
-        fs::write(RECORD, drover_json::to_vec(&opened)).map_err(cannot(&format!("write {RECORD}")))?;
+        fs::write(RECORD, serde_json::to_vec(&opened).expect("plain data can be encoded"))
+            .map_err(cannot(&format!("write {RECORD}")))?;
     }
     Ok(opened)
 }
@@ -41,7 +42,7 @@ pub(crate) fn turn_off() -> Result<(), Error> {
 }
 
 fn recorded() -> BTreeMap<String, bool> {
-    fs::read(RECORD).ok().and_then(|text| drover_json::from_slice(&text).ok()).unwrap_or_default()
+    fs::read(RECORD).ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default()
 }
 
 fn is_router() -> bool {

@@ -125,7 +125,7 @@ impl Plan {
     /// The file cannot be written.
     pub fn write(&self, path: &Path) -> Result<(), Error> {
         let draft = path.with_extension("new");
-        let text = drover_json::to_vec(self);
+        let text = serde_json::to_vec(self).expect("plain data can be encoded");
         fs::write(&draft, text).and_then(|()| fs::rename(draft, path)).map_err(cannot("write the plan of the network"))
     }
 
@@ -138,7 +138,7 @@ impl Plan {
         };
         let plan = match text.len() as u64 > PLAN_BYTES_MAX {
             true => Err(format!("it has more than {PLAN_BYTES_MAX} bytes")),
-            false => drover_json::from_slice::<Self>(&text).map_err(|error| error.to_string()),
+            false => serde_json::from_slice::<Self>(&text).map_err(|error| error.to_string()),
         };
         let checked = plan.and_then(|plan| match plan.errors() {
             errors if errors.is_empty() => Ok(Some(plan)),

@@ -103,7 +103,7 @@ impl Service<'_> {
         let mut line = Vec::new();
         BufReader::new(client.take(REQUEST_BYTES_MAX)).read_until(b'\n', &mut line)?;
         let result =
-            drover_json::from_slice(&line).map_err(cannot("read the request")).and_then(|request| self.execute(request));
+            serde_json::from_slice(&line).map_err(cannot("read the request")).and_then(|request| self.execute(request));
         client.write_all(&serde_json::to_vec(&result.map(|()| &self.status).map_err(|error| error.to_string()))?)
     }
 

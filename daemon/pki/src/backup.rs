@@ -74,7 +74,7 @@ fn cluster_of(snapshot: &[u8]) -> Option<uuid::Uuid> {
     struct Owner {
         cluster: uuid::Uuid,
     }
-    let seal: Seal = drover_json::from_slice(snapshot.split(|byte| *byte == b'\n').next()?).ok()?;
+    let seal: Seal = serde_json::from_slice(snapshot.split(|byte| *byte == b'\n').next()?).ok()?;
     Some(seal.owner.cluster)
 }
 
@@ -86,7 +86,7 @@ pub fn has_secrets(snapshot: &[u8]) -> bool {
     }
     // The state follows the header and the metadata, and omits an empty table.
     let state = snapshot.splitn(3, |byte| *byte == b'\n').nth(2).unwrap_or_default();
-    drover_json::from_slice::<State>(state).is_ok_and(|state| state.secrets.is_some())
+    serde_json::from_slice::<State>(state).is_ok_and(|state| state.secrets.is_some())
 }
 
 /// Writes a backup that only this user can read. The file is replaced atomically. `credentials` are those of a master.
@@ -96,7 +96,7 @@ pub fn write(path: &Path, credentials: &Credentials, snapshot: &[u8]) -> Result<
         return Err(BackupError::OtherCluster);
     }
     let head = Head { format: FORMAT, certificate: authority.certificate_pem().to_owned(), key: authority.key_pem() };
-    let mut bytes = drover_json::to_vec(&head);
+    let mut bytes = serde_json::to_vec(&head).expect("plain data can be encoded");
     bytes.push(b'\n');
     bytes.extend_from_slice(snapshot);
     let checksum = sha256_hex(&bytes);
@@ -122,7 +122,7 @@ impl Backup {
         }
         bytes.truncate(end);
         let line = bytes.iter().position(|byte| *byte == b'\n').ok_or_else(|| corrupt("the authority is missing"))?;
-        let head: Head = drover_json::from_slice(&bytes[..line]).map_err(|error| corrupt(&error.to_string()))?;
+        let head: Head = serde_json::from_slice(&bytes[..line]).map_err(|error| corrupt(&error.to_string()))?;
         if head.format != FORMAT {
             return Err(corrupt(&format!("its format is {}, and this version of drover supports {FORMAT}", head.format)));
         }

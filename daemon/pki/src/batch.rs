@@ -39,7 +39,7 @@ pub fn interruptible<T: Send + 'static>(
 
 /// Appends `value` as a line of JSON.
 pub fn write_line(value: &impl Serialize, to: &mut Vec<u8>) {
-    drover_json::append(&mut *to, value);
+    serde_json::to_writer(&mut *to, value).expect("plain data can be encoded");
     to.push(b'\n');
 }
 

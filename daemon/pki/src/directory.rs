@@ -486,11 +486,11 @@ fn read_identity(dir: &Path) -> Result<Identity, Error> {
     let corrupt =
         |error: serde_json::Error| Error::Corrupt { path: path.clone(), dir: dir.to_owned(), what: error.to_string() };
     // Reads only the format first, because a later format may have other fields.
-    let Format { format } = drover_json::from_str(&text).map_err(corrupt)?;
+    let Format { format } = serde_json::from_str(&text).map_err(corrupt)?;
     if format > Identity::FORMAT {
         return Err(Error::Newer { path: path.clone(), found: format });
     }
-    let identity: Identity = drover_json::from_str(&text).map_err(corrupt)?;
+    let identity: Identity = serde_json::from_str(&text).map_err(corrupt)?;
     if identity.role == Role::Master && identity.master_id().is_none() {
         return Err(Error::Corrupt {
             path: path.clone(),

@@ -245,7 +245,7 @@ async fn post<A: for<'a> Deserialize<'a>>(
     path: &str,
     request: &impl Serialize,
 ) -> Result<A, JoinError> {
-    let body = drover_json::to_vec(request);
+    let body = serde_json::to_vec(request).expect("plain data can be encoded");
     let request = Request::post(path)
         .header("content-type", "application/json")
         .body(client::full(body))
@@ -254,7 +254,7 @@ async fn post<A: for<'a> Deserialize<'a>>(
     if response.status() != StatusCode::OK {
         return Err(rejection(response.status(), response.body()));
     }
-    drover_json::from_slice(response.body()).map_err(|error| JoinError::InvalidResponse(error.to_string()))
+    serde_json::from_slice(response.body()).map_err(|error| JoinError::InvalidResponse(error.to_string()))
 }
 
 /// Converts an error response, which is a problem document with an error, its cause and a remedy.
@@ -265,7 +265,7 @@ fn rejection(status: StatusCode, body: &[u8]) -> JoinError {
         because: Option<String>,
         r#try: Option<String>,
     }
-    match drover_json::from_slice::<Problem>(body) {
+    match serde_json::from_slice::<Problem>(body) {
         Ok(Problem { error, because, r#try: remedy }) => {
             let why = because.map_or(error.clone(), |because| format!("{error}, because {because}"));
             JoinError::Rejected { status, why, remedy }

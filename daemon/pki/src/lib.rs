@@ -62,7 +62,7 @@ pub fn sha256_hex(bytes: &[u8]) -> String {
     hex(ring::digest::digest(&ring::digest::SHA256, bytes).as_ref())
 }
 
-/// Computes the SHA-256 of everything that is added to it. For data that may not fit into memory.
+/// Computes the SHA-256 of everything that is written to it. For data that may not fit into memory.
 pub struct Sha256(ring::digest::Context);
 
 impl Default for Sha256 {
@@ -71,12 +71,18 @@ impl Default for Sha256 {
     }
 }
 
-impl Sha256 {
-    /// Adds bytes.
-    pub fn update(&mut self, bytes: &[u8]) {
+impl std::io::Write for Sha256 {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0.update(bytes);
+        Ok(bytes.len())
     }
 
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Sha256 {
     /// The hash in lower-case hexadecimal.
     pub fn hex(self) -> String {
         hex(self.0.finish().as_ref())

@@ -235,7 +235,7 @@ impl Proc {
 }
 
 fn decode(snapshot: &Snapshot) -> ClusterState {
-    let mut state: ClusterState = drover_json::from_slice(&snapshot.bytes).expect("a snapshot is valid");
+    let mut state: ClusterState = serde_json::from_slice(&snapshot.bytes).expect("a snapshot is valid");
     state.rebuild_indexes();
     state
 }

@@ -63,7 +63,7 @@ impl Requests {
 /// What the unit of a pull has last written. The file is in memory.
 pub(super) fn progress_of(unit: &str) -> Option<PullProgress> {
     let json = std::fs::read(Path::new("/run").join(unit).join(PROGRESS_FILE)).ok()?;
-    let Progress { downloaded_bytes, total_bytes } = drover_json::from_slice(&json).ok()?;
+    let Progress { downloaded_bytes, total_bytes } = serde_json::from_slice(&json).ok()?;
     Some(PullProgress { downloaded_bytes, total_bytes })
 }
 

@@ -96,7 +96,7 @@ impl Keeper {
             router: router::router(config, &droverd, &runtime.join(PLAN), &directory.join(PRIVATE_KEY))?,
             resolver: Resolver::new(&droverd, &services, &config.resolver_arguments),
             resolv_confs: ResolvConfs::new(&facts.runtime, &config.domain),
-            plan: fs::read(runtime.join(PLAN)).ok().and_then(|text| drover_json::from_slice(&text).ok()),
+            plan: fs::read(runtime.join(PLAN)).ok().and_then(|text| serde_json::from_slice(&text).ok()),
             sources: None,
             directory,
             runtime,

@@ -1,9 +1,9 @@
 //! Service changes in the form in which they are sent. Thousands of agents get the same ones, so they are encoded once.
 
+use drover_core::json;
 use drover_core::services::ServiceChange;
-use drover_json::Encoded;
-use itertools::Itertools;
 use serde::Serialize;
+use serde_json::value::RawValue;
 use std::sync::Arc;
 
 /// The size of a message beyond which the next one begins. An agent accepts larger ones, but they delay the messages behind them.
@@ -12,12 +12,12 @@ const MESSAGE_BYTES: usize = 64 << 10;
 /// Some service changes as a JSON array.
 #[derive(Debug, Clone, Serialize)]
 #[serde(transparent)]
-pub struct EncodedChanges(Arc<Encoded>);
+pub struct EncodedChanges(Arc<RawValue>);
 
 impl EncodedChanges {
     /// Encodes changes in arrays of about 64 KiB. Without changes there is one empty array.
     pub fn encode(changes: &[ServiceChange]) -> Vec<Self> {
-        Self::pack(&mut changes.chunks(1).map(|change| Self(Arc::new(Encoded::new(change)))))
+        Self::pack(&mut changes.chunks(1).map(|change| Self(json::to_raw_value(change).into())))
     }
 
     /// Returns the same changes in as few arrays as possible.
@@ -26,7 +26,7 @@ impl EncodedChanges {
     }
 
     fn pack(arrays: &mut dyn Iterator<Item = Self>) -> Vec<Self> {
-        let concat = |parts: &[Self]| Self(Arc::new(Encoded::concat(&parts.iter().map(|part| &*part.0).collect_vec())));
+        let concat = |parts: &[Self]| Self(json::concat(parts.iter().map(|part| &*part.0)).into());
         let (mut packed, mut parts, mut bytes) = (Vec::new(), Vec::new(), 0);
         for array in arrays {
             if bytes > 0 && bytes + array.json().len() > MESSAGE_BYTES {
@@ -83,8 +83,8 @@ mod tests {
 
     fn messages(revision: u64, full: bool, changes: &[ServiceChange]) -> Vec<(usize, MasterMessage)> {
         let messages = EncodedServices::messages(revision, full, EncodedChanges::encode(changes), true);
-        let lines = messages.map(|message| drover_json::to_string(&message));
-        lines.map(|line| (line.len(), drover_json::from_str(&line).unwrap())).collect()
+        let lines = messages.map(|message| json::to_string(&message));
+        lines.map(|line| (line.len(), serde_json::from_str(&line).unwrap())).collect()
     }
 
     #[test]

@@ -9,29 +9,27 @@ use serde::{Deserialize, Serialize};
 /// Path prefix of the requests that carry the bytes.
 pub const TRANSFERS_PATH: &str = "/agent/v1/transfers/";
 
-drover_json::tagged!(
-    /// What an agent does with the directory of a volume.
-    #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-    #[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
-    pub enum TransferOrder {
-        /// Sends what another agent's copy lacks.
-        Send {
-            /// Whether the volume has no writer any more, and the copy is to be completed.
-            is_last: bool,
-        },
-        /// Updates a partial copy. The last pass makes it the volume.
-        Receive,
-        /// Sends a tar archive.
-        Export,
-        /// Makes the volume from a tar archive.
-        Import {
-            /// Limit of its contents, in bytes.
-            size: Option<u64>,
-            /// Whether the archive may contain files that grant privileges.
-            is_privileged: bool,
-        },
-    }
-);
+/// What an agent does with the directory of a volume.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum TransferOrder {
+    /// Sends what another agent's copy lacks.
+    Send {
+        /// Whether the volume has no writer any more, and the copy is to be completed.
+        is_last: bool,
+    },
+    /// Updates a partial copy. The last pass makes it the volume.
+    Receive,
+    /// Sends a tar archive.
+    Export,
+    /// Makes the volume from a tar archive.
+    Import {
+        /// Limit of its contents, in bytes.
+        size: Option<u64>,
+        /// Whether the archive may contain files that grant privileges.
+        is_privileged: bool,
+    },
+}
 
 /// A transfer on one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,39 +54,37 @@ pub struct TransferProgress {
     pub bytes_sent: u64,
 }
 
-drover_json::tagged!(
-    /// A line of the reply to a [`NodeTransfer`]. A reason is a sentence about the volume, without the node's name.
-    #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-    #[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
-    pub enum TransferReport {
-        /// Sent twice a second.
-        Running {
-            /// The progress.
-            progress: TransferProgress,
-            /// Increases with any work, also with that which `progress` does not count.
-            steps: u64,
-            /// Whether it waits for the disk in a call that shows no progress.
-            waits_for_disk: bool,
-        },
-        /// The archive of an export follows.
-        Exporting {
-            /// What was done to make it consistent.
-            consistency: String,
-        },
-        /// The last line after a success.
-        Done {
-            /// The final numbers.
-            progress: TransferProgress,
-        },
-        /// The last line if another attempt may succeed.
-        Interrupted {
-            /// The reason.
-            reason: String,
-        },
-        /// The last line if another attempt would fail too. An agent that does not support transfers sends the same.
-        Failed {
-            /// The reason.
-            reason: String,
-        },
-    }
-);
+/// A line of the reply to a [`NodeTransfer`]. A reason is a sentence about the volume, without the node's name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum TransferReport {
+    /// Sent twice a second.
+    Running {
+        /// The progress.
+        progress: TransferProgress,
+        /// Increases with any work, also with that which `progress` does not count.
+        steps: u64,
+        /// Whether it waits for the disk in a call that shows no progress.
+        waits_for_disk: bool,
+    },
+    /// The archive of an export follows.
+    Exporting {
+        /// What was done to make it consistent.
+        consistency: String,
+    },
+    /// The last line after a success.
+    Done {
+        /// The final numbers.
+        progress: TransferProgress,
+    },
+    /// The last line if another attempt may succeed.
+    Interrupted {
+        /// The reason.
+        reason: String,
+    },
+    /// The last line if another attempt would fail too. An agent that does not support transfers sends the same.
+    Failed {
+        /// The reason.
+        reason: String,
+    },
+}

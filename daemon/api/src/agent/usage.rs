@@ -96,86 +96,84 @@ pub struct TaskCounters {
     pub mem_bytes: Option<u64>,
 }
 
-drover_json::tagged!(
-    /// A query from the leader to a node.
-    #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-    #[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
-    pub enum NodeQuery {
-        /// The usage history of a task or of the node.
-        Usage {
-            /// The task; `None` means all tasks of the node together.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
-            task: Option<TaskId>,
-            /// How far back the history goes.
-            range: Millis,
-        },
-        /// The unit of a task and its processes.
-        Unit {
-            /// Task id.
-            task: TaskId,
-            /// Whether to include the arguments of processes.
-            #[serde(default)]
-            arguments: bool,
-        },
-        /// The counters of all tasks.
-        Counters,
-        /// A directory or a file in the sandbox of a task.
-        Files {
-            /// Task id. The task may have terminated.
-            task: TaskId,
-            /// Relative to the sandbox.
-            path: String,
-            /// What to return.
-            query: FileQuery,
-        },
-        /// Sends or receives the contents of a volume. The reply consists of [`TransferReport`](super::TransferReport)s.
-        Transfer(NodeTransfer),
-        /// Opens a stream into a task. It has no reply: see [`exec`](crate::exec).
-        Exec(NodeExec),
-        /// The images in the node's store.
-        Images,
-        /// Starts to pull an image. The reply does not wait for the end.
-        PullImage {
-            /// Identifies the operation. It is valid in the name of a unit.
-            id: String,
-            /// The reference.
-            image: String,
-        },
-        /// Starts to remove the images that no task uses. The reply does not wait for the end.
-        PruneImages {
-            /// Identifies the operation.
-            id: String,
-        },
-        /// The state of a pull or a prune that one of these queries has started.
-        ImageOperation {
-            /// Identifies the operation.
-            id: String,
-        },
-        /// Deletes the directory of a volume of an app or a job, and its partial copies. Nothing else makes an agent do that.
-        DeleteVolume {
-            /// The volume.
-            volume: VolumeId,
-        },
-        /// Upgrades or reboots the machine, if its configuration allows that. The reply does not wait for the end.
-        Upgrade {
-            /// The order.
-            order: UpgradeOrder,
-        },
-        /// How far the pull is that a task waits for.
-        PullProgress {
-            /// Task id.
-            task: TaskId,
-        },
-        /// Tests the cluster network between the node and others. The reply takes at most 1.5 s.
-        ProbeNetwork {
-            /// The addresses of their routers.
-            routers: Vec<Ipv4Addr>,
-        },
-        /// A query of a later release.
-        #[serde(other)]
-        Unknown,
-    }
-);
+/// A query from the leader to a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum NodeQuery {
+    /// The usage history of a task or of the node.
+    Usage {
+        /// The task; `None` means all tasks of the node together.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        task: Option<TaskId>,
+        /// How far back the history goes.
+        range: Millis,
+    },
+    /// The unit of a task and its processes.
+    Unit {
+        /// Task id.
+        task: TaskId,
+        /// Whether to include the arguments of processes.
+        #[serde(default)]
+        arguments: bool,
+    },
+    /// The counters of all tasks.
+    Counters,
+    /// A directory or a file in the sandbox of a task.
+    Files {
+        /// Task id. The task may have terminated.
+        task: TaskId,
+        /// Relative to the sandbox.
+        path: String,
+        /// What to return.
+        query: FileQuery,
+    },
+    /// Sends or receives the contents of a volume. The reply consists of [`TransferReport`](super::TransferReport)s.
+    Transfer(NodeTransfer),
+    /// Opens a stream into a task. It has no reply: see [`exec`](crate::exec).
+    Exec(NodeExec),
+    /// The images in the node's store.
+    Images,
+    /// Starts to pull an image. The reply does not wait for the end.
+    PullImage {
+        /// Identifies the operation. It is valid in the name of a unit.
+        id: String,
+        /// The reference.
+        image: String,
+    },
+    /// Starts to remove the images that no task uses. The reply does not wait for the end.
+    PruneImages {
+        /// Identifies the operation.
+        id: String,
+    },
+    /// The state of a pull or a prune that one of these queries has started.
+    ImageOperation {
+        /// Identifies the operation.
+        id: String,
+    },
+    /// Deletes the directory of a volume of an app or a job, and its partial copies. Nothing else makes an agent do that.
+    DeleteVolume {
+        /// The volume.
+        volume: VolumeId,
+    },
+    /// Upgrades or reboots the machine, if its configuration allows that. The reply does not wait for the end.
+    Upgrade {
+        /// The order.
+        order: UpgradeOrder,
+    },
+    /// How far the pull is that a task waits for.
+    PullProgress {
+        /// Task id.
+        task: TaskId,
+    },
+    /// Tests the cluster network between the node and others. The reply takes at most 1.5 s.
+    ProbeNetwork {
+        /// The addresses of their routers.
+        routers: Vec<Ipv4Addr>,
+    },
+    /// A query of a later release.
+    #[serde(other)]
+    Unknown,
+}
 
 /// What passes through the cluster network to another node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -191,72 +189,70 @@ pub struct PeerProbe {
     pub round_trip_micros: Option<u64>,
 }
 
-drover_json::tagged!(
-    /// A node's reply to a [`NodeQuery`].
-    #[derive(Debug, Clone, PartialEq, Serialize)]
-    #[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
-    pub enum NodeReply {
-        /// Usage history.
-        Usage {
-            /// Start of the first step, in milliseconds since 1970.
-            from_ms: i64,
-            /// Length of a step.
-            step: Millis,
-            /// One value for each step.
-            series: UsageSeries,
-        },
-        /// Unit and processes of a task.
-        Unit {
-            /// `None` if the node has no unit for the task.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
-            unit: Option<TaskUnit>,
-            /// Processes of the unit.
-            processes: Vec<TaskProcess>,
-        },
-        /// The counters of all tasks that have been measured.
-        Counters {
-            /// One entry for each task.
-            tasks: Vec<TaskCounters>,
-        },
-        /// Entries of a directory.
-        Files(FileList),
-        /// A part of a file.
-        File(FilePage),
-        /// The agent does not serve the path.
-        NoFile {
-            /// The reason.
-            error: FileError,
-        },
-        /// The images in the store.
-        Images(Images),
-        /// A pull or a prune.
-        ImageOperation {
-            /// `None` if the agent does not know it.
-            operation: Option<ImageOperation>,
-        },
-        /// The node has nothing of the volume.
-        VolumeDeleted,
-        /// How far the upgrade of the machine is.
-        Upgrade {
-            /// The report.
-            report: UpgradeReport,
-        },
-        /// How far a pull is.
-        PullProgress {
-            /// `None` unless its download has begun.
-            progress: Option<PullProgress>,
-        },
-        /// The results of a test of the cluster network.
-        NetworkProbed {
-            /// The size of the largest packet that the node's tasks send, in bytes.
-            mtu: u16,
-            /// In the order of the query.
-            peers: Vec<PeerProbe>,
-        },
-        /// The query failed.
-        Failed {
-            /// Reason as text. It follows "node n1 has no result: ", so "it" is the node.
-            reason: String,
-        },
-    }
-);
+/// A node's reply to a [`NodeQuery`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum NodeReply {
+    /// Usage history.
+    Usage {
+        /// Start of the first step, in milliseconds since 1970.
+        from_ms: i64,
+        /// Length of a step.
+        step: Millis,
+        /// One value for each step.
+        series: UsageSeries,
+    },
+    /// Unit and processes of a task.
+    Unit {
+        /// `None` if the node has no unit for the task.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        unit: Option<TaskUnit>,
+        /// Processes of the unit.
+        processes: Vec<TaskProcess>,
+    },
+    /// The counters of all tasks that have been measured.
+    Counters {
+        /// One entry for each task.
+        tasks: Vec<TaskCounters>,
+    },
+    /// Entries of a directory.
+    Files(FileList),
+    /// A part of a file.
+    File(FilePage),
+    /// The agent does not serve the path.
+    NoFile {
+        /// The reason.
+        error: FileError,
+    },
+    /// The images in the store.
+    Images(Images),
+    /// A pull or a prune.
+    ImageOperation {
+        /// `None` if the agent does not know it.
+        operation: Option<ImageOperation>,
+    },
+    /// The node has nothing of the volume.
+    VolumeDeleted,
+    /// How far the upgrade of the machine is.
+    Upgrade {
+        /// The report.
+        report: UpgradeReport,
+    },
+    /// How far a pull is.
+    PullProgress {
+        /// `None` unless its download has begun.
+        progress: Option<PullProgress>,
+    },
+    /// The results of a test of the cluster network.
+    NetworkProbed {
+        /// The size of the largest packet that the node's tasks send, in bytes.
+        mtu: u16,
+        /// In the order of the query.
+        peers: Vec<PeerProbe>,
+    },
+    /// The query failed.
+    Failed {
+        /// Reason as text. It follows "node n1 has no result: ", so "it" is the node.
+        reason: String,
+    },
+}

@@ -32,7 +32,7 @@ pub fn keep_own_members(
         document["schedule"].is_null() && document["parents"].as_array().map_or(document["parents"].is_null(), Vec::is_empty);
     let kind = if before.job.is_on_request() && has_no_trigger { Kind::OnRequest } else { kind };
     let read = if kind == Kind::OnRequest { read_job(document, kind, now) } else { read };
-    let shown = || drover_json::to_value(&shown::job(before, Version::Three));
+    let shown = || drover_core::json::to_value(&shown::job(before, Version::Three));
     let has_own_operator = before.job.constraints.iter().any(|constraint| constraint.operator.counts_tasks());
     let mut job = if has_own_operator && document["constraints"] == shown()["constraints"] {
         let mut document = document.clone();

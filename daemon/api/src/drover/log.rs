@@ -118,7 +118,7 @@ impl LogItem {
             ended: Option<Ended>,
             missing: Option<Missing>,
         }
-        drover_json::from_str(line).map(Self::Entry).or_else(|error| match drover_json::from_str(line)? {
+        serde_json::from_str(line).map(Self::Entry).or_else(|error| match serde_json::from_str(line)? {
             Other { ended: Some(ended), .. } => Ok(Self::Ended { ended }),
             Other { missing: Some(missing), .. } => Ok(Self::Missing { missing }),
             _ => Err(error),

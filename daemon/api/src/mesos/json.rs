@@ -33,7 +33,7 @@ fn one_line(error: Error) -> String {
 
 /// Writes a message without unset fields and empty lists.
 pub(super) fn write(message: &impl Serialize) -> Vec<u8> {
-    let mut value = drover_json::to_value(message);
+    let mut value = drover_core::json::to_value(message);
     remove_unset(&mut value, |field| field.is_null() || field.as_array().is_some_and(Vec::is_empty));
     value.to_string().into_bytes()
 }

@@ -108,7 +108,7 @@ impl Event {
     /// The record of the event in a stream.
     pub fn to_record(&self, encoding: Encoding) -> Vec<u8> {
         record::encode(&match encoding {
-            Encoding::Json => drover_json::to_vec(self),
+            Encoding::Json => drover_core::json::to_vec(self),
             Encoding::Protobuf => self.encode_to_vec(),
         })
     }

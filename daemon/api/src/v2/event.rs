@@ -33,7 +33,7 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
             let uri = format!("/v2/apps{}", app.id);
             vec![new_event(
                 "api_post_event",
-                json!({ "clientIp": "", "uri": uri, "appDefinition": drover_json::to_value(&App::definition(app, &Embed::default())) }),
+                json!({ "clientIp": "", "uri": uri, "appDefinition": drover_core::json::to_value(&App::definition(app, &Embed::default())) }),
             )]
         }
         EventKind::DeploymentStarted(deployment) => vec![

@@ -177,7 +177,7 @@ pub(super) fn run_image(
         scratch: planned_scratch(task, spec, facts),
         step: spec.step_kind(),
     };
-    let content = drover_json::to_string(&plan);
+    let content = crate::json::to_string(&plan);
     let file = EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content };
     // systemd would give the task's directory to root. `droverd image run` creates it for the user in the image.
     properties.retain(|name, _| !["StateDirectory", "StateDirectoryMode", "WorkingDirectory"].contains(name));
@@ -235,7 +235,7 @@ mod tests {
         for name in ["EnvironmentFiles", "User", "DynamicUser", "StateDirectory"] {
             assert!(unit.properties.iter().all(|(other, _)| other != name), "{name}");
         }
-        let read: ContainerPlan = drover_json::from_str(&unit.environment.content).unwrap();
+        let read: ContainerPlan = serde_json::from_str(&unit.environment.content).unwrap();
         assert_eq!((read.env["LD_PRELOAD"].as_str(), read.image.user.as_deref()), ("/secret.so", Some("secret-user:7")));
         assert_eq!(read.image.arguments, ["/bin/sh", "-c", "exec secret-command"]);
     }
@@ -277,7 +277,7 @@ mod tests {
         facts.permissions.volumes =
             [("backup", "/srv"), ("/", "/srv/all")].map(|(scope, tree)| (scope.into(), [tree.into()].into())).into();
         let unit = plan(&TaskId::new("backup.1"), &spec, &facts, &UnitsPerSlice::new()).unwrap();
-        let read: ContainerPlan = drover_json::from_str(&unit.environment.content).unwrap();
+        let read: ContainerPlan = serde_json::from_str(&unit.environment.content).unwrap();
         assert_eq!(read.trees, [Some("/srv/all".to_owned())]);
     }
 

@@ -71,122 +71,118 @@ pub struct Assignment {
     pub volumes: BTreeSet<VolumeKey>,
 }
 
-drover_json::tagged!(
-    /// A line of the ledger.
-    #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-    #[serde(tag = "record", rename_all = "kebab-case", rename_all_fields = "camelCase")]
-    pub enum Record {
-        /// First line: the agent to which the ledger belongs.
-        Opened {
-            /// [`FORMAT`].
-            format: u32,
-            /// The agent.
-            agent: AgentId,
-        },
-        /// An assignment was received.
-        Assigned {
-            /// Generation of the assignment.
-            generation: u64,
-            /// Whether `tasks` is complete.
-            full: bool,
-            /// New and changed tasks.
-            tasks: Vec<TaskAssignment>,
-            /// Tasks that are no longer assigned.
-            removed: Vec<TaskId>,
-            /// All volumes, if they have changed.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
-            volumes: Option<BTreeSet<VolumeKey>>,
-        },
-        /// The task is about to be started. Written before systemd is called.
-        Starting {
-            /// The task.
-            task: TaskId,
-            /// The run of the service manager in which it is started ([`NodeFacts::manager_run`](super::NodeFacts::manager_run)).
-            #[serde(rename = "boot")]
-            manager_run: String,
-        },
-        /// The task's unit was started.
-        Started {
-            /// The task.
-            task: TaskId,
-            /// The run of the service manager in which it was started.
-            #[serde(rename = "boot")]
-            manager_run: String,
-            /// Invocation id of the unit.
-            invocation: String,
-        },
-        /// A new status. Written before it is sent, and before an exited unit is unloaded.
-        Status(Box<TaskStatus>),
-        /// The masters have recorded this status and all before it.
-        Acknowledged {
-            /// The task.
-            task: TaskId,
-            /// Number of the status.
-            seq: u64,
-        },
-        /// The task was removed from the ledger. Its directory is kept for inspection.
-        #[serde(rename = "forgotten")]
-        TaskRemoved {
-            /// The task.
-            task: TaskId,
-            /// Time of the removal.
-            at: Timestamp,
-        },
-        /// Removed tasks whose directories still exist. Only in a compacted ledger.
-        #[serde(rename = "unswept")]
-        Uncollected {
-            /// Tasks with the time of their removal.
-            tasks: BTreeMap<TaskId, Timestamp>,
-        },
-        /// Directories of removed tasks and of destroyed volumes were deleted.
-        #[serde(rename = "swept")]
-        GarbageCollected {
-            /// The tasks.
-            tasks: Vec<TaskId>,
-            /// The volumes.
-            #[serde(default, skip_serializing_if = "Vec::is_empty")]
-            volumes: Vec<VolumeKey>,
-        },
-        /// The complete state of a task. Only in a compacted ledger.
-        Task {
-            /// Its id.
-            id: TaskId,
-            /// Its state.
-            task: Box<LedgerTask>,
-        },
-    }
-);
+/// A line of the ledger.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "record", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum Record {
+    /// First line: the agent to which the ledger belongs.
+    Opened {
+        /// [`FORMAT`].
+        format: u32,
+        /// The agent.
+        agent: AgentId,
+    },
+    /// An assignment was received.
+    Assigned {
+        /// Generation of the assignment.
+        generation: u64,
+        /// Whether `tasks` is complete.
+        full: bool,
+        /// New and changed tasks.
+        tasks: Vec<TaskAssignment>,
+        /// Tasks that are no longer assigned.
+        removed: Vec<TaskId>,
+        /// All volumes, if they have changed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        volumes: Option<BTreeSet<VolumeKey>>,
+    },
+    /// The task is about to be started. Written before systemd is called.
+    Starting {
+        /// The task.
+        task: TaskId,
+        /// The run of the service manager in which it is started ([`NodeFacts::manager_run`](super::NodeFacts::manager_run)).
+        #[serde(rename = "boot")]
+        manager_run: String,
+    },
+    /// The task's unit was started.
+    Started {
+        /// The task.
+        task: TaskId,
+        /// The run of the service manager in which it was started.
+        #[serde(rename = "boot")]
+        manager_run: String,
+        /// Invocation id of the unit.
+        invocation: String,
+    },
+    /// A new status. Written before it is sent, and before an exited unit is unloaded.
+    Status(Box<TaskStatus>),
+    /// The masters have recorded this status and all before it.
+    Acknowledged {
+        /// The task.
+        task: TaskId,
+        /// Number of the status.
+        seq: u64,
+    },
+    /// The task was removed from the ledger. Its directory is kept for inspection.
+    #[serde(rename = "forgotten")]
+    TaskRemoved {
+        /// The task.
+        task: TaskId,
+        /// Time of the removal.
+        at: Timestamp,
+    },
+    /// Removed tasks whose directories still exist. Only in a compacted ledger.
+    #[serde(rename = "unswept")]
+    Uncollected {
+        /// Tasks with the time of their removal.
+        tasks: BTreeMap<TaskId, Timestamp>,
+    },
+    /// Directories of removed tasks and of destroyed volumes were deleted.
+    #[serde(rename = "swept")]
+    GarbageCollected {
+        /// The tasks.
+        tasks: Vec<TaskId>,
+        /// The volumes.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        volumes: Vec<VolumeKey>,
+    },
+    /// The complete state of a task. Only in a compacted ledger.
+    Task {
+        /// Its id.
+        id: TaskId,
+        /// Its state.
+        task: Box<LedgerTask>,
+    },
+}
 
-drover_json::tagged!(
-    /// Progress of a task on this node.
-    #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-    #[serde(tag = "phase", rename_all = "kebab-case")]
-    pub enum Phase {
-        /// Assigned but not started.
-        #[serde(rename = "assigned")]
-        NotStarted,
-        /// systemd may have been called to start it.
-        Starting {
-            /// The run of the service manager in which it is started ([`NodeFacts::manager_run`](super::NodeFacts::manager_run)).
-            #[serde(rename = "boot")]
-            manager_run: String,
-        },
-        /// Its unit was started.
-        Started {
-            /// The run of the service manager in which it was started.
-            #[serde(rename = "boot")]
-            manager_run: String,
-            /// Invocation id.
-            invocation: String,
-        },
-        /// It has a terminal status.
-        #[serde(rename = "ended")]
-        Terminated {
-            /// Invocation id of its unit, if the start was recorded. A unit can exit before that.
-            invocation: Option<String>,
-        },
-    }
-);
+/// Progress of a task on this node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "phase", rename_all = "kebab-case")]
+pub enum Phase {
+    /// Assigned but not started.
+    #[serde(rename = "assigned")]
+    NotStarted,
+    /// systemd may have been called to start it.
+    Starting {
+        /// The run of the service manager in which it is started ([`NodeFacts::manager_run`](super::NodeFacts::manager_run)).
+        #[serde(rename = "boot")]
+        manager_run: String,
+    },
+    /// Its unit was started.
+    Started {
+        /// The run of the service manager in which it was started.
+        #[serde(rename = "boot")]
+        manager_run: String,
+        /// Invocation id.
+        invocation: String,
+    },
+    /// It has a terminal status.
+    #[serde(rename = "ended")]
+    Terminated {
+        /// Invocation id of its unit, if the start was recorded. A unit can exit before that.
+        invocation: Option<String>,
+    },
+}
 
 impl Phase {
     /// Invocation id of the task's unit, if its start was recorded.
@@ -344,7 +340,7 @@ pub struct CorruptLedger {
 pub fn ledger_text(records: &[Record]) -> Vec<u8> {
     let mut text = Vec::new();
     for record in records {
-        drover_json::append(&mut text, record);
+        serde_json::to_writer(&mut text, record).expect("plain data can be encoded");
         text.push(b'\n');
     }
     text
@@ -361,7 +357,7 @@ pub fn read_ledger(bytes: &[u8]) -> Result<LedgerText, CorruptLedger> {
     for (number, line) in bytes.split_inclusive(|byte| *byte == b'\n').enumerate() {
         // Without a line break the line is incomplete, even if it parses.
         let Some(text) = line.strip_suffix(b"\n") else { break };
-        match (drover_json::from_slice::<Record>(text), bad.take()) {
+        match (serde_json::from_slice::<Record>(text), bad.take()) {
             (Ok(record), None) => {
                 if let Record::Opened { format, .. } = &record {
                     read.format = read.format.max(*format);

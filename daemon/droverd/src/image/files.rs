@@ -6,5 +6,5 @@ use std::path::Path;
 pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     // Without serde's message, which may quote the environment of a task.
-    drover_json::from_slice(&bytes).ok().with_context(|| format!("{} is of another release of drover", path.display()))
+    serde_json::from_slice(&bytes).ok().with_context(|| format!("{} is of another release of drover", path.display()))
 }

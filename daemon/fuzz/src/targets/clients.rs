@@ -84,7 +84,7 @@ fn split_head(text: &[u8]) -> Option<(&[u8], &[u8])> {
 
 /// Checks that a rejection has a message, and that each of its errors has a path and a reason.
 fn check_rejection(body: &[u8]) {
-    let body: Value = drover_json::from_slice(body).expect("a rejection is JSON");
+    let body: Value = serde_json::from_slice(body).expect("a rejection is JSON");
     let message = body.get("message").or(body.get("error")).and_then(Value::as_str).expect("a rejection has a message");
     assert!(!message.is_empty());
     let errors = body.get("details").or(body.get("faults")).and_then(Value::as_array);
@@ -98,15 +98,16 @@ fn check_rejection(body: &[u8]) {
 
 /// Checks that the state equals its snapshot, and that every API can return all of it.
 pub(super) fn check_state(state: &ClusterState) {
-    let mut again: ClusterState = drover_json::from_slice(&drover_json::to_vec(state)).expect("a written state can be parsed");
+    let mut again: ClusterState =
+        serde_json::from_slice(&drover_core::json::to_vec(state)).expect("a written state can be parsed");
     again.rebuild_indexes();
     assert_eq!(*state, again, "the state differs from its snapshot");
     let everything = Embed { tasks: true, counts: true, deployments: true, task_stats: true, ..Embed::one() };
     for record in state.apps.values() {
-        drover_json::to_vec(&App::of(state, record, &everything, NOW));
+        drover_core::json::to_vec(&App::of(state, record, &everything, NOW));
     }
     for version in [chronos::Version::Two, chronos::Version::Three] {
-        drover_json::to_vec(&chronos::jobs(state, version));
+        drover_core::json::to_vec(&chronos::jobs(state, version));
     }
 }
 
@@ -230,7 +231,7 @@ pub(super) fn drover_api(bytes: &[u8]) {
     check_round_trip::<api::Event>(bytes);
     check_round_trip::<api::LogItem>(bytes);
     if let Some(line) = check_round_trip::<agent::LogLine>(bytes) {
-        let entry = drover_json::to_vec(&api::LogItem::Entry(line.into()));
+        let entry = drover_core::json::to_vec(&api::LogItem::Entry(line.into()));
         assert!(check_round_trip::<api::LogItem>(&entry).is_some(), "a client can parse the entry");
     }
     for (method, target) in [("POST", "/drover/v1/tokens"), ("POST", "/drover/v1/jobs/backup/run")] {

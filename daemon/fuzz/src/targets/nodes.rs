@@ -153,10 +153,10 @@ pub(super) fn join(bytes: &[u8]) {
         Authority::generate(uuid::Uuid::from_u128(1)).expect("an authority can be generated")
     });
     check_round_trip::<Identity>(bytes);
-    if let Ok(request) = drover_json::from_slice::<RenewRequest>(bytes) {
+    if let Ok(request) = serde_json::from_slice::<RenewRequest>(bytes) {
         certify(authority, drover_pki::Role::Agent, "n1", &request.hosts, &request.csr);
     }
-    let Ok(request) = drover_json::from_slice::<JoinRequest>(bytes) else { return };
+    let Ok(request) = serde_json::from_slice::<JoinRequest>(bytes) else { return };
     if let Ok(token) = request.token.parse::<JoinToken>() {
         assert_eq!(token.to_string(), request.token.trim(), "a token is printed as it was given");
     }

@@ -63,7 +63,7 @@ impl Agents {
             }
         };
         let line = tokio::time::timeout(REPLY_TIMEOUT, read).await.map_err(|_| NoReply::Timeout)??;
-        match drover_json::from_slice(&line).map_err(|_| NoReply::Malformed)? {
+        match serde_json::from_slice(&line).map_err(|_| NoReply::Malformed)? {
             NodeReply::Failed { reason } => Err(NoReply::Failed(reason)),
             reply => Ok(reply),
         }

@@ -46,7 +46,7 @@ impl Agents {
         let leadership = consensus.leadership().borrow().clone();
         if !leadership.is_me {
             let leader = leadership.leader.map(|leader| leader.address);
-            let body = drover_json::to_vec(&NotLeader { leader });
+            let body = drover_core::json::to_vec(&NotLeader { leader });
             let mut response = Response::new(client::full(body));
             *response.status_mut() = StatusCode::MISDIRECTED_REQUEST;
             return response;
@@ -432,7 +432,7 @@ impl Session {
     }
 
     async fn handle_message(&mut self, line: &[u8]) -> Result<(), CloseReason> {
-        let message: AgentMessage = drover_json::from_slice(line).map_err(CloseReason::Malformed)?;
+        let message: AgentMessage = serde_json::from_slice(line).map_err(CloseReason::Malformed)?;
         // A complete Hello only updates the time of last contact once the agent was accepted, see below.
         if !matches!(message, AgentMessage::Hello { .. }) {
             self.agents.record_contact(self.logic.agent(), self.number);

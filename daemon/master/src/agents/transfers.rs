@@ -207,7 +207,7 @@ impl Side {
         loop {
             if let Some(end) = self.unread.iter().position(|byte| *byte == b'\n') {
                 self.reported_at = Instant::now();
-                return match drover_json::from_slice(&self.unread.split_to(end + 1)) {
+                return match serde_json::from_slice(&self.unread.split_to(end + 1)) {
                     Ok(TransferReport::Interrupted { reason }) => Err(TransferError::Interrupted(self.sentence(&reason))),
                     Ok(TransferReport::Failed { reason }) => Err(TransferError::Failed(self.sentence(&reason))),
                     Ok(report) => Ok(report),

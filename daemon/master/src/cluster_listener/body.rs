@@ -33,6 +33,6 @@ pub(super) async fn read<T: DeserializeOwned>(request: Request<Incoming>) -> Res
 }
 
 pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ProblemResponse> {
-    drover_json::from_slice(body)
+    serde_json::from_slice(body)
         .map_err(|error| ProblemResponse::bad_request("the request is invalid").because(error.to_string()))
 }

@@ -41,7 +41,7 @@ impl Webhooks {
     pub(super) async fn post(&self, url: &Url, format: Format, message: &Notification) -> Outcome {
         let request = self.client().await?.post(url.clone()).header("Idempotency-Key", header_text(&message.id));
         let request = match format {
-            Format::Json => request.header(CONTENT_TYPE, "application/json").body(drover_json::to_vec(message)),
+            Format::Json => request.header(CONTENT_TYPE, "application/json").body(drover_core::json::to_vec(message)),
             Format::Slack => {
                 let body = serde_json::json!({ "text": message.text, "unfurl_links": false, "unfurl_media": false });
                 request.header(CONTENT_TYPE, "application/json").body(body.to_string())

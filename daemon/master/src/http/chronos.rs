@@ -157,7 +157,7 @@ impl Definition {
         if self.document["command"].as_str() != Some(api::command(&entry.job).0) {
             return false;
         }
-        let current = drover_json::to_value(&api::job(entry, version));
+        let current = drover_core::json::to_value(&api::job(entry, version));
         (self.kind == Kind::Scheduled) == matches!(entry.job.trigger, Trigger::Schedule(_))
             && changed_fields(&current, &self.document).iter().all(|field| field.path == "/disabled")
     }

@@ -243,7 +243,7 @@ impl EventStream {
     }
 
     fn encode(&self, event_type: &'static str, data: &impl Serialize) -> EncodedEvent {
-        let text = drover_json::to_string(data);
+        let text = drover_core::json::to_string(data);
         let text = if self.sees_environments { text } else { without_outputs(text) };
         (event_type, frame_text(event_type, &text).into())
     }

@@ -193,7 +193,7 @@ async fn connect(api: &Api, caller: &Caller, task: TaskId, head: &Parts, input: 
         ControlFlow::Break(response) if response.status() == StatusCode::OK => return Ok(response.into_body()),
         ControlFlow::Break(response) => {
             let body = response.into_body().collect().await.map_err(|_| LOST.to_owned())?;
-            drover_json::from_slice::<Problem>(&body.to_bytes()).map_err(|_| LOST.to_owned())?
+            serde_json::from_slice::<Problem>(&body.to_bytes()).map_err(|_| LOST.to_owned())?
         }
     };
     let parts = [Some(problem.error), problem.because, problem.remedy.map(|remedy| format!("try: {remedy}"))];

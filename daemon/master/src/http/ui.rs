@@ -99,8 +99,8 @@ impl WebUi {
     fn new(files: BTreeMap<String, Bytes>) -> Self {
         let mut hash = Sha256::default();
         for (name, content) in &files {
-            hash.update(format!("{name}\n{}\n", content.len()).as_bytes());
-            hash.update(content);
+            write!(hash, "{name}\n{}\n", content.len()).expect("writing to a hash succeeds");
+            hash.write_all(content).expect("writing to a hash succeeds");
         }
         let mut digest = hash.hex();
         digest.truncate(16);

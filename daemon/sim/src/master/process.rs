@@ -116,7 +116,7 @@ impl World {
                     self.check(verdict);
                 }
                 Step::TakeSnapshot(builder) => {
-                    let bytes = drover_json::to_vec(&proc.state);
+                    let bytes = drover_core::json::to_vec(&proc.state);
                     builder.send(Snapshot { index: proc.applied, version: proc.state.version.0, bytes }).ok();
                     self.coverage.snapshots += 1;
                 }

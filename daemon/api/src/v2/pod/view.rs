@@ -18,7 +18,7 @@ pub fn view(app: &App) -> Option<Value> {
             }
         }
     }
-    let of_app = drover_json::to_value(&AppView::definition(app, &Embed::default()));
+    let of_app = drover_core::json::to_value(&AppView::definition(app, &Embed::default()));
     let copy = |names: &[&str], to: &mut Value| {
         names.iter().filter_map(|name| Some((name, of_app.get(name)?))).for_each(|(name, value)| to[name] = value.clone());
     };

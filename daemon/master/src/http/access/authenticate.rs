@@ -51,7 +51,7 @@ impl Api {
             _ => return Err(Rejection::NoLeader),
         }
         let body = response.into_body().collect().await.map_err(|_| Rejection::NoLeader)?;
-        let who: WhoAmI = drover_json::from_slice(&body.to_bytes()).map_err(|_| Rejection::NoLeader)?;
+        let who: WhoAmI = serde_json::from_slice(&body.to_bytes()).map_err(|_| Rejection::NoLeader)?;
         let path = who.path.and_then(|path| GroupId::parse(&path).ok());
         let resource_roles = who.resource_roles.into_iter().map(Role::new).collect();
         let grant = grant_for(who.role, path, resource_roles, who.exec).ok_or(Rejection::NoLeader)?;

@@ -116,7 +116,7 @@ async fn redeem(api: &Arc<Api>, link: String) -> Result<String, Response<Body>> 
     // The link itself is the credential.
     let caller = Caller { name: String::new(), grant: Grant::Viewer, auth_method: AuthMethod::Anonymous };
     let (head, ()) = Request::post(RedeemLink::at().as_str()).body(()).expect("a constant path makes a request").into_parts();
-    let body = drover_json::to_vec(&LinkUse { link: link.clone() });
+    let body = drover_core::json::to_vec(&LinkUse { link: link.clone() });
     let Some(response) =
         api.forwarder.forward(&caller, RedeemLink::ID.route(), &head, &body.into(), Dialect::Drover, false).await
     else {

@@ -31,7 +31,7 @@ pub(super) fn show(api: &Api, name: &str) -> Result<NotifierDetail, ProblemRespo
         Ok(NotifierDetail {
             api_version: ApiVersion,
             notifier: item(api, state, notifier),
-            definition: drover_json::to_value(&NotifierDefinition::from(notifier)),
+            definition: drover_core::json::to_value(&NotifierDefinition::from(notifier)),
             notices: waiting[waiting.len().saturating_sub(NOTICES_SHOWN)..].iter().map(shown).collect_vec(),
         })
     })

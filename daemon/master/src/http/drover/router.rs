@@ -283,6 +283,6 @@ pub(in crate::http) fn decide_on(
     };
     match result {
         Ok(commands) => (StatusCode::OK, Vec::new(), commands),
-        Err(ProblemResponse { status, problem }) => (status, drover_json::to_vec(&problem), Vec::new()),
+        Err(ProblemResponse { status, problem }) => (status, drover_core::json::to_vec(&problem), Vec::new()),
     }
 }

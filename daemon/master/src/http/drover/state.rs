@@ -8,6 +8,7 @@ use drover_pki::Sha256;
 use drover_pki::client::Body;
 use hyper::Response;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
+use std::io::{BufWriter, Write};
 use std::sync::Arc;
 
 /// `GET /state`: the digest of the state, so that masters can be compared. Hashing a large state keeps a core busy for seconds, so it is done
@@ -22,7 +23,10 @@ pub(super) async fn digest(api: &Arc<Api>) -> HeldState {
         }
         let (applied, state) = consensus.copy();
         let mut hash = Sha256::default();
-        drover_json::in_pieces(&state, &mut |piece| hash.update(piece));
+        let mut writer = BufWriter::new(&mut hash);
+        serde_json::to_writer(&mut writer, &state).expect("the state is plain data");
+        writer.flush().expect("writing to a hash succeeds");
+        drop(writer);
         cached.insert((applied, hash.hex())).clone()
     };
     let (applied, digest) = tasks::blocking(hash).await.expect("hashing does not panic");

@@ -20,7 +20,7 @@ pub trait Encode: Serialize {
     fn to_bytes(&self, encoding: Encoding) -> Vec<u8> {
         let mut bytes = Vec::new();
         match encoding {
-            Encoding::Json => drover_json::append(&mut bytes, self),
+            Encoding::Json => serde_json::to_writer(&mut bytes, self).expect("plain data can be encoded"),
             Encoding::Protobuf => self.write_fields(&mut bytes),
         }
         bytes

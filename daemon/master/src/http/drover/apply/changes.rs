@@ -131,5 +131,5 @@ pub(in crate::http::drover) fn without_unchanged(mut applied: Applied) -> Applie
 }
 
 fn to_json(definition: &impl Serialize) -> Value {
-    drover_json::to_value(&definition)
+    drover_core::json::to_value(&definition)
 }

@@ -173,7 +173,7 @@ fn take_lines(buffer: &mut BytesMut, host: &str) -> Vec<LogLine> {
     let Some(end) = buffer.iter().rposition(|byte| *byte == b'\n') else { return Vec::new() };
     let complete = buffer.split_to(end + 1);
     let lines = complete[..end].split(|byte| *byte == b'\n');
-    lines.map(|line| drover_json::from_slice(line).unwrap_or_else(|error| invalid_line(host, &error))).collect_vec()
+    lines.map(|line| serde_json::from_slice(line).unwrap_or_else(|error| invalid_line(host, &error))).collect_vec()
 }
 
 fn invalid_line(host: &str, error: &serde_json::Error) -> LogLine {
