@@ -1,78 +1,32 @@
 //! An ordered map that can be copied in constant time, because copies share unchanged parts. Readers, decisions and snapshots
 //! use their own copy while the state changes.
 
-mod key;
-mod set;
-
-pub(crate) use key::keys;
-pub use key::{Boxed, Key, KeyForm};
-pub(crate) use set::Set;
-
 use imbl::ordmap::{self, DiffItem, OrdMap};
 use imbl::shared_ptr::DefaultSharedPtr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use std::any::Any;
 use std::borrow::Borrow;
 use std::fmt;
-use std::marker::PhantomData;
 use std::ops::{Index, RangeBounds};
 use std::sync::Arc;
 
 /// The map. Serialized like a `BTreeMap`.
-pub struct Table<K: Key, V>(Tree<K::Stored>, PhantomData<V>);
+pub struct Table<K, V>(OrdMap<K, Arc<V>>);
 
-type Tree<S> = OrdMap<S, Record>;
-type TreeRange<'a, S> = ordmap::RangedIter<'a, S, Record, DefaultSharedPtr>;
-type ToEntry<'a, K, V> = fn((&'a <K as Key>::Stored, &'a Record)) -> (&'a K, &'a V);
+type Entry<'a, K, V> = (&'a K, &'a V);
 
 /// Entries in the order of their keys.
-pub type Iter<'a, K, V> = std::iter::Map<ordmap::Iter<'a, <K as Key>::Stored, Record, DefaultSharedPtr>, ToEntry<'a, K, V>>;
+pub type Iter<'a, K, V> =
+    std::iter::Map<ordmap::Iter<'a, K, Arc<V>, DefaultSharedPtr>, fn((&'a K, &'a Arc<V>)) -> Entry<'a, K, V>>;
 
 /// Entries of a range of keys.
-pub type Range<'a, K, V> = std::iter::Map<TreeRange<'a, <K as Key>::Stored>, ToEntry<'a, K, V>>;
+pub type Range<'a, K, V> =
+    std::iter::Map<ordmap::RangedIter<'a, K, Arc<V>, DefaultSharedPtr>, fn((&'a K, &'a Arc<V>)) -> Entry<'a, K, V>>;
 
-/// A record of any type, so that the tree is not compiled again for each. It only equals its own copies.
-#[derive(Clone)]
-pub struct Record(Arc<dyn Any + Send + Sync>);
-
-const ONE_TYPE: &str = "the records of a table have one type";
-
-impl Record {
-    fn get<V: Any>(&self) -> &V {
-        self.0.downcast_ref().expect(ONE_TYPE)
-    }
-
-    /// Like [`Arc::make_mut`].
-    fn make_mut<V: Any + Send + Sync + Clone>(&mut self) -> &mut V {
-        if Arc::strong_count(&self.0) > 1 {
-            self.0 = Arc::new(self.get::<V>().clone());
-        }
-        Arc::get_mut(&mut self.0).expect("it is not shared").downcast_mut().expect(ONE_TYPE)
-    }
-
-    fn into_shared<V: Any + Send + Sync>(self) -> Arc<V> {
-        self.0.downcast().expect(ONE_TYPE)
-    }
+fn entry<'a, K, V>((key, record): (&'a K, &'a Arc<V>)) -> Entry<'a, K, V> {
+    (key, &**record)
 }
 
-impl PartialEq for Record {
-    fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
-    }
-}
-
-fn entry<'a, K: Key, V: Any>((key, record): (&'a K::Stored, &'a Record)) -> (&'a K, &'a V) {
-    (<K::Stored as KeyForm<K>>::key(key), record.get())
-}
-
-impl<K: Key, V: Any + Send + Sync> Table<K, V> {
-    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Option<(&K::Stored, &Record)>
-    where
-        K: Borrow<Q>,
-    {
-        <K::Stored as KeyForm<K>>::find(&self.0, key)
-    }
-
+impl<K: Ord, V> Table<K, V> {
     /// Number of entries.
     pub fn len(&self) -> usize {
         self.0.len()
@@ -88,7 +42,7 @@ impl<K: Key, V: Any + Send + Sync> Table<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.find(key).map(|(_, record)| record.get())
+        self.0.get(key).map(|record| &**record)
     }
 
     /// The entry of a key.
@@ -96,7 +50,7 @@ impl<K: Key, V: Any + Send + Sync> Table<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.find(key).map(entry::<K, V>)
+        self.0.get_key_value(key).map(entry)
     }
 
     /// A shared reference to the record of a key.
@@ -104,7 +58,7 @@ impl<K: Key, V: Any + Send + Sync> Table<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.find(key).map(|(_, record)| record.clone().into_shared())
+        self.0.get(key).cloned()
     }
 
     /// Whether the key has a record.
@@ -112,22 +66,27 @@ impl<K: Key, V: Any + Send + Sync> Table<K, V> {
     where
         K: Borrow<Q>,
     {
-        self.find(key).is_some()
+        self.0.contains_key(key)
     }
 
     /// The entry with the smallest key.
     pub fn first(&self) -> Option<(&K, &V)> {
-        self.0.get_min().map(|(key, record)| entry::<K, V>((key, record)))
+        self.0.get_min().map(|(key, record)| (key, &**record))
     }
 
     /// The entry with the largest key.
     pub fn last(&self) -> Option<(&K, &V)> {
-        self.0.get_max().map(|(key, record)| entry::<K, V>((key, record)))
+        self.0.get_max().map(|(key, record)| (key, &**record))
+    }
+
+    /// Whether one is a copy of the other, and neither was written since. Unlike `==`, it reads no record.
+    pub(crate) fn is_copy_of(&self, other: &Self) -> bool {
+        self.0.ptr_eq(&other.0)
     }
 
     /// All entries in the order of their keys.
     pub fn iter(&self) -> Iter<'_, K, V> {
-        self.0.iter().map(entry::<K, V> as fn(_) -> _)
+        self.0.iter().map(entry as fn(_) -> _)
     }
 
     /// All keys in order.
@@ -145,65 +104,54 @@ impl<K: Key, V: Any + Send + Sync> Table<K, V> {
     where
         K: Borrow<Q>,
     {
-        let found = <K::Stored as KeyForm<K>>::find_range(&self.0, (range.start_bound(), range.end_bound()));
-        found.map(entry::<K, V> as fn(_) -> _)
+        self.0.range(range).map(entry as fn(_) -> _)
     }
+}
 
-    /// Whether one is a copy of the other, and neither was written since. Unlike `==`, it reads no record.
-    pub(crate) fn is_copy_of(&self, other: &Self) -> bool {
-        self.0.ptr_eq(&other.0)
-    }
-
+impl<K: Ord, V: Eq> Table<K, V> {
     /// The differences to an older copy: key, old record, new record. If both come from the same table, the time depends on the
     /// number of differences and not on the size of the table.
     pub fn changes_since<'a>(
         &'a self,
         before: &'a Self,
-    ) -> impl Iterator<Item = (&'a K, Option<&'a V>, Option<&'a V>)> + use<'a, K, V>
-    where
-        V: Eq,
-    {
-        before.0.diff(&self.0).filter_map(|item| {
-            let (key, old, new) = match item {
-                DiffItem::Add(key, new) => (key, None, Some(new.get::<V>())),
-                DiffItem::Update { old: (_, old), new: (key, new) } => (key, Some(old.get::<V>()), Some(new.get::<V>())),
-                DiffItem::Remove(key, old) => (key, Some(old.get::<V>()), None),
-            };
-            (old != new).then_some((<K::Stored as KeyForm<K>>::key(key), old, new))
+    ) -> impl Iterator<Item = (&'a K, Option<&'a V>, Option<&'a V>)> + use<'a, K, V> {
+        // With `V: Eq`, an `Arc` compares its address first, so shared records are not read.
+        before.0.diff(&self.0).map(|item| match item {
+            DiffItem::Add(key, record) => (key, None, Some(&**record)),
+            DiffItem::Update { old: (_, old), new: (key, new) } => (key, Some(&**old), Some(&**new)),
+            DiffItem::Remove(key, record) => (key, Some(&**record), None),
         })
     }
+}
 
+impl<K: Ord + Clone, V: Clone> Table<K, V> {
     /// A mutable reference to the record of a key. Older copies of the table do not change.
     pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
-        V: Clone,
     {
         // `OrdMap::get_mut` copies nodes of the tree even if the key does not exist.
-        self.find(key)?;
-        self.get_known_mut(key)
+        self.0.contains_key(key).then(|| self.get_known_mut(key)).flatten()
     }
 
     /// Like [`Table::get_mut`], but faster if the key exists, and slower if it does not.
     pub fn get_known_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
-        V: Clone,
     {
-        <K::Stored as KeyForm<K>>::find_mut(&mut self.0, key).map(Record::make_mut)
+        self.0.get_mut(key).map(Arc::make_mut)
     }
 
     /// A mutable reference to the record of a key, which is inserted if it does not exist.
-    pub fn get_or_insert_with(&mut self, key: K, new: impl FnOnce() -> V) -> &mut V
-    where
-        V: Clone,
-    {
-        self.0.entry(<K::Stored as KeyForm<K>>::store(key)).or_insert_with(|| Record(Arc::new(new()))).make_mut()
+    pub fn get_or_insert_with(&mut self, key: K, new: impl FnOnce() -> V) -> &mut V {
+        Arc::make_mut(self.0.entry(key).or_insert_with(|| Arc::new(new())))
     }
+}
 
+impl<K: Ord + Clone, V> Table<K, V> {
     /// Inserts a record and returns the previous one.
     pub fn insert(&mut self, key: K, record: V) -> Option<Arc<V>> {
-        self.0.insert(<K::Stored as KeyForm<K>>::store(key), Record(Arc::new(record))).map(Record::into_shared)
+        self.0.insert(key, Arc::new(record))
     }
 
     /// Removes and returns a record.
@@ -211,14 +159,13 @@ impl<K: Key, V: Any + Send + Sync> Table<K, V> {
     where
         K: Borrow<Q>,
     {
-        let stored = self.find(key)?.0.clone();
-        self.0.remove::<K::Stored>(&stored).map(Record::into_shared)
+        self.0.contains_key(key).then(|| self.0.remove(key)).flatten()
     }
 
     /// Removes and returns the record with the smallest key.
     pub fn pop_first(&mut self) -> Option<Arc<V>> {
         let first = self.0.get_min()?.0.clone();
-        self.0.remove::<K::Stored>(&first).map(Record::into_shared)
+        self.0.remove(&first)
     }
 
     /// Removes all records.
@@ -227,33 +174,33 @@ impl<K: Key, V: Any + Send + Sync> Table<K, V> {
     }
 }
 
-impl<K: Key, V> Clone for Table<K, V> {
+impl<K, V> Clone for Table<K, V> {
     fn clone(&self) -> Self {
-        Self(self.0.clone(), PhantomData)
+        Self(self.0.clone())
     }
 }
 
-impl<K: Key, V> Default for Table<K, V> {
+impl<K, V> Default for Table<K, V> {
     fn default() -> Self {
-        Self(OrdMap::default(), PhantomData)
+        Self(OrdMap::default())
     }
 }
 
-impl<K: Key, V: Any + Send + Sync + PartialEq> PartialEq for Table<K, V> {
+impl<K: Ord, V: PartialEq> PartialEq for Table<K, V> {
     fn eq(&self, other: &Self) -> bool {
         self.is_copy_of(other) || (self.len() == other.len() && self.iter().eq(other.iter()))
     }
 }
 
-impl<K: Key, V: Any + Send + Sync + Eq> Eq for Table<K, V> {}
+impl<K: Ord, V: Eq> Eq for Table<K, V> {}
 
-impl<K: Key + fmt::Debug, V: Any + Send + Sync + fmt::Debug> fmt::Debug for Table<K, V> {
+impl<K: Ord + fmt::Debug, V: fmt::Debug> fmt::Debug for Table<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_map().entries(self.iter()).finish()
     }
 }
 
-impl<K: Key + Borrow<Q>, Q: Ord + ?Sized, V: Any + Send + Sync> Index<&Q> for Table<K, V> {
+impl<K: Ord + Borrow<Q>, Q: Ord + ?Sized, V> Index<&Q> for Table<K, V> {
     type Output = V;
 
     /// The record of an existing key.
@@ -265,7 +212,7 @@ impl<K: Key + Borrow<Q>, Q: Ord + ?Sized, V: Any + Send + Sync> Index<&Q> for Ta
     }
 }
 
-impl<'a, K: Key, V: Any + Send + Sync> IntoIterator for &'a Table<K, V> {
+impl<'a, K: Ord, V> IntoIterator for &'a Table<K, V> {
     type Item = (&'a K, &'a V);
     type IntoIter = Iter<'a, K, V>;
 
@@ -274,33 +221,29 @@ impl<'a, K: Key, V: Any + Send + Sync> IntoIterator for &'a Table<K, V> {
     }
 }
 
-impl<K: Key, V: Any + Send + Sync> FromIterator<(K, V)> for Table<K, V> {
+impl<K: Ord + Clone, V> FromIterator<(K, V)> for Table<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
-        let mut table = Self::default();
-        for (key, record) in entries {
-            table.insert(key, record);
-        }
-        table
+        Self(entries.into_iter().map(|(key, record)| (key, Arc::new(record))).collect())
     }
 }
 
-impl<K: Key, V: Any + Send + Sync, const N: usize> From<[(K, V); N]> for Table<K, V> {
+impl<K: Ord + Clone, V, const N: usize> From<[(K, V); N]> for Table<K, V> {
     fn from(entries: [(K, V); N]) -> Self {
         entries.into_iter().collect()
     }
 }
 
-impl<K: Key + Serialize, V: Any + Send + Sync + Serialize> Serialize for Table<K, V> {
+impl<K: Ord + Serialize, V: Serialize> Serialize for Table<K, V> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_map(self.iter())
     }
 }
 
-impl<'de, K: Key + Deserialize<'de>, V: Any + Send + Sync + Deserialize<'de>> Deserialize<'de> for Table<K, V> {
+impl<'de, K: Ord + Clone + Deserialize<'de>, V: Deserialize<'de>> Deserialize<'de> for Table<K, V> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Entries<K, V>(PhantomData<(K, V)>);
+        struct Entries<K, V>(std::marker::PhantomData<(K, V)>);
 
-        impl<'de, K: Key + Deserialize<'de>, V: Any + Send + Sync + Deserialize<'de>> serde::de::Visitor<'de> for Entries<K, V> {
+        impl<'de, K: Ord + Clone + Deserialize<'de>, V: Deserialize<'de>> serde::de::Visitor<'de> for Entries<K, V> {
             type Value = Table<K, V>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -308,15 +251,15 @@ impl<'de, K: Key + Deserialize<'de>, V: Any + Send + Sync + Deserialize<'de>> De
             }
 
             fn visit_map<A: serde::de::MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-                let mut table = Table::<K, V>::default();
+                let mut entries = OrdMap::new();
                 while let Some((key, record)) = map.next_entry()? {
-                    table.insert(key, record);
+                    entries.insert(key, Arc::new(record));
                 }
-                Ok(table)
+                Ok(Table(entries))
             }
         }
 
-        deserializer.deserialize_map(Entries::<K, V>(PhantomData))
+        deserializer.deserialize_map(Entries(std::marker::PhantomData))
     }
 }
 
@@ -326,20 +269,15 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeMap;
 
-    /// Names are stored in both forms, and found by their text in both.
     #[test]
     fn keys_are_found_by_what_they_borrow() {
-        fn check<K: Key + Borrow<str>>(key: fn(String) -> K) {
-            let mut table: Table<K, usize> = (100..200).map(|number| (key(number.to_string()), number)).collect();
-            let copy = table.clone();
-            *table.get_mut::<str>("150").unwrap() = 0;
-            assert_eq!(table.remove::<str>("151").as_deref(), Some(&151));
-            let bounds = (std::ops::Bound::Excluded("148"), std::ops::Bound::Included("152"));
-            assert_eq!(table.range::<str>(bounds).map(|(_, number)| *number).collect::<Vec<_>>(), [149, 0, 152]);
-            assert_eq!((copy.get::<str>("150"), copy.get::<str>("15")), (Some(&150), None));
-        }
-        check(crate::ids::TaskId::new);
-        check(crate::ids::Role::new);
+        let mut table: Table<String, usize> = (100..200_usize).map(|number| (number.to_string(), number)).collect();
+        let copy = table.clone();
+        *table.get_mut::<str>("150").unwrap() = 0;
+        assert_eq!(table.remove::<str>("151").as_deref(), Some(&151));
+        let bounds = (std::ops::Bound::Excluded("148"), std::ops::Bound::Included("152"));
+        assert_eq!(table.range::<str>(bounds).map(|(_, number)| *number).collect::<Vec<_>>(), [149, 0, 152]);
+        assert_eq!((copy.get::<str>("150"), copy.get::<str>("15")), (Some(&150), None));
     }
 
     proptest! {

@@ -3,17 +3,16 @@
 
 use super::changes::{Changes, WorkloadId};
 use crate::state::ClusterState;
-use crate::table::{Boxed, Set, Table, keys};
+use crate::table::Table;
 use crate::volume::VolumeOwner;
+use imbl::OrdSet;
 
 /// Owners and borrowers, in both directions. No list or set is empty.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Borrowers {
     owners: Table<WorkloadId, Vec<WorkloadId>>,
-    by_owner: Table<WorkloadId, Set<WorkloadId>>,
+    by_owner: Table<WorkloadId, OrdSet<WorkloadId>>,
 }
-
-keys!(Boxed: WorkloadId);
 
 impl Borrowers {
     /// Follows the changed definitions, and adds the borrowers of what has changed to `changes`.
@@ -55,7 +54,7 @@ impl Borrowers {
             }
         }
         for owner in &owners {
-            self.by_owner.get_or_insert_with(owner.clone(), Set::default).insert(borrower.clone());
+            self.by_owner.get_or_insert_with(owner.clone(), OrdSet::default).insert(borrower.clone());
         }
         if !owners.is_empty() {
             self.owners.insert(borrower.clone(), owners);

@@ -5,7 +5,6 @@ use crate::ids::{AgentId, AppId, Role, RunId, TaskId};
 use crate::job_policies::PoolId;
 use crate::resources::Scalars;
 use crate::state::ClusterState;
-use crate::table::keys;
 use crate::time::Timestamp;
 use itertools::Itertools;
 use std::collections::BTreeMap;
@@ -20,8 +19,6 @@ pub enum LaunchKey {
     /// A one-off task of an app.
     OneOff(AppId, TaskId),
 }
-
-keys!(Self: LaunchKey);
 
 /// The role to which the resources of an app's tasks are charged; `apps` if the app has the role `*`.
 pub fn role_of_app(app: &App) -> Role {

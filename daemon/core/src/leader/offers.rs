@@ -10,7 +10,7 @@
 use super::timers::Timers;
 use crate::ids::{AgentId, FrameworkId, OfferId, Role};
 use crate::resources::{Pool, Pools, Scalars};
-use crate::table::{Table, keys};
+use crate::table::Table;
 use itertools::Itertools;
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,8 +36,6 @@ pub struct Offer {
 
 /// A framework with one of its roles, and an agent.
 pub(super) type FilterKey = (FrameworkId, Role, AgentId);
-
-keys!(Self: FilterKey);
 
 /// Resources that a framework has declined. It is not offered resources that these contain.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -204,8 +204,8 @@ impl ClusterState {
         let is_draining = agent.drain().is_some();
         if is_draining != self.index.draining.contains(id) {
             match is_draining {
-                true => self.index.draining.insert(id.clone()),
-                false => self.index.draining.remove(id),
+                true => _ = self.index.draining.insert(id.clone()),
+                false => _ = self.index.draining.remove(id),
             }
             for task in &self.index.by_agent.get(id).cloned().unwrap_or_default() {
                 if let Some(task) = self.tasks.get(task) {

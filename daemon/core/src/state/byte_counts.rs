@@ -15,7 +15,7 @@ use crate::job::{Job, Run};
 use crate::json::json_bytes;
 use crate::reservation::Reservation;
 use crate::secret::SealedValue;
-use crate::table::{Key, Table};
+use crate::table::Table;
 use crate::task::{Task, Workload};
 use crate::task_options::TaskOptions;
 use imbl::OrdSet;
@@ -107,12 +107,12 @@ impl ByteCounts {
     }
 
     pub(super) fn define_app(&mut self, id: &AppId, definition: AppBytes) {
-        self.change_app(id, &mut |size| size.define_app(definition));
+        self.change_app(id, |size| size.define_app(definition));
     }
 
     /// The app has a new definition, which is also one of its versions.
     pub(super) fn define_version(&mut self, id: &AppId, app: &App, definition: AppBytes) {
-        self.change_app(id, &mut |size| {
+        self.change_app(id, |size| {
             size.define_app(definition);
             size.versions += definition.total;
         });
@@ -120,30 +120,30 @@ impl ByteCounts {
     }
 
     pub(super) fn remove_app(&mut self, id: &AppId) {
-        self.change_app(id, &mut |size| *size = size.without_definition());
+        self.change_app(id, |size| *size = size.without_definition());
     }
 
     pub(super) fn add_version(&mut self, id: &AppId, version: &App) {
-        self.change_app(id, &mut |size| size.versions += json_bytes(version));
+        self.change_app(id, |size| size.versions += json_bytes(version));
         self.count_version_files(version, 1);
     }
 
     pub(super) fn remove_version(&mut self, id: &AppId, version: &App) {
-        self.change_app(id, &mut |size| size.versions = size.versions.saturating_sub(json_bytes(version)));
+        self.change_app(id, |size| size.versions = size.versions.saturating_sub(json_bytes(version)));
         self.count_version_files(version, -1);
     }
 
     pub(super) fn define_job(&mut self, name: &JobName, definition: JobBytes) {
-        self.change_job(name, &mut |size| size.define_job(definition));
+        self.change_job(name, |size| size.define_job(definition));
     }
 
     /// Also removes its runs.
     pub(super) fn remove_job(&mut self, name: &JobName) {
-        self.change_job(name, &mut |size| *size = size.without_definition());
+        self.change_job(name, |size| *size = size.without_definition());
     }
 
     pub(super) fn start_run(&mut self, run: &Run) {
-        self.change_job(&run.job, &mut |size| {
+        self.change_job(&run.job, |size| {
             size.live += 1;
             size.runs += bytes_of_run(run);
         });
@@ -151,15 +151,15 @@ impl ByteCounts {
 
     /// The run moves to the history of its job.
     pub(super) fn end_run(&mut self, run: &Run) {
-        self.change_job(&run.job, &mut |size| size.live = size.live.saturating_sub(1));
+        self.change_job(&run.job, |size| size.live = size.live.saturating_sub(1));
     }
 
     pub(super) fn add_ended_run(&mut self, job: &JobName, run: &Run) {
-        self.change_job(job, &mut |size| size.runs += bytes_of_run(run));
+        self.change_job(job, |size| size.runs += bytes_of_run(run));
     }
 
     pub(super) fn remove_run(&mut self, job: &JobName, run: &Run) {
-        self.change_job(job, &mut |size| size.runs = size.runs.saturating_sub(bytes_of_run(run)));
+        self.change_job(job, |size| size.runs = size.runs.saturating_sub(bytes_of_run(run)));
     }
 
     pub(super) fn add_task(&mut self, task: &Task) {
@@ -242,22 +242,22 @@ impl ByteCounts {
     fn change_contents(&mut self, holder: &Holder, bytes: i64) {
         let add = |sum: &mut u64| *sum = sum.saturating_add_signed(bytes);
         match holder {
-            Holder::App(app) => self.change_app(app, &mut |size| add(&mut size.contents)),
-            Holder::Versions(app) => self.change_app(app, &mut |size| add(&mut size.old_contents)),
-            Holder::Job(job) => self.change_job(job, &mut |size| add(&mut size.contents)),
+            Holder::App(app) => self.change_app(app, |size| add(&mut size.contents)),
+            Holder::Versions(app) => self.change_app(app, |size| add(&mut size.old_contents)),
+            Holder::Job(job) => self.change_job(job, |size| add(&mut size.contents)),
             Holder::Frameworks => add(&mut self.frameworks),
         }
     }
 
     fn change_tasks(&mut self, task: &Task, change: impl Fn(u64) -> u64) {
         match &task.spec.workload {
-            Workload::App { app, .. } => self.change_app(app, &mut |size| size.tasks = change(size.tasks)),
-            Workload::Run { job, .. } => self.change_job(job, &mut |size| size.tasks = change(size.tasks)),
+            Workload::App { app, .. } => self.change_app(app, |size| size.tasks = change(size.tasks)),
+            Workload::Run { job, .. } => self.change_job(job, |size| size.tasks = change(size.tasks)),
             Workload::Framework { .. } => self.frameworks = change(self.frameworks),
         }
     }
 
-    fn change_app(&mut self, id: &AppId, change: &mut dyn FnMut(&mut Size)) {
+    fn change_app(&mut self, id: &AppId, change: impl FnOnce(&mut Size)) {
         let (before, after) = replace(&mut self.apps, id, change);
         self.apps_and_jobs = self.apps_and_jobs - before.total() + after.total();
         let (before, after) = (before.old_versions(), after.old_versions());
@@ -271,7 +271,7 @@ impl ByteCounts {
         }
     }
 
-    fn change_job(&mut self, name: &JobName, change: &mut dyn FnMut(&mut Size)) {
+    fn change_job(&mut self, name: &JobName, change: impl FnOnce(&mut Size)) {
         let (before, after) = replace(&mut self.jobs, name, change);
         self.apps_and_jobs = self.apps_and_jobs - before.total() + after.total();
     }
@@ -409,14 +409,14 @@ fn bytes_of_task(task: &Task) -> u64 {
 }
 
 /// Changes a size and returns it before and after. An empty size is removed.
-fn replace<K: Key>(sizes: &mut Table<K, Size>, key: &K, change: &mut dyn FnMut(&mut Size)) -> (Size, Size) {
-    let known = sizes.get_known_mut::<K>(key);
+fn replace<K: Ord + Clone>(sizes: &mut Table<K, Size>, key: &K, change: impl FnOnce(&mut Size)) -> (Size, Size) {
+    let known = sizes.get_known_mut(key);
     let before = known.as_deref().copied().unwrap_or_default();
     let mut after = before;
     change(&mut after);
     match known {
         Some(size) if after != Size::default() => *size = after,
-        _ if after == Size::default() => _ = sizes.remove::<K>(key),
+        _ if after == Size::default() => _ = sizes.remove(key),
         _ => _ = sizes.insert(key.clone(), after),
     }
     (before, after)

@@ -8,8 +8,9 @@ use crate::ids::{AgentId, Role};
 use crate::quota::unreserved_part;
 use crate::resource_sum::ResourceSum;
 use crate::resources::Scalars;
-use crate::table::{Set, Table};
+use crate::table::Table;
 use crate::task::Task;
+use imbl::OrdSet;
 use std::collections::BTreeMap;
 
 /// The consumption of all roles, as an index over agents and tasks.
@@ -20,7 +21,7 @@ pub(super) struct Consumption {
     /// What is reserved on each agent that counts. Agents without reservations have no entry.
     reserved: Table<AgentId, BTreeMap<Role, Scalars>>,
     /// The agents that do not count.
-    lost: Set<AgentId>,
+    lost: OrdSet<AgentId>,
 }
 
 impl Consumption {
@@ -68,8 +69,8 @@ impl Consumption {
             self.change(task.role(), |sum| if is_lost { sum.subtract(&part) } else { sum.add(&part) });
         }
         match is_lost {
-            true => self.lost.insert(id.clone()),
-            false => self.lost.remove(id),
+            true => _ = self.lost.insert(id.clone()),
+            false => _ = self.lost.remove(id),
         }
     }
 

@@ -1,7 +1,8 @@
 //! Who names each stored content, and whose size it counts for. A content counts once, for the first of its holders.
 
 use crate::ids::{AppId, ContentHash, JobName};
-use crate::table::{Boxed, Set, Table, keys};
+use crate::table::Table;
+use imbl::OrdSet;
 
 /// Something that keeps contents in the state. Versions are last, so a content only counts as removable if nothing else names it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,8 +17,6 @@ pub(super) enum Holder {
     Versions(AppId),
 }
 
-keys!(Boxed: Holder);
-
 /// The bytes of a content now count for another holder. `None`: for none.
 pub(super) struct Transfer {
     pub(super) bytes: u64,
@@ -30,7 +29,7 @@ pub(super) struct Transfer {
 pub(super) struct ContentCounts {
     uses: Table<ContentHash, Uses>,
     /// The contents without a holder. Empty between commands.
-    unnamed: Set<ContentHash>,
+    unnamed: OrdSet<ContentHash>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,8 +58,8 @@ impl ContentCounts {
         let to = first(holders);
         match (&from, &to) {
             _ if from == to => return None,
-            (None, _) => self.unnamed.remove(hash),
-            (_, None) => self.unnamed.insert(hash.clone()),
+            (None, _) => _ = self.unnamed.remove(hash),
+            (_, None) => _ = self.unnamed.insert(hash.clone()),
             (Some(_), Some(_)) => {}
         }
         Some(Transfer { bytes: *bytes, from, to })
@@ -68,7 +67,7 @@ impl ContentCounts {
 
     /// Removes and returns one of the contents without a holder.
     pub(super) fn take_unnamed(&mut self) -> Option<ContentHash> {
-        let hash = self.unnamed.first()?.clone();
+        let hash = self.unnamed.get_min()?.clone();
         self.unnamed.remove(&hash);
         self.uses.remove(&hash);
         Some(hash)

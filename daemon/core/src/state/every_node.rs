@@ -113,8 +113,8 @@ impl ClusterState {
     fn cover_node(&mut self, app: &AppId, id: &AgentId) {
         let Some(coverage) = self.index.coverage.get_mut(app) else { return };
         match self.agents.get(id).is_some_and(|agent| is_wanted(&coverage.constraints, agent)) {
-            true => coverage.nodes.insert(id.clone()),
-            false => coverage.nodes.remove(id),
+            true => _ = coverage.nodes.insert(id.clone()),
+            false => _ = coverage.nodes.remove(id),
         }
         self.update_open(app, id);
         self.count_nodes(app);
@@ -133,7 +133,11 @@ impl ClusterState {
         if is_open != coverage.open.contains(agent)
             && let Some(coverage) = self.index.coverage.get_mut(id)
         {
-            if is_open { coverage.open.insert(agent.clone()) } else { coverage.open.remove(agent) }
+            if is_open {
+                coverage.open.insert(agent.clone());
+            } else {
+                coverage.open.remove(agent);
+            }
         }
     }
 

@@ -36,7 +36,7 @@ impl ClusterState {
         agent: Option<&'b AgentId>,
     ) -> impl Iterator<Item = &'a Task> + use<'a, 'b> {
         let first = (framework.clone(), agent.cloned().unwrap_or_else(|| AgentId::new("")), TaskId::new(""));
-        let executors = self.index.executors.range(first..);
+        let executors = self.index.executors.range::<_, (FrameworkId, AgentId, TaskId)>(first..);
         let own = executors.take_while(move |(id, on, _)| id == framework && agent.is_none_or(|agent| agent == on));
         own.filter_map(|(_, _, task)| self.tasks.get(task))
     }
@@ -63,7 +63,7 @@ impl ClusterState {
         task: &'a FrameworkTaskId,
     ) -> impl Iterator<Item = (&'a TaskId, &'a StatusUpdates)> + use<'a> {
         let tasks = self.index.by_framework.get(framework).into_iter();
-        let tasks = tasks.flat_map(move |tasks| tasks.range((task.clone(), TaskId::new(""))..));
+        let tasks = tasks.flat_map(move |tasks| tasks.range::<_, (FrameworkTaskId, TaskId)>((task.clone(), TaskId::new(""))..));
         let tasks = tasks.take_while(move |(name, _)| name == task);
         tasks.filter_map(|(_, id)| Some((id, self.status_updates.get(id)?)))
     }

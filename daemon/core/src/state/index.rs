@@ -14,7 +14,7 @@ use crate::job::{Job, Run, RunState};
 use crate::job_policies::PoolId;
 use crate::principal::Principal;
 use crate::resources::Pools;
-use crate::table::{Boxed, Key, Set, Table, keys};
+use crate::table::Table;
 use crate::task::{Task, Workload};
 use crate::time::Timestamp;
 use crate::volume::{Volume, VolumeOwner};
@@ -26,17 +26,17 @@ use std::sync::{Arc, LazyLock};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Index {
     /// Tasks by agent.
-    pub(super) by_agent: TasksBy<AgentId>,
+    pub(super) by_agent: Groups<AgentId, TaskId>,
     /// Agents by their host name in lower case, reachable or not.
     pub(super) by_host: Groups<String, AgentId>,
     /// The free resources of each reachable agent.
     pub(super) free: OrdMap<AgentId, Arc<Pools>>,
     /// Tasks by app, for all its versions.
-    pub(super) by_app: TasksBy<AppId>,
+    pub(super) by_app: Groups<AppId, TaskId>,
     /// Active instances by app, without those on draining agents and those that are moved.
     active: Table<AppId, ActiveInstances>,
     /// Tasks by job.
-    pub(super) by_job: TasksBy<JobName>,
+    pub(super) by_job: Groups<JobName, TaskId>,
     /// Tasks by each volume that they mount.
     pub(super) by_volume: Groups<VolumeId, TaskId>,
     /// Tasks with volumes of their own, by the number of their instance.
@@ -46,9 +46,9 @@ pub(super) struct Index {
     /// Tasks with [`StatusUpdates`] by framework, with the framework's own ids.
     pub(super) by_framework: Groups<FrameworkId, (FrameworkTaskId, TaskId)>,
     /// The executors of frameworks, with their agents.
-    pub(super) executors: Set<(FrameworkId, AgentId, TaskId)>,
+    pub(super) executors: OrdSet<(FrameworkId, AgentId, TaskId)>,
     /// Agents whose tasks are moved to other agents. Usually there are none.
-    pub(super) draining: Set<AgentId>,
+    pub(super) draining: OrdSet<AgentId>,
     /// The deployment that has locked an app.
     pub(super) locked_by: Table<AppId, DeploymentId>,
     /// Jobs by each of their parents, which need not exist.
@@ -56,11 +56,11 @@ pub(super) struct Index {
     /// The runs in each pool.
     pub(super) pools: Groups<PoolId, RunId>,
     /// The jobs with `everyNode`.
-    pub(super) on_every_node: Set<JobName>,
+    pub(super) on_every_node: OrdSet<JobName>,
     /// The apps with `everyNode`.
     pub(super) coverage: Table<AppId, Coverage>,
     /// The secrets of tasks, with their versions.
-    pub(super) secret_uses: Set<(SecretName, u64, TaskId)>,
+    pub(super) secret_uses: OrdSet<(SecretName, u64, TaskId)>,
     /// Principals by the hash of their token.
     pub(super) by_token: Table<String, PrincipalName>,
     /// Principals by the time when their token expires.
@@ -80,32 +80,23 @@ pub(super) struct Index {
 pub(super) struct Coverage {
     pub(super) constraints: Arc<[CompiledConstraint]>,
     /// Those that get an instance.
-    pub(super) nodes: Set<AgentId>,
+    pub(super) nodes: OrdSet<AgentId>,
     /// Those that need a decision.
-    pub(super) open: Set<AgentId>,
+    pub(super) open: OrdSet<AgentId>,
 }
 
 /// Non-empty sets of values by key.
-pub(super) type Groups<K, V> = Table<K, Set<V>>;
-
-/// The same for the groups that have every task. Their sets need no allocation for each.
-pub(super) type TasksBy<K> = Table<K, OrdSet<TaskId>>;
-
-keys!(Boxed: PoolId, VolumeOwner, (VolumeOwner, u32), (u32, String), (Timestamp, String), (Timestamp, PrincipalName));
-keys!(Boxed: (FrameworkTaskId, TaskId), (FrameworkId, AgentId, TaskId), (SecretName, u64, TaskId));
+pub(super) type Groups<K, V> = Table<K, OrdSet<V>>;
 
 /// The ids of instances with their agents, by [version](Instance::version). No set is empty.
 type ActiveInstances = LiteMap<Option<Timestamp>, OrdSet<(AgentId, TaskId)>>;
 
 /// Names in the order of a time.
-pub(super) type ByTime<K> = Set<(Timestamp, K)>;
+pub(super) type ByTime<K> = OrdSet<(Timestamp, K)>;
 
 /// Removes and returns the first name if its time satisfies `is_over`.
-pub(super) fn take_first<K>(names: &mut ByTime<K>, is_over: impl Fn(Timestamp) -> bool) -> Option<K>
-where
-    (Timestamp, K): Key,
-{
-    let first = <(Timestamp, K)>::clone(names.first().filter(|(at, _)| is_over(*at))?);
+pub(super) fn take_first<K: Ord + Clone>(names: &mut ByTime<K>, is_over: impl Fn(Timestamp) -> bool) -> Option<K> {
+    let first = names.get_min().filter(|(at, _)| is_over(*at))?.clone();
     names.remove(&first);
     Some(first.1)
 }
@@ -136,16 +127,16 @@ impl Index {
         for secret in task.spec.options.secrets() {
             self.secret_uses.insert((secret.name.clone(), secret.version, task.id.clone()));
         }
-        put_task(&mut self.by_agent, &task.agent, &task.id);
+        put(&mut self.by_agent, &task.agent, &task.id);
         task.spec.volume_ids().for_each(|volume| put(&mut self.by_volume, volume, &task.id));
         number_of(task).iter().for_each(|number| put(&mut self.by_number, number, &task.id));
         match &task.spec.workload {
             Workload::App { .. } if task.spec.options.one_off.is_some() => {}
             Workload::App { app, .. } => {
-                put_task(&mut self.by_app, app, &task.id);
+                put(&mut self.by_app, app, &task.id);
                 self.update_active(task);
             }
-            Workload::Run { job, .. } => put_task(&mut self.by_job, job, &task.id),
+            Workload::Run { job, .. } => put(&mut self.by_job, job, &task.id),
             Workload::Framework { framework, .. } if task.spec.is_executor() => {
                 self.executors.insert((framework.clone(), task.agent.clone(), task.id.clone()));
             }
@@ -182,16 +173,16 @@ impl Index {
         for secret in task.spec.options.secrets() {
             self.secret_uses.remove(&(secret.name.clone(), secret.version, task.id.clone()));
         }
-        take_task(&mut self.by_agent, &task.agent, &task.id);
+        take(&mut self.by_agent, &task.agent, &task.id);
         task.spec.volume_ids().for_each(|volume| take(&mut self.by_volume, volume, &task.id));
         number_of(task).iter().for_each(|number| take(&mut self.by_number, number, &task.id));
         match &task.spec.workload {
             Workload::App { .. } if task.spec.options.one_off.is_some() => {}
             Workload::App { app, .. } => {
-                take_task(&mut self.by_app, app, &task.id);
+                take(&mut self.by_app, app, &task.id);
                 self.remove_active(app, Instance::of(task));
             }
-            Workload::Run { job, .. } => take_task(&mut self.by_job, job, &task.id),
+            Workload::Run { job, .. } => take(&mut self.by_job, job, &task.id),
             Workload::Framework { framework, .. } if task.spec.is_executor() => {
                 self.executors.remove(&(framework.clone(), task.agent.clone(), task.id.clone()));
             }
@@ -289,29 +280,14 @@ fn number_of(task: &Task) -> Option<(VolumeOwner, u32)> {
     Some((VolumeOwner::of_task(&task.spec)?, number))
 }
 
-pub(super) fn put<K: Key, V: Key>(groups: &mut Groups<K, V>, key: &K, value: &V) {
-    groups.get_or_insert_with(key.clone(), Set::default).insert(value.clone());
+pub(super) fn put<K: Ord + Clone, V: Ord + Clone>(groups: &mut Groups<K, V>, key: &K, value: &V) {
+    groups.get_or_insert_with(key.clone(), OrdSet::default).insert(value.clone());
 }
 
-pub(super) fn take<K: Key, V: Key>(groups: &mut Groups<K, V>, key: &K, value: &V) {
-    let Some(group) = groups.get_known_mut::<K>(key) else { return };
+pub(super) fn take<K: Ord + Clone, V: Ord + Clone>(groups: &mut Groups<K, V>, key: &K, value: &V) {
+    let Some(group) = groups.get_known_mut(key) else { return };
     group.remove(value);
     if group.is_empty() {
-        groups.remove::<K>(key);
-    }
-}
-
-fn put_task<K: Key>(groups: &mut TasksBy<K>, key: &K, id: &TaskId) {
-    match groups.get_known_mut::<K>(key) {
-        Some(ids) => _ = ids.insert(id.clone()),
-        None => _ = groups.insert(key.clone(), OrdSet::unit(id.clone())),
-    }
-}
-
-fn take_task<K: Key>(groups: &mut TasksBy<K>, key: &K, id: &TaskId) {
-    let Some(ids) = groups.get_known_mut::<K>(key) else { return };
-    ids.remove(id);
-    if ids.is_empty() {
-        groups.remove::<K>(key);
+        groups.remove(key);
     }
 }

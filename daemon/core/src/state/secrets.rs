@@ -137,7 +137,7 @@ impl ClusterState {
 
     /// The version of a secret in each task that has `first` or a later one, in ascending order.
     fn versions_in_tasks<'a>(&'a self, name: &'a SecretName, first: u64) -> impl Iterator<Item = u64> {
-        let uses = self.index.secret_uses.range((name.clone(), first, TaskId::new(""))..);
+        let uses = self.index.secret_uses.range::<_, (SecretName, u64, TaskId)>((name.clone(), first, TaskId::new(""))..);
         uses.take_while(move |(used, ..)| used == name).map(|(_, version, _)| *version)
     }
 }

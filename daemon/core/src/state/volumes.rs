@@ -31,7 +31,7 @@ impl ClusterState {
 
     /// The task that has the number of an instance. There is at most one.
     pub fn task_of_instance(&self, owner: &VolumeOwner, instance: u32) -> Option<&Task> {
-        self.tasks.get(self.index.by_number.get(&(owner.clone(), instance))?.first()?)
+        self.tasks.get(self.index.by_number.get(&(owner.clone(), instance))?.get_min()?)
     }
 
     /// The `volumes` of the current definition of an app or a job; empty if there is none.
