@@ -4,7 +4,6 @@
 //! node, or else that of the default route. A node that loses its network keeps its address. A node that never had a network uses 127.0.0.1, so
 //! only the node itself reaches its tasks.
 
-use crate::background;
 use drover_core::services::ServicesRevision;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::Duration;
@@ -51,7 +50,7 @@ pub(crate) async fn follow(
         masters.iter().chain(&node).chain(&DEFAULT_ROUTE_TARGETS).find_map(|remote| source(*remote))
     };
     let (sender, address) = watch::channel(find(&remotes).unwrap_or(Ipv4Addr::LOCALHOST.into()));
-    background::spawn(async move {
+    tokio::spawn(async move {
         loop {
             let has_learned = tokio::select! {
                 () = shutdown.cancelled() => return,

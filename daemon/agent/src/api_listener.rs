@@ -9,7 +9,6 @@
 //!
 //! A connection is closed soon after the leader has changed. So a framework notices that it has to subscribe again.
 
-use crate::background;
 use crate::config::ApiListen;
 use crate::listening::{Responder, accept, serve};
 use crate::streams::StreamOpener;
@@ -85,7 +84,7 @@ pub(crate) async fn run(listener: TcpListener, leaders: StreamOpener, shutdown: 
     while let Some(client) = shutdown.run_until_cancelled(accept(&listener)).await {
         let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
         let (leaders, shutdown) = (leaders.clone(), shutdown.clone());
-        background::spawn(async move {
+        tokio::spawn(async move {
             shutdown.run_until_cancelled(forward(client, &leaders)).await;
             drop(permit);
         });

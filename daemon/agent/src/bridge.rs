@@ -6,7 +6,6 @@
 //!  a connection whose unit has stopped ─▶ droverd-bridge-collect.service: `droverd image disconnect`
 //! ```
 
-use crate::background;
 use crate::programs;
 use drover_core::unit::{PropertyValue, container_directory, exec};
 use drover_pki::client::error_chain;
@@ -123,9 +122,9 @@ impl Collector {
     pub(crate) fn collect_if_due(&self, systemd: &Systemd) {
         let Some(mut due) = Arc::clone(&self.due).try_lock_owned().ok().filter(|due| **due <= Instant::now()) else { return };
         let (properties, systemd) = (Arc::clone(&self.properties), systemd.clone());
-        background::spawn(async move {
+        tokio::spawn(async move {
             let mut delay = INTERVAL;
-            if background::block_in_place(|| of_stopped_containers(Path::new(CONNECTIONS)).next().is_some()) {
+            if tokio::task::block_in_place(|| of_stopped_containers(Path::new(CONNECTIONS)).next().is_some()) {
                 match systemd.run(UNIT, &properties).await {
                     Ok(RunResult::Succeeded | RunResult::Cancelled(_) | RunResult::Exists) => {}
                     Ok(RunResult::Failed(_)) => {

@@ -3,7 +3,6 @@
 //!
 //! Each file starts with a line that has its host name and its version.
 
-use crate::background;
 use crate::streams::StreamOpener;
 use drover_api::agent::CERTIFICATE_PATH;
 use drover_core::certificate::CHAIN_BYTES_MAX;
@@ -42,7 +41,7 @@ pub(crate) fn start(
 ) {
     let directory = certificates_directory(data_dir);
     match services {
-        Some(services) => drop(background::spawn(async move {
+        Some(services) => drop(tokio::spawn(async move {
             stop.run_until_cancelled(follow(Store::open(directory), services, streams)).await;
         })),
         None => {
@@ -129,7 +128,10 @@ impl Store {
             let written = match fetch(host.clone()).await {
                 Ok(pem) => {
                     let (path, content) = (self.path(&host), [format!("{host} {version}\n").into_bytes(), pem].concat());
-                    background::blocking(move || write(&path, &content)).await.flatten().map_err(|error| error.to_string())
+                    tokio::task::spawn_blocking(move || write(&path, &content))
+                        .await
+                        .unwrap_or_else(|panic| Err(panic.into()))
+                        .map_err(|error| error.to_string())
                 }
                 Err(error) => Err(error),
             };

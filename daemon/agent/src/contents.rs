@@ -3,7 +3,6 @@
 
 mod covers;
 
-use crate::background;
 use crate::streams::StreamOpener;
 use drover_api::agent::{CONTENTS_PATH, contents_of, split_contents};
 use drover_core::file::{FILE_BYTES_MAX, FileContent};
@@ -90,7 +89,7 @@ impl Contents {
                         Some(all) => store(&spec, &plan, &wanted.iter().zip(all).collect_vec()),
                         None => Err("the leader's response is invalid".to_owned()),
                     };
-                    return background::block_in_place(write).map_or_else(FetchOutcome::Failed, |()| FetchOutcome::Present);
+                    return tokio::task::block_in_place(write).map_or_else(FetchOutcome::Failed, |()| FetchOutcome::Present);
                 }
                 StatusCode::FAILED_DEPENDENCY if attempts < KEY_ATTEMPTS => {
                     drop(permit);

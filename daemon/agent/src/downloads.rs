@@ -5,7 +5,6 @@
 //!  /var/lib/drover/downloads/<hash of owner, address and checksum>/     a state directory of the units that name this download
 //! ```
 
-use crate::background;
 use crate::programs;
 use crate::store::{FetchLimits, run};
 use drover_core::download::{Download, Source};
@@ -108,7 +107,7 @@ impl Downloads {
         let _permits = self.0.limits.acquire(&plan.workload_slice).await;
         let in_cache = |download: &Download| Some(format!("{CACHE}/{}", cache_name(&plan.owner, download)?));
         let cached = plan.downloads.iter().map(in_cache).collect_vec();
-        let order = match background::block_in_place(|| self.order(&plan, &cached)) {
+        let order = match tokio::task::block_in_place(|| self.order(&plan, &cached)) {
             Ok(order) => order,
             Err(why) => return FetchOutcome::Failed(why),
         };
@@ -150,7 +149,7 @@ impl Downloads {
             units.insert(download_unit_name(id));
         }
         let (downloads, systemd) = (self.clone(), systemd.clone());
-        background::spawn(async move {
+        tokio::spawn(async move {
             if let Err(error) = downloads.trim(&units, &needed, &systemd).await {
                 warn!("cannot remove old downloads, trying again later: {}", error_chain(&error));
             }
@@ -171,7 +170,7 @@ impl Downloads {
                 systemd.stop(&unit.name).await?;
             }
         }
-        let entries = background::block_in_place(|| entries(Path::new(&self.0.state_root)));
+        let entries = tokio::task::block_in_place(|| entries(Path::new(&self.0.state_root)));
         let (names, is_enough) = surplus(entries, needed, self.0.config.max_cache_bytes);
         if !names.is_empty() {
             let directories = names.iter().map(|name| format!("{CACHE}/{name}")).collect_vec();

@@ -10,7 +10,6 @@
 //!  clock ─▶ Tick ──────────────────┘
 //! ```
 
-use crate::background;
 use crate::clock::{now, sleep_until};
 use crate::config::AgentConfig;
 use crate::contents::Contents;
@@ -500,7 +499,7 @@ impl Driver {
         let now = since_boot();
         // Reads a few cgroup files per task, for which the kernel sums up its counters.
         let ledger = self.state.ledger();
-        background::block_in_place(|| self.usage.measure(self.state.units(), ledger, now));
+        tokio::task::block_in_place(|| self.usage.measure(self.state.units(), ledger, now));
         if self.state.has_leader()
             && self.usage.is_report_due(now)
             && let Ok(permit) = self.session.to_leader.try_reserve()
@@ -581,7 +580,7 @@ impl Driver {
         let (ledger, logs) = (&mut self.ledger, &mut self.logs);
         let write = |records: &[Record], after: &Ledger| {
             // Blocks this thread for a few milliseconds; Tokio moves the other work of this thread to another one.
-            background::block_in_place(|| ledger.append(records, after))?;
+            tokio::task::block_in_place(|| ledger.append(records, after))?;
             records.iter().for_each(log_record);
             if records.iter().any(|record| matches!(record, Record::Status(status) if status.state.is_terminal())) {
                 logs.task_terminated();

@@ -10,7 +10,6 @@
 
 mod plan;
 
-use crate::background;
 use crate::companion::Companion;
 use crate::config::AgentConfig;
 use crate::prober::output::Output;
@@ -75,7 +74,7 @@ impl Execs {
     /// Uses this connection for all further streams. Those of the last connection, or of the last agent, have stopped with it.
     pub(crate) fn use_connection(&mut self, systemd: Systemd) {
         let (connection, slice) = (systemd.clone(), self.facts.task_slice.clone());
-        background::spawn(async move {
+        tokio::spawn(async move {
             if let Err(error) = stop_leftovers(&connection, &slice).await {
                 warn!("cannot stop the units of earlier streams into tasks: {}", error_chain(&error));
             }
@@ -106,7 +105,7 @@ impl Execs {
             Err(reason) => info!(task_id = %task, by, "rejected {verb} in {task} for {by}: {reason}"),
         }
         let opener = self.opener.clone();
-        background::spawn(async move {
+        tokio::spawn(async move {
             let Some((leader, mut connection)) = opener.leader().await else {
                 return unit.iter().for_each(|unit| unit.stopped.cancel());
             };

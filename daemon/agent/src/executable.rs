@@ -3,7 +3,6 @@
 //!
 //! Only what is certain is reported: a task is not started after it.
 
-use crate::background;
 use drover_core::task::{Program, TaskSpec};
 use drover_core::unit::StartError;
 use itertools::Itertools;
@@ -69,7 +68,7 @@ pub(crate) async fn check(spec: Arc<TaskSpec>) -> Result<(), StartError> {
         let path = spec.env.get("PATH").unwrap_or(SYSTEMD_PATH);
         Execution { root: Path::new("/"), directory, path, arguments: &arguments }.obstacle()
     };
-    match tokio::time::timeout(TIMEOUT, background::blocking(look)).await {
+    match tokio::time::timeout(TIMEOUT, tokio::task::spawn_blocking(look)).await {
         Ok(Ok(Some(why))) => Err(StartError::Missing(format!("its program cannot be executed: {why}"))),
         _ => Ok(()),
     }

@@ -7,7 +7,6 @@
 //! Executors need no credentials: existing ones send none. Instead, the kernel knows the user of each connection, which must be
 //! that of the executor's unit. Every task has a user of its own, unless its framework has chosen an account or an image.
 
-use crate::background;
 use crate::listening::{Responder, accept, serve};
 use crate::socket_owner::owners;
 use bytes::Bytes;
@@ -153,7 +152,7 @@ pub(crate) async fn run(
             let (driver, bodies) = (driver.clone(), Arc::clone(&bodies));
             let connection =
                 Connection { uid, state: state.clone(), driver, bodies, closed: closed.clone(), executor: OnceLock::new() };
-            background::spawn(async move {
+            tokio::spawn(async move {
                 closed.run_until_cancelled(connection.serve(client)).await;
                 closed.cancel();
             });
@@ -197,13 +196,14 @@ async fn with_users(server: SocketAddrV4, clients: Vec<TcpStream>) -> Vec<(TcpSt
         _ => None,
     };
     let addresses: HashSet<SocketAddrV4> = clients.iter().filter_map(address).collect();
-    let users = match background::blocking(move || owners(server, &addresses)).await.flatten() {
-        Ok(users) => users,
-        Err(error) => {
-            warn!(%error, "cannot look up the users of executors, closing their connections: {error}");
-            return Vec::new();
-        }
-    };
+    let users =
+        match tokio::task::spawn_blocking(move || owners(server, &addresses)).await.unwrap_or_else(|panic| Err(panic.into())) {
+            Ok(users) => users,
+            Err(error) => {
+                warn!(%error, "cannot look up the users of executors, closing their connections: {error}");
+                return Vec::new();
+            }
+        };
     clients.into_iter().filter_map(|client| users.get(&address(&client)?).copied().map(|uid| (client, uid))).collect_vec()
 }
 
@@ -356,7 +356,7 @@ async fn runs_as(systemd: &Systemd, unit: &str, has_image: bool, uid: u32) -> Re
     // The image chooses the user, and its entry point may change to another one.
     let group = systemd.describe(unit).await?.map(|details| details.control_group).filter(|group| !group.is_empty());
     let has_user = move || group.zip(Tree::find()).is_some_and(|(group, tree)| tree.has_user(&group, uid));
-    Ok(background::blocking(has_user).await.unwrap_or(false))
+    Ok(tokio::task::spawn_blocking(has_user).await.unwrap_or(false))
 }
 
 /// The encodings of a call and of the events for its client.

@@ -6,7 +6,6 @@
 mod output;
 mod sandbox;
 
-use crate::background;
 use drover_api::agent::{FileEntry, FileError, FileList, FilePage, FileQuery, NodeReply, PAGE_BYTES_MAX, names_in};
 use drover_core::ids::TaskId;
 use output::{Output, STDERR, STDOUT};
@@ -48,7 +47,7 @@ impl Files {
     pub(crate) async fn reply(self, task: TaskId, path: String, query: FileQuery, is_journal_late: bool) -> NodeReply {
         let reply = async {
             let permit = self.readers.acquire_owned().await.expect("it is never closed");
-            background::blocking(move || {
+            tokio::task::spawn_blocking(move || {
                 // A read that is stuck in the kernel cannot be cancelled, so it keeps its permit.
                 let _permit = permit;
                 let deadline = Instant::now() + SEARCH_TIMEOUT;

@@ -11,7 +11,6 @@ mod requests;
 
 pub use requests::PROGRESS_FILE;
 
-use crate::background;
 use crate::bridge::{self, BridgeConfig, NodeBridge, of_stopped_containers};
 use crate::programs;
 use crate::store::{FetchLimits, run};
@@ -256,7 +255,7 @@ impl Images {
     async fn find(&self, reference: Reference, pull_secret: Option<String>) -> Option<Image> {
         let settings = Settings { pull_secret, ..self.0.node.settings.clone() };
         let peek = move || Store::open(&settings).and_then(|store| store.peek(&reference));
-        background::blocking(peek).await.ok()?.ok()?
+        tokio::task::spawn_blocking(peek).await.ok()?.ok()?
     }
 
     /// Starts a collection if one is due. It removes the layers of stopped tasks, and images that no task uses.
@@ -268,7 +267,7 @@ impl Images {
         };
         let needed = keep_options(ledger);
         let (images, systemd) = (self.clone(), systemd.clone());
-        background::spawn(async move {
+        tokio::spawn(async move {
             let node = &images.0.node;
             let layers = stopped_layers(node);
             let mut delay = LAYERS_INTERVAL;
@@ -350,7 +349,7 @@ impl Images {
 
 /// The layers that the next collection removes.
 fn stopped_layers(node: &NodeImages) -> Vec<String> {
-    background::block_in_place(|| of_stopped_containers(&node.layers()).take(LAYERS_PER_COLLECTION_MAX).collect_vec())
+    tokio::task::block_in_place(|| of_stopped_containers(&node.layers()).take(LAYERS_PER_COLLECTION_MAX).collect_vec())
 }
 
 /// The references of the tasks that are to start. The layer of a running task names its image, which may no longer be the one that

@@ -1,7 +1,7 @@
 //! Whether the agent can read the journal. It checks that at its start, at intervals, and before it sends logs. It logs a
 //! failure, and saves the reason for `drover doctor`, which has neither the agent's sandbox nor its libsystemd.
 
-use crate::{background, findings};
+use crate::findings;
 use drover_api::agent::JOURNAL_ERROR_FILE;
 use drover_systemd::journal_check;
 use std::path::{Path, PathBuf};
@@ -33,9 +33,9 @@ impl JournalHealth {
     pub(crate) fn start(directory: &Path) -> Self {
         let health = Self { file: directory.join(JOURNAL_ERROR_FILE), last: Arc::default() };
         let (file, last) = (health.file.clone(), Arc::downgrade(&health.last));
-        background::spawn(async move {
+        tokio::spawn(async move {
             while let Some(health) = last.upgrade().map(|last| Self { file: file.clone(), last }) {
-                background::spawn_blocking(move || health.error());
+                tokio::task::spawn_blocking(move || health.error());
                 tokio::time::sleep(INTERVAL).await;
             }
         });

@@ -43,7 +43,6 @@
 
 mod address;
 mod api_listener;
-mod background;
 mod bridge;
 mod certificates;
 mod clock;
@@ -247,24 +246,24 @@ pub fn run(
         info!(agent_id = %info.id, host = info.host, address = %*address.borrow(), systemd, enforces = ?info.enforces, known, "agent started");
         metrics::TASKS_MAX.set([], i64::from(config.limits.tasks));
         if let Some(listener) = metrics_socket {
-            background::spawn(metrics_listener::run(listener, other_metrics, stop_helpers.clone()));
+            tokio::spawn(metrics_listener::run(listener, other_metrics, stop_helpers.clone()));
         }
         let last_contact = LastContact::open(&runtime_dir, &info.boot_id, last_contact::since_boot())
             .context("cannot save the time of last contact with a master")?;
         let (masters, line_bytes_max) = (config.masters.clone(), config.limits.message);
         let session = session::start(credentials, masters, learned, info, services, line_bytes_max, stop_helpers.clone());
         let service_copy =
-            service_copy.map(|copy| background::spawn(copy.run(session.to_leader.clone(), session.leader_address.clone())));
+            service_copy.map(|copy| tokio::spawn(copy.run(session.to_leader.clone(), session.leader_address.clone())));
         certificates::start(&config.data_dir, of_edge, session.streams.clone(), stop_helpers.clone());
         if let Some(listener) = api_socket {
-            background::spawn(api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
+            tokio::spawn(api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
         }
         let mut driver =
             Driver::new(ledger, last_contact, (facts, store, images, network), session, (address, permissions), ready, &config);
         if let Some(listener) = executor_socket {
             let (to_driver, requests) = mpsc::channel(64);
             driver.serve_executors(requests);
-            background::spawn(executor_listener::run(listener, mesos_state.into(), to_driver, stop_helpers.clone()));
+            tokio::spawn(executor_listener::run(listener, mesos_state.into(), to_driver, stop_helpers.clone()));
         }
         let result = driver.run(shutdown).instrument(span).await;
         drop(helpers_guard);

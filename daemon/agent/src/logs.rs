@@ -2,7 +2,6 @@
 //!
 //! At most two batches are queued per stream. A leader that reads slowly blocks only that stream's reader.
 
-use crate::background;
 use crate::journal_health::JournalHealth;
 use crate::metrics;
 use crate::streams::StreamOpener;
@@ -77,7 +76,7 @@ impl Logs {
         // A stream that follows the journal gets late entries anyway.
         let must_synchronize = !query.follow && self.is_journal_late();
         let health = self.journal.clone();
-        background::spawn_blocking(move || {
+        tokio::task::spawn_blocking(move || {
             sender.note(LogLine::default(), LogNote::Opens);
             sender.send();
             if is_one_too_many {
@@ -101,7 +100,7 @@ impl Logs {
         });
         let guard = metrics::LOG_STREAMS.inc_until_dropped([]);
         let opener = self.opener.clone();
-        background::spawn(async move {
+        tokio::spawn(async move {
             let _guard = guard;
             tokio::select! {
                 () = opener.send(&name, batches) => {}

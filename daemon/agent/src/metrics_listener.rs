@@ -1,6 +1,5 @@
 //! Serves the agent's `/metrics` over HTTP/1.1, by default on the loopback address. The number of connections is limited.
 
-use crate::background;
 use crate::config::MetricsListen;
 use crate::listening::{accept, serve};
 use crate::metrics;
@@ -56,7 +55,7 @@ pub(crate) async fn run(listener: TcpListener, others: &'static [&'static dyn In
     while let Some(stream) = shutdown.run_until_cancelled(accept(&listener)).await {
         let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
         let shutdown = shutdown.clone();
-        background::spawn(async move {
+        tokio::spawn(async move {
             let mut server = http1::Builder::new();
             server.timer(TokioTimer::new()).header_read_timeout(Duration::from_secs(10)).max_buf_size(16 << 10);
             let connection = serve(&server, stream, Box::new(move |request| Box::pin(ready(respond(&request, others)))));

@@ -19,7 +19,6 @@ mod router;
 pub use config::NetworkConfig;
 pub(crate) use resolv_conf::bypass_nscd;
 
-use crate::background;
 use drover_api::agent::{NodeReply, PROBED_ROUTERS_MAX};
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::network::NodeNetwork;
@@ -63,13 +62,13 @@ impl Network {
         match keeper {
             Ok((keeper, services)) => {
                 let reached = Some(keeper.reached.subscribe());
-                background::spawn(keeper.run(from_driver, services));
+                tokio::spawn(keeper.run(from_driver, services));
                 Self { wanted, reached }
             }
             Err(reason) => {
                 info!("this node takes no part in the cluster network: {reason}");
                 let records = keeper::runtime_directory(facts);
-                background::spawn(async move {
+                tokio::spawn(async move {
                     // Tasks that an earlier agent has put on the network keep it until they have terminated.
                     let is_unused = |wanted: &Wanted| {
                         wanted.systemd.is_some()

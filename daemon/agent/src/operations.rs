@@ -1,7 +1,6 @@
 //! Executes the effects of [`drover_core::node`]: calls to systemd and queries of the journal. Each runs in its own
 //! Tokio task and reports its result as one [`OperationResult`]. Errors are logged here.
 
-use crate::background;
 use crate::contents::Contents;
 use crate::devices::Devices;
 use crate::downloads::Downloads;
@@ -337,7 +336,7 @@ impl Operations {
             }
             let name = unit.clone();
             let read = move || journal::unit_result(&name, invocation.as_deref(), manager, JOURNAL_TIMEOUT);
-            let found = background::blocking(read).await.flatten();
+            let found = tokio::task::spawn_blocking(read).await.unwrap_or_else(|panic| Err(panic.into()));
             let result = found
                 .inspect_err(|error| warn!(task_id = %task, %error, "cannot query the journal about {task}: {error}"))
                 .ok();
@@ -478,7 +477,7 @@ impl Operations {
 
     fn run_boxed(&self, limit: Option<Arc<Semaphore>>, operation: BoxFuture<'static, OperationResult>) {
         let results = self.results.clone();
-        background::spawn(async move {
+        tokio::spawn(async move {
             let permit = match limit {
                 Some(limit) => Some(limit.acquire_owned().await.expect("the semaphores are never closed")),
                 None => None,
@@ -548,9 +547,10 @@ fn label(outcome: &StartOutcome) -> &'static str {
 /// Removes the files in which systemd keeps the `LogExtraFields=` of units that no longer exist.
 async fn remove_unused_log_field_files(log_field_files: Arc<Mutex<LogFieldFiles>>, units: &[ListedUnit]) {
     let units = units.iter().map(|unit| unit.name.clone()).collect::<BTreeSet<_>>();
-    let result =
-        background::blocking(move || log_field_files.lock().unwrap_or_else(PoisonError::into_inner).remove_unused(&units));
-    if let Err(error) = result.await.flatten() {
+    let result = tokio::task::spawn_blocking(move || {
+        log_field_files.lock().unwrap_or_else(PoisonError::into_inner).remove_unused(&units)
+    });
+    if let Err(error) = result.await.unwrap_or_else(|panic| Err(panic.into())) {
         warn!(%error, "cannot remove systemd's files of terminated tasks, trying again later: {error}");
     }
 }

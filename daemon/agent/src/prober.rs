@@ -20,7 +20,6 @@ pub use standalone::check_tasks;
 #[cfg(test)]
 pub(crate) use standalone::{facts, ledger, spec};
 
-use crate::background;
 use crate::clock::{now, sleep_until};
 use crate::metrics;
 use command::Command;
@@ -151,7 +150,7 @@ impl Prober {
             let requests: FuturesUnordered<_> = due.into_iter().filter_map(|request| self.start(request)).collect();
             if !requests.is_empty() {
                 // One Tokio task for all due probes, because each further task would wake another thread.
-                background::spawn(requests.collect::<()>());
+                tokio::spawn(requests.collect::<()>());
             }
             self.changes.extend(self.schedule.take_changes(moment));
             if self.changes.is_empty() {
@@ -179,7 +178,7 @@ impl Prober {
             Probe::Command(ref line) => {
                 let (systemd, task) = (self.systemd.clone()?, self.command_contexts.get(&request.task)?);
                 match Command::new(&request, line, &task.spec, &task.slice, &task.devices, &task.facts) {
-                    Ok(command) => drop(background::spawn(async move { running.finish(command.run(systemd).await) })),
+                    Ok(command) => drop(tokio::spawn(async move { running.finish(command.run(systemd).await) })),
                     Err(reason) => running.finish(ProbeResult::Failed(reason).into()),
                 }
                 return None;

@@ -1,7 +1,6 @@
 //! Replies to the leader's queries about a task: its unit, its processes, its resource usage and its files, and about
 //! the node's images. Each reply is a stream of one line.
 
-use crate::background;
 use crate::clock::now;
 use crate::files::Files;
 use crate::images::Images;
@@ -148,7 +147,7 @@ impl NodeQueries {
                     match self.lookups.join((task, arguments), name.clone()) {
                         Ok(None) => return,
                         Ok(Some(started)) => {
-                            background::spawn(started.run(lookup, tokio::time::sleep(LOOKUP_TIMEOUT), send_reply));
+                            tokio::spawn(started.run(lookup, tokio::time::sleep(LOOKUP_TIMEOUT), send_reply));
                             return;
                         }
                         Err(reason) => failed(reason),
@@ -227,7 +226,7 @@ impl StartedLookup {
 
 /// Sends a reply as the stream `name` when it is ready.
 fn send(opener: StreamOpener, name: String, reply: BoxFuture<'static, NodeReply>) {
-    background::spawn(async move {
+    tokio::spawn(async move {
         let mut line = Vec::new();
         write_line(&reply.await, &mut line);
         let (to_wire, batches) = mpsc::channel(1);
@@ -249,7 +248,7 @@ async fn lookup(systemd: Systemd, tree: Option<Tree>, task: TaskId, with_argumen
     };
     let group = unit.control_group.clone();
     // Runs on a blocking thread: reading the command line of a process that is stuck in the kernel may block.
-    let processes = background::blocking(move || match tree {
+    let processes = tokio::task::spawn_blocking(move || match tree {
         Some(tree) if !group.is_empty() => tree.processes(&group, with_arguments),
         _ => Vec::new(),
     });

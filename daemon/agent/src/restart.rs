@@ -1,7 +1,7 @@
 //! Prepares the [restart](drover_core::restarts) of a task, so that it finds what a new task would find. Its unit has been unloaded.
 
+use crate::contents;
 use crate::images::Images;
-use crate::{background, contents};
 use drover_core::ids::TaskId;
 use drover_core::task::TaskSpec;
 use drover_core::unit::{NodeFacts, container_name, sandbox_directory};
@@ -30,6 +30,6 @@ pub(crate) async fn prepare(
         };
         remove.await.map_err(|error| format!("the node cannot empty its directory: {}", error_chain(&error)))?;
     }
-    background::block_in_place(|| contents::restore(task, spec, facts))
+    tokio::task::block_in_place(|| contents::restore(task, spec, facts))
         .map_err(|error| format!("the node cannot provide its files again: {error}"))
 }

@@ -1,6 +1,5 @@
 //! Reads what the exited task of a job has used. All values are final counters of the kernel, never samples.
 
-use crate::background;
 use crate::metrics;
 use drover_core::ids::TaskId;
 use drover_core::task::Usage;
@@ -43,7 +42,7 @@ impl RunUsage {
             Self::InSlice(slice) => systemd.control_group_of(&slice).await?,
             Self::OnlyCpu => None,
         };
-        let rest = group.and_then(|group| background::block_in_place(|| Some(Tree::find()?.memory_and_io(&group))));
+        let rest = group.and_then(|group| tokio::task::block_in_place(|| Some(Tree::find()?.memory_and_io(&group))));
         Ok(Usage { cpu_nanos: of_unit.cpu_nanos, ..rest.unwrap_or_default() })
     }
 }

@@ -7,7 +7,6 @@
 //!     └───── session ◀────┴───────── Discovery::applied ◀───────┘
 //! ```
 
-use crate::background;
 use crate::services_file::ServicesFile;
 use drover_api::agent::{AgentMessage, MasterMessage};
 use drover_core::services::{EdgeReport, ServiceChange, Services, ServicesRevision};
@@ -191,7 +190,8 @@ impl ServiceCopy {
 
     async fn with_file(&mut self, write: Write) {
         let (file, services) = (Arc::clone(&self.file), Arc::clone(&self.services));
-        let written = background::blocking(move || write(&mut file.lock().expect("writing does not panic"), &services)).await;
+        let written =
+            tokio::task::spawn_blocking(move || write(&mut file.lock().expect("writing does not panic"), &services)).await;
         if let Ok(Err(error)) = written {
             warn!("cannot save the services, so the names of this node's tasks may be outdated: {error}");
         }

@@ -8,7 +8,6 @@
 //! One Tokio task, started by the agent's `run` and stopped by its token. Both channels are bounded: if the driver is
 //! stuck and its channel is full, the session stops reading from the leader, but sends heartbeats. If that lasts too long, it reconnects.
 
-use crate::background;
 use crate::last_contact::since_boot;
 use crate::masters::LearnedMasters;
 use crate::metrics;
@@ -142,7 +141,7 @@ pub(crate) fn start(
         renewal: JoinSet::new(),
         line_bytes_max,
     };
-    background::spawn(async move {
+    tokio::spawn(async move {
         tokio::select! {
             () = session.run() => {}
             () = shutdown.cancelled() => {}
@@ -408,7 +407,7 @@ impl Session {
     fn learn(&mut self, leader: &str, masters: &[String]) {
         if let Some(unsaved) = self.learned.learn(leader, masters) {
             // Saves in the background because the disk may be slow and the leader expects heartbeats.
-            background::spawn_blocking(|| unsaved.save());
+            tokio::task::spawn_blocking(|| unsaved.save());
         }
         self.detector.leader_found(leader, self.learned.addresses());
     }

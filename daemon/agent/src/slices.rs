@@ -1,7 +1,7 @@
 //! Gives the slices of tasks the settings that follow from [`SliceSums`], at each tick of the driver. No start waits for that, and systemd
 //! keeps the settings while no agent runs.
 
-use crate::{background, facts, findings};
+use crate::{facts, findings};
 use drover_api::agent::MEMORY_SHORTAGE_FILE;
 use drover_core::unit::{
     Ledger, NodeFacts, NodeMemory, ObservedUnit, SUMMED_PROPERTIES, SliceSettings, SliceSums, memory_shortage,
@@ -99,7 +99,7 @@ impl Slices {
             return;
         }
         let files = self.files.clone();
-        background::spawn(async move {
+        tokio::spawn(async move {
             let mut failure = None;
             // A slice is sorted after those below it. The limits of all tasks are the most urgent.
             for (slice, settings) in changes.into_iter().rev() {

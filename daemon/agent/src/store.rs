@@ -11,7 +11,6 @@
 //! the path is looked up, so a path that is found stays. At the next tick after a task has terminated, the agent's event
 //! loop removes the links that no other task needs. It also does so once after a start, because a crash may have left links.
 
-use crate::background;
 use crate::metrics;
 use drover_core::health::cut;
 use drover_core::ids::TaskId;
@@ -164,7 +163,7 @@ impl Store {
     /// Makes sure that the store paths are present, however long that takes.
     pub(crate) async fn fetch(&self, task: &TaskId, plan: FetchPlan, systemd: Systemd) -> FetchOutcome {
         let (store, paths) = (self.clone(), Arc::clone(&plan.paths));
-        match background::blocking(move || store.protect(&paths)).await.flatten() {
+        match tokio::task::spawn_blocking(move || store.protect(&paths)).await.unwrap_or_else(|panic| Err(panic.into())) {
             Ok(true) => return FetchOutcome::Present,
             Ok(false) => {}
             Err(error) => return FetchOutcome::Failed(format!("cannot protect them from garbage collection: {error}")),
@@ -276,7 +275,7 @@ async fn failure_reason(unit: ObservedUnit, summarize: fn(&[String]) -> String) 
         }
         journal::last_lines(&name, &invocation, LINES_SEARCHED)
     };
-    match background::blocking(read).await.flatten() {
+    match tokio::task::spawn_blocking(read).await.unwrap_or_else(|panic| Err(panic.into())) {
         Ok(lines) if !lines.is_empty() => summarize(&lines),
         _ => format!("{} failed with result '{}', and the journal has no output of it", unit.name, unit.result),
     }

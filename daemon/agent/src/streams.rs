@@ -5,7 +5,6 @@
 //! A slow reader blocks only its own stream, because the master's flow control window has room for all streams of a
 //! connection.
 
-use crate::background;
 use drover_api::agent::STREAMS_PATH;
 use drover_pki::batch::batched;
 use drover_pki::client::{Body, ClientError, ClusterClient};
@@ -54,7 +53,7 @@ impl Drop for OpenStream {
         if connection.streams.fetch_sub(1, Ordering::Relaxed) > 1 {
             return;
         }
-        background::spawn(async move {
+        tokio::spawn(async move {
             tokio::time::sleep(IDLE_TIMEOUT).await;
             // A stream that is opened at this moment keeps its connection.
             if connection.streams.load(Ordering::Relaxed) == 0 {

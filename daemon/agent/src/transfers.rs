@@ -8,7 +8,6 @@
 //!
 //! When the leader closes the reply or is lost, or the agent stops, these sockets are closed, and the program exits.
 
-use crate::background;
 use crate::programs;
 use crate::streams::StreamOpener;
 use bytes::BytesMut;
@@ -107,7 +106,7 @@ impl Transfers {
         let writers = ledger.tasks.iter().filter(|(_, task)| task.spec.options.volumes.iter().any(writes));
         let writers = writers.map(|(task, _)| unit_name(task)).collect_vec();
         let shared = Arc::clone(&self.0);
-        background::spawn(async move {
+        tokio::spawn(async move {
             let (reports, lines) = mpsc::channel(4);
             let work = async {
                 let Err(last) = match (systemd, shared.permits.try_acquire()) {

@@ -7,7 +7,7 @@
 //! The command may restart the agent or the machine, so the agent keeps nothing in memory. It persists the id before it starts the unit, and
 //! never starts the unit for that id again.
 
-use crate::{background, programs};
+use crate::programs;
 use drover_api::agent::NodeReply;
 use drover_core::node_upgrade::{BootState, LOG_LINES_MAX, RUNS_COMMAND, SWITCHES_CLOSURE, UNIT, UpgradeOrder, UpgradeReport};
 use drover_core::store_paths;
@@ -124,7 +124,9 @@ impl Machine {
         let result = read(&self.result)?.unwrap_or_default();
         if let Some((invocation, why)) = failure_in(&result) {
             let invocation = invocation.to_owned();
-            let log = background::blocking(move || journal::last_lines(UNIT, &invocation, LOG_LINES_MAX)).await.flatten();
+            let log = tokio::task::spawn_blocking(move || journal::last_lines(UNIT, &invocation, LOG_LINES_MAX))
+                .await
+                .unwrap_or_else(|panic| Err(panic.into()));
             let log = log.unwrap_or_else(|error| vec![format!("the journal cannot be read: {error}")]);
             return Ok(UpgradeReport::Failed { why, log });
         }
@@ -149,7 +151,7 @@ impl Machine {
             Err(why) => return Ok(failed(why)),
         };
         let intent = Intent { id: order.id.clone(), boot: self.boot(systemd).await? };
-        if let Err(error) = background::block_in_place(|| self.persist(&intent)) {
+        if let Err(error) = tokio::task::block_in_place(|| self.persist(&intent)) {
             return Ok(failed(format!("it cannot write {}: {error}", self.intent.display())));
         }
         info!(id = order.id, closure = order.closure, "starting {UNIT}");

@@ -20,7 +20,6 @@ pub(crate) use meter::has_project_quotas;
 pub use order::{VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
 pub use tree::{TreeEntry, walk_tree};
 
-use crate::background;
 use crate::programs;
 use drover_api::agent::{NodeReply, VolumeUsage};
 use drover_core::ids::{TaskId, VolumeId};
@@ -155,7 +154,7 @@ impl Volumes {
         let directories: Vec<PathBuf> = planned.into_iter().map(|(directory, _)| directory.into()).collect_vec();
         // Its mode is the last thing that a directory gets.
         let is_made = |path: &PathBuf| path.metadata().is_ok_and(|found| found.mode() & 0o777 == 0o777);
-        if directories.is_empty() || background::block_in_place(|| directories.iter().all(is_made)) {
+        if directories.is_empty() || tokio::task::block_in_place(|| directories.iter().all(is_made)) {
             return Ok(());
         }
         let unit = format!("droverd-scratch-{:.20}.service", Digest::of(task.as_str().as_bytes()).hex());
@@ -171,7 +170,8 @@ impl Volumes {
             let last = last.filter(|(_, user, _)| matches!(user, VolumeUser::Dynamic(_)) && spec.user.is_none());
             last.is_some_and(|(record, _, before)| record == volume.record && Some(before) == identity)
         };
-        let is_made = |volume: &PlannedVolume| background::block_in_place(|| make_directory(volume.directory.as_ref())).is_ok();
+        let is_made =
+            |volume: &PlannedVolume| tokio::task::block_in_place(|| make_directory(volume.directory.as_ref())).is_ok();
         // systemd would prefer the id of the user that has made the downloads.
         let is_plain = spec.image.is_none() && spec.options.downloads.is_empty() && disk_limit(spec).is_none();
         // The user must be held before the first step exits.
@@ -241,7 +241,7 @@ impl Volumes {
             unfinished()
         } else {
             let (done, deletion) = oneshot::channel();
-            background::spawn(async move {
+            tokio::spawn(async move {
                 let result = self.delete_now(&id, &systemd).await;
                 let mut memory = self.memory();
                 memory.deleting.remove(&id);
@@ -264,7 +264,7 @@ impl Volumes {
             to_hold.extend(unheld.get(&volume_unit_names(id, &task.spec).0).filter(|_| !task.is_terminal()).cloned());
         }
         let (volumes, systemd) = (self.clone(), systemd.clone());
-        background::spawn(async move {
+        tokio::spawn(async move {
             for unit in to_hold {
                 if let Err(why) = volumes.hold_user(&unit, &systemd).await {
                     warn!("cannot start {unit}; the next task of its instance may get another user id: {why}");
@@ -274,7 +274,7 @@ impl Volumes {
             if let Err(why) = volumes.release(&directory, &systemd).await {
                 warn!("cannot release the users and views of terminated tasks, trying again later: {why}");
             }
-            background::spawn_blocking(move || {
+            tokio::task::spawn_blocking(move || {
                 let written = std::mem::take(&mut volumes.memory().written);
                 let usage = meter.0.measure(&directory, &written);
                 meter.1 = Instant::now() + ROUND_INTERVAL;
@@ -332,7 +332,7 @@ impl Volumes {
         }
         let directory = volume_path(&self.0.facts.data_dir, id);
         let is_gone = |suffix: &&str| matches!(Path::new(&format!("{directory}{suffix}")).try_exists(), Ok(false));
-        if !background::block_in_place(|| VOLUME_SUFFIXES.iter().all(is_gone)) {
+        if !tokio::task::block_in_place(|| VOLUME_SUFFIXES.iter().all(is_gone)) {
             let order = VolumeOrder::Delete { directory: directory.into(), rm: programs::find("rm", None)? };
             self.run(&format!("droverd-delete-{id}.service"), &order, systemd).await?;
             info!("deleted the volume {id}, as the masters have ordered");
@@ -342,7 +342,7 @@ impl Volumes {
 
     async fn release(&self, directory: &Path, systemd: &Systemd) -> Result<(), String> {
         let views: Vec<fs::DirEntry> =
-            background::block_in_place(|| directory.join(VIEWS).read_dir().into_iter().flatten().flatten().collect_vec());
+            tokio::task::block_in_place(|| directory.join(VIEWS).read_dir().into_iter().flatten().flatten().collect_vec());
         let has_no_users = {
             let mut memory = self.memory();
             memory.needed_at.retain(|_, at| at.elapsed() < KEPT_FOR);
@@ -384,7 +384,7 @@ fn user_of(unit: &str) -> (String, PropertyValue) {
 }
 
 fn identity_of(volume: &PlannedVolume) -> Option<Identity> {
-    background::block_in_place(|| fs::symlink_metadata(&volume.directory)).ok().map(|found| (found.ino(), found.uid()))
+    tokio::task::block_in_place(|| fs::symlink_metadata(&volume.directory)).ok().map(|found| (found.ino(), found.uid()))
 }
 
 /// Its name is synced, because no agent makes it again once the masters know of the task's unit.

@@ -8,7 +8,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::state_machine::Raft;
-use crate::tasks;
 use crate::view::View;
 
 /// Starts the task that notices a fatal error of openraft, and entries of a version that this build cannot read. The receiver gets the reason.
@@ -22,7 +21,7 @@ pub(crate) fn watch(
     let (sender, receiver) = watch::channel(None);
     // These change several times for each entry. The view is closed when they have the error.
     let metrics = raft.metrics();
-    tasks::spawn_in(tracker, async move {
+    tracker.spawn(async move {
         let mut has_exited = false;
         let reason = loop {
             let state = metrics.borrow_watched().running_state.clone();

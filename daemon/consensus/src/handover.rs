@@ -10,7 +10,6 @@ use tokio::time::timeout;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::handle::Consensus;
-use crate::tasks;
 
 impl Consensus {
     /// If this master leads, makes another one the leader. Returns once that is known, or after an election timeout. If no other master
@@ -33,7 +32,7 @@ impl Consensus {
     pub fn abdicate(&self) -> bool {
         let (consensus, has_successor) = (self.clone(), self.successor().is_some());
         if has_successor {
-            tasks::spawn_in(&self.inner.tracker, async move { consensus.hand_over().await });
+            self.inner.tracker.spawn(async move { consensus.hand_over().await });
         }
         has_successor
     }

@@ -11,7 +11,6 @@ use crate::network::Network;
 use crate::read_index::read_index;
 use crate::settings::Settings;
 use crate::state_machine::Raft;
-use crate::tasks;
 use crate::types::Master;
 use crate::view::{self, View};
 
@@ -48,7 +47,7 @@ pub(crate) fn watch(
 ) -> watch::Receiver<Leadership> {
     let (sender, receiver) = watch::channel(Leadership::default());
     let watcher = Watcher { raft: raft.clone(), network: network.clone(), settings: *settings, sender };
-    tasks::spawn_in(tracker, async move {
+    tracker.spawn(async move {
         tokio::select! {
             () = watcher.run(view, is_handing_over) => {}
             () = stop.cancelled() => {}

@@ -62,7 +62,6 @@ mod clock;
 mod metrics;
 
 pub mod fuzzing;
-pub mod tasks;
 
 #[cfg(test)]
 mod tests_golden;

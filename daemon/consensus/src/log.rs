@@ -24,7 +24,6 @@ use tokio::sync::oneshot;
 
 use crate::files::{self, LogIdentity, StoreError};
 use crate::metrics;
-use crate::tasks;
 use crate::types::{self, Entry, LogId, Types, Vote};
 
 use crate::wal::{self, EntryLocation, Opened, Wal};
@@ -437,7 +436,7 @@ impl LogStore {
         if !locations.is_empty() {
             let dir = self.dir.clone();
             let read = move || wal::read(&locations)?.iter().map(|bytes| decode(&dir, bytes)).collect();
-            let read: Result<_, StoreError> = tasks::blocking(read).await?;
+            let read: Result<_, StoreError> = tokio::task::spawn_blocking(read).await?;
             entries = read?;
         }
         entries.extend(found.filter_map(|found| match found {

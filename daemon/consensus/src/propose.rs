@@ -21,7 +21,6 @@ use crate::batch::Batch;
 use crate::metrics;
 use crate::settings::Settings;
 use crate::state_machine::{Raft, SharedState};
-use crate::tasks;
 use crate::types::{EntryCommands, EntryResults, Master, Metrics, Types};
 use crate::view;
 
@@ -148,7 +147,7 @@ impl Proposer {
         let batcher =
             ProposalBatcher { raft, shared: shared.clone(), queue, deferred: None, in_flight, lease: settings.write_lease() };
         let replies = tracker.clone();
-        tasks::spawn_in(tracker, async move {
+        tracker.spawn(async move {
             tokio::select! {
                 () = batcher.run(replies) => {}
                 () = stop.cancelled() => {}
@@ -266,7 +265,7 @@ impl ProposalBatcher {
             let (responder, result) = ProgressResponder::complete_only();
             // openraft appends entries in the order of these calls. If it has stopped, it drops the responder.
             self.raft.client_write_ff(payload, Some(responder)).await.ok();
-            tasks::spawn_in(&replies, async move {
+            replies.spawn(async move {
                 let result = result.await.ok();
                 drop(permit);
                 reply(callers, result);

@@ -4,9 +4,9 @@
 //! [`wire`](crate::wire)), so the leader waits for one more response of each. No master is added in the meantime. A master that is replaced by
 //! an older release just then stops at the entry that raises the version.
 
+use futures_util::future::join_all;
 use std::time::Instant;
 
-use crate::tasks::join_all;
 use drover_core::state::{ClusterVersion, Command, supported_version};
 use drover_core::time::Timestamp;
 

@@ -9,7 +9,6 @@ use tokio_util::task::TaskTracker;
 use crate::files::{self, LogIdentity, StoreError};
 use crate::network::Network;
 use crate::state_machine::Raft;
-use crate::tasks;
 use crate::view::View;
 
 /// Notices that this master was removed: it was a voter once, and is not in the membership any more. Having been a voter is persisted in
@@ -23,7 +22,7 @@ pub(crate) async fn watch(mut view: watch::Receiver<View>, network: Network, mar
             return;
         }
         // Without the marker, this master learns of a later removal only from the other masters.
-        match tasks::blocking(move || marker.set()).await {
+        match tokio::task::spawn_blocking(move || marker.set()).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
                 tracing::warn!(error = &error as &dyn std::error::Error, "cannot persist that this master is a voter, ignoring")
@@ -65,7 +64,7 @@ impl VoterMarker {
 
 /// Starts the task that handles the removal of this master: it starts no more elections, and logs what the operator has to do.
 pub(crate) fn retire(raft: Raft, mut removed: watch::Receiver<bool>, tracker: &TaskTracker, stop: CancellationToken) {
-    tasks::spawn_in(tracker, async move {
+    tracker.spawn(async move {
         tokio::select! {
             changed = removed.wait_for(|removed| *removed) => if changed.is_ok() {
                 raft.runtime_config().elect(false);

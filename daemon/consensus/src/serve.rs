@@ -21,7 +21,6 @@ use tokio_util::sync::CancellationToken;
 use crate::computing::{LARGE_ENTRY, computing};
 use crate::handle::Consensus;
 use crate::messages::{Append, Appended, Installed, SnapshotHeader, Transfer, VoteRequest, VoteResponse};
-use crate::tasks;
 use crate::types::{self, Types, Vote};
 use crate::wire;
 
@@ -171,7 +170,8 @@ impl Consensus {
         }
         file.flush().await.map_err(RpcError::failed)?;
         let file = file.into_std().await;
-        let received = tasks::blocking(move || snapshots.receive(file, unfinished)).await.map_err(RpcError::failed)?;
+        let received =
+            tokio::task::spawn_blocking(move || snapshots.receive(file, unfinished)).await.map_err(RpcError::failed)?;
         let snapshot = received.map_err(|error| RpcError::failed(client::error_chain(&error)))?;
         let installed = self.inner.raft.install_full_snapshot(header.vote, snapshot).await;
         Ok(encode(installed.map(|response| Installed { vote: response.vote })))

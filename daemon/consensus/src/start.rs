@@ -24,7 +24,6 @@ use crate::removal::{self, VoterMarker};
 use crate::settings::Settings;
 use crate::snapshot::SnapshotDir;
 use crate::state_machine::{Raft, StateMachine};
-use crate::tasks;
 use crate::types::{Master, MasterNode};
 use crate::{fatal, leadership, log, promote, recover, view, wal};
 
@@ -86,7 +85,7 @@ impl Consensus {
         let lock = prepare_dir(dir, log_identity, credentials, &local)?;
 
         let raft_dir = dir.to_owned();
-        let opened = tasks::blocking(move || -> Result<_, StoreError> {
+        let opened = tokio::task::spawn_blocking(move || -> Result<_, StoreError> {
             let snapshots = SnapshotDir::open(&raft_dir, log_identity.cluster)?;
             Ok((log::open(&raft_dir, log_identity, lock, wal::SEGMENT_BYTES)?, snapshots))
         });
@@ -111,11 +110,11 @@ impl Consensus {
 
         let stop = CancellationToken::new();
         let tracker = TaskTracker::new();
-        tasks::spawn_in(&tracker, snapshot_by_size(log, raft.clone(), settings.snapshot_every_bytes, stop.clone()));
+        tracker.spawn(snapshot_by_size(log, raft.clone(), settings.snapshot_every_bytes, stop.clone()));
         let proposer = Proposer::start(raft.clone(), shared.clone(), &settings, &tracker, stop.clone());
         let view = view::watch(&raft, settings.leader_timeout(), &tracker);
         let marker = VoterMarker::new(dir, log_identity);
-        tasks::spawn_in(&tracker, removal::watch(view.clone(), network.clone(), marker, stop.clone()));
+        tracker.spawn(removal::watch(view.clone(), network.clone(), marker, stop.clone()));
         let is_handing_over = watch::Sender::new(false);
         let leadership =
             leadership::watch(&raft, &network, &settings, view.clone(), is_handing_over.subscribe(), &tracker, stop.clone());
@@ -124,7 +123,7 @@ impl Consensus {
         let unsupported_entry = watch::Sender::new(None);
         let fatal = fatal::watch(&raft, view.clone(), unsupported_entry.subscribe(), &tracker, stop.clone());
         removal::retire(raft.clone(), network.removed(), &tracker, stop.clone());
-        tasks::spawn_in(&tracker, recover::cancel_when_led(dir.to_owned(), leadership.clone(), stop.clone()));
+        tracker.spawn(recover::cancel_when_led(dir.to_owned(), leadership.clone(), stop.clone()));
         let inner = Inner {
             local,
             credentials: credentials.clone(),
@@ -147,7 +146,7 @@ impl Consensus {
             log_closed: Mutex::new(Some(log_closed)),
         };
         let consensus = Self { inner: Arc::new(inner) };
-        tasks::spawn_in(&consensus.inner.tracker, promote::run(consensus.clone()));
+        consensus.inner.tracker.spawn(promote::run(consensus.clone()));
         Ok(consensus)
     }
 }

@@ -16,7 +16,6 @@ use crate::computing::{LARGE_ENTRY, computing};
 use crate::events::EventLog;
 use crate::progress::{Observer, Progress};
 use crate::snapshot::{Content, Snapshot, SnapshotDir, SnapshotFile};
-use crate::tasks;
 use crate::types::{Entry, EntryCommands, EntryResults, LogId, SnapshotMeta, StoredMembership, Types};
 
 pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
@@ -174,7 +173,7 @@ impl RaftStateMachine<Types> for StateMachine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
         let (snapshots, end) = (self.snapshots.clone(), meta.clone());
-        let state = tasks::blocking(move || snapshots.install(&end, snapshot)).await??;
+        let state = tokio::task::spawn_blocking(move || snapshots.install(&end, snapshot)).await??;
         let index = meta.last_log_id.map_or(0, |last| last.index);
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
@@ -212,7 +211,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
             observer(Progress::BeforeSnapshot);
             snapshots.write(&meta, &state)
         };
-        tasks::blocking(write).await??;
+        tokio::task::spawn_blocking(write).await??;
         let newest = self.snapshots.newest()?.ok_or_else(|| io::Error::other("the snapshot just written is missing"))?;
         // openraft purges the log up to the index returned here. A newer snapshot may have been installed in the meantime.
         Ok(Snapshot { meta: self.meta.clone(), ..newest })

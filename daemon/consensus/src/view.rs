@@ -11,7 +11,6 @@ use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
 use crate::state_machine::Raft;
-use crate::tasks;
 use crate::types::{Master, StoredMembership, Types};
 
 /// What this master knows of the cluster.
@@ -47,7 +46,7 @@ impl View {
 pub(crate) fn watch(raft: &Raft, leader_timeout: Duration, tracker: &TaskTracker) -> watch::Receiver<View> {
     let (sender, receiver) = watch::channel(View::default());
     let mut metrics = raft.server_metrics();
-    tasks::spawn_in(tracker, async move {
+    tracker.spawn(async move {
         let mut followed = None;
         loop {
             let (view, valid_for) = view_of(&metrics.borrow_and_update(), &mut followed, leader_timeout);

@@ -8,7 +8,6 @@ use drover_discovery::{EdgeConfig, edge};
 use droverd::config::{Config, ConfigError};
 use sd_notify::NotifyState;
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Mutex, watch};
@@ -18,9 +17,6 @@ use tracing::{debug, error, info, warn};
 
 /// Timeout for stopping the roles.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// One type for all roles, so that Tokio's task is compiled once.
-type Role = Pin<Box<dyn Future<Output = anyhow::Result<()>> + Send>>;
 
 /// The running roles.
 pub(crate) struct Running {
@@ -46,7 +42,7 @@ impl Running {
             let (sender, receiver) = watch::channel(false);
             ready.push(receiver);
             let run = drover_master::run(master, sender, agent_stopped.clone());
-            roles.spawn::<Role>(Box::pin(async { run.await.context("the master has failed") }));
+            roles.spawn(async { run.await.context("the master has failed") });
         }
         if let Some(agent) = config.agent {
             let (sender, receiver) = watch::channel(false);
@@ -67,10 +63,10 @@ impl Running {
             let discovery = drover_agent::Discovery { services, applied, is_only_for_network, metrics };
             let discovery = needs_services.then_some(discovery);
             let run = drover_agent::run(agent, permissions, discovery, api_socket, executor_socket, sender, shutdown.clone());
-            roles.spawn::<Role>(Box::pin(async move {
+            roles.spawn(async move {
                 let _stop_master = agent_stopped.drop_guard();
                 run.await.context("the agent has failed")
-            }));
+            });
         }
         Self { roles: Mutex::new(roles), ready }
     }
@@ -131,10 +127,10 @@ fn start_edge(
     let config = config?;
     let (sender, applied) = watch::channel(EdgeReport::default());
     let run = edge::run(config, drover_agent::listening_tcp_ports, services, sender, shutdown.clone());
-    roles.spawn::<Role>(Box::pin(async {
+    roles.spawn(async {
         run.await;
         Ok(())
-    }));
+    });
     Some(applied)
 }
 

@@ -11,7 +11,6 @@ use crate::connections::{ConnectionLimiter, LimitReached, accepted};
 use crate::http::{Api, KeepConnection, Origin};
 use crate::metrics;
 use drover_api::drover::{PROBLEM_JSON, Problem, code};
-use drover_consensus::tasks;
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::service::service_fn;
@@ -77,7 +76,7 @@ pub(crate) async fn run(listener: TcpListener, tls: Option<TlsAcceptor>, api: Ar
             Err(limit) => {
                 // A TLS client could not read the response.
                 if tls.is_none() {
-                    tasks::spawn(reject(stream, limit));
+                    tokio::spawn(reject(stream, limit));
                 }
                 continue;
             }
@@ -89,7 +88,7 @@ pub(crate) async fn run(listener: TcpListener, tls: Option<TlsAcceptor>, api: Ar
             debug!(%error, "TCP keepalive not set, ignoring");
         }
         let (api, tls, shutdown) = (Arc::clone(&api), tls.clone(), shutdown.clone());
-        tasks::spawn(async move {
+        tokio::spawn(async move {
             let deadline = tokio::time::Instant::now() + limits.head_timeout;
             // If the client sends nothing in time, the TLS handshake below fails.
             let is_plain = tls.is_some() && tokio::time::timeout_at(deadline, is_plain_http(&stream)).await.unwrap_or(false);

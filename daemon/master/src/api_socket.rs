@@ -7,7 +7,6 @@ use crate::api_listener::serve;
 use crate::connections::{BACKLOG, ConnectionLimiter, accepted};
 use crate::http::{Api, Origin};
 use anyhow::{Context, bail};
-use drover_consensus::tasks;
 use nix::unistd::{Group, Uid, User, chown, getegid, geteuid};
 use std::io::{self, ErrorKind};
 use std::net::Ipv4Addr;
@@ -71,7 +70,7 @@ impl ApiSocket {
             let Some((stream, _)) = accepted(next).await else { continue };
             let Ok(permit) = limiter.try_acquire(Ipv4Addr::LOCALHOST.into()) else { continue };
             let (api, shutdown) = (Arc::clone(&api), shutdown.clone());
-            tasks::spawn(async move {
+            tokio::spawn(async move {
                 let user = user_of(&stream).await.unwrap_or_else(|| "unknown".to_owned());
                 let origin = Origin::Socket(format!("{user}@{}", api.config.name).into());
                 serve(Box::new(stream), api, origin, shutdown).await;
@@ -85,7 +84,7 @@ impl ApiSocket {
 async fn user_of(stream: &UnixStream) -> Option<String> {
     let uid = Uid::from_raw(stream.peer_cred().ok()?.uid());
     // Looking up names may take long if they come from the network.
-    let user = tasks::blocking(move || User::from_uid(uid).ok().flatten()).await.ok()?;
+    let user = tokio::task::spawn_blocking(move || User::from_uid(uid).ok().flatten()).await.ok()?;
     let is_plain = |name: &String| !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"_.-".contains(&b));
     Some(user.map(|user| user.name).filter(is_plain).unwrap_or_else(|| uid.to_string()))
 }

@@ -50,7 +50,6 @@ use tokio_util::task::TaskTracker;
 use crate::connections::{ConnectionLimiter, accepted};
 use crate::http::problem::ProblemResponse;
 use crate::http::{self, json};
-use drover_consensus::tasks;
 use drover_consensus::{AddMasterRequest, AddMasterResponse, Consensus, MEMBERS_PATH, MembershipError, RAFT_PREFIX};
 use join::Admission;
 use unauthenticated::{UnauthenticatedLimiter, UnauthenticatedPermit};
@@ -127,7 +126,7 @@ impl ClusterListener {
     pub(crate) async fn run(self: Arc<Self>, listener: TcpListener, shutdown: CancellationToken) {
         let tracker = TaskTracker::new();
         let (consensus, stop) = (self.consensus.clone(), shutdown.clone());
-        tasks::spawn_in(&tracker, async move {
+        tracker.spawn(async move {
             tokio::select! {
                 () = consensus.request_membership() => {}
                 () = stop.cancelled() => {}
@@ -145,7 +144,7 @@ impl ClusterListener {
                 permit = self.unauthenticated.acquire() => permit,
             };
             let (shared, shutdown) = (self.clone(), shutdown.clone());
-            tasks::spawn_in(&tracker, shared.serve_connection(stream, peer.ip(), permit, shutdown));
+            tracker.spawn(shared.serve_connection(stream, peer.ip(), permit, shutdown));
         }
         drop(listener);
         tracker.close();

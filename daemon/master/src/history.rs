@@ -2,7 +2,7 @@
 
 use crate::clock;
 use crate::http::{empty, json};
-use drover_consensus::{Consensus, Member, Observer, Progress, tasks};
+use drover_consensus::{Consensus, Member, Observer, Progress};
 use drover_history::{History, PIECE_BYTES_MAX, Piece, PieceRequest, Retention};
 use drover_pki::Credentials;
 use drover_pki::client::{self, Body, ClusterClient, error_chain};
@@ -53,7 +53,7 @@ pub(crate) async fn serve(history: Arc<History>, request: Request<Incoming>) -> 
     let Some(request) = body.and_then(|body| serde_json::from_slice::<PieceRequest>(&body).ok()) else {
         return empty(StatusCode::BAD_REQUEST);
     };
-    let response = tasks::blocking(move || json(StatusCode::OK, &history.reader().piece(&request)));
+    let response = tokio::task::spawn_blocking(move || json(StatusCode::OK, &history.reader().piece(&request)));
     response.await.unwrap_or_else(|_| empty(StatusCode::INTERNAL_SERVER_ERROR))
 }
 
@@ -100,7 +100,7 @@ async fn fetch(history: &Arc<History>, credentials: &Credentials, member: &Membe
         let Some(piece) = piece else { break };
         wanted.advance(&piece);
         let history = Arc::clone(history);
-        if !tasks::blocking(move || history.add(piece)).await.unwrap_or(false) {
+        if !tokio::task::spawn_blocking(move || history.add(piece)).await.unwrap_or(false) {
             return Err("the piece was not written".to_owned());
         }
     }

@@ -18,7 +18,6 @@ use crate::secret_keys::KEYS_PATH;
 use crate::task_contents;
 use anyhow::{Context, bail};
 use drover_api::agent::{CERTIFICATE_PATH, CONTENTS_PATH, SESSION_PATH, STREAMS_PATH, TRANSFERS_PATH};
-use drover_consensus::tasks;
 use drover_consensus::{Consensus, Settings};
 use drover_core::ids::AgentId;
 use drover_core::leader::LaunchQueue;
@@ -69,7 +68,7 @@ async fn run_master(config: MasterConfig, ready: watch::Sender<bool>, shutdown: 
     let served = serve(config, credentials, consensus.clone(), Arc::clone(&history), ready, shutdown).await;
     consensus.shutdown().await;
     // Requests in progress may keep the history open until the process exits.
-    tasks::blocking(move || history.sync()).await?;
+    tokio::task::spawn_blocking(move || history.sync()).await?;
     served
 }
 
@@ -135,14 +134,14 @@ async fn serve(
     };
     let until_stop = |task: BoxFuture<'static, ()>| {
         let task = stop.clone().run_until_cancelled_owned(task);
-        tasks::spawn_in(&tracker, async move { _ = task.await });
+        tracker.spawn(async move { _ = task.await });
     };
     until_stop(Box::pin(history::fill_gaps(history, consensus.clone(), credentials.clone())));
     let limits = config.limits;
     let limiter = ConnectionLimiter::new("cluster", limits.cluster_connections, limits.cluster_connections_per_peer);
     let cluster_listener =
         ClusterListener::new(consensus.clone(), credentials, handler, client_handler, limiter, limits.cluster_strangers)?;
-    tasks::spawn_in(&tracker, cluster_listener.run(cluster_socket, stop.clone()));
+    tracker.spawn(cluster_listener.run(cluster_socket, stop.clone()));
     until_stop({
         let api = Arc::clone(&api);
         Box::pin(async move { api.task_index.remove_unused().await })
@@ -163,19 +162,19 @@ async fn serve(
     };
     until_stop(Box::pin(Arc::clone(&api.deliveries).run(explain)));
     if let Some(socket) = socket {
-        tasks::spawn_in(&tracker, socket.run(Arc::clone(&api), stop.clone()));
+        tracker.spawn(socket.run(Arc::clone(&api), stop.clone()));
     }
     if let Some(network) = network {
-        tasks::spawn_in(&tracker, api_listener::run(network, tls, api, stop.clone()));
+        tracker.spawn(api_listener::run(network, tls, api, stop.clone()));
     }
-    tasks::spawn_in(&tracker, scrape::count_leaders(consensus.clone(), stop.clone()));
-    tasks::spawn_in(&tracker, membership_status::report(consensus.clone(), stop.clone()));
+    tracker.spawn(scrape::count_leaders(consensus.clone(), stop.clone()));
+    tracker.spawn(membership_status::report(consensus.clone(), stop.clone()));
     until_stop({
         let (agents, consensus) = (Arc::clone(&agents), consensus.clone());
         Box::pin(async move { agents.notify_sessions(&consensus).await })
     });
     let leader = LeaderLoop { consensus: consensus.clone(), agents, frameworks, launch_queue, config: Arc::clone(&config) };
-    tasks::spawn_in(&tracker, leader.run(stop.clone()));
+    tracker.spawn(leader.run(stop.clone()));
     tracker.close();
     let api = config.api_listen.map_or_else(|| "off".to_owned(), |address| address.to_string());
     let socket = config.api_socket.as_deref().map_or("off".into(), |path| path.to_string_lossy());

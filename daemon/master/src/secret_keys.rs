@@ -8,8 +8,6 @@
 //! All of that is one request of the cluster listener, [`KEYS_PATH`], which only masters may send.
 
 use data_encoding::BASE64;
-use drover_consensus::tasks;
-use drover_consensus::tasks::join_all;
 use drover_consensus::{Consensus, Member, MemberRole};
 use drover_core::ids::{SecretKeyId, SecretName};
 use drover_core::secret::{SealedValue, SecretRef};
@@ -19,6 +17,7 @@ use drover_pki::client::{self, Body, ClusterClient, error_chain};
 use drover_pki::sealing::{self, SealingKey};
 use drover_pki::tls::Expect;
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -336,7 +335,7 @@ impl SecretKeys {
         operation: impl FnOnce(PathBuf) -> Result<Vec<SealingKey>, drover_pki::Error> + Send + 'static,
     ) -> Result<(), String> {
         let (_guard, data_dir) = (self.disk.lock().await, self.data_dir.clone());
-        let keys = tasks::blocking(move || operation(data_dir)).await.map_err(|error| error.to_string())?;
+        let keys = tokio::task::spawn_blocking(move || operation(data_dir)).await.map_err(|error| error.to_string())?;
         self.remember(keys.map_err(|error| error_chain(&error))?);
         Ok(())
     }

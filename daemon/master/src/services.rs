@@ -10,7 +10,6 @@
 use crate::clock;
 use crate::rush::Rush;
 use drover_api::agent::EncodedChanges;
-use drover_consensus::tasks;
 use drover_consensus::{Consensus, EventSubscriber};
 use drover_core::ids::AgentId;
 use drover_core::services::{ChangedObjects, ServiceChange, Services, Tracker};
@@ -112,7 +111,7 @@ pub(crate) struct Unconfirmed {
 impl Unconfirmed {
     fn new(permit: OwnedSemaphorePermit, timeout: Duration) -> Self {
         let (sender, dropped) = oneshot::channel();
-        tasks::spawn(async move {
+        tokio::spawn(async move {
             // Nothing is ever sent: this ends when the sender is dropped, or after the timeout.
             tokio::time::timeout(timeout, dropped).await.ok();
             // Agents of earlier releases cannot confirm, so the sender is dropped when the update is sent.
@@ -298,11 +297,11 @@ impl ServicePublisher {
         let subscription = ServiceSubscription::new(self);
         let mut is_running = self.is_running.lock().expect("nothing panics while it holds this");
         if !std::mem::replace(&mut *is_running, true) {
-            tasks::spawn(Arc::clone(self).run(watcher()));
+            tokio::spawn(Arc::clone(self).run(watcher()));
         }
         self.rush().add(clock::time_and_monotonic().monotonic);
         if self.is_rush() && !self.is_deferring.swap(true, Ordering::Relaxed) {
-            tasks::spawn(Arc::clone(self).defer_large_updates());
+            tokio::spawn(Arc::clone(self).defer_large_updates());
         }
         subscription
     }

@@ -9,7 +9,6 @@ use crate::clock;
 use crate::leading::{lead_once, propose_until_decided};
 use drover_api::agent::TransferProgress;
 use drover_consensus::Consensus;
-use drover_consensus::tasks;
 use drover_core::agent::Agent;
 use drover_core::ids::VolumeId;
 use drover_core::state::{ClusterState, Command};
@@ -131,7 +130,7 @@ impl VolumeTransfers {
             drop(state);
             running.retain(|work, task| wanted.contains(work) && !task.is_finished());
             for work in wanted {
-                let start = || AbortOnDropHandle::new(tasks::spawn(Arc::clone(self).carry_out(work.clone())));
+                let start = || AbortOnDropHandle::new(tokio::spawn(Arc::clone(self).carry_out(work.clone())));
                 running.entry(work.clone()).or_insert_with(start);
             }
             tokio::time::sleep(LOOK_INTERVAL).await;

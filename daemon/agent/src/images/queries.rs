@@ -3,7 +3,6 @@
 
 use super::requests::progress_of;
 use super::{Images, NodeImages, keep_options, references_to_start, stopped_layers};
-use crate::background;
 use drover_api::agent::NodeReply;
 use drover_api::drover::{self as api, ApiVersion, ImageOperation, Time};
 use drover_core::ids::TaskId;
@@ -31,7 +30,7 @@ impl Images {
             let Ok(permit) = Arc::clone(&shared.listings).try_acquire_owned() else {
                 return NodeReply::Failed { reason: "too many clients are listing its images".to_owned() };
             };
-            let listing = background::blocking(move || {
+            let listing = tokio::task::spawn_blocking(move || {
                 let _permit = permit;
                 list(&shared.node, &needed)
             });
@@ -61,7 +60,7 @@ impl Images {
         if added.is_ok() {
             info!(unit = plan.unit, "pulling {image} on request");
             let images = self.clone();
-            background::spawn(async move {
+            tokio::spawn(async move {
                 let digests = match (images.pull(plan, systemd).await, image.parse()) {
                     (FetchOutcome::Present, Ok(reference)) => {
                         let found = images.find(reference, None).await.map(|image| vec![image.digest.to_string()]);
@@ -92,7 +91,7 @@ impl Images {
         let mut options = keep_options(ledger);
         options.insert(format!("--unused-since={}", to_time(SystemTime::now()).0));
         let (images, systemd) = (self.clone(), systemd.clone());
-        background::spawn(async move {
+        tokio::spawn(async move {
             info!("removing all unused images on request");
             let removed = images.prune(&options, &systemd).await;
             prunes.iter().for_each(|id| images.0.requests.finish(id, &removed));
@@ -104,7 +103,7 @@ impl Images {
     async fn prune(&self, options: &BTreeSet<String>, systemd: &Systemd) -> Result<Vec<String>, String> {
         let node = &self.0.node;
         let digests = || {
-            let all = background::block_in_place(|| stored(node)).map_err(|error| format!("{error:#}"))?;
+            let all = tokio::task::block_in_place(|| stored(node)).map_err(|error| format!("{error:#}"))?;
             Ok::<BTreeSet<String>, String>(all.iter().map(|listed| listed.digest.to_string()).collect::<BTreeSet<_>>())
         };
         let before = digests()?;

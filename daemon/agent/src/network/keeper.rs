@@ -6,7 +6,7 @@ use super::plan::{Tasks, plan};
 use super::resolv_conf::ResolvConfs;
 use super::resolver::{self, Resolver};
 use super::router;
-use crate::{background, programs, services_file};
+use crate::{programs, services_file};
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::network::NodeNetwork;
 use drover_core::node::FetchOutcome;
@@ -285,6 +285,6 @@ pub(super) async fn remove(runtime: &Path, systemd: &Systemd) -> Result<(), Stri
 
 /// Has the router's unit apply the plan.
 async fn refresh() -> Result<Status, String> {
-    let status = background::blocking(drover_network::refresh).await.map_err(|error| error.to_string())?;
+    let status = tokio::task::spawn_blocking(drover_network::refresh).await.map_err(|error| error.to_string())?;
     status.map_err(|error| error.to_string())
 }

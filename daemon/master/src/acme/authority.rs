@@ -3,7 +3,6 @@
 
 use crate::delivery::{client_builder, retry_after, root_cause};
 use bytes::Bytes;
-use drover_consensus::tasks;
 use drover_core::certificate::{AcmeSettings, Failure, FailureKind};
 use drover_core::time::{Millis, Timestamp};
 use drover_pki::host_certificate::Leaf;
@@ -173,7 +172,7 @@ fn failure(error: Error) -> Failure {
 
 async fn builder(settings: &AcmeSettings) -> Result<AccountBuilder, Failure> {
     let AcmeSettings { directory, trust, .. } = settings.clone();
-    let client = tasks::blocking(move || {
+    let client = tokio::task::spawn_blocking(move || {
         let mut trusted = Vec::new();
         if let Some(path) = trust {
             let pem = std::fs::read(&path).map_err(|error| format!("cannot read {path} ([master.acme] trust): {error}"))?;

@@ -8,8 +8,7 @@ use crate::config::MasterConfig;
 use crate::leading::{lead_once, propose_until_decided};
 use crate::secret_keys::{self, RESTORE_KEY, SecretKeys};
 use crate::{clock, metrics};
-use drover_consensus::tasks::join_all;
-use drover_consensus::{Consensus, tasks};
+use drover_consensus::Consensus;
 use drover_core::certificate::{
     AcmeAccount, AcmeOrder, AcmeSettings, CHAIN_BYTES_MAX, CertificateChange, Failure, FailureKind, HostRecord, Issued,
     Setback, Validity,
@@ -22,6 +21,7 @@ use drover_core::state::{ClusterState, Command};
 use drover_core::time::{Millis, Timestamp};
 use drover_pki::host_certificate::{Leaf, generate_key, signing_request};
 use drover_pki::sealing::SealingKey;
+use futures_util::future::join_all;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
@@ -82,7 +82,7 @@ impl Acme {
             let (changes, due) = self.decide();
             for work in due {
                 if running.len() < WORK_MAX && running.iter().all(|(other, _)| *other != work) {
-                    let task = tasks::spawn(Arc::clone(self).carry_out(work.clone()));
+                    let task = tokio::spawn(Arc::clone(self).carry_out(work.clone()));
                     running.push((work, AbortOnDropHandle::new(task)));
                 }
             }

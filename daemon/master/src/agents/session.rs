@@ -10,7 +10,7 @@ use drover_api::agent::{
     AgentMessage, EncodedChanges, EncodedServices, MasterMessage, NoSharedProtocol, NotLeader, Protocols, TERM_HEADER,
 };
 use drover_api::drover as api;
-use drover_consensus::{Consensus, tasks};
+use drover_consensus::Consensus;
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
@@ -84,7 +84,7 @@ impl Agents {
             sent_membership: None,
         };
         let span = info_span!("session", agent_id = %agent, number);
-        tasks::spawn(session.run(request.into_body()).instrument(span));
+        tokio::spawn(session.run(request.into_body()).instrument(span));
         // The agent stays connected while it receives data. So the response must stop soon after this master has closed the session.
         let mut response = Response::new(interruptible(messages, |message, to| {
             let before = to.len();

@@ -107,7 +107,7 @@ impl Agents {
         let (to_body, result) = oneshot::channel();
         let (reading, is_read) = oneshot::channel::<()>();
         // In a task of its own, because nothing polls the body while its client is stalled.
-        drover_consensus::tasks::spawn(async move {
+        tokio::spawn(async move {
             let followed = async {
                 let result = follow(&mut sides, &progress, false).await;
                 let has_failed = result.is_err();

@@ -4,7 +4,6 @@ use super::mask::Mask;
 use super::outcome::{Failure, FailureKind, Outcome, RESPONSE_BYTES_MAX, root_cause};
 use super::text;
 use drover_api::drover::Notification;
-use drover_consensus::tasks;
 use drover_core::notifier::{self, Mail};
 use lettre::address::Envelope;
 use lettre::message::Mailbox;
@@ -110,7 +109,7 @@ async fn transport(account: &Account<'_>, master: &str) -> Result<AsyncSmtpTrans
 
 /// Reads the certificate authorities of the machine.
 async fn tls_parameters(host: String) -> Result<TlsParameters, Failure> {
-    let parameters = tasks::blocking(move || TlsParameters::new(host)).await;
+    let parameters = tokio::task::spawn_blocking(move || TlsParameters::new(host)).await;
     parameters.map_err(|error| Failure::temporary(error.to_string()))?.map_err(|error| Failure::temporary(error.to_string()))
 }
 

@@ -5,7 +5,6 @@ use super::outcome::{Failure, FailureKind, Outcome, RESPONSE_BYTES_MAX, root_cau
 use super::text;
 use data_encoding::BASE64;
 use drover_api::drover::Notification;
-use drover_consensus::tasks;
 use drover_core::notice::Cause;
 use drover_core::notifier::Format;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
@@ -69,8 +68,9 @@ impl Webhooks {
         if let Some((_, client)) = cached.as_ref().filter(|(made_at, _)| made_at.elapsed() < CLIENT_AGE_MAX) {
             return Ok(client.clone());
         }
-        let client =
-            tasks::blocking(|| client_builder().build()).await.map_err(|error| Failure::temporary(error.to_string()))?;
+        let client = tokio::task::spawn_blocking(|| client_builder().build())
+            .await
+            .map_err(|error| Failure::temporary(error.to_string()))?;
         let client = client.map_err(|error| Failure::temporary(format!("no HTTP client: {}", root_cause(&error))))?;
         Ok(cached.insert((Instant::now(), client)).1.clone())
     }

@@ -12,7 +12,6 @@ use crate::config::Limits;
 use crate::metrics;
 use bytes::Bytes;
 use drover_api::routes::BodyLimit;
-use drover_consensus::tasks;
 use drover_pki::client::{self, Body};
 use futures_util::{StreamExt, stream};
 use http_body_util::{BodyExt, LengthLimitError, Limited, StreamBody};
@@ -148,5 +147,5 @@ pub(super) fn discard_rest(headers: &HeaderMap, mut body: Incoming) {
             bytes += frame.data_ref().map_or(0, |data| data.len());
         }
     };
-    tasks::spawn(async move { _ = tokio::time::timeout(DISCARD_TIMEOUT, discard).await });
+    tokio::spawn(async move { _ = tokio::time::timeout(DISCARD_TIMEOUT, discard).await });
 }

@@ -16,7 +16,6 @@ use crate::clock;
 use crate::metrics;
 use drover_api::drover::{EventType, ValidationError};
 use drover_api::{drover, members, secret, v2};
-use drover_consensus::tasks;
 use drover_consensus::{EntryEvents, EventSubscriber, Gap};
 use drover_core::event::Event;
 use drover_core::health::cut;
@@ -73,7 +72,7 @@ pub(super) fn serve(api: &Arc<Api>, request: &Request<Incoming>, caller: &Caller
     let encoded = Arc::clone(&api.encoded_events);
     let stream = EventStream { encoded, dialect, event_types, is_followed, interval, sees_environments, client };
     let api = Arc::clone(api);
-    tasks::spawn(async move {
+    tokio::spawn(async move {
         let guard = metrics::EVENT_SUBSCRIBERS.inc_until_dropped([]);
         metrics::EVENT_STREAMS_ENDED.inc([stream.run(api, follower).await]);
         drop((guard, permit));

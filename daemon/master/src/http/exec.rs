@@ -16,7 +16,6 @@ use crate::request_span::request_span;
 use bytes::Bytes;
 use drover_api::drover::{Problem, code};
 use drover_api::exec::{Decoder, Frame, NodeExec, Open, PAYLOAD_BYTES_MAX, websocket_accept};
-use drover_consensus::tasks;
 use drover_core::ability::Ability;
 use drover_core::exec::{ExecUse, shortened};
 use drover_core::feature::Feature;
@@ -107,7 +106,7 @@ pub(super) async fn serve(
         relay(&api, &caller, task, &head, socket).await;
         drop(held);
     };
-    tasks::spawn(session.instrument(request_span()));
+    tokio::spawn(session.instrument(request_span()));
     let mut response = empty(StatusCode::SWITCHING_PROTOCOLS);
     let headers = response.headers_mut();
     headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));

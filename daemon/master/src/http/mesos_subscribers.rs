@@ -3,7 +3,6 @@
 use super::encoded_events::EncodedEvents;
 use drover_api::mesos::Encoding;
 use drover_api::mesos::operator::v1::Known;
-use drover_consensus::tasks;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
@@ -128,7 +127,7 @@ impl Subscribers {
             None => current?,
             Some(permit) => {
                 drop(current);
-                let (index, known, bytes) = tasks::blocking(encode).await.expect("encoding does not panic");
+                let (index, known, bytes) = tokio::task::spawn_blocking(encode).await.expect("encoding does not panic");
                 Arc::new(FirstEvent { index, known, bytes, encoding, encoded_at: Instant::now(), _permit: permit })
             }
         };

@@ -16,7 +16,6 @@
 
 use crate::request_span::request_span;
 use drover_consensus::Consensus;
-use drover_consensus::tasks;
 use drover_core::state::ClusterState;
 use std::ops::{Deref, DerefMut};
 use std::pin::Pin;
@@ -156,7 +155,7 @@ impl<T: Send + 'static> Drop for Uninterrupted<T> {
         if let Some(rest) = self.0.take()
             && Handle::try_current().is_ok()
         {
-            tasks::spawn(async move { drop(rest.await) }.instrument(request_span()));
+            tokio::spawn(async move { drop(rest.await) }.instrument(request_span()));
         }
     }
 }

@@ -44,7 +44,7 @@ async fn authority(steps: Vec<Step>) -> Authority {
             response.header(RETRY_AFTER, pause).body(full(body.replace('@', &url))).unwrap(),
         ))
     });
-    tasks::spawn(async move {
+    tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let connection = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service.clone());
             let _closed_early = connection.await;

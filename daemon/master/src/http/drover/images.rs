@@ -7,9 +7,9 @@ use crate::http::api::Api;
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::agent::{NodeQuery, NodeReply};
 use drover_api::drover::{ImageOperation, Images, PullRequest, Rollout, ValidationError, code};
-use drover_consensus::tasks::join_all;
 use drover_core::ids::AgentId;
 use drover_core::image::check_reference;
+use futures_util::future::join_all;
 use hyper::StatusCode;
 use std::time::Duration;
 

@@ -23,7 +23,6 @@ use bytes::Bytes;
 use drover_api::agent::{LogLine, LogNote, LogQuery};
 use drover_api::drover::{LogItem, LogPosition, Missing, NDJSON, Time};
 use drover_consensus::Leadership;
-use drover_consensus::tasks;
 use drover_core::ids::{AgentId, AppId, JobName, RunId, TaskId};
 use drover_core::job::Run;
 use drover_core::state::ClusterState;
@@ -87,7 +86,7 @@ pub(super) fn stream(api: &Arc<Api>, parameters: &[(String, String)], body: &[u8
         client: client.clone(),
     };
     let guard = metrics::LOG_STREAMS.inc_until_dropped([]);
-    tasks::spawn(async move {
+    tokio::spawn(async move {
         if let Err(StreamError::NotLeader) = stream.run().await {
             // An error tells the client that the stream is incomplete; it continues at the next leader. If the client has disconnected,
             // nothing has to be sent.

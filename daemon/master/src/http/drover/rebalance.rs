@@ -7,7 +7,7 @@ use crate::http::listing::count;
 use crate::http::problem::{ProblemResponse, parse};
 use bytes::Bytes;
 use drover_api::drover::{ApiVersion, InstanceMove, RebalancePlan, RebalanceRequest, RebalancedApp, ValidationError};
-use drover_consensus::{ProposeError, tasks};
+use drover_consensus::ProposeError;
 use drover_core::access;
 use drover_core::app::App;
 use drover_core::feature::Feature;
@@ -31,7 +31,7 @@ pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, body: &Bytes) -> Res
     let mut more_attempts = 1..ATTEMPTS;
     loop {
         let (shared, grant, body) = (Arc::clone(api), caller.grant.clone(), body.clone());
-        let planning = tasks::blocking(move || plan(&shared.consensus.copy().1, &grant, &body, clock::now()));
+        let planning = tokio::task::spawn_blocking(move || plan(&shared.consensus.copy().1, &grant, &body, clock::now()));
         let (command, response) = planning.await.expect("plans do not panic")?;
         let Some(command) = command else { return Ok(response) };
         match api.propose(caller, command).await {

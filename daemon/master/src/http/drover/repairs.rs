@@ -7,7 +7,7 @@ use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use bytes::Bytes;
 use drover_api::drover::{self as api, ApiVersion, ValidationError};
-use drover_consensus::{ProposeError, tasks};
+use drover_consensus::ProposeError;
 use drover_core::access;
 use drover_core::feature::Feature;
 use drover_core::ids::JobName;
@@ -54,7 +54,7 @@ pub(super) async fn carry_out<T: Send + 'static>(
     let mut more_attempts = 1..ATTEMPTS;
     loop {
         let (shared, grant, name, body) = (Arc::clone(api), caller.grant.clone(), name.to_owned(), body.clone());
-        let planning = tasks::blocking(move || {
+        let planning = tokio::task::spawn_blocking(move || {
             let history = shared.history.reader();
             shared.read(|state| {
                 ProposeError::require(state.version, Feature::Repairs)?;

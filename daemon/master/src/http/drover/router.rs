@@ -18,7 +18,6 @@ use crate::http::routing::PathParameters;
 use bytes::Bytes;
 use drover_api::routes::{self as r, Call, Drover};
 use drover_consensus::computing;
-use drover_consensus::tasks;
 use drover_core::ids::FrameworkId;
 use drover_core::principal::Grant;
 use drover_core::state::{ClusterState, Command};
@@ -220,7 +219,7 @@ async fn query_jobs<T: Send + 'static>(api: &Arc<Api>, query: impl FnOnce(&Api) 
 /// Runs a query that takes milliseconds in a large cluster on a blocking thread, so that other requests do not wait for it.
 async fn run_blocking<T: Send + 'static>(api: &Arc<Api>, query: impl FnOnce(&Api) -> T + Send + 'static) -> T {
     let api = Arc::clone(api);
-    tasks::blocking(move || query(&api)).await.expect("queries do not panic")
+    tokio::task::spawn_blocking(move || query(&api)).await.expect("queries do not panic")
 }
 
 /// For the fuzzer: the result of a request on a given state, for routes that need no more than that. It is the error if the request

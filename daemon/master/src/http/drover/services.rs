@@ -9,7 +9,6 @@ use crate::services::{ServiceWatcher, Update};
 use drover_api::drover::{
     ApiVersion, Edge, EdgeList, NDJSON, ServiceLine, ServiceList, ServiceMark, TargetFilter, TargetGroup, targets,
 };
-use drover_consensus::tasks;
 use drover_core::ids::AgentId;
 use drover_core::services::{EdgeReport, Tracker};
 use drover_pki::batch::{batched, write_line};
@@ -39,7 +38,7 @@ pub(super) fn services(api: &Arc<Api>, parameters: &[(String, String)]) -> Resul
     };
     let (client, updates) = mpsc::channel(UNREAD_UPDATES_MAX);
     let (watcher, stall_timeout) = (api.agents.follow_services(&api.consensus), api.config.limits.stall_timeout);
-    tasks::spawn(async move {
+    tokio::spawn(async move {
         tokio::select! {
             () = send_updates(watcher, &client, stall_timeout) => {}
             () = client.closed() => {}

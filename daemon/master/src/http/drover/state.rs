@@ -3,7 +3,6 @@
 use crate::http::api::Api;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, HeldState};
-use drover_consensus::tasks;
 use drover_pki::Sha256;
 use drover_pki::client::Body;
 use hyper::Response;
@@ -29,7 +28,7 @@ pub(super) async fn digest(api: &Arc<Api>) -> HeldState {
         drop(writer);
         cached.insert((applied, hash.hex())).clone()
     };
-    let (applied, digest) = tasks::blocking(hash).await.expect("hashing does not panic");
+    let (applied, digest) = tokio::task::spawn_blocking(hash).await.expect("hashing does not panic");
     let term = api.consensus.leadership().borrow().term;
     HeldState { api_version: ApiVersion, master: api.consensus.local_master().name.clone(), term, applied, digest }
 }

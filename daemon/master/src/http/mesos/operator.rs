@@ -18,7 +18,6 @@ use crate::http::request::query;
 use crate::http::response::ApiResponse;
 use drover_api::mesos::operator::{self, Cluster, Master, ServerInfo, task_id};
 use drover_api::routes::Mesos;
-use drover_consensus::tasks;
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::time::Timestamp;
@@ -49,7 +48,7 @@ pub(super) async fn handle(api: &Arc<Api>, route: Mesos, head: &Parts) -> Respon
         let (offers, (_, state)) = (api.frameworks.offers(), api.consensus.copy());
         view(Cluster { state: &state, offers: &offers, server: &server }, &parameters)
     };
-    tasks::blocking(respond).await.expect("views do not panic").into()
+    tokio::task::spawn_blocking(respond).await.expect("views do not panic").into()
 }
 
 /// For the fuzzer: the response on a given state.

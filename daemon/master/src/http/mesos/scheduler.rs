@@ -31,7 +31,6 @@ use drover_api::mesos::executor::encode_data;
 use drover_api::mesos::messages::call::{Accept, Acknowledge, Call, Message as MessageToExecutor, Roles, Type};
 use drover_api::mesos::messages::{Event, Filters, Id, Operation, OperationType, Reason, TaskInfo, TaskState, TaskStatus};
 use drover_consensus::ProposeError;
-use drover_consensus::tasks;
 use drover_core::framework::{self, Framework};
 use drover_core::health::cut;
 use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role};
@@ -327,7 +326,7 @@ impl Handler<'_> {
             }
             drop(permit);
         };
-        tasks::spawn(proposed.instrument(request_span()));
+        tokio::spawn(proposed.instrument(request_span()));
     }
 }
 

@@ -28,7 +28,6 @@ use bytes::Bytes;
 use drover_api::mesos::Encoding;
 use drover_api::mesos::operator::Cluster;
 use drover_api::mesos::operator::v1::{self, Call, CallError, Encode, Read, read_call};
-use drover_consensus::tasks;
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
 use drover_pki::client::{self, Body};
@@ -88,7 +87,7 @@ async fn respond(api: &Arc<Api>, headers: &HeaderMap, read: Read, encoding: Enco
                 let (offers, (_, state)) = (api.frameworks.offers(), api.consensus.copy());
                 encode(read, Cluster { state: &state, offers: &offers, server: &server }, encoding)
             };
-            let body = tasks::blocking(compute).await.expect("views do not panic");
+            let body = tokio::task::spawn_blocking(compute).await.expect("views do not panic");
             let mut response = Response::new(Bytes::from(body));
             response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(encoding.media_type()));
             response

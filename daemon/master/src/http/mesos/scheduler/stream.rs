@@ -13,7 +13,6 @@ use crate::http::token_shares::TokenShare;
 use drover_api::mesos::messages::{Event, MasterInfo, Offer};
 use drover_api::mesos::scheduler::HEARTBEAT_INTERVAL;
 use drover_api::mesos::{Encoding, convert, operator};
-use drover_consensus::tasks;
 use drover_core::framework::Framework;
 use drover_core::leader::frameworks::{FrameworkEvent, NamedTask};
 use drover_core::leader::offers;
@@ -40,7 +39,7 @@ pub(super) fn open(api: &Arc<Api>, subscription: Arc<Subscription>, encoding: En
     let response = response(encoding, &subscription.stream_id, records);
     // The first heartbeat follows the first event immediately.
     let stream = Stream { api: Arc::clone(api), subscription, encoding, client, heartbeat_at: Instant::now() };
-    tasks::spawn(async move {
+    tokio::spawn(async move {
         stream.run().await;
         drop(share);
     });

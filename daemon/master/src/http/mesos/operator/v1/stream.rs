@@ -16,7 +16,6 @@ use drover_api::mesos::operator::v1::{Encode, Known, News, heartbeat, subscribed
 use drover_api::mesos::operator::{Cluster, ServerInfo};
 use drover_api::mesos::scheduler::HEARTBEAT_INTERVAL;
 use drover_consensus::EntryEvents;
-use drover_consensus::tasks;
 use drover_pki::client::Body;
 use hyper::{Response, StatusCode};
 use std::sync::Arc;
@@ -51,7 +50,7 @@ pub(super) async fn open(api: &Arc<Api>, caller: &Caller, encoding: Encoding) ->
     };
     let (client, records) = FrameSender::new(api.config.limits);
     // The first heartbeat follows the first event immediately.
-    tasks::spawn(Stream { api: Arc::clone(api), server, encoding, client, heartbeat_at: Instant::now() }.run(reader));
+    tokio::spawn(Stream { api: Arc::clone(api), server, encoding, client, heartbeat_at: Instant::now() }.run(reader));
     // Mesos has no id for this stream. Here it shows other masters and the router that the response is one.
     response(encoding, &clock::new_id(), records)
 }
