@@ -124,8 +124,6 @@ pub enum Feature {
     RunRecords,
     /// The policies of jobs, and reports about attempts.
     JobPolicies,
-    /// The runs of a [burst](crate::leader::burst) are recorded before their slot.
-    Bursts,
     /// Reruns and backfills.
     Repairs,
     /// The cluster's private network.
@@ -194,7 +192,7 @@ impl Feature {
             Resizes | Restarts | Rollouts | OneOffs => 12,
             Sidecars | LateStatuses | RunNumbers | DroppedUsers => 12,
             EveryNode | Groups | Rebalancing | Pods => 12,
-            Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Bursts | Repairs => 12,
+            Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,
             EarlyCompletion | OptionalUsers | OwnDefaults => 13,

@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A run of a [burst](crate::leader::burst) is recorded at most this long before it is due.
-pub const LEAD_MAX: Millis = Millis(500);
+/// A leader of 0.1.0 records a run up to this long before it is due.
+pub(crate) const LEAD_MAX: Millis = Millis(500);
 
 /// What starts a job's runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

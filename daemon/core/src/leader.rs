@@ -47,7 +47,6 @@ pub use launch::{LaunchKey, recent_failures, role_of_app, role_of_jobs};
 pub use queue::{LaunchQueue, QueuedLaunch};
 
 mod borrowers;
-pub mod burst;
 mod capacities;
 mod changes;
 pub mod drains;
@@ -368,13 +367,7 @@ impl Scheduler {
         }
         commands.extend(self.drains.kill_immovable_instances(state, &commands, now.time));
         commands.extend(checked.alarms);
-        // A run that is due now gets an assignment of its own, which does not wait for the burst.
-        let has_start = runs.commands.iter().any(|command| matches!(command, Command::StartRun { .. }));
         commands.extend(runs.commands);
-        let burst = self.next_burst(state);
-        if let Some((_, at)) = burst.filter(|(from, at)| !has_start && (*from..*at).contains(&now.time)) {
-            commands.extend(self.start_burst(state, at, now.time));
-        }
         let fits_nowhere = |key: &LaunchKey| self.queue_state.entries.get(key).is_some_and(|entry| entry.fits_nowhere);
         let unplaced_runs = self.queue_state.overdue.iter().filter(|&run| fits_nowhere(&LaunchKey::Run(run.clone()))).cloned();
         commands.extend(unplaced_runs.map(|run| Command::StopRun { run, reason: StopReason::NodeFull, at: now.time }));
@@ -406,7 +399,6 @@ impl Scheduler {
             && self.queue_state.unplaced.iter().any(|(_, position)| has_ports(state, &position.key));
         let wake_at = [
             self.timers.next(),
-            burst.map(|(from, _)| from).filter(|from| *from > now.time),
             self.contacts.next().map(|at| now.after(at)),
             self.silences.next_check().map(|at| now.after(at)),
             expunge_at,

@@ -10,7 +10,6 @@ use crate::metrics;
 use drover_consensus::{Consensus, Leadership, ProposeError};
 use drover_core::framework::Launch;
 use drover_core::ids::AgentId;
-use drover_core::leader::burst::BURST_MIN;
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{Decision, LaunchQueue, Next, REJECTED_PAUSE, Scheduler};
 use drover_core::role_change::weight_milli;
@@ -22,6 +21,9 @@ use std::time::Instant;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{Level, info, warn};
+
+/// This many routine commands of one decision are logged as one line.
+const SUMMARISED_MIN: usize = 100;
 
 /// The leader loop, with the data that it uses in addition to the log.
 pub(crate) struct LeaderLoop {
@@ -175,7 +177,7 @@ impl LeaderLoop {
         }
         // So many lines would delay the runs, and journald would drop other lines with them. The history has these runs.
         let is_summarised =
-            commands.iter().filter(|command| is_routine(command)).count() >= BURST_MIN && !tracing::enabled!(Level::DEBUG);
+            commands.iter().filter(|command| is_routine(command)).count() >= SUMMARISED_MIN && !tracing::enabled!(Level::DEBUG);
         let logs: Vec<(&'static str, Option<CommandLog>)> = self.consensus.read(|state| {
             let log = |command: &Command| (!is_summarised || !is_routine(command)).then(|| CommandLog::new(command, state));
             commands.iter().map(|command| (metrics::command(command), log(command))).collect_vec()

@@ -12,11 +12,10 @@ use crate::app::Backoff;
 use crate::feature::Feature;
 use crate::health::Health;
 use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
-use crate::job::{LEAD_MAX, Run};
 use crate::reservation::volume_keys;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
 use crate::task::{Task, TaskSpec, TaskState, TaskStatus};
-use crate::time::{Millis, Now, Timestamp};
+use crate::time::{Millis, Now};
 use crate::unit::{Assignment, TaskAssignment};
 use crate::written_paths::WrittenPaths;
 use itertools::Itertools;
@@ -124,8 +123,6 @@ pub struct Session {
     sent: Option<(u64, BTreeMap<TaskId, SentTask>)>,
     /// Whether the agent was known to [restart](crate::restarts) instances then.
     has_sent_backoffs: bool,
-    /// When the last of the runs that this assignment starts is due.
-    due_at: Option<Timestamp>,
     pending: Option<Pending>,
     /// The agent's information and the cluster version when it arrived, if that version is older than the newest that this
     /// master supports.
@@ -148,7 +145,6 @@ impl Session {
             has_heartbeats: false,
             sent: None,
             has_sent_backoffs: false,
-            due_at: None,
             pending: None,
             hello: None,
             last_message_at: now.monotonic,
@@ -293,13 +289,6 @@ impl Session {
         if self.is_welcomed { self.assign(state) } else { None }
     }
 
-    /// How long the last assignment must wait, so that no run of a [burst](super::burst) starts before its slot. This follows from the
-    /// state, so it also holds after a change of the leader.
-    pub fn time_until_due(&self, now: Timestamp) -> Millis {
-        // A longer time means that the clock was set back.
-        self.due_at.map_or(Millis(0), |at| at.since(now).min(LEAD_MAX))
-    }
-
     /// When to call [`Session::poll`].
     pub fn next_deadline(&self) -> Duration {
         let (edges, _, edges_at) = &self.edges;
@@ -386,8 +375,6 @@ impl Session {
             removed: before.into_iter().flatten().map(|(id, _)| id).filter(|id| !now.contains_key(*id)).cloned().collect_vec(),
             volumes: volume_keys(&agent.reservations).collect(),
         };
-        let unstarted = assignment.tasks.iter().filter(|task| task.committed_seq == 0);
-        self.due_at = unstarted.filter_map(|task| state.run_of_task(&task.id)).map(Run::due).max();
         self.sent = Some((agent.generation, now));
         self.drains = drains;
         Some(SessionOutput::Assign(assignment))

@@ -24,10 +24,10 @@ use std::net::IpAddr;
 
 mod agents;
 mod basics;
-mod bursts;
 mod canaries;
 mod certificates;
 mod draining;
+mod early_runs;
 mod every_node;
 mod explain;
 mod fairness;

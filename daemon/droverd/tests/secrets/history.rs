@@ -2,15 +2,12 @@
 
 use crate::support::{Master, eventually};
 use crate::{get, start_agent, wait_for_voters};
-use drover_core::leader::burst::BURST_MIN;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 
 /// More than the state keeps.
 const RUNS: usize = 25;
 
 const NEVER: &str = "R/2100-01-01T00:00:00Z/P1D";
-const EACH_SECOND: &str = "R/2020-01-01T00:00:00Z/PT1S";
 
 async fn apply(master: &Master, definitions: Value) {
     let reply = master.administer("POST /drover/v1/apply", definitions.to_string().as_bytes()).await;
@@ -89,30 +86,4 @@ async fn runs_and_changes_survive_a_restart_a_corrupt_file_and_the_loss_of_their
     assert!(third.data_dir.path().join("master/history/records.redb.bad").exists());
     first.kill();
     assert_eq!(complete_runs(&second).await, runs);
-}
-
-#[tokio::test]
-async fn no_run_of_a_burst_starts_before_its_slot() {
-    let (master, agent) = (Master::start_with("", "").await, tempfile::tempdir().unwrap());
-    start_agent(&master, agent.path(), "a1").await;
-    // The others fit nowhere, so the leader has launched its run long before the slot.
-    let job = |name: &str, cpus: f64| json!({ "name": name, "cmd": "true", "cpus": cpus, "schedule": EACH_SECOND, "overlap": "skip" });
-    let jobs: Value = (1..BURST_MIN).map(|number| job(&format!("other-{number}"), 2.0)).chain([job("etl", 0.1)]).collect();
-    apply(&master, json!({ "jobs": jobs })).await;
-    let mut launched_at = BTreeMap::new();
-    let started = eventually("two runs have started that were launched before their slots", async || {
-        let events = get(&master, "/drover/v1/events?follow=0&newest=1000").await.text();
-        let events = events.lines().filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data:")?).ok());
-        let launches = events.filter(|event| event["state"] == "staging");
-        launched_at.extend(launches.map(|event| (event["run"].to_string(), event["at"].as_str().unwrap().to_owned())));
-        let is_early =
-            |run: &&Value| launched_at.get(&run["id"].to_string()).is_some_and(|at| Some(&**at) < run["slot"].as_str());
-        let runs = complete_runs(&master).await;
-        let started: Vec<Value> = runs.as_array()?.iter().filter(|run| run["startedAt"].is_string()).cloned().collect();
-        (started.iter().filter(is_early).count() >= 2).then_some(started)
-    })
-    .await;
-    for run in started {
-        assert!(run["startedAt"].as_str().unwrap() >= run["slot"].as_str().unwrap(), "{run}");
-    }
 }

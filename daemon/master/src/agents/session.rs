@@ -80,7 +80,6 @@ impl Agents {
             subnet: None,
             sent_subnet: None,
             hold: None,
-            waiting: VecDeque::new(),
             sent_membership: None,
         };
         let span = info_span!("session", agent_id = %agent, number);
@@ -125,6 +124,8 @@ struct Hold {
     /// The last log entry whose events the services must take into account.
     entry: u64,
     until: Instant,
+    /// An assignment, and all that follows it.
+    messages: Vec<MasterMessage>,
 }
 
 struct Session {
@@ -157,8 +158,6 @@ struct Session {
     /// The subnet that was sent with the services.
     sent_subnet: Option<Subnet>,
     hold: Option<Hold>,
-    /// An assignment that waits for the `hold` or for the slot of a burst, and all that follows it, each with its earliest time.
-    waiting: VecDeque<(Instant, MasterMessage)>,
     /// The [`Consensus::membership_index`] at the last `Welcome`, which names the masters.
     sent_membership: Option<u64>,
 }
@@ -263,7 +262,7 @@ impl Session {
             }
             timer.as_mut().reset(clock::instant(self.logic.next_deadline()));
             let needed = self.hold.as_ref().map(|hold| hold.entry);
-            let held_until = self.hold.as_ref().map(|hold| hold.until).or(self.waiting.front().map(|(at, _)| *at));
+            let held_until = self.hold.as_ref().map(|hold| hold.until);
             let result = tokio::select! {
                 () = async { tokio::time::sleep_until(held_until.expect("the guard has checked it")).await }, if held_until.is_some() => Ok(()),
                 arrived = lines.next() => match arrived {
@@ -330,15 +329,8 @@ impl Session {
             self.queue_services(EncodedUpdate { is_full: false, changes: Vec::new(), index, unconfirmed });
         }
         let sent = self.services_entry.filter(|_| self.unsent_services.is_empty());
-        self.hold.take_if(|hold| sent >= Some(hold.entry) || Instant::now() >= hold.until);
-        self.send_waiting()
-    }
-
-    fn send_waiting(&mut self) -> Result<(), CloseReason> {
-        while let Some((_, message)) = self.waiting.pop_front_if(|(at, _)| self.hold.is_none() && *at <= Instant::now()) {
-            self.send(message.into())?;
-        }
-        Ok(())
+        let due = self.hold.take_if(|hold| sent >= Some(hold.entry) || Instant::now() >= hold.until);
+        due.into_iter().flat_map(|hold| hold.messages).try_for_each(|message| self.send(message.into()))
     }
 
     /// Sends the changes of the agent's assignment, if there are any.
@@ -388,7 +380,6 @@ impl Session {
     }
 
     fn send_message(&mut self, message: SessionOutput) -> Result<(), CloseReason> {
-        let mut wait = Millis(0);
         let message = match message {
             SessionOutput::Ping => return self.send(MasterMessage::Ping.into()),
             SessionOutput::Assign(assignment) => {
@@ -401,9 +392,8 @@ impl Session {
                     |id| self.consensus.read(|state| state.tasks.get(id).is_some_and(|task| task.state == TaskState::Staging));
                 if assignment.tasks.iter().any(|task| task.spec.uses_cluster_resolver() && is_staging(&task.id)) {
                     let (entry, until) = (self.consensus.events().last_index(), Instant::now() + HOLD_MAX);
-                    self.hold.get_or_insert(Hold { entry, until }).entry = entry;
+                    self.hold.get_or_insert(Hold { entry, until, messages: Vec::new() }).entry = entry;
                 }
-                wait = self.logic.time_until_due(clock::now());
                 assignment.into()
             }
             SessionOutput::Acknowledge(statuses) => MasterMessage::Acknowledge { statuses },
@@ -413,8 +403,9 @@ impl Session {
                 self.welcome()
             }
         };
-        self.waiting.push_back((Instant::now() + wait.to_duration(), message));
-        self.send_waiting()
+        let Some(hold) = &mut self.hold else { return self.send(message.into()) };
+        hold.messages.push(message);
+        Ok(())
     }
 
     fn welcome(&mut self) -> MasterMessage {
