@@ -15,8 +15,6 @@ const COMMENT: &str = "comment \"drover cluster network\"";
 pub(crate) struct Firewall {
     /// The handle of drover's table, which the kernel never uses again, and the number of its rules.
     pub(crate) own: Option<(u64, usize)>,
-    /// Whether the node has other tables than drover's.
-    pub(crate) has_other_tables: bool,
     /// The family, table and name of each chain that drops forwarded packets by default.
     dropping: Vec<String>,
     /// The chain and the handle of each rule with the [`COMMENT`].
@@ -26,8 +24,7 @@ pub(crate) struct Firewall {
 impl Firewall {
     pub(crate) fn read() -> Result<Self, Error> {
         // Not as JSON, which nft 1.0 cannot write for all rules of iptables.
-        let found = Self::parse(&run("nft", &["--terse", "--stateless", "--handle", "list", "ruleset"], "")?);
-        Ok(Self { has_other_tables: found.has_other_tables || !legacy_tables().is_empty(), ..found })
+        Ok(Self::parse(&run("nft", &["--terse", "--stateless", "--handle", "list", "ruleset"], "")?))
     }
 
     /// Adds the rules for the router's link where they are missing.
@@ -42,7 +39,7 @@ impl Firewall {
     /// Removes all of drover's rules.
     pub(crate) fn clear(&self) -> Result<(), Error> {
         let added = self.added.iter().map(|(chain, handle)| format!("delete rule {chain} handle {handle}\n"));
-        nft(&added.chain([removal(TABLE)]).collect::<String>())?;
+        nft(&added.chain([removal()]).collect::<String>())?;
         change_legacy_rules(false)
     }
 
@@ -54,7 +51,6 @@ impl Firewall {
             let handle = handle.split(' ').next().and_then(|number| number.parse().ok());
             if let Some(name) = text.strip_prefix("table ") {
                 table = name.split(" {").next().unwrap_or_default();
-                found.has_other_tables |= table != TABLE;
                 found.own = found.own.or(handle.filter(|_| table == TABLE).map(|handle| (handle, 0)));
             } else if let Some(name) = text.strip_prefix("\tchain ") {
                 let name = format!("{table} {}", name.trim_end_matches(" {"));
@@ -77,14 +73,9 @@ impl Firewall {
     }
 }
 
-/// The names of the tables of iptables that are not in nftables, one on each line.
-fn legacy_tables() -> String {
-    fs::read_to_string("/proc/thread-self/net/ip_tables_names").unwrap_or_default()
-}
-
-/// Adds or removes the rules for the router's link in the [`legacy_tables`]. Listing them would create them.
+/// The same for the tables of iptables that are not in nftables. Listing them would create them.
 fn change_legacy_rules(are_wanted: bool) -> Result<(), Error> {
-    let tables = legacy_tables();
+    let tables = fs::read_to_string("/proc/thread-self/net/ip_tables_names").unwrap_or_default();
     let program = ["iptables-legacy", "iptables"].into_iter().find(|name| find_program(name).is_some());
     let Some(program) = program.filter(|_| tables.lines().any(|table| table == "filter")) else { return Ok(()) };
     let listing = run(program, &["--wait", "5", "--list-rules", "FORWARD"], "")?;

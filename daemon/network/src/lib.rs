@@ -21,7 +21,6 @@ mod plan;
 mod programs;
 mod rules;
 mod service;
-mod shortcut;
 mod surroundings;
 mod table;
 mod task_links;

@@ -8,7 +8,7 @@ use crate::firewall::Firewall;
 use crate::forwarding;
 use crate::namespace::{Namespace, has_link, set};
 use crate::plan::{NODE_LINK, Plan, Protocol, ROUTER_NAMESPACE, Transport};
-use crate::programs::{ip, ip_where_possible, remove_connections};
+use crate::programs::{attempt, ip, ip_where_possible, remove_connections};
 use crate::rules::{self, ControlGroup, UPLINK};
 use crate::surroundings::{Paths, ROUTE_PROTOCOL, Surroundings, update_paths, wanted_routes};
 use crate::table::Table;
@@ -61,7 +61,6 @@ pub(crate) struct Network {
     node_table_handle: Option<u64>,
     groups: Vec<ControlGroup>,
     opened: BTreeMap<String, bool>,
-    has_other_tables: bool,
     udp_ports: BTreeSet<(u16, Ipv4Addr)>,
     /// The error of the last inspection.
     inspection: Option<String>,
@@ -96,7 +95,6 @@ impl Network {
             node_table_handle: None,
             groups: Vec::new(),
             opened: BTreeMap::new(),
-            has_other_tables: true,
             udp_ports: BTreeSet::new(),
             inspection: None,
         };
@@ -123,7 +121,6 @@ impl Network {
 
     /// Applies as much of the plan as it can.
     pub(crate) fn apply(&mut self, plan: &Plan) -> Status {
-        self.tasks.shortcut.is_outdated = true;
         let paths = update_paths(&mut self.paths, plan);
         let mtu = self.surroundings.mtu(plan, &self.paths);
         let router = self.apply_router(plan, mtu).map_err(|error| error.to_string());
@@ -147,11 +144,6 @@ impl Network {
             problem: problem.or(self.inspection.clone()),
             failed_tasks,
         }
-    }
-
-    /// See [`Shortcut::update`](crate::shortcut::Shortcut::update).
-    pub(crate) fn update_shortcut(&mut self, plan: &Plan) -> Result<(), Error> {
-        self.tasks.shortcut.update(&self.router, plan)
     }
 
     /// See [`Tunnel::greet`].
@@ -189,8 +181,7 @@ impl Network {
         self.opened = opened;
         let firewall = Firewall::read()?;
         self.node_table.take_if(|table| firewall.own != self.node_table_handle.map(|handle| (handle, table.rule_count())));
-        has_changed |= self.node_table.is_none() || firewall.has_other_tables != self.has_other_tables;
-        self.has_other_tables = firewall.has_other_tables;
+        has_changed |= self.node_table.is_none();
         if !has_changed {
             forwarding::turn_on(&self.opened)?;
         }
@@ -203,6 +194,10 @@ impl Network {
 
     /// The rules come first, so that no packet passes without them.
     fn apply_router(&mut self, plan: &Plan, mtu: u16) -> Result<(), Error> {
+        if self.router_table.is_none() {
+            // A router of 0.1.0 has this table, which forwards packets past the rules. In any other, the command fails.
+            self.router.enter(&mut || attempt("nft", &["delete", "table", "netdev drover"], "").map(drop))?;
+        }
         self.tasks.remove_unplanned(&self.router, Some(plan))?;
         self.router.enter(&mut || rules::of_router(plan).load(&mut self.router_table).map(drop))?;
         if self.uplink == Some((mtu, plan.transport)) {
@@ -232,7 +227,6 @@ impl Network {
         );
         self.router.enter(&mut || ip(&commands).map(drop))?;
         if plan.transport == Transport::Routes {
-            self.tasks.shortcut.remove(&self.router)?;
             self.tunnel.remove(&self.router)?;
         }
         self.uplink = Some((mtu, plan.transport));
@@ -254,7 +248,7 @@ impl Network {
     fn apply_node_rules(&mut self, plan: &Plan) -> Result<(), Error> {
         let mut load = || {
             self.groups = control_groups(plan);
-            rules::of_node(plan, &self.groups, &self.opened, self.has_other_tables).load(&mut self.node_table)
+            rules::of_node(plan, &self.groups, &self.opened).load(&mut self.node_table)
         };
         // systemd may remove a control group before nft has found it.
         let is_replaced = load().or_else(|_| load()).or_else(|_| load())?;
@@ -283,9 +277,6 @@ impl Network {
             self.public_key = Some(public_key(&self.key_file)?);
         }
         let Transport::Wireguard { port } = plan.transport else { return Ok(()) };
-        if !self.tunnel.is_set_up(port, mtu) {
-            self.tasks.shortcut.remove(&self.router)?;
-        }
         self.tunnel.apply(&self.router, plan, port, mtu)
     }
 }

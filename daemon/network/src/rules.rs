@@ -2,11 +2,10 @@
 //!
 //! Who may reach whom is decided where a connection is opened: in the router by the source address, which the reverse path filter keeps
 //! tasks from forging, and on the node by the control group. What is not allowed is dropped and not rejected. So a client that is quicker
-//! than the plan succeeds when it repeats its first packet. The [shortcut](crate::shortcut) relies on the router accepting all that the
-//! tunnel delivers.
+//! than the plan succeeds when it repeats its first packet.
 
 use crate::plan::{NODE_LINK, Plan, TUNNEL_LINK, Transport};
-use crate::table::{Set, TABLE, Table};
+use crate::table::{Set, Table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
@@ -38,7 +37,7 @@ pub(crate) struct ControlGroup {
 
 pub(crate) fn of_router(plan: &Plan) -> Table {
     let (range, subnet, node) = (plan.range, plan.subnet, plan.subnet.node());
-    let mut table = Table::new(TABLE);
+    let mut table = Table::default();
     let mut tasks = Set { element_type: "ipv4_addr : verdict", ..Set::default() };
     let mut published = Set { element_type: "ipv4_addr . inet_proto . inet_service", ..Set::default() };
     for task in plan.tasks.values() {
@@ -75,11 +74,10 @@ pub(crate) fn of_router(plan: &Plan) -> Table {
     table
 }
 
-/// `opened`: the links that forward packets only for the cluster network, and whether each is a bridge. `has_other_tables`:
-/// whether the node has other rules than these.
-pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<String, bool>, has_other_tables: bool) -> Table {
+/// `opened`: the links that forward packets only for the cluster network, and whether each is a bridge.
+pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<String, bool>) -> Table {
     let (range, subnet, node) = (plan.range, plan.subnet, plan.subnet.node());
-    let mut table = Table::new(TABLE);
+    let mut table = Table::default();
     let mut by_group = Set { element_type: "cgroupsv2 : verdict", ..Set::default() };
     for group in groups {
         by_group.elements.insert(format!("\"{}\" : goto {}", group.path, add_permissions(&mut table, plan, &group.audiences)));
@@ -110,15 +108,6 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
     ];
     table.add_chain("translate", Some("type nat hook postrouting priority 100"), translate);
 
-    // The translation turns on the tracking of all packets. Only the rules of others may need it for those of the tunnel.
-    if let (Transport::Wireguard { port }, false) = (plan.transport, has_other_tables) {
-        // Only fields of the headers: the kernel compares them faster than the link, or the protocol that `udp` implies.
-        let untracked = format!("ip protocol udp udp sport {port} udp dport {port} notrack");
-        let received = format!("ip saddr != {subnet} {untracked}");
-        table.add_chain("tunnel_in", Some("type filter hook prerouting priority -300"), vec![received]);
-        table.add_chain("tunnel_out", Some("type filter hook output priority -300"), vec![untracked]);
-    }
-
     let mut forward = vec![format!("oifname \"{NODE_LINK}\" accept")];
     for (link, is_bridge) in opened {
         // With br_netfilter, the frames between the ports of a bridge pass this chain too.
@@ -145,7 +134,7 @@ fn add_permissions(table: &mut Table, plan: &Plan, audiences: &BTreeSet<String>)
 }
 
 /// A name that operators recognise. Users choose the audiences, so the hash has a secret key. Each process loads its tables in full first.
-pub(crate) fn identifier(prefix: &str, audiences: &[&str]) -> String {
+fn identifier(prefix: &str, audiences: &[&str]) -> String {
     static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
     let readable = audiences.join("_").replace(|character: char| !character.is_ascii_alphanumeric(), "_");
     format!("{prefix}_{readable:.40}_{:016x}", HASHER.hash_one(audiences))

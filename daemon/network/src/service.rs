@@ -136,11 +136,6 @@ impl Service<'_> {
         let has_changed = self.plan.as_ref().zip(self.network.as_mut()).is_some_and(|(plan, network)| network.inspect(plan));
         let took = started_at.elapsed();
         self.update(is_new || has_changed || self.status.problem.is_some() || !self.status.failed_tasks.is_empty());
-        if let Some(Err(error)) =
-            self.network.as_mut().zip(self.plan.as_ref()).map(|(network, plan)| network.update_shortcut(plan))
-        {
-            eprintln!("packets to and from other nodes take the long way through the router: {error}");
-        }
         took
     }
 

@@ -8,10 +8,8 @@ use std::net::Ipv4Addr;
 /// The family and the name of the table with the rules, in the router and on the node.
 pub(crate) const TABLE: &str = "ip drover";
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Table {
-    /// With its family.
-    name: &'static str,
     pub(crate) sets: BTreeMap<String, Set>,
     pub(crate) chains: BTreeMap<String, Chain>,
 }
@@ -34,10 +32,6 @@ pub(crate) struct Chain {
 }
 
 impl Table {
-    pub(crate) fn new(name: &'static str) -> Self {
-        Self { name, sets: BTreeMap::new(), chains: BTreeMap::new() }
-    }
-
     pub(crate) fn add_chain(&mut self, name: &str, hook: Option<&str>, rules: Vec<String>) {
         self.chains.insert(name.to_owned(), Chain { hook: hook.map(str::to_owned), rules });
     }
@@ -47,8 +41,7 @@ impl Table {
     pub(crate) fn load(self, loaded: &mut Option<Self>) -> Result<bool, Error> {
         let is_updated = loaded.take().is_some_and(|old| nft(&self.changes_from(&old)).is_ok());
         if !is_updated {
-            let table = self.name;
-            nft(&format!("{}add table {table}\n{}", removal(table), self.changes_from(&Self::new(table))))?;
+            nft(&format!("{}add table {TABLE}\n{}", removal(), self.changes_from(&Self::default())))?;
         }
         *loaded = Some(self);
         Ok(!is_updated)
@@ -56,27 +49,27 @@ impl Table {
 
     /// Everything is added before its first use, and deleted after its last.
     pub(crate) fn changes_from(&self, old: &Self) -> String {
-        let (table, mut lines) = (self.name, Vec::new());
+        let mut lines = Vec::new();
         for (name, set) in self.sets.iter().filter(|(name, _)| !old.sets.contains_key(*name)) {
-            lines.push(format!("add {} {table} {name} {{ type {}; }}", set.kind(), set.element_type));
+            lines.push(format!("add {} {TABLE} {name} {{ type {}; }}", set.kind(), set.element_type));
         }
         for (name, chain) in self.chains.iter().filter(|(name, _)| !old.chains.contains_key(*name)) {
             lines.push(format!(
-                "add chain {table} {name}{}",
+                "add chain {TABLE} {name}{}",
                 chain.hook.as_ref().map(|hook| format!(" {{ {hook}; }}")).unwrap_or_default()
             ));
         }
         for (name, _) in old.chains.iter().filter(|(name, chain)| self.chains.get(*name) != Some(chain)) {
-            lines.push(format!("flush chain {table} {name}"));
+            lines.push(format!("flush chain {TABLE} {name}"));
         }
         for (name, chain) in self.chains.iter().filter(|(name, chain)| old.chains.get(*name) != Some(chain)) {
-            lines.extend(chain.rules.iter().map(|rule| format!("add rule {table} {name} {rule}")));
+            lines.extend(chain.rules.iter().map(|rule| format!("add rule {TABLE} {name} {rule}")));
         }
         let none = BTreeSet::new();
         for (name, set) in &self.sets {
             let before = match old.sets.get(name) {
                 Some(before) if before.resolved != set.resolved => {
-                    lines.push(format!("flush {} {table} {name}", set.kind()));
+                    lines.push(format!("flush {} {TABLE} {name}", set.kind()));
                     &none
                 }
                 before => before.map_or(&none, |before| &before.elements),
@@ -85,17 +78,17 @@ impl Table {
                 before.difference(&set.elements).filter_map(|element| element.split(" : ").next()).collect();
             let added: Vec<&str> = set.elements.difference(before).map(String::as_str).collect();
             for (verb, elements) in [("delete", removed), ("add", added)].iter().filter(|(_, elements)| !elements.is_empty()) {
-                lines.push(format!("{verb} element {table} {name} {{ {} }}", elements.join(", ")));
+                lines.push(format!("{verb} element {TABLE} {name} {{ {} }}", elements.join(", ")));
             }
         }
         lines.extend(
             old.chains
                 .keys()
                 .filter(|name| !self.chains.contains_key(*name))
-                .map(|name| format!("delete chain {table} {name}")),
+                .map(|name| format!("delete chain {TABLE} {name}")),
         );
         for (name, set) in old.sets.iter().filter(|(name, _)| !self.sets.contains_key(*name)) {
-            lines.push(format!("delete {} {table} {name}", set.kind()));
+            lines.push(format!("delete {} {TABLE} {name}", set.kind()));
         }
         lines.into_iter().map(|line| line + "\n").collect()
     }
@@ -106,8 +99,8 @@ impl Table {
 }
 
 /// The commands that remove the table if it exists.
-pub(crate) fn removal(table: &str) -> String {
-    format!("add table {table}\ndelete table {table}\n")
+pub(crate) fn removal() -> String {
+    format!("add table {TABLE}\ndelete table {TABLE}\n")
 }
 
 impl Set {

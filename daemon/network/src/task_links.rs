@@ -5,7 +5,6 @@ use crate::error::{Error, cannot};
 use crate::namespace::{Namespace, OWN};
 use crate::plan::{Plan, ROUTER_NAMESPACE, TASK_LINK_PREFIX, TASK_NAMESPACES, link_name};
 use crate::programs::{ip, ip_where_possible, remove_connections};
-use crate::shortcut::Shortcut;
 use crate::surroundings::read_links;
 use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
@@ -23,7 +22,6 @@ const SETTINGS: [(&str, &str); 2] = [("ipv4/ip_unprivileged_port_start", "0"), (
 pub(crate) struct TaskLinks {
     /// The name of the task that has or had a link, by its address. The link of a container goes with its last process.
     names: BTreeMap<Ipv4Addr, String>,
-    pub(crate) shortcut: Shortcut,
 }
 
 impl TaskLinks {
@@ -44,7 +42,7 @@ impl TaskLinks {
                 Namespace::remove(&entry.path())?;
             }
         }
-        Ok(Self { names, shortcut: Shortcut::new() })
+        Ok(Self { names })
     }
 
     /// Disconnects the tasks that are not in the plan, or all.
@@ -104,7 +102,6 @@ impl TaskLinks {
             format!("link set {link} up\nroute replace {address} dev {link} src {gateway}\nlink set {link} alias {name}\n");
         router.enter(&mut || ip(&in_router).map(drop))?;
         self.names.insert(address, name.to_owned());
-        self.shortcut.is_outdated = true;
         Ok(())
     }
 
@@ -112,7 +109,6 @@ impl TaskLinks {
         if addresses.is_empty() {
             return Ok(());
         }
-        self.shortcut.remove(router)?;
         let marks = addresses.iter().map(|address| format!("link set {} group {DELETED_GROUP}\n", link_name(*address)));
         let commands: String = marks.chain([format!("link delete group {DELETED_GROUP}\n")]).collect();
         // The next task with the address must not inherit connections. Each filter takes a pass over all of them, so neighbours share one.

@@ -54,11 +54,6 @@ impl Tunnel {
         self.needs_wireguard_go && has_link(TUNNEL_LINK)
     }
 
-    /// Otherwise [`Self::apply`] may replace its link.
-    pub(crate) fn is_set_up(&self, port: u16, mtu: u16) -> bool {
-        self.applied.as_ref().is_some_and(|applied| (applied.port, applied.mtu) == (port, mtu))
-    }
-
     /// Whether wireguard-go has not made its link yet.
     pub(crate) fn is_waiting(&self) -> bool {
         self.needs_wireguard_go && self.applied.is_none()
@@ -73,9 +68,8 @@ impl Tunnel {
     }
 
     pub(crate) fn apply(&mut self, router: &Namespace, plan: &Plan, port: u16, mtu: u16) -> Result<(), Error> {
-        let is_set_up = self.is_set_up(port, mtu);
         let before = match self.applied.take() {
-            Some(applied) if is_set_up => applied.peers,
+            Some(applied) if (applied.port, applied.mtu) == (port, mtu) => applied.peers,
             _ => self.set_up(router, plan, port, mtu)?,
         };
         let peers = wanted_peers(plan);

@@ -41,6 +41,10 @@ def versions():
     return {app["id"]: app["version"] for app in ask("GET", "/v2/apps")["apps"]}
 
 
+def has_shortcut(agent):
+    return "netdev drover" in agent.succeed("nsenter --net=/run/drover-network/router nft list tables")
+
+
 def wait_database():
     for task in wait_running("/shop/client", 2):
         eventually("the database responds", lambda: inside(task, "curl --silent --max-time 5 http://db:8000/") == (0, "sesame"))
@@ -75,6 +79,7 @@ with subtest("the release runs tasks of each kind"):
     for query, count in [("app=/web", 3), ("job=long", 1), (f"framework={framework.id}", 1)]:
         eventually(f"{query} runs", lambda: len(ask("GET", f"/drover/v1/tasks?{query}&state=running")["tasks"]) == count)
     wait_database()
+    eventually("the routers have the shortcut of the release", lambda: all(map(has_shortcut, agents)))
     before, definitions = processes(), versions()
     assert len(before) == 11, before
 
@@ -87,6 +92,10 @@ with subtest("a master and an agent are upgraded and go back, then each machine 
         clerk.wait_for_writes(6)
         wait_ticking(seconds=1)
         unchanged(processes(), before)
+
+with subtest("no rule of the release bypasses the current ones"):
+    for agent in agents:
+        eventually("they are gone", lambda: not has_shortcut(agent) and "notrack" not in agent.succeed("nft list ruleset"))
 
 with subtest("the cluster version is raised, and the same file changes nothing, with either client"):
     old_version = ask("GET", "/drover/v1/masters")["version"]

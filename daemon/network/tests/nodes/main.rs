@@ -5,7 +5,7 @@ mod lab;
 use drover_network::{Peer, Protocol, PublishedPort, ROUTER_NAMESPACE, Task, Transport, attach, refresh};
 use lab::{KEY, Node, PLAN, Place, echoes, subnet, task, wait_until};
 use std::io::Write;
-use std::net::{TcpStream, UdpSocket};
+use std::net::UdpSocket;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -90,37 +90,13 @@ fn tasks_reach_what_they_may_by_plain_routes() {
 
 #[test]
 #[ignore = "needs root"]
-fn only_permitted_connections_take_the_shortcut() {
+fn only_permitted_segments_enter_the_tunnel() {
     let switch = Place::switch();
     let [mut one, mut two] = pair(&switch, WIREGUARD);
     let (web, other) = (one.add("web", task("10.208.1.3", "shop")), one.add("other", task("10.208.1.4", "none")));
     two.add("db", task("10.208.2.3", "shop"));
     let routers = [&one, &two].map(|node| node.place.at(ROUTER_NAMESPACE));
-    let connect = || web.reaches("10.208.2.3:80", "10.208.1.3");
-    let wait_for_shortcut = |connection: &TcpStream, expected: [bool; 2]| {
-        let forwarded =
-            || routers.each_ref().map(|router| router.sh("awk '/^Ip: [0-9]/ { print $7 }' /proc/thread-self/net/snmp"));
-        wait_until(&format!("the routers take the shortcut: {expected:?}"), || {
-            let before = forwarded();
-            echoes(connection);
-            [0, 1].map(|at| forwarded()[at] == before[at]) == expected
-        });
-    };
-
-    // A connection outlasts the shortcut, even if the tracking has forgotten it.
-    let earlier = connect();
-    wait_for_shortcut(&earlier, [true, true]);
-    (one.service, two.service) = (None, None);
-    routers.iter().for_each(|router| _ = router.sh("nft delete table netdev drover; conntrack -F"));
-    echoes(&earlier);
-
-    let connection = connect();
-    for node in [&mut one, &mut two] {
-        node.start();
-        node.apply();
-    }
-    wait_for_shortcut(&connection, [true, true]);
-    (0..100).for_each(|_| echoes(&connection));
+    let connection = web.reaches("10.208.2.3:80", "10.208.1.3");
 
     // Another task gets no segment through, with its own address or with a forged one.
     other.does_not_reach("10.208.2.3:80");
@@ -136,7 +112,6 @@ fn only_permitted_connections_take_the_shortcut() {
     }
     assert!(routers[0].sh("nft list table netdev t").contains("packets 1 "));
 
-    // The tracking has missed its middle, but not its end.
     let port = connection.local_addr().unwrap().port();
     let states = |router: &Place| router.sh(&format!("conntrack -L -p tcp --sport {port}"));
     assert!(routers.iter().all(|router| states(router).contains("ESTABLISHED")));
@@ -144,42 +119,31 @@ fn only_permitted_connections_take_the_shortcut() {
     drop(connection);
     wait_until("its end is tracked", || routers.iter().all(|router| !states(router).contains("ESTABLISHED")));
 
-    // Its ports do not keep a permission that is withdrawn.
+    // The ports of a closed connection do not keep a permission that is withdrawn.
     wait_until("the port is free", || web.sh(&format!("ss -Htan sport = {port}")).is_empty());
-    let permissions = std::mem::take(&mut one.plan.reachable);
+    one.plan.reachable.clear();
     one.apply();
     assert!(states(&routers[0]).contains("10.208.2.3"));
     let again = format!("import socket; socket.create_connection(('10.208.2.3', 80), 0.5, ('', {port}))");
     assert!(web.sh(&format!("python3 -c \"{again}\" 2>&1 || true")).ends_with("timed out"));
-    one.plan.reachable = permissions;
-
-    // The next task has a new link with the same name. It may only reply, so its router must track the connection.
-    two.plan.tasks.clear();
-    two.add("next", task("10.208.2.3", "none"));
-    assert_eq!(routers[1].sh("nft list ruleset | grep 'fwd .* device [0-9]' || true"), "", "it names a deleted link");
-    // wireguard-go makes a new link too.
-    one.wireguard_go = None;
-    one.apply();
-    wait_for_shortcut(&connect(), [true, false]);
-
-    // The task keeps its MTU.
-    one.plan.mtu = Some(1300);
-    one.apply();
-    wait_until("the shortcut is back", || routers[0].sh("nft list tables").contains("netdev drover"));
-    wait_for_shortcut(&connect(), [false, false]);
 }
 
 #[test]
 #[ignore = "needs root"]
-fn only_a_node_with_a_firewall_tracks_the_packets_of_the_tunnel() {
+fn an_upgrade_removes_the_shortcut_of_0_1_0_and_keeps_its_connections() {
     let switch = Place::switch();
     let [mut one, mut two] = pair(&switch, WIREGUARD);
     let web = one.add("web", task("10.208.1.3", "shop"));
     two.add("db", task("10.208.2.3", "shop"));
     let connection = web.reaches("10.208.2.3:80", "10.208.1.3");
-    assert_eq!(two.place.sh("conntrack -L -p udp"), "");
-    two.place.sh("nft 'add table inet f; add chain inet f c { type filter hook input priority 0; policy drop; }; add rule inet f c ct state new,established accept'");
-    wait_until("it has noticed the firewall", || !two.place.sh("nft list ruleset").contains("notrack"));
+    for node in [&mut one, &mut two] {
+        let router = node.place.at(ROUTER_NAMESPACE);
+        // The tracking forgets a connection that takes the shortcut.
+        router.sh("nft add table netdev drover; conntrack -F");
+        node.start();
+        node.apply();
+        assert_eq!(router.sh("nft list tables"), "table ip drover");
+    }
     echoes(&connection);
 }
 
