@@ -129,5 +129,5 @@ def disk_usage(agent, path: str) -> float:
     return int(agent.succeed(f"du --summarize --block-size=1 {path}").split()[0]) / (1 << 20)
 
 
-def ratio(name: str, rounds: list[float], target: float, meaning: str) -> Ratio:
+def ratio(name: str, rounds: list[float], target: float | None, meaning: str) -> Ratio:
     return Ratio(name, statistics.median(rounds), target, f"{meaning}; rounds {number(min(rounds))}–{number(max(rounds))}", at_most=True)

@@ -20,7 +20,7 @@ from images import ratio, seconds_of
 from machine import read
 from report import Report, Table, number, spread
 
-MOVE_TARGET, MEMORY_TARGET, PAUSE_TARGET, START_TARGET = 1.2, 64, 0.1, 1.1
+MOVE_TARGET, MEMORY_TARGET, PAUSE_TARGET = 1.2, 64, 0.1
 MOVE_ROUNDS, START_ROUNDS, LARGE_FILES = 3, 15, 8
 SIZE = {"megabytes": 2048}
 FILES_PER_MEGABYTE = 20_000 / 2048
@@ -69,7 +69,7 @@ def compare_starts(nodes: cluster.Cluster, report: Report) -> None:
     ]:
         each = [one / other for one, other in pairs]
         table.add(kind, *(spread(list(times)) for times in zip(*pairs, strict=True)), spread(each))
-        report.ratios.append(ratio(name, each, START_TARGET, f"time of a start with a secret and a volume that {kind}, divided by that without both"))
+        report.ratios.append(ratio(name, each, None, f"time of a start with a secret and a volume that {kind}, divided by that without both"))
     report.tables.append(table)
 
 

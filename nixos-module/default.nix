@@ -400,7 +400,6 @@ in
           group = "root";
           mode = "0755";
         };
-        # The agent's unit can only write this directory if it exists before the start.
         systemd.tmpfiles.settings."10-drover"."${stateDir}/volumes".d = {
           user = "root";
           group = "root";

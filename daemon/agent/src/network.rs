@@ -5,7 +5,6 @@
 //!  services, ledger ─▶ keeper ─▶ plan ─▶ droverd-network.service ─▶ status ─▶ keeper ─▶ tasks may start; key and problem, for the leader
 //!                        └─▶ droverd-resolver.socket, and each task's resolv.conf
 //! ```
-//! The unit of a container may start as soon as the plan is written.
 
 mod config;
 mod daemons;

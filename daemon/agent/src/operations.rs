@@ -242,10 +242,10 @@ impl Operations {
                     executable::check(spec).await?;
                 }
                 devices.prepare(&task, &mut plan, &systemd).await?;
-                match &spec {
-                    Some(spec) => volumes.start(&task, spec, &mut plan, &systemd).await,
-                    None => Ok(systemd.start(&plan).await),
+                if let Some(spec) = &spec {
+                    volumes.prepare(&task, spec, &mut plan, &systemd).await?;
                 }
+                Ok(systemd.start(&plan).await)
             };
             let result = result.await;
             if spec.as_ref().is_some_and(|spec| spec.options.has_cluster_names) {

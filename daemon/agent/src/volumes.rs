@@ -1,4 +1,4 @@
-//! The volumes of apps and jobs on this node (docs/guide/volumes.md). The agent reads them, and makes empty directories. Units that run
+//! The volumes of apps and jobs on this node (docs/guide/volumes.md). The agent only reads them. Units that run
 //! `droverd volume` change them:
 //!
 //! ```text
@@ -7,10 +7,6 @@
 //!  the leader's order ─▶ droverd-delete-<id>.service
 //!  some time after a task ─▶ its views are released, and its user
 //! ```
-//!
-//! systemd needs longer for the sandbox of a task than the preparation of a new or an unchanged volume takes. So that runs beside the
-//! unit of an app's task, whose shell waits for it before it executes the program. The id is then that of this unit, and the next
-//! round starts the one that holds the user, so that the id stays the same for the next task.
 
 mod meter;
 mod order;
@@ -28,18 +24,16 @@ use drover_core::task::TaskSpec;
 use drover_core::unit::{
     Ledger, NodeFacts, PlannedVolume, PropertyValue, StartError, UnitPlan, VIEWS, VolumeRecord, container_name, disk_limit,
     exec, is_volume_id, planned_scratch, planned_volumes, real_sandbox, views_directory, volume_path, volume_unit_names,
-    volumes_directory, wait_for_input,
+    volumes_directory,
 };
 use drover_images::Digest;
 use drover_pki::client::error_chain;
-use drover_systemd::{StartResult, Systemd};
+use drover_systemd::Systemd;
 use itertools::Itertools;
 use meter::Meter;
 use std::collections::{HashMap, HashSet};
-use std::fs::{self, File, Permissions};
-use std::io::{self, Write};
-use std::os::fd::AsFd;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -85,8 +79,6 @@ struct Memory {
     prepared: HashMap<VolumeId, (VolumeRecord, VolumeUser, Identity)>,
     /// When a task last needed each unit of a user, and each directory of views.
     needed_at: HashMap<String, Instant>,
-    /// The units of users that tasks have been started without since the last round.
-    unheld: HashSet<String>,
     /// Whether the last round found no unit of a user, and none was started since.
     has_no_users: bool,
     /// The volumes that tasks may have written since the last round.
@@ -107,96 +99,22 @@ impl Volumes {
         Self(Arc::new(Shared { facts: facts.clone(), droverd, memory: Mutex::default(), users: Default::default(), meter }))
     }
 
-    /// Starts the unit of a task, and makes its volumes ready before its program runs. Returns systemd's reply.
+    /// Makes the volumes of a task ready. If they belong to a dynamic user, `plan` gets that user.
     ///
     /// # Errors
-    /// A volume is missing, or cannot be prepared. The unit was not started.
-    pub(crate) async fn start(
+    /// A volume is missing, or cannot be prepared.
+    pub(crate) async fn prepare(
         &self,
         task: &TaskId,
         spec: &TaskSpec,
         plan: &mut UnitPlan,
         systemd: &Systemd,
-    ) -> Result<Result<StartResult, drover_systemd::Error>, StartError> {
+    ) -> Result<(), StartError> {
         self.make_scratch(task, spec, systemd).await?;
-        let volumes = planned_volumes(spec, &self.0.facts);
         if self.has_dynamic_user(spec) {
             plan.properties.push(user_of(&volume_unit_names(task, spec).0));
         }
-        if self.can_prepare_beside(spec, &volumes)
-            && let Ok((input, mut line)) = io::pipe()
-            && wait_for_input(&mut plan.properties)
-        {
-            let (send_uid, uid) = oneshot::channel();
-            let prepare = async move {
-                let uid = if self.has_dynamic_user(spec) { uid.await.ok() } else { None };
-                let result = self.prepare(task, spec, &volumes, uid, systemd).await;
-                let text = match result {
-                    Ok(()) => "\n".to_owned(),
-                    Err(
-                        StartError::BadUnit(why)
-                        | StartError::Missing(why)
-                        | StartError::Resources(why)
-                        | StartError::ShuttingDown(why),
-                    ) => format!("{why:.1000}").replace('\n', " "),
-                };
-                // It fits into the pipe, whose other end is open.
-                line.write_all(text.as_bytes()).ok();
-            };
-            return Ok(tokio::join!(systemd.start_with(plan, Some(input.as_fd()), Some(send_uid)), prepare).0);
-        }
-        self.prepare(task, spec, &volumes, None, systemd).await?;
-        Ok(systemd.start(plan).await)
-    }
-
-    async fn make_scratch(&self, task: &TaskId, spec: &TaskSpec, systemd: &Systemd) -> Result<(), StartError> {
-        let planned = planned_scratch(task, spec, &self.0.facts);
-        let directories: Vec<PathBuf> = planned.into_iter().map(|(directory, _)| directory.into()).collect_vec();
-        // Its mode is the last thing that a directory gets.
-        let is_made = |path: &PathBuf| path.metadata().is_ok_and(|found| found.mode() & 0o777 == 0o777);
-        if directories.is_empty() || tokio::task::block_in_place(|| directories.iter().all(is_made)) {
-            return Ok(());
-        }
-        let unit = format!("droverd-scratch-{:.20}.service", Digest::of(task.as_str().as_bytes()).hex());
-        let order = VolumeOrder::Scratch { directories, disk_limit: disk_limit(spec) };
-        self.run(&unit, &order, systemd).await.map(drop).map_err(StartError::Missing)
-    }
-
-    /// Whether the unit of a task needs nothing of the preparation, and that has no files to change. Makes the directories of new
-    /// volumes for this, if the agent may.
-    fn can_prepare_beside(&self, spec: &TaskSpec, volumes: &[PlannedVolume]) -> bool {
-        let is_unchanged = |volume: &PlannedVolume| {
-            let (identity, last) = (identity_of(volume), self.memory().prepared.get(&volume.record.id).cloned());
-            let last = last.filter(|(_, user, _)| matches!(user, VolumeUser::Dynamic(_)) && spec.user.is_none());
-            last.is_some_and(|(record, _, before)| record == volume.record && Some(before) == identity)
-        };
-        let is_made =
-            |volume: &PlannedVolume| tokio::task::block_in_place(|| make_directory(volume.directory.as_ref())).is_ok();
-        // systemd would prefer the id of the user that has made the downloads.
-        let is_plain = spec.image.is_none() && spec.options.downloads.is_empty() && disk_limit(spec).is_none();
-        // The user must be held before the first step exits.
-        let is_plain = is_plain && !spec.is_one_of_several();
-        // The waiting shell fails if the agent stops. An app gets another task, but a job would lose an attempt that never ran.
-        (is_plain && !spec.workload.is_run() && self.0.facts.manager == Manager::System && !volumes.is_empty())
-            && volumes.iter().all(|volume| volume.is_own && (is_unchanged(volume) || (volume.is_new && is_made(volume))))
-    }
-
-    fn has_dynamic_user(&self, spec: &TaskSpec) -> bool {
-        self.0.facts.manager == Manager::System
-            && spec.image.is_none()
-            && spec.user.is_none()
-            && (!spec.options.volumes.is_empty() || spec.is_one_of_several())
-    }
-
-    /// `uid`: that of the task's dynamic user, if its own unit has it already.
-    async fn prepare(
-        &self,
-        task: &TaskId,
-        spec: &TaskSpec,
-        volumes: &[PlannedVolume],
-        uid: Option<u32>,
-        systemd: &Systemd,
-    ) -> Result<(), StartError> {
+        let volumes = planned_volumes(spec, &self.0.facts);
         let (facts, disk_limit) = (&self.0.facts, disk_limit(spec).filter(|_| spec.image.is_none()));
         if volumes.is_empty() && disk_limit.is_none() {
             return Ok(());
@@ -208,10 +126,6 @@ impl Volumes {
             _ if spec.image.is_some() => VolumeUser::OfImage,
             Some(name) => VolumeUser::Named(name.clone()),
             None if !self.has_dynamic_user(spec) => VolumeUser::OfAgent,
-            None if let Some(uid) = uid => {
-                self.memory().unheld.insert(user_unit);
-                VolumeUser::Dynamic(uid)
-            }
             None => VolumeUser::Dynamic(self.hold_user(&user_unit, systemd).await.map_err(StartError::Resources)?),
         };
         let state = |volume: &PlannedVolume| Some((volume.record.clone(), user.clone(), identity_of(volume)?));
@@ -223,7 +137,7 @@ impl Volumes {
             return Ok(());
         }
         let (views, sandbox) = (views_directory(&facts.data_dir, task).into(), real_sandbox(task, spec, facts).into());
-        let order = VolumeOrder::Prepare { volumes: volumes.to_vec(), user: user.clone(), views, sandbox, disk_limit };
+        let order = VolumeOrder::Prepare { volumes: volumes.clone(), user: user.clone(), views, sandbox, disk_limit };
         let notes = self.run(&unit, &order, systemd).await.map_err(StartError::Missing)?;
         notes.lines().for_each(|line| info!(task_id = %task, "{line}"));
         for state in volumes.iter().filter(|volume| volume.is_own).filter_map(state) {
@@ -253,23 +167,16 @@ impl Volumes {
         result.map_or_else(|reason| NodeReply::Failed { reason }, |()| NodeReply::VolumeDeleted)
     }
 
-    /// Starts a round if one is due. It holds the users of new tasks, releases what no task needs, and measures the volumes.
+    /// Starts a round if one is due. It releases what no task needs, and measures the volumes.
     pub(crate) fn tend(&self, ledger: &Ledger, systemd: &Systemd) {
         let Some(mut meter) = Arc::clone(&self.0.meter).try_lock_owned().ok().filter(|meter| meter.1 <= Instant::now()) else {
             return;
         };
-        let (unheld, mut to_hold) = (std::mem::take(&mut self.memory().unheld), Vec::new());
         for (id, task) in ledger.tasks.iter().filter(|(_, task)| !task.spec.options.volumes.is_empty()) {
             self.note_needs(id, &task.spec);
-            to_hold.extend(unheld.get(&volume_unit_names(id, &task.spec).0).filter(|_| !task.is_terminal()).cloned());
         }
         let (volumes, systemd) = (self.clone(), systemd.clone());
         tokio::spawn(async move {
-            for unit in to_hold {
-                if let Err(why) = volumes.hold_user(&unit, &systemd).await {
-                    warn!("cannot start {unit}; the next task of its instance may get another user id: {why}");
-                }
-            }
             let directory = PathBuf::from(volumes_directory(&volumes.0.facts.data_dir));
             if let Err(why) = volumes.release(&directory, &systemd).await {
                 warn!("cannot release the users and views of terminated tasks, trying again later: {why}");
@@ -295,6 +202,26 @@ impl Volumes {
     pub(crate) fn take_report(&self) -> Option<Vec<(VolumeId, VolumeUsage)>> {
         let mut memory = self.memory();
         std::mem::take(&mut memory.is_unreported).then(|| memory.usage.clone())
+    }
+
+    async fn make_scratch(&self, task: &TaskId, spec: &TaskSpec, systemd: &Systemd) -> Result<(), StartError> {
+        let planned = planned_scratch(task, spec, &self.0.facts);
+        let directories: Vec<PathBuf> = planned.into_iter().map(|(directory, _)| directory.into()).collect_vec();
+        // Its mode is the last thing that a directory gets.
+        let is_made = |path: &PathBuf| path.metadata().is_ok_and(|found| found.mode() & 0o777 == 0o777);
+        if directories.is_empty() || tokio::task::block_in_place(|| directories.iter().all(is_made)) {
+            return Ok(());
+        }
+        let unit = format!("droverd-scratch-{:.20}.service", Digest::of(task.as_str().as_bytes()).hex());
+        let order = VolumeOrder::Scratch { directories, disk_limit: disk_limit(spec) };
+        self.run(&unit, &order, systemd).await.map(drop).map_err(StartError::Missing)
+    }
+
+    fn has_dynamic_user(&self, spec: &TaskSpec) -> bool {
+        self.0.facts.manager == Manager::System
+            && spec.image.is_none()
+            && spec.user.is_none()
+            && (!spec.options.volumes.is_empty() || spec.is_one_of_several())
     }
 
     fn note_needs(&self, task: &TaskId, spec: &TaskSpec) {
@@ -385,13 +312,6 @@ fn user_of(unit: &str) -> (String, PropertyValue) {
 
 fn identity_of(volume: &PlannedVolume) -> Option<Identity> {
     tokio::task::block_in_place(|| fs::symlink_metadata(&volume.directory)).ok().map(|found| (found.ino(), found.uid()))
-}
-
-/// Its name is synced, because no agent makes it again once the masters know of the task's unit.
-fn make_directory(path: &Path) -> io::Result<()> {
-    fs::create_dir(path)?;
-    fs::set_permissions(path, Permissions::from_mode(0o755))?;
-    File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
 async fn stop(unit: &str, systemd: &Systemd) -> Result<(), String> {

@@ -57,8 +57,7 @@ pub fn refresh() -> Result<Status, Error> {
 /// Connects the network namespace of the process `pid` as that of the container `task` of the plan. It gets the link `eth0`.
 ///
 /// # Errors
-/// The service does not respond, the plan has no such container, the namespace cannot be connected, or the container is new and the
-/// network has a problem.
+/// The service does not respond, the plan has no such container, or the namespace cannot be connected.
 pub fn attach(task: &str, pid: u32) -> Result<(), Error> {
     request(&Request::Attach { task: task.to_owned(), pid }).map(drop)
 }

@@ -151,10 +151,6 @@ impl Network {
         self.tunnel.greet(&self.router)
     }
 
-    pub(crate) fn was_attached(&self, plan: &Plan, task: &str) -> bool {
-        plan.tasks.get(task).is_some_and(|planned| self.tasks.has(task, planned.address))
-    }
-
     /// See [`attach`](crate::attach). The plan has been applied.
     pub(crate) fn attach(&mut self, plan: &Plan, task: &str, pid: u32) -> Result<(), Error> {
         self.tasks.attach(&self.router, plan, self.surroundings.mtu(plan, &self.paths), task, pid)

@@ -121,11 +121,7 @@ impl Service<'_> {
                 self.status.problem.clone().unwrap_or_else(|| "the node's network has no plan".to_owned()),
             ));
         };
-        match &self.status.problem {
-            // The agent has not waited for the plan of a new container, which must not run with a part of it. A restart goes ahead.
-            Some(problem) if !network.was_attached(plan, &task) => Err(Error::Problem(problem.clone())),
-            _ => network.attach(plan, &task, pid),
-        }
+        network.attach(plan, &task, pid)
     }
 
     /// Heals the network, and returns how long it took to look at it.

@@ -18,7 +18,7 @@ use std::os::fd::BorrowedFd;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 use zbus::connection::Builder;
 use zbus::message::Message;
@@ -281,38 +281,18 @@ impl Systemd {
     /// # Errors
     /// [`Error::Rejected`]: systemd does not accept the properties. [`Error::NoReply`]: the unit may have been started.
     pub async fn start(&self, plan: &UnitPlan) -> Result<StartResult, Error> {
-        self.start_with(plan, None, None).await
-    }
-
-    /// Like [`Self::start`], with the unit's standard input. `uid` gets the id of the unit's user, which systemd announces before it
-    /// builds the sandbox. It is dropped if this call returns first.
-    ///
-    /// # Errors
-    /// As for [`Self::start`].
-    pub async fn start_with(
-        &self,
-        plan: &UnitPlan,
-        input: Option<BorrowedFd<'_>>,
-        mut uid: Option<oneshot::Sender<u32>>,
-    ) -> Result<StartResult, Error> {
         let call = "StartTransientUnit";
         runtime::write_environment(&plan.environment)
             .map_err(|source| Error::Environment { path: plan.environment.path.clone(), source })?;
         let mut signals = self.shared.subscribe_to_unit(&plan.name);
-        let job = match self.make_transient(call, &plan.name, &plan.properties, [input, None, None]).await {
+        let job = match self.make_transient(call, &plan.name, &plan.properties, [None; 3]).await {
             Ok(job) => job,
             Err(Error::Rejected { name, .. }) if name == "org.freedesktop.systemd1.UnitExists" => {
                 return Ok(StartResult::Exists);
             }
             Err(error) => return Err(error),
         };
-        let finished = job_result(&job, call, &mut signals, |signal: UnitSignal| {
-            if let UnitSignal::HasUser(id) = signal
-                && let Some(uid) = uid.take()
-            {
-                uid.send(id).ok();
-            }
-        });
+        let finished = job_result(&job, call, &mut signals, drop);
         if plan.properties.iter().any(|(name, value)| name == "Type" && *value == PropertyValue::Text("notify".into())) {
             return tokio::time::timeout(if plan.has_container { CREATED_TIMEOUT } else { EXECUTED_TIMEOUT }, finished)
                 .await

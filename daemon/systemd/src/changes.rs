@@ -85,8 +85,6 @@ pub(crate) enum UnitSignal {
     JobRemoved { path: String, result: String },
     /// The unit has changed. Only for the agent's own units (`droverd-…`); changes of tasks are merged instead.
     Changed(Box<UnitPatch>),
-    /// The unit of a task has a user with this id.
-    HasUser(u32),
 }
 
 /// State that `read_signals` writes and others read.
@@ -208,9 +206,6 @@ fn handle_signal(message: &Message, shared: &Shared) -> zbus::Result<()> {
             let body = message.body();
             let (_, properties, _): (String, Properties, Vec<String>) = body.deserialize()?;
             let patch = patch_of(&properties);
-            if let Some(uid) = value::u32(&properties, "UID").filter(|uid| is_of_task && *uid != u32::MAX) {
-                shared.forward(&unit, &UnitSignal::HasUser(uid));
-            }
             if !is_of_task {
                 shared.forward(&unit, &UnitSignal::Changed(Box::new(patch)));
             } else if patch != UnitPatch::default() {
@@ -282,20 +277,6 @@ mod tests {
         let changes = changes.next().await;
         assert!(changes.must_relist && changes.units.is_empty());
         assert_eq!(jobs.recv().await, None);
-    }
-
-    #[test]
-    fn the_user_of_a_starting_task_is_passed_on() {
-        let (shared, _changes) = Shared::new();
-        let mut signals = shared.subscribe_to_unit("drover-a.service");
-        let path = crate::names::path_of("drover-a.service");
-        for uid in [u32::MAX, 61_200] {
-            let body =
-                ("org.freedesktop.systemd1.Service", HashMap::from([("UID", zbus::Variant::from(uid))]), Vec::<&str>::new());
-            let signal = Message::signal(path.as_str(), "org.freedesktop.DBus.Properties", "PropertiesChanged");
-            handle_signal(&signal.build(&body).unwrap(), &shared).unwrap();
-        }
-        assert_eq!([signals.try_recv().ok(), signals.try_recv().ok()], [Some(UnitSignal::HasUser(61_200)), None]);
     }
 
     #[tokio::test]

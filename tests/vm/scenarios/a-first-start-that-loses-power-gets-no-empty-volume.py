@@ -7,8 +7,7 @@ bring_up_cluster()
 
 with subtest("the start fails, and `why` names the way out"):
     write_file(node, "/run/systemd/system/droverd-prepare-.service.d/hold.conf", "[Service]\nExecStartPre=sleep infinity\n")
-    # The agent then leaves the directory to that unit, as it does for jobs and images.
-    node.succeed(f"chmod 0500 {STATE}/volumes && systemctl daemon-reload")
+    node.succeed("systemctl daemon-reload")
     app = sleeper("/db", 1, cmd="echo row > data/rows; exec sleep infinity", volumes=[{"name": "data", "path": "data"}])
     ask("POST", "/v2/apps", app)
     node.wait_until_succeeds("systemctl list-units 'droverd-prepare-*' | grep start-pre", timeout=SOON)

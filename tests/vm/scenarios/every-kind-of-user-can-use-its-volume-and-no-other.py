@@ -59,18 +59,14 @@ with subtest("a dynamic user writes it, and its checks see it"):
     wait_running("/shop/db", 1)
     node.succeed(f"test -s {directory_of('/shop/db')}/private/checked")
 
-with subtest("the unit of a task starts while its new volume is prepared, but not its program"):
-    # The preparation of /early succeeds once its unit is active. That of /never fails.
-    late = "until systemctl is-active --quiet 'drover-early.*'; do sleep 0.1; done; test ! -e /run/fail"
-    write_file(node, "/run/systemd/system/droverd-prepare-.service.d/late.conf", f'[Service]\nExecStartPre=/bin/sh -c "{late}"\n')
+with subtest("a task does not start until its new volume can be prepared"):
+    write_file(node, "/run/systemd/system/droverd-prepare-.service.d/fail.conf", '[Service]\nExecStartPre=/bin/sh -c "exit 1"\n')
     node.succeed("systemctl daemon-reload")
-    assert output_of("/early", "test -O data && readlink /proc/self/fd/0", volumes=data("data")) == ["/dev/null"]
-    node.succeed("touch /run/fail")
-    define("/never", "true", volumes=data("data"), backoffSeconds=60)
-    [reason] = eventually("its log has the reason", lambda: app_journal("/never"))
-    assert reason.startswith("drover: not started: droverd-prepare-"), reason
-    ask("DELETE", "/v2/apps/never?force=true")
+    end = define("/late", "true", volumes=data("data"), backoffSeconds=1)
+    eventually("`why` has the reason", lambda: "droverd-prepare-" in node.execute(f"drover --addr {ADDRESSES} why /late")[1])
+    assert end not in app_journal("/late")
     node.succeed("rm -r /run/systemd/system/droverd-prepare-.service.d", "systemctl daemon-reload")
+    eventually("it starts", lambda: end in app_journal("/late"))
 
 with subtest("other apps of the group read it, and other tasks do not"):
     readers_read(["dynamic"])

@@ -17,10 +17,10 @@ use drover_network::{Plan, ROUTER_NAMESPACE, Status};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use std::{fs, io};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -131,7 +131,9 @@ impl Keeper {
     async fn reconcile(&mut self, services: &Arc<Services>, tasks: &Arc<Tasks>, systemd: &Systemd) {
         let status = self.set_up(services, tasks, systemd).await;
         let mut status = status.unwrap_or_else(|problem| Status { problem: Some(problem), ..Status::default() });
-        let written = self.write_resolv_confs(services, tasks);
+        // Most problems do not affect the resolver.
+        let resolver = services.subnet.filter(|_| self.runtime.join(resolver::SOCKET).exists()).map(|subnet| subnet.router());
+        let written = self.resolv_confs.update(tasks, resolver);
         if let Err(error) = &written {
             status.problem.get_or_insert(format!("cannot write the resolv.conf of a task: {error}"));
         }
@@ -142,29 +144,6 @@ impl Keeper {
         let reached = Reached { mtu: status.mtu, report: self.report(status), outcomes };
         self.reached.send_if_modified(|known| std::mem::replace(known, reached) != *known);
         self.resolv_confs.heal_mounts(tasks, systemd).await;
-    }
-
-    fn write_resolv_confs(&mut self, services: &Services, tasks: &Tasks) -> io::Result<()> {
-        // Most problems do not affect the resolver.
-        let resolver = services.subnet.filter(|_| self.runtime.join(resolver::SOCKET).exists()).map(|subnet| subnet.router());
-        self.resolv_confs.update(tasks, resolver)
-    }
-
-    /// Lets the containers of a new plan start while it is applied, if the last one has worked. A container is connected before its
-    /// program runs, which waits for the plan. If that has a problem, its first start fails.
-    fn admit_containers(&mut self, services: &Services, tasks: &Tasks) {
-        let has_worked = |reached: &Reached| reached.mtu.is_some() && reached.report.problem.is_none();
-        if !has_worked(&self.reached.borrow()) || self.write_resolv_confs(services, tasks).is_err() {
-            return;
-        }
-        let planned = |task| self.plan.as_ref()?.tasks.get(&container_name(task));
-        self.reached.send_if_modified(|Reached { outcomes, .. }| {
-            let before = outcomes.len();
-            for task in tasks.keys().filter(|task| planned(task).is_some_and(|task| task.is_container)) {
-                outcomes.entry(task.clone()).or_insert(FetchOutcome::Present);
-            }
-            outcomes.len() > before
-        });
     }
 
     /// `None`: the task waits.
@@ -236,12 +215,7 @@ impl Keeper {
             fs::create_dir_all(&self.runtime).map_err(|error| format!("cannot create {}: {error}", self.runtime.display()))?;
             new.write(&self.runtime.join(PLAN)).map_err(|error| error.to_string())?;
         }
-        // Otherwise the resolver or wireguard-go may have to start first.
-        let has_same_units = self.plan.as_ref().is_some_and(|old| (old.subnet, old.transport) == (new.subnet, new.transport));
         (self.plan, self.sources) = (Some(new), Some((Arc::clone(services), Arc::clone(tasks))));
-        if has_same_units {
-            self.admit_containers(services, tasks);
-        }
         Ok(())
     }
 

@@ -12,7 +12,7 @@
 
 use super::facts::NodeFacts;
 use crate::permissions::is_within;
-use crate::sandbox::{PropertyValue, parse_signal, plain_path};
+use crate::sandbox::{parse_signal, plain_path};
 use crate::task::{Program, TaskSpec};
 
 /// Exit status of systemd, and of the shell, if it could not execute the program.
@@ -41,29 +41,6 @@ const UNUSED_CALLS: &str = "@clock @cpu-emulation @debug @keyring @module @mount
 const SHELL_VARIABLES: &str =
     "_ BASH BASHOPTS BASH_VERSION IFS LINENO OLDPWD OPTIND PPID PS1 PS2 PS4 PWD RANDOM SHELLOPTS SHLVL";
 
-/// The start of the script that makes the pipe.
-const PIPE_START: &str = "exec 3<<E 4>&1";
-
-/// Waits for a line on standard input. Text without a line end is the reason why the task cannot start. 238 is systemd's status for a
-/// directory that it cannot prepare, and `$$` is its dollar sign.
-const WAIT_SCRIPT: &str = r#"read -r DROVER_NOT_STARTED || {
-printf 'drover: not started: %s\n' "$${DROVER_NOT_STARTED:-the agent has stopped}" >&2; exit 238; }
-exec </dev/null
-"#;
-
-/// Makes the shell of a task's unit wait for a line on standard input before it does anything else. Returns false, and changes nothing,
-/// if the unit has no such shell.
-pub fn wait_for_input(properties: &mut [(String, PropertyValue)]) -> bool {
-    let Some((_, PropertyValue::Exec { argv, .. })) = properties.iter_mut().find(|(name, _)| name == "ExecStart") else {
-        return false;
-    };
-    let has_shell = argv.iter().take(2).eq(["/bin/sh", "-c"]) && argv.iter().any(|word| word.starts_with(PIPE_START));
-    if has_shell {
-        argv[2].insert_str(0, WAIT_SCRIPT);
-    }
-    has_shell
-}
-
 /// Returns the command line that executes `argv` with a pipe as its output, or `argv` itself if the task gets none.
 pub(super) fn with_pipe(argv: Vec<String>, spec: &TaskSpec, facts: &NodeFacts) -> Vec<String> {
     let fits = argv.iter().map(|word| word.len() + 1).sum::<usize>() <= ARGUMENTS_BYTES_MAX;
@@ -75,7 +52,7 @@ pub(super) fn with_pipe(argv: Vec<String>, spec: &TaskSpec, facts: &NodeFacts) -
     // shells use a file for it, and the program then gets the socket, as it does if cat cannot be started. The script assigns no
     // variable that the task might have. After a failed `exec`, dash runs the trap and bash continues.
     let script = format!(
-        r#"{PIPE_START}
+        r#"exec 3<<E 4>&1
 
 E
 [ -S /proc/self/fd/2 ] && exec 4>&2

@@ -278,15 +278,13 @@ fn a_container_is_attached_and_the_next_holder_of_its_address_inherits_nothing()
     let attached = |node: &Node, name, pid| node.place.run(|| attach(name, pid)).map_err(|error| error.to_string());
     assert_eq!(attached(&node, "db", pid), Err("the plan of the network has no container \"db\"".to_owned()));
     assert_eq!(attached(&node, "box", of_node), Err(format!("the process {of_node} has no network namespace of its own")));
-    // A problem of the network only stops the first start.
-    for is_restart in [false, true] {
-        node.place.sh("ip route add 10.0.0.0/8 via 192.0.2.9");
-        wait_until("it has a problem", || node.apply().problem.is_some());
-        assert_eq!(attached(&node, "box", pid).is_ok(), is_restart);
-        node.place.sh("ip route delete 10.0.0.0/8");
-        wait_until("the problem is gone", || node.apply().problem.is_none());
-        assert_eq!(attached(&node, "box", pid), Ok(()));
-    }
+    assert_eq!(attached(&node, "box", pid), Ok(()));
+    // A problem of the network does not stop a restart.
+    node.place.sh("ip route add 10.0.0.0/8 via 192.0.2.9");
+    wait_until("it has a problem", || node.apply().problem.is_some());
+    assert_eq!(attached(&node, "box", pid), Ok(()));
+    node.place.sh("ip route delete 10.0.0.0/8");
+    wait_until("the problem is gone", || node.apply().problem.is_none());
     let _open = node.place.at(&format!("/proc/{pid}/ns/net")).reaches("10.208.1.3:80", "10.208.1.4");
 
     node.add("neighbour", task("10.208.1.5", "shop"));
