@@ -15,7 +15,6 @@
 
 mod config;
 mod new_cluster;
-mod request_span;
 mod run;
 mod rush;
 
@@ -47,5 +46,4 @@ mod volume_transfers;
 pub use config::{Anonymous, ApiAccess, Limits, MasterConfig, Protection};
 pub use drover_history::Retention;
 pub use metrics::MASTER as METRICS;
-pub use request_span::request_span;
 pub use run::run;

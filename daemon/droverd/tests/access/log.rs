@@ -22,6 +22,16 @@ async fn each_line_of_a_request_names_it_and_its_caller() {
 }
 
 #[tokio::test]
+async fn a_filter_selects_requests_by_their_span() {
+    let mut master = Master::start("").await;
+    let log = master.restart_with_log("warn,[request{request_id=first}]=debug").await;
+    master.ask("GET /v2/apps", &["X-Request-Id: first"], b"").await;
+    master.ask("GET /v2/tasks", &["X-Request-Id: second"], b"").await;
+    let log = std::fs::read_to_string(log).unwrap();
+    assert!(log.contains("GET /v2/apps is answered") && !log.contains("GET /v2/tasks"), "{log}");
+}
+
+#[tokio::test]
 async fn a_filter_that_cannot_be_read_gives_a_warning_and_the_default() {
     let mut master = Master::start("").await;
     let log = std::fs::read_to_string(master.restart_with_log("error,drover_master=loud").await).unwrap();

@@ -12,7 +12,6 @@ use super::problem::ProblemResponse;
 use super::request::Origin;
 use super::response::empty;
 use crate::clock;
-use crate::request_span::request_span;
 use bytes::Bytes;
 use drover_api::drover::{Problem, code};
 use drover_api::exec::{Decoder, Frame, NodeExec, Open, PAYLOAD_BYTES_MAX, websocket_accept};
@@ -106,7 +105,7 @@ pub(super) async fn serve(
         relay(&api, &caller, task, &head, socket).await;
         drop(held);
     };
-    tokio::spawn(session.instrument(request_span()));
+    tokio::spawn(session.in_current_span());
     let mut response = empty(StatusCode::SWITCHING_PROTOCOLS);
     let headers = response.headers_mut();
     headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));

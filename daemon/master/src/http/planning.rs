@@ -14,7 +14,6 @@
 //! A submitted change is in progress until it has a result, even if its client disconnects ([`Uninterrupted`]): it is proposed all the same,
 //! and the next copy contains it.
 
-use crate::request_span::request_span;
 use drover_consensus::Consensus;
 use drover_core::state::ClusterState;
 use std::ops::{Deref, DerefMut};
@@ -155,7 +154,7 @@ impl<T: Send + 'static> Drop for Uninterrupted<T> {
         if let Some(rest) = self.0.take()
             && Handle::try_current().is_ok()
         {
-            tokio::spawn(async move { drop(rest.await) }.instrument(request_span()));
+            tokio::spawn(async move { drop(rest.await) }.in_current_span());
         }
     }
 }

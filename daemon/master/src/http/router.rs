@@ -12,7 +12,6 @@ use super::token_shares::TokenShare;
 use super::{body, chronos, drover, events, exec, mesos, named_metrics, v2};
 use crate::clock;
 use crate::metrics;
-use crate::request_span::{in_request, request_span, set_principal};
 use crate::scrape;
 use bytes::Bytes;
 use drover_api::request_id::REQUEST_ID_HEADER;
@@ -32,7 +31,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
-use tracing::{Instrument, debug};
+use tracing::{Instrument, Span, debug, error_span, field};
 
 /// Approximate size of the metrics of one job or app.
 const NAMED_METRICS_BYTES: usize = 400;
@@ -56,11 +55,13 @@ impl Api {
         let id_value = HeaderValue::from_str(id.as_str()).expect("an id is printable ASCII");
         // The leader uses the same id if the request is forwarded.
         request.headers_mut().insert(HeaderName::from_static(REQUEST_ID_HEADER), id_value.clone());
-        let request_line =
-            tracing::enabled!(tracing::Level::DEBUG).then(|| (request.method().clone(), request.uri().path().to_owned()));
+        // At this level it passes every filter that its lines pass, unless the default is `off`.
+        let span = error_span!("request", request_id = %id, principal = field::Empty);
         let has_chunks = request.version() < Version::HTTP_2;
         let in_flight = metrics::REQUESTS_IN_FLIGHT.inc_until_dropped([]);
-        let mut response = in_request(id, async {
+        let mut response = async {
+            let request_line =
+                tracing::enabled!(tracing::Level::DEBUG).then(|| (request.method().clone(), request.uri().path().to_owned()));
             let response = self.authenticate_and_handle(request, lookup, origin).await;
             let took = started.elapsed();
             metrics::count_request(labels, response.status(), took);
@@ -68,7 +69,8 @@ impl Api {
                 debug!(%method, path, status = response.status().as_u16(), ?took, "{method} {path} is answered");
             }
             response
-        })
+        }
+        .instrument(span)
         .await;
         drop(in_flight);
         if is_call_of_mesos && response.status().is_success() {
@@ -115,7 +117,7 @@ impl Api {
                 return response;
             }
         };
-        set_principal(caller.name.as_str());
+        Span::current().record("principal", caller.name.as_str());
         // The future is large, and each caller would copy it.
         let response = Box::pin(Arc::clone(&self).handle(&caller, found, request, dialect, &origin)).await;
         // A forwarded stream is closed by the master that the client is connected to.
@@ -210,7 +212,7 @@ impl Api {
             Response::from_parts(head, body.collect().await.expect("the body is in memory").to_bytes())
         });
         let version = || self.state_version();
-        self.shared_responses.get(key, can_wait, version, compute.instrument(request_span())).await.map(client::full)
+        self.shared_responses.get(key, can_wait, version, compute.in_current_span()).await.map(client::full)
     }
 
     async fn respond(self: &Arc<Self>, caller: &Caller, found: &Match, head: &Parts, body: Bytes) -> Response<Body> {

@@ -22,7 +22,6 @@ use crate::http::problem::ProblemResponse;
 use crate::http::rejection::Rejection;
 use crate::http::request::{Origin, parameters};
 use crate::http::response::{empty, json};
-use crate::request_span::set_principal;
 use data_encoding::HEXLOWER;
 use drover_api::drover::{ApiVersion, LinkRequest, LinkToken, LinkUse, SessionLink, SignIn, SignedIn, ValidationError};
 use drover_api::routes::{Call, Drover, Id, Mesos, Open, RedeemLink};
@@ -37,7 +36,7 @@ use hyper::header::{
 use hyper::{Request, Response, StatusCode};
 use itertools::Itertools;
 use std::sync::Arc;
-use tracing::info;
+use tracing::{Span, info};
 use uuid::Uuid;
 
 /// The header with the key of the session.
@@ -99,7 +98,7 @@ async fn sign_in(api: &Arc<Api>, body: Incoming, is_tls: bool) -> Result<Respons
         }
         rejection => rejection.into_response(Dialect::Drover),
     })?;
-    set_principal(caller.name.as_str());
+    Span::current().record("principal", caller.name.as_str());
     info!("{} has signed in to the page", caller.name);
     let (encrypted, key) = encrypt(&token);
     let mut response = json(StatusCode::OK, &SignedIn { who: caller.who_am_i(), key });

@@ -24,7 +24,6 @@ use crate::http::api::Api;
 use crate::http::caller::{AuthMethod, Caller};
 use crate::http::problem::propose_error_status;
 use crate::http::response::empty;
-use crate::request_span::request_span;
 use drover_api::agent::ExecutorMessage;
 use drover_api::mesos::convert;
 use drover_api::mesos::executor::encode_data;
@@ -326,7 +325,7 @@ impl Handler<'_> {
             }
             drop(permit);
         };
-        tokio::spawn(proposed.instrument(request_span()));
+        tokio::spawn(proposed.in_current_span());
     }
 }
 

@@ -15,7 +15,6 @@ use crate::http::caller::Caller;
 use crate::http::dialect::Dialect;
 use crate::http::problem::propose_error_status;
 use crate::http::response::empty;
-use crate::request_span::request_span;
 use drover_api::mesos::messages::call::Subscribe;
 use drover_api::mesos::{Encoding, convert};
 use drover_consensus::ProposeError;
@@ -126,7 +125,7 @@ pub(super) async fn subscribe(
         drop(permit);
         response
     };
-    let registered = tokio::spawn(registered.instrument(request_span())).await;
+    let registered = tokio::spawn(registered.in_current_span()).await;
     registered.unwrap_or_else(|_| Err(CallError::unavailable("this master is stopping")))
 }
 
