@@ -8,8 +8,8 @@ use drover_core::ids::ContentHash;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task_options::TaskOptions;
 use itertools::Itertools;
-use similar::algorithms::{Capture, Compact, Replace, myers};
-use similar::{ChangeTag, DiffOp};
+use similar::udiff::UnifiedHunkHeader;
+use similar::{Algorithm, ChangeTag};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -94,15 +94,10 @@ impl Budget {
         }
         // Only `\n` ends a line, as for `diff`.
         let [before, after] = [before, after].map(|text| text.split_inclusive('\n').collect_vec());
-        // `similar::capture_diff` would compile all algorithms.
-        let mut hook = Compact::new(Replace::new(Capture::new()), &before[..], &after[..]);
-        myers::diff_deadline(&mut hook, &before[..], 0..before.len(), &after[..], 0..after.len(), Some(self.deadline)).ok()?;
-        let operations = hook.into_inner().into_inner().into_ops();
+        let operations = similar::capture_diff_slices_deadline(Algorithm::Myers, &before, &after, Some(self.deadline));
         let mut push = |line: String| (diff.len() + line.len() <= max).then(|| diff.push_str(&line));
         for hunk in similar::group_diff_ops(operations, CONTEXT_LINES) {
-            let (first, last) = (hunk.first()?, hunk.last()?);
-            let [old, new] = [DiffOp::old_range, DiffOp::new_range].map(|side| hunk_range(side(first).start, side(last).end));
-            push(format!("@@ -{old} +{new} @@\n"))?;
+            push(format!("{}\n", UnifiedHunkHeader::new(&hunk)))?;
             for change in hunk.iter().flat_map(|operation| operation.iter_changes(&before, &after)) {
                 let sign = match change.tag() {
                     ChangeTag::Equal => ' ',
@@ -114,15 +109,6 @@ impl Budget {
             }
         }
         Some(())
-    }
-}
-
-/// The lines from `start` to before `end`, counted from 0, as the header of a hunk names them.
-fn hunk_range(start: usize, end: usize) -> String {
-    match end.saturating_sub(start) {
-        0 => format!("{start},0"),
-        1 => end.to_string(),
-        count => format!("{},{count}", start + 1),
     }
 }
 
