@@ -114,7 +114,7 @@ fn similar_names(text: &str) -> Vec<String> {
             let name = name.as_str().to_owned();
             let lower = name.to_ascii_lowercase();
             let city = lower.rsplit('/').next().unwrap_or(&lower);
-            let distance = edit_distance(&wanted, &lower).min(edit_distance(&wanted_city, city));
+            let distance = strsim::levenshtein(&wanted, &lower).min(strsim::levenshtein(&wanted_city, city));
             let close = distance <= 1 + wanted_city.len() / 5 || lower.contains(&wanted);
             close.then_some((distance, name))
         })
@@ -122,20 +122,4 @@ fn similar_names(text: &str) -> Vec<String> {
     found.sort();
     found.truncate(3);
     found.into_iter().map(|(_, name)| name).collect()
-}
-
-/// Levenshtein distance.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let above = row[j + 1];
-            row[j + 1] = (diagonal + usize::from(x != *y)).min(above + 1).min(row[j] + 1);
-            diagonal = above;
-        }
-    }
-    row[b.len()]
 }

@@ -133,8 +133,9 @@ impl<'f> Reader<'f> {
     pub(crate) fn finish(mut self) {
         let unknown: Vec<String> = self.table.keys().cloned().collect();
         for key in unknown {
-            let near = self.known_keys.iter().min_by_key(|known| distance(known, &key)).copied();
-            let hint = near.filter(|known| distance(known, &key) <= 2).map(|known| format!("; did you mean {known}?"));
+            let near = self.known_keys.iter().min_by_key(|known| strsim::levenshtein(known, &key)).copied();
+            let hint =
+                near.filter(|known| strsim::levenshtein(known, &key) <= 2).map(|known| format!("; did you mean {known}?"));
             self.error(&key, format!("unknown key{}", hint.unwrap_or_default()));
         }
     }
@@ -210,20 +211,4 @@ pub(crate) fn size(value: &Value) -> Result<u64, String> {
         Value::String(text) => units::size(text).ok_or_else(wrong),
         _ => Err(wrong()),
     }
-}
-
-/// Levenshtein distance, for "did you mean".
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let replace = diagonal + usize::from(x != *y);
-            diagonal = row[j + 1];
-            row[j + 1] = replace.min(row[j] + 1).min(row[j + 1] + 1);
-        }
-    }
-    row[b.len()]
 }
