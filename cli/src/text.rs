@@ -1,6 +1,7 @@
 //! Formats and parses time spans, sizes and timestamps as systemd does: `2h 3min`, `512M`, `Sun 2026-11-22 11:00:00 CET`.
 
 use drover_api::drover::Time;
+pub(crate) use drover_api::units::count;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan, Zoned};
 
@@ -82,11 +83,6 @@ pub(crate) fn size(bytes: u64) -> String {
 pub(crate) fn number(value: f64) -> String {
     let text = format!("{value:.3}");
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
-}
-
-/// `1 instance`, `3 instances`.
-pub(crate) fn count(n: u64, noun: &str) -> String {
-    if n == 1 { format!("1 {noun}") } else { format!("{n} {noun}s") }
 }
 
 /// The names, and how many there are in addition: `n1, n2 and 3 more`.

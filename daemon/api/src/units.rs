@@ -1,9 +1,14 @@
-//! Sizes and durations as people write them in `drover.toml` and in files of definitions.
+//! Sizes and durations as people write them in `drover.toml` and in files of definitions, and counts in messages.
 
 use drover_core::time::Millis;
 use jiff::{Span, SpanRelativeTo};
 use serde_json::Value;
 use std::time::Duration;
+
+/// `1 instance`, `3 instances`.
+pub fn count(n: u64, noun: &str) -> String {
+    if n == 1 { format!("1 {noun}") } else { format!("{n} {noun}s") }
+}
 
 /// Reads a size in bytes: `512M`, `512Mi`, `0.5 GB`, `8g`. All units are powers of 1024, as in systemd and Docker. A number
 /// without a unit is in bytes.

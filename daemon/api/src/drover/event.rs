@@ -2,6 +2,7 @@
 
 use super::task::has_quit;
 use super::{ApiVersion, NodeState, Run, RunState, Skipped, TaskHealth, TaskState, Time, health_cause, termination_message};
+use crate::units::count;
 use drover_core::event::EventKind;
 use drover_core::exec::ExecUse;
 use drover_core::ids::FrameworkId;
@@ -424,10 +425,6 @@ impl Event {
 
 fn as_secret<S: serde::Serializer>(value: &Option<String>, serializer: S) -> Result<S::Ok, S::Error> {
     crate::secret::Secret(value).serialize(serializer)
-}
-
-fn count(n: u64, noun: &str) -> String {
-    if n == 1 { format!("1 {noun}") } else { format!("{n} {noun}s") }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use super::mask::Mask;
 use super::text;
 use drover_api::drover::{ApiVersion, ExitStatus, Notification, NotificationItem};
+use drover_api::units::count;
 use drover_core::notice::{Cause, Notice, Subject};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -111,10 +112,6 @@ fn summary(notices: &[NotificationItem]) -> String {
         format!("{who} {}", cause.replace('_', " "))
     });
     Mask::default().line(&parts.collect_vec().join(", "), REASON_BYTES_MAX)
-}
-
-fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 fn next_command(notice: &Notice) -> Option<String> {

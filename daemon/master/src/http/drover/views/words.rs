@@ -1,5 +1,6 @@
 //! Formats amounts and durations for messages: `11.2 GiB`, `1 h 4 min`.
 
+pub(crate) use drover_api::units::count;
 use drover_core::time::Millis;
 
 /// Bytes, with one decimal place below 100.
@@ -38,11 +39,6 @@ pub(crate) fn span(span: Millis) -> String {
         () if minutes > 0 => two(format!("{minutes} min"), seconds % 60, "s"),
         () => format!("{seconds} s"),
     }
-}
-
-/// `1 instance`, `3 instances`.
-pub(crate) fn count(n: u64, noun: &str) -> String {
-    if n == 1 { format!("1 {noun}") } else { format!("{n} {noun}s") }
 }
 
 /// `third`, and from 11 on `11th`.
