@@ -38,15 +38,14 @@ use crate::volumes::Volumes;
 use anyhow::Context;
 use drover_api::agent::{AgentMessage, MasterMessage, NodeQuery, UsageReport};
 use drover_api::membership_status::MembershipStatus;
+use drover_core::assignment::{Assignment, TaskAssignment};
 use drover_core::health::Health;
 use drover_core::ids::TaskId;
 use drover_core::node::{AgentState, Completion, ExecutorEffect, Input, StartOutcome, TICK};
 use drover_core::permissions::Permissions;
 use drover_core::resources::Ports;
 use drover_core::time::Millis;
-use drover_core::unit::{
-    ActiveState, Assignment, ENVIRONMENTS, Ledger, NodeFacts, Record, StartError, TaskAssignment, environment_file_name,
-};
+use drover_core::unit::{ActiveState, ENVIRONMENTS, Ledger, NodeFacts, Record, StartError, environment_file_name};
 use drover_systemd::cgroup::{ForkWatch, Tree};
 use drover_systemd::{UnitChangeReceiver, UnitChanges, runtime};
 use drover_telemetry::report_status;

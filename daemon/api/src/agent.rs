@@ -39,13 +39,13 @@ pub use usage::{CgroupUsage, NodeQuery, NodeReply, PROBED_ROUTERS_MAX, PeerProbe
 
 use drover_core::agent::AgentInfo;
 use drover_core::app::Backoff;
+use drover_core::assignment::{Assignment, TaskAssignment};
 use drover_core::ids::TaskId;
 use drover_core::reservation::VolumeKey;
 use drover_core::services::{EdgeReport, ServiceChange};
 use drover_core::state::{STATE_VERSION, supported_version};
 use drover_core::task::{TaskSpec, TaskStatus};
 use drover_core::time::Millis;
-use drover_core::unit::{Assignment, TaskAssignment};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;

@@ -18,6 +18,7 @@ pub mod time;
 pub mod ability;
 pub mod agent;
 pub mod app;
+pub mod assignment;
 pub mod certificate;
 pub mod container;
 pub mod device;

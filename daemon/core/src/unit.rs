@@ -56,10 +56,7 @@ pub use exec_start::exec;
 pub use facts::{ImageFacts, NodeFacts, NodeMemory};
 pub use fetch::{Fetch, FetchPlan, PullPlan, plan_fetch, plan_pull, plan_requested_pull};
 pub use file_place::{FILES_VIEW, check_file_path};
-pub(crate) use ledger::GENERATIONS_LOST;
-pub use ledger::{
-    Assignment, CorruptLedger, FORMAT, Ledger, LedgerTask, LedgerText, Phase, Record, TaskAssignment, ledger_text, read_ledger,
-};
+pub use ledger::{CorruptLedger, FORMAT, Ledger, LedgerTask, LedgerText, Phase, Record, ledger_text, read_ledger};
 pub use limits::{limits, limits_of_running};
 pub use missing_program::{EXIT_NOT_FOUND, missing_program_hint};
 pub(crate) use name::fetch_unit_name;

@@ -10,12 +10,13 @@ use crate::systemd::{CallId, Systemd};
 use drover_core::ability::Ability;
 use drover_core::agent::{AgentInfo, unreserved};
 use drover_core::app::KILL_GRACE_DEFAULT;
+use drover_core::assignment::Assignment;
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::network::NodeNetwork;
 use drover_core::node::{AgentState, Effect, Keepalive, MasterDetector, ProbeSchedule};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::time::Millis;
-use drover_core::unit::{Assignment, Ledger, Record, UnitPatch, ledger_text};
+use drover_core::unit::{Ledger, Record, UnitPatch, ledger_text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -8,6 +8,7 @@ use crate::agent::{AgentInfo, UsedPorts, test_agent, unreserved};
 use crate::app::{
     App, Backoff, Constraint, KillSelection, Operator, PortDefinition, Program, UnreachableStrategy, UpgradeStrategy,
 };
+use crate::assignment::Assignment;
 use crate::change::{self, Edit};
 use crate::event::EventKind;
 use crate::ids::DeploymentId;
@@ -18,7 +19,7 @@ use crate::runs;
 use crate::schedule;
 use crate::state::{Applied, ClusterVersion};
 use crate::task::{Reason, Task, TaskState, TaskStatus, Workload};
-use crate::unit::{Assignment, Ledger, Record};
+use crate::unit::{Ledger, Record};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

@@ -1,6 +1,7 @@
 //! The events that [`AgentState`](super::AgentState) handles.
 
 use super::fetches::FetchOutcome;
+use crate::assignment::Assignment;
 use crate::health::Health;
 use crate::ids::{FrameworkTaskId, TaskId};
 use crate::image::ImageSource;
@@ -8,7 +9,7 @@ use crate::reservation::VolumeKey;
 use crate::secret::SecretRef;
 use crate::store_paths::StorePath;
 use crate::task::{ExecutorUpdate, TaskState, Usage};
-use crate::unit::{Assignment, JournalResult, ListedUnit, ObservedUnit, StartError, UnitPatch};
+use crate::unit::{JournalResult, ListedUnit, ObservedUnit, StartError, UnitPatch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,6 +7,7 @@ use super::input::{Completion, Ignored, Input, StartOutcome};
 use super::resizes::Resizes;
 use super::status_texts::StatusTexts;
 use super::units::Units;
+use crate::assignment::{Assignment, TaskAssignment};
 use crate::health::Health;
 use crate::ids::TaskId;
 use crate::permissions::Permissions;
@@ -17,8 +18,8 @@ use crate::store_paths::StorePath;
 use crate::task::TaskStatus;
 use crate::time::{Millis, Now, Timestamp};
 use crate::unit::{
-    Assignment, JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, LedgerTask, ListedUnit, NodeFacts, ObservedUnit,
-    ReconcileInput, Record, StartError, TaskAssignment, UnitAction, counting_slice, reconcile,
+    JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, LedgerTask, ListedUnit, NodeFacts, ObservedUnit, ReconcileInput, Record,
+    StartError, UnitAction, counting_slice, reconcile,
 };
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,10 +2,10 @@
 
 use super::ClusterState;
 use super::index::{ByTime, take_first};
+use crate::assignment::GENERATIONS_LOST;
 use crate::feature::Feature;
 use crate::ids::AgentId;
 use crate::time::{Millis, Timestamp};
-use crate::unit::GENERATIONS_LOST;
 use itertools::Itertools;
 
 /// How long a removed node is on the list: longer than any certificate is valid.

@@ -140,8 +140,9 @@ pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, grant: &Devi
 
 #[cfg(test)]
 mod tests {
-    use super::super::{ActiveState, Ledger, Record, TaskAssignment, UnitsPerSlice, plan_with_devices};
+    use super::super::{ActiveState, Ledger, Record, UnitsPerSlice, plan_with_devices};
     use super::*;
+    use crate::assignment::TaskAssignment;
     use crate::ids::AppId;
     use crate::task::{Program, Workload};
     use crate::time::Timestamp;

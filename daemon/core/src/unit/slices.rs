@@ -180,8 +180,9 @@ fn parent(stem: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{ActiveState, Record, TaskAssignment};
+    use super::super::{ActiveState, Record};
     use super::*;
+    use crate::assignment::TaskAssignment;
     use crate::ids::{AppId, TaskId};
     use crate::task::{Program, Workload};
     use crate::time::Timestamp;

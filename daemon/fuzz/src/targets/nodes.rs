@@ -3,11 +3,12 @@
 use crate::fixture;
 use crate::input::{check_round_trip, lines};
 use drover_api::agent::{AgentMessage, LogQuery, MasterMessage, Protocols};
+use drover_core::assignment::{Assignment, TaskAssignment};
 use drover_core::leader::session::{Session, SessionEffect, SessionInput};
 use drover_core::node::{AgentState, Completion, Effect, FetchOutcome, Input, StartOutcome};
 use drover_core::task::Usage;
 use drover_core::time::Millis;
-use drover_core::unit::{Assignment, Ledger, TaskAssignment};
+use drover_core::unit::Ledger;
 use drover_pki::join::{JoinRequest, RenewRequest};
 use drover_pki::{Authority, Identity, JoinToken, PeerIdentity};
 use std::convert::Infallible;

@@ -2,11 +2,11 @@
 
 use super::*;
 
+use crate::assignment::TaskAssignment;
 use crate::leader::resizes::preview;
 use crate::quota::{Limit, Quota};
 use crate::state::Rejection;
 use crate::task::Restarts;
-use crate::unit::TaskAssignment;
 
 const MIB: u64 = 1 << 20;
 

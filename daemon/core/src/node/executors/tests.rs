@@ -1,11 +1,12 @@
 //! An agent with a running executor `e.1`.
 
 use super::*;
+use crate::assignment::{Assignment, TaskAssignment};
 use crate::ids::{AgentId, FrameworkId, Role};
 use crate::node::{AgentState, Completion, Effect, Input};
 use crate::task::{ExecutorPart, GroupMember, Program, TaskSpec};
 use crate::time::{Millis, Timestamp};
-use crate::unit::{Assignment, NodeFacts, Record, TaskAssignment};
+use crate::unit::{NodeFacts, Record};
 use std::convert::Infallible;
 
 const SECOND: u64 = 1000;

@@ -1,11 +1,12 @@
 //! Tests for individual cases, and for a node with random faults.
 
 use super::*;
+use crate::assignment::TaskAssignment;
 use crate::ids::AppId;
 use crate::reservation::VolumeKey;
 use crate::task::{Exit, Program, TaskSpec, VolumeMount, Workload};
 use crate::time::Millis;
-use crate::unit::{Record, TaskAssignment};
+use crate::unit::Record;
 use proptest::prelude::*;
 use std::sync::Arc;
 
