@@ -2,9 +2,9 @@
 //! written, so that one that could never start is rejected. The [`TaskSpec`] must be that of the future task, including what
 //! drover adds.
 
+use crate::command_line::{Environment, command_line};
 use crate::sandbox;
 use crate::task::{Program, TaskSpec};
-use crate::unit::{Environment, command_line};
 use std::collections::BTreeMap;
 
 /// Maximum length of an argument and of `NAME=value`, including the terminating null byte (`MAX_ARG_STRLEN`).

@@ -20,6 +20,7 @@ pub mod agent;
 pub mod app;
 pub mod assignment;
 pub mod certificate;
+mod command_line;
 pub mod container;
 pub mod device;
 pub mod download;

@@ -1,8 +1,8 @@
 //! Turns the values of a task's secrets into variables. The agent calls it, because only the node has them with the task's others.
 
+use crate::command_line::Environment;
 use crate::kernel_limits::{self, TooLarge};
 use crate::task::{Program, TaskSpec};
-use crate::unit::Environment;
 use std::collections::BTreeMap;
 
 /// Returns the content of [`CONTENTS_VARIABLES`](crate::unit::CONTENTS_VARIABLES). `values` has the value of each of the task's `secret_env`.

@@ -50,7 +50,6 @@ pub use contents::{
 pub use devices::{DEVICE_COPIES, DeviceGrant, FIELD_DEVICES, device_properties};
 pub(crate) use download::plan_download;
 pub use download::{DownloadPlan, cache_owner};
-pub(crate) use environment::Environment;
 pub use environment::{ENVIRONMENTS, EnvironmentFile, environment_file_name};
 pub use exec_start::exec;
 pub use facts::{ImageFacts, NodeFacts, NodeMemory};
@@ -67,7 +66,6 @@ pub use name::{
 };
 pub use network::{NAMES, NAMES_FILES, NETWORK_TARGET, RESOLV_CONF, mounted_resolv_conf, names_directory};
 pub use observed::{ActiveState, JournalResult, LEFTOVER_PROCESSES_GRACE, ListedUnit, ObservedUnit, UnitPatch};
-pub(crate) use plan::command_line;
 pub use plan::{
     SKELETON, SLICE_UNITS_MAX, SYSTEMD_KEEPS_USAGE, UnitPlan, UnitsPerSlice, counting_slice, plan, plan_with_devices,
 };

@@ -6,8 +6,8 @@
 
 use super::facts::NodeFacts;
 use super::name::sandbox_directory;
+use crate::command_line::Environment;
 use crate::ids::TaskId;
-use std::collections::BTreeMap;
 
 /// Directory of the files, below [`NodeFacts::runtime`].
 pub const ENVIRONMENTS: &str = "environment";
@@ -40,65 +40,10 @@ pub fn environment_file_name(task: &TaskId) -> String {
     sandbox_directory(task).replace('/', "-")
 }
 
-/// A task's environment, and the arguments for `/usr/bin/env -S` that add the variables which systemd cannot set.
-pub(crate) struct Environment<'a> {
-    /// Variables that systemd sets.
-    variables: BTreeMap<String, &'a str>,
-    /// Variables whose names systemd rejects although a program can have them, such as Marathon's `PORT_HTTP-API`. Each
-    /// comes with the name under which systemd sets its value. (A shell would drop such variables.)
-    renamed: Vec<(&'a str, String)>,
-}
-
-impl<'a> Environment<'a> {
-    pub(crate) fn new(all: &BTreeMap<&'a str, &'a str>) -> Self {
-        let is_systemds = |name: &str| {
-            name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_') && !name.starts_with(|c: char| c.is_ascii_digit())
-        };
-        let mut free = (0..).map(|number| format!("DROVER_VARIABLE_{number}")).filter(|name| !all.contains_key(name.as_str()));
-        let (mut variables, mut renamed) = (BTreeMap::new(), Vec::new());
-        for (name, value) in all {
-            if is_systemds(name) {
-                variables.insert((*name).to_owned(), *value);
-            } else {
-                let other = free.next().expect("there are more numbers than variables");
-                variables.insert(other.clone(), *value);
-                renamed.push((*name, other));
-            }
-        }
-        Self { variables, renamed }
-    }
-
+impl Environment<'_> {
     /// Returns the task's file with these variables.
     pub(super) fn file(&self, task: &TaskId, facts: &NodeFacts) -> EnvironmentFile {
         EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content: self.text() }
-    }
-
-    /// Returns the variables in systemd's format: within double quotes a backslash escapes `"`, `\`, `` ` `` and `$`. All
-    /// other characters are literal, including line breaks.
-    pub(crate) fn text(&self) -> String {
-        let mut content = String::new();
-        for (name, value) in &self.variables {
-            content.push_str(name);
-            content.push_str("=\"");
-            for c in value.chars() {
-                if "\"\\`$".contains(c) {
-                    content.push('\\');
-                }
-                content.push(c);
-            }
-            content.push_str("\"\n");
-        }
-        content
-    }
-
-    /// Returns one argument for `env -S` that restores the original names, or `None` if none was changed. It contains
-    /// no values.
-    pub(super) fn restore(&self) -> Option<String> {
-        let quoted = |name: &str| format!("'{}'", name.replace('\\', r"\\").replace('\'', r"\'"));
-        let words = self.renamed.iter().map(|(_, other)| format!("-u {other}"));
-        let words: Vec<String> =
-            words.chain(self.renamed.iter().map(|(name, other)| format!("{}=${{{other}}}", quoted(name)))).collect();
-        (!words.is_empty()).then(|| words.join(" "))
     }
 }
 
@@ -107,6 +52,7 @@ mod tests {
     use super::*;
     use crate::unit::plan::tests::facts;
     use proptest::prelude::*;
+    use std::collections::BTreeMap;
 
     /// Parses the part of systemd's format that is written here (`parse_env_file_internal` in env-file.c).
     fn read(text: &str) -> BTreeMap<String, String> {

@@ -3,7 +3,7 @@
 use super::container::{check_container, run_image};
 use super::contents;
 use super::devices::{self, DeviceGrant};
-use super::environment::{Environment, EnvironmentFile};
+use super::environment::EnvironmentFile;
 use super::exec_start::exec;
 use super::facts::NodeFacts;
 use super::limits::{self, limits};
@@ -14,6 +14,7 @@ use super::scratch;
 use super::shared;
 use super::volumes::{check_volumes, mount_volumes};
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK};
+use crate::command_line::{Environment, command_line};
 use crate::ids::TaskId;
 use crate::permissions::overlaps;
 use crate::reservation::check_container_paths;
@@ -331,29 +332,6 @@ fn command(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts, of_node: &[(String
     }
     let environment = Environment::new(&env);
     (command_line(spec, &environment), environment.file(task, facts))
-}
-
-/// Returns the program and arguments of a task, after the shell or env(1) that it needs.
-pub(crate) fn command_line(spec: &TaskSpec, environment: &Environment<'_>) -> Vec<String> {
-    let argv = match &spec.program {
-        Program::Shell(line) => vec!["/bin/sh".into(), "-c".into(), line.clone()],
-        Program::Argv(argv) => argv.clone(),
-    };
-    // systemd finds absolute paths, and bare names in its own search path. env(1) handles the other cases: a path
-    // relative to the working directory, a task with its own PATH, and variables that systemd rejects.
-    // The program is only missing in an invalid definition that is being checked.
-    let program = argv.first().map_or("", String::as_str);
-    let is_found = program.starts_with('/') || (!program.contains('/') && spec.env.get("PATH").is_none());
-    let restore = environment.restore();
-    if is_found && restore.is_none() {
-        argv
-    } else {
-        // env would treat the name of this program as a variable.
-        let guard = program.contains('=').then_some(["/bin/sh", "-c", r#"exec "$0" "$@""#].map(str::to_owned));
-        let restore = restore.map(|words| ["-S".to_owned(), words]);
-        let by_env = std::iter::once("/usr/bin/env".to_owned()).chain(restore.into_iter().flatten());
-        by_env.chain(guard.into_iter().flatten()).chain(argv).collect_vec()
-    }
 }
 
 /// Returns a condition that prevents a start from the unit's file. If a daemon-reload comes between the creation of the
