@@ -4,7 +4,7 @@
 use crate::ids::Role;
 use crate::quota::{Limit, Quota, QuotaResource};
 use crate::resources::{CUSTOM_RESOURCES_MAX, Scalars};
-use crate::state::{ClusterState, Command, WEIGHT_DEFAULT};
+use crate::state::{ClusterState, Command, weight_milli};
 use crate::time::Timestamp;
 use itertools::Itertools;
 use std::cell::LazyCell;
@@ -54,11 +54,6 @@ pub struct RoleChangeError {
     pub why: String,
     /// Whether the change is made if the request has `force`.
     pub can_be_forced: bool,
-}
-
-/// The weight of a role, in thousandths.
-pub fn weight_milli(state: &ClusterState, role: &str) -> u64 {
-    state.roles.get(role).map_or(WEIGHT_DEFAULT, |record| record.weight_milli)
 }
 
 /// The quota of a role.

@@ -82,7 +82,7 @@ pub(crate) use notices::{BURST, PACE};
 pub use notifiers::NotifierConflict;
 pub(crate) use notifiers::Outcome;
 pub use owners::DECLARED_KEPT;
-pub use quotas::WEIGHT_DEFAULT;
+pub use quotas::{WEIGHT_DEFAULT, weight_milli};
 pub use removed::REMOVED_KEPT;
 pub use replaced::Replaced;
 pub use size_limit::StateSize;

@@ -14,6 +14,11 @@ pub const WEIGHT_DEFAULT: u64 = 1000;
 /// The record of a role for which nothing is set.
 const UNSET: RoleRecord = RoleRecord { weight_milli: WEIGHT_DEFAULT, quota: None };
 
+/// The weight of a role, in thousandths.
+pub fn weight_milli(state: &ClusterState, role: &str) -> u64 {
+    state.roles.get(role).map_or(WEIGHT_DEFAULT, |record| record.weight_milli)
+}
+
 impl ClusterState {
     /// What counts for the quota of a role without a parent: what is reserved for it on agents, whether it is used or not, and
     /// the unreserved resources that its tasks use, each with its subroles. Unreachable agents do not count. The leader also

@@ -7,7 +7,7 @@ use super::resources::Resources;
 use crate::v2::Decimal;
 use drover_core::ids::{self, FrameworkId};
 use drover_core::resources::Scalars;
-use drover_core::role_change::weight_milli;
+use drover_core::state::weight_milli;
 use itertools::Itertools;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,8 +3,7 @@
 use crate::mesos::messages::{Id, Resource};
 use crate::mesos::operator::resources::list_total;
 use crate::mesos::operator::role;
-use drover_core::role_change::weight_milli;
-use drover_core::state::ClusterState;
+use drover_core::state::{ClusterState, weight_milli};
 use itertools::Itertools;
 use serde::Serialize;
 
