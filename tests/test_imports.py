@@ -1,5 +1,5 @@
 """Tests that there are no import cycles between the files of a crate. A file depends on each file that it takes a name from, also if it
-or that file only re-exports the name."""
+or that file only re-exports the name. Also tests the order of the folders of `core`."""
 
 import re
 import tempfile
@@ -11,6 +11,16 @@ ROOT = Path(__file__).resolve().parents[1]
 # In these crates a module may define the types that its children share, and re-export their items. There, a file only depends on the files that
 # define the names which it uses.
 SHARE_TYPES_WITH_CHILDREN = {"agent", "api", "core", "images", "pki", "sim", "systemd", "telemetry"}
+
+# The folders of `core`, each with the others that it may import.
+CORE_FOLDERS = {
+    "model": set(),
+    "state": {"model"},
+    "decide": {"model", "state"},
+    "leader": {"model", "state", "decide"},
+    "requests": {"model", "state", "decide", "leader"},
+    "node": {"model"},
+}
 
 NOT_CODE = re.compile(r"""//[^\n]*|/\*.*?\*/|b?r(#*)".*?"\1|b?"(?:\\.|[^"\\])*"|b?'(?:\\.[^']*|[^\\'])'""", re.DOTALL)
 USE = re.compile(r"(?:\b(pub)(?:\([^)]*\))?\s+)?\buse\s+([^;]+);")
@@ -144,6 +154,18 @@ class Imports(unittest.TestCase):
         for source in sorted([*ROOT.glob("*/src"), *ROOT.glob("*/*/src")]):
             crate = Crate(source, counts_reexports=source.parent.name not in SHARE_TYPES_WITH_CHILDREN)
             self.assertEqual(cycles(crate.edges()), [], f"these files of {source} import each other")
+
+    def test_the_folders_of_core_keep_their_order(self):
+        edges = Crate(ROOT / "daemon/core/src", counts_reexports=True).edges()
+        self.assertEqual(edges.pop("lib"), set(), "lib.rs re-exports nothing")
+        self.assertEqual({file.split("/")[0] for file in edges}, set(CORE_FOLDERS))
+        against = []
+        for file, imported in edges.items():
+            folder, *rest = file.split("/")
+            if not any(part.startswith("tests") for part in rest):
+                allowed = {"lib", folder, *CORE_FOLDERS[folder]}
+                against += [f"{file} imports {other}" for other in imported if other.split("/")[0] not in allowed]
+        self.assertEqual(sorted(against), [])
 
     def test_a_cycle_is_found(self):
         files = {

@@ -72,8 +72,8 @@ mod tests {
     use super::*;
     use crate::changes::field_line;
     use drover_api::chronos::{self, Version};
+    use drover_core::model::time::Timestamp;
     use drover_core::state::JobEntry;
-    use drover_core::time::Timestamp;
 
     /// The file of a job, and the job as the masters return it.
     fn job(members: &Value) -> (Value, Value) {

@@ -11,10 +11,10 @@
 
 use anyhow::{Context, ensure};
 use drover_agent::{SimulationTotals, simulate};
-use drover_core::ability::Ability;
-use drover_core::agent::{AgentInfo, TASKS_MAX, unreserved};
-use drover_core::ids::AgentId;
-use drover_core::resources::{Ports, Scalars};
+use drover_core::model::ability::Ability;
+use drover_core::model::agent::{AgentInfo, TASKS_MAX, unreserved};
+use drover_core::model::ids::AgentId;
+use drover_core::model::resources::{Ports, Scalars};
 use drover_pki::{Authority, Credentials, Role, directory};
 use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv4Addr};

@@ -2,13 +2,13 @@
 
 use crate::agents::node;
 use anyhow::{Context, ensure};
-use drover_core::access::check_all;
-use drover_core::ids::{AgentId, GroupId, JobName, PrincipalName, RunId};
+use drover_core::decide::runs;
 use drover_core::leader::Scheduler;
-use drover_core::principal::{Grant, Principal};
-use drover_core::runs;
+use drover_core::model::ids::{AgentId, GroupId, JobName, PrincipalName, RunId};
+use drover_core::model::principal::{Grant, Principal};
+use drover_core::model::time::{Millis, Now, Timestamp};
+use drover_core::requests::access::check_all;
 use drover_core::state::{ClusterState, Command, RunOutcome};
-use drover_core::time::{Millis, Now, Timestamp};
 use drover_master::inputs::{FuzzRequest, respond};
 use drover_pki::batch::{LineProgress, Lines};
 use drover_pki::client::BodyError;

@@ -1,11 +1,11 @@
 //! Adds finished runs to the history of a stopped master, with the code that the master uses for that.
 
 use anyhow::Context;
-use drover_core::ids::{JobName, RunId};
-use drover_core::job::{Attempt, Cause, Run, RunState};
-use drover_core::run_spec::task_id;
-use drover_core::task::{Exit, TaskState, Usage};
-use drover_core::time::{Millis, Timestamp};
+use drover_core::model::ids::{JobName, RunId};
+use drover_core::model::job::{Attempt, Cause, Run, RunState};
+use drover_core::model::run_spec::task_id;
+use drover_core::model::task::{Exit, TaskState, Usage};
+use drover_core::model::time::{Millis, Timestamp};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::{Instant, SystemTime};

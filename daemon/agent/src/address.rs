@@ -4,7 +4,7 @@
 //! node, or else that of the default route. A node that loses its network keeps its address. A node that never had a network uses 127.0.0.1, so
 //! only the node itself reaches its tasks.
 
-use drover_core::services::ServicesRevision;
+use drover_core::decide::services::ServicesRevision;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::Duration;
 use tokio::sync::watch;

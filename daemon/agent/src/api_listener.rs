@@ -136,7 +136,7 @@ async fn reject(client: TcpStream, reason: String) {
         code: code::NO_LEADER.to_owned(),
         ..Problem::default()
     };
-    let body = Bytes::from(drover_core::json::to_vec(&problem));
+    let body = Bytes::from(drover_core::model::json::to_vec(&problem));
     let respond: Responder = Box::new(move |_| {
         let mut response = Response::new(full(body.clone()));
         *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;

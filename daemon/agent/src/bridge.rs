@@ -7,7 +7,7 @@
 //! ```
 
 use crate::programs;
-use drover_core::unit::{PropertyValue, container_directory, exec};
+use drover_core::node::unit::{PropertyValue, container_directory, exec};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
 use itertools::Itertools;

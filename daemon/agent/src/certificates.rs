@@ -1,13 +1,13 @@
-//! Gets the certificates that the [services](drover_core::services::Services::certificates) name from the leader, and stores them
+//! Gets the certificates that the [services](drover_core::decide::services::Services::certificates) name from the leader, and stores them
 //! for the edge. They are on disk, so that an edge that boots without a master serves HTTPS.
 //!
 //! Each file starts with a line that has its host name and its version.
 
 use crate::streams::StreamOpener;
 use drover_api::agent::CERTIFICATE_PATH;
-use drover_core::certificate::CHAIN_BYTES_MAX;
-use drover_core::services::ServicesRevision;
-use drover_core::table::Table;
+use drover_core::decide::services::ServicesRevision;
+use drover_core::model::certificate::CHAIN_BYTES_MAX;
+use drover_core::model::table::Table;
 use drover_pki::client::{error_chain, full};
 use futures_util::future::BoxFuture;
 use hyper::{Request, StatusCode};

@@ -1,7 +1,7 @@
 //! Current times, in the form that `drover_core` takes.
 
 use crate::last_contact::since_boot;
-use drover_core::time::{Now, Timestamp};
+use drover_core::model::time::{Now, Timestamp};
 use std::time::Duration;
 
 pub(crate) fn now() -> Now {

@@ -1,10 +1,10 @@
 //! Plans a unit that runs another program beside a running task, with the task's user, sandbox, environment, files and network: the command
 //! of a check, or a stream of `drover exec`.
 
-use drover_core::ids::TaskId;
-use drover_core::sandbox::Manager;
-use drover_core::task::{Program, TaskSpec};
-use drover_core::unit::{
+use drover_core::model::ids::TaskId;
+use drover_core::model::sandbox::Manager;
+use drover_core::model::task::{Program, TaskSpec};
+use drover_core::node::unit::{
     DeviceGrant, NodeFacts, PropertyValue, UnitsPerSlice, device_properties, exec, plan_with_devices, unit_name,
 };
 use drover_systemd::{Error, Systemd};

@@ -1,18 +1,18 @@
 //! Gets the secrets and the files of a task from the leader, and keeps them in memory until the task has terminated
-//! ([`drover_core::unit::ContentsPlan`]). They outlive the agent's process, so checks and starts need no master afterwards.
+//! ([`drover_core::node::unit::ContentsPlan`]). They outlive the agent's process, so checks and starts need no master afterwards.
 
 mod covers;
 
 use crate::streams::StreamOpener;
 use drover_api::agent::{CONTENTS_PATH, contents_of, split_contents};
-use drover_core::file::{FILE_BYTES_MAX, FileContent};
-use drover_core::ids::{AgentId, TaskId};
+use drover_core::model::file::{FILE_BYTES_MAX, FileContent};
+use drover_core::model::ids::{AgentId, TaskId};
+use drover_core::model::sandbox::Manager;
+use drover_core::model::secret::SecretRef;
+use drover_core::model::task::{TaskSpec, Workload};
 use drover_core::node::FetchOutcome;
-use drover_core::sandbox::Manager;
-use drover_core::secret::SecretRef;
-use drover_core::secret_variables::secret_variables;
-use drover_core::task::{TaskSpec, Workload};
-use drover_core::unit::{
+use drover_core::node::secret_variables::secret_variables;
+use drover_core::node::unit::{
     CONTENTS_FILES, CONTENTS_REGISTRY, CONTENTS_VARIABLES, CONTENTS_VIEW, ContentsPlan, Ledger, NodeFacts, container_name,
     has_contents, plan_contents,
 };
@@ -45,7 +45,7 @@ const KEY_INTERVAL: Duration = Duration::from_secs(1);
 /// The contents of this node's tasks. Clones share their limit.
 #[derive(Clone)]
 pub(crate) struct Contents {
-    /// [`NodeFacts::contents`](drover_core::unit::NodeFacts::contents).
+    /// [`NodeFacts::contents`](drover_core::node::unit::NodeFacts::contents).
     directory: PathBuf,
     streams: StreamOpener,
     requests: Arc<Semaphore>,

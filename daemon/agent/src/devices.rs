@@ -2,9 +2,9 @@
 //! their nodes. The unit of a container does that itself.
 
 use crate::programs;
-use drover_core::ids::TaskId;
-use drover_core::sandbox::Manager;
-use drover_core::unit::{NodeFacts, StartError, UnitPlan, device_properties, devices_unit_name, exec};
+use drover_core::model::ids::TaskId;
+use drover_core::model::sandbox::Manager;
+use drover_core::node::unit::{NodeFacts, StartError, UnitPlan, device_properties, devices_unit_name, exec};
 use drover_systemd::Systemd;
 use itertools::Itertools;
 use std::time::Duration;

@@ -7,9 +7,9 @@
 
 use crate::programs;
 use crate::store::{FetchLimits, run};
-use drover_core::download::{Download, Source};
+use drover_core::model::download::{Download, Source};
 use drover_core::node::FetchOutcome;
-use drover_core::unit::{
+use drover_core::node::unit::{
     ActiveState, DOWNLOAD_UNITS, DownloadPlan, Ledger, NodeFacts, Phase, PropertyValue, cache_owner, download_unit_name,
 };
 use drover_images::{CACHED_FILE, Digest, DownloadOrder, Limits, Settings};
@@ -207,7 +207,7 @@ impl Downloads {
         let Shared { droverd, state_root, .. } = &*self.0;
         let exec = |arguments: &[&str]| {
             let argv = [droverd.as_str(), "download"].into_iter().chain(arguments.iter().copied());
-            drover_core::unit::exec(argv.map(str::to_owned).collect_vec())
+            drover_core::node::unit::exec(argv.map(str::to_owned).collect_vec())
         };
         let directories: BTreeSet<String> = cached.into_iter().flatten().chain([plan.directory.clone()]).collect();
         let is_dynamic = plan.properties.contains_key("DynamicUser");

@@ -38,14 +38,14 @@ use crate::volumes::Volumes;
 use anyhow::Context;
 use drover_api::agent::{AgentMessage, MasterMessage, NodeQuery, UsageReport};
 use drover_api::membership_status::MembershipStatus;
-use drover_core::assignment::{Assignment, TaskAssignment};
-use drover_core::health::Health;
-use drover_core::ids::TaskId;
+use drover_core::model::assignment::{Assignment, TaskAssignment};
+use drover_core::model::health::Health;
+use drover_core::model::ids::TaskId;
+use drover_core::model::permissions::Permissions;
+use drover_core::model::resources::Ports;
+use drover_core::model::time::Millis;
+use drover_core::node::unit::{ActiveState, ENVIRONMENTS, Ledger, NodeFacts, Record, StartError, environment_file_name};
 use drover_core::node::{AgentState, Completion, ExecutorEffect, Input, StartOutcome, TICK};
-use drover_core::permissions::Permissions;
-use drover_core::resources::Ports;
-use drover_core::time::Millis;
-use drover_core::unit::{ActiveState, ENVIRONMENTS, Ledger, NodeFacts, Record, StartError, environment_file_name};
 use drover_systemd::cgroup::{ForkWatch, Tree};
 use drover_systemd::{UnitChangeReceiver, UnitChanges, runtime};
 use drover_telemetry::report_status;
@@ -692,8 +692,8 @@ mod tests {
     use crate::prober;
     use crate::session::{HelloContent, LeaderExpiry, tests::info};
     use crate::streams::StreamOpener;
-    use drover_core::health::Probe;
-    use drover_core::unit::{ObservedUnit, UnitPatch};
+    use drover_core::model::health::Probe;
+    use drover_core::node::unit::{ObservedUnit, UnitPatch};
 
     #[test]
     fn newer_changes_of_a_unit_are_handled_after_older_ones() {

@@ -3,8 +3,8 @@
 //!
 //! Only what is certain is reported: a task is not started after it.
 
-use drover_core::task::{Program, TaskSpec};
-use drover_core::unit::StartError;
+use drover_core::model::task::{Program, TaskSpec};
+use drover_core::node::unit::StartError;
 use itertools::Itertools;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, open, openat2};

@@ -5,11 +5,11 @@ use drover_api::agent::{AgentMessage, ExecutorMessage};
 use drover_api::mesos::Encoding;
 use drover_api::mesos::executor::Request;
 use drover_api::mesos::messages::executor::Event;
-use drover_core::agent::AgentInfo;
-use drover_core::ids::{AgentId, TaskId};
+use drover_core::model::agent::AgentInfo;
+use drover_core::model::ids::{AgentId, TaskId};
+use drover_core::model::task::{TaskStatus, Workload};
+use drover_core::node::unit::{Ledger, LedgerTask};
 use drover_core::node::{ExecutorEffect, ExecutorEvent, ExecutorStatus, Input};
-use drover_core::task::{TaskStatus, Workload};
-use drover_core::unit::{Ledger, LedgerTask};
 use drover_systemd::Systemd;
 use hyper::StatusCode;
 use itertools::Itertools;
@@ -344,8 +344,8 @@ fn unrecorded_data(ledger: &Ledger) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::FrameworkTaskId;
-    use drover_core::task::{ExecutorUpdate, TaskState};
+    use drover_core::model::ids::FrameworkTaskId;
+    use drover_core::model::task::{ExecutorUpdate, TaskState};
     use serde_json::json;
 
     fn ledger() -> Ledger {

@@ -3,8 +3,8 @@
 
 use crate::config::{AgentConfig, ResourceOverrides};
 use anyhow::Context;
-use drover_core::resources::{Pool, Pools, Ports, Scalars};
-use drover_core::sandbox::Manager;
+use drover_core::model::resources::{Pool, Pools, Ports, Scalars};
+use drover_core::model::sandbox::Manager;
 use std::path::{Path, PathBuf};
 
 /// The first systemd version in which users' state directories are no longer below their configuration.
@@ -138,7 +138,7 @@ fn bytes_in(meminfo: &str, name: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::Role;
+    use drover_core::model::ids::Role;
 
     #[test]
     fn reservations_are_part_of_the_total() {

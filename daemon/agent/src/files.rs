@@ -7,7 +7,7 @@ mod output;
 mod sandbox;
 
 use drover_api::agent::{FileEntry, FileError, FileList, FilePage, FileQuery, NodeReply, PAGE_BYTES_MAX, names_in};
-use drover_core::ids::TaskId;
+use drover_core::model::ids::TaskId;
 use output::{Output, STDERR, STDOUT};
 use sandbox::{Error, Sandbox};
 use std::collections::BTreeSet;
@@ -147,7 +147,7 @@ fn first_names(
 fn fitting(entries: impl Iterator<Item = FileEntry>, more: bool) -> FileList {
     let (mut list, mut bytes) = (FileList { entries: Vec::new(), more }, 0);
     for entry in entries {
-        bytes += drover_core::json::json_bytes(&entry) as usize;
+        bytes += drover_core::model::json::json_bytes(&entry) as usize;
         if bytes > LIST_BYTES_MAX {
             return FileList { more: true, ..list };
         }

@@ -1,5 +1,5 @@
 //! Time of the last contact with a master. A run that must not overlap with the next one may continue only for a
-//! limited time after it ([`drover_core::unit::ReconcileInput::leaderless_for`]), even if this process stops meanwhile.
+//! limited time after it ([`drover_core::node::unit::ReconcileInput::leaderless_for`]), even if this process stops meanwhile.
 //!
 //! The time is saved where it survives a restart of the agent but not a reboot. It is monotonic and includes suspend.
 

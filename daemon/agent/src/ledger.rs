@@ -1,10 +1,10 @@
-//! The ledger's file: one record a line, synced in batches. [`drover_core::unit::Ledger`] defines its content and
+//! The ledger's file: one record a line, synced in batches. [`drover_core::node::unit::Ledger`] defines its content and
 //! detects corruption. An unreadable ledger stops the agent, because an agent that continued with half of it could
 //! start a task twice.
 
 use crate::metrics;
-use drover_core::ids::AgentId;
-use drover_core::unit::{self, CorruptLedger, FORMAT, Ledger, LedgerText, Record};
+use drover_core::model::ids::AgentId;
+use drover_core::node::unit::{self, CorruptLedger, FORMAT, Ledger, LedgerText, Record};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -150,7 +150,7 @@ impl LedgerFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::TaskId;
+    use drover_core::model::ids::TaskId;
 
     fn agent() -> AgentId {
         AgentId::new("a1")
@@ -161,7 +161,7 @@ mod tests {
     }
 
     fn uncollected(n: usize) -> Record {
-        Record::Uncollected { tasks: [(TaskId::new(format!("t{n}")), drover_core::time::Timestamp(1))].into() }
+        Record::Uncollected { tasks: [(TaskId::new(format!("t{n}")), drover_core::model::time::Timestamp(1))].into() }
     }
 
     /// A ledger file and its content.

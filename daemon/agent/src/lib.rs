@@ -3,7 +3,7 @@
 //!
 //! The agent is not a supervisor. Each task is a unit of PID 1, so the agent may stop, crash or be upgraded at any
 //! time. Its own actions are recorded in the ledger, systemd knows the running units, and the leader sends the
-//! assignment. [`drover_core::unit::reconcile`] compares the three, after start-up exactly as later. All decisions are
+//! assignment. [`drover_core::node::unit::reconcile`] compares the three, after start-up exactly as later. All decisions are
 //! made in [`drover_core::node`], which does no I/O; this crate feeds it events and executes its effects.
 //!
 //! Tokio tasks, all started by [`run`] and stopped by its cancellation token:
@@ -95,7 +95,7 @@ pub use bridge::{BridgeConfig, BridgeSettings, CONNECTIONS, NodeBridge, of_stopp
 pub use certificates::certificates_directory;
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides};
 pub use downloads::DownloadsConfig;
-pub use drover_core::sandbox::Manager;
+pub use drover_core::model::sandbox::Manager;
 pub use executable::Execution;
 pub use executor_listener::EXECUTOR_SOCKET;
 pub use images::{DIGEST_FILE, IMAGES_FILE, ImagesConfig, NodeImages, PROGRESS_FILE};
@@ -115,11 +115,11 @@ pub use volumes::{TreeEntry, VOLUME_SUFFIXES, VolumeOrder, VolumeUser, walk_tree
 
 use anyhow::Context;
 use driver::Driver;
-use drover_core::ability::Ability;
-use drover_core::agent::{AgentInfo, UsedPorts};
-use drover_core::ids::AgentId;
-use drover_core::permissions::Permissions;
-use drover_core::unit::{NodeFacts, NodeMemory};
+use drover_core::model::ability::Ability;
+use drover_core::model::agent::{AgentInfo, UsedPorts};
+use drover_core::model::ids::AgentId;
+use drover_core::model::permissions::Permissions;
+use drover_core::node::unit::{NodeFacts, NodeMemory};
 use drover_pki::client::error_chain;
 use drover_pki::{Credentials, Role};
 use drover_systemd::{Systemd, cgroup, runtime};

@@ -2,7 +2,7 @@
 //! tasks over time.
 
 use drover_api::drover::TaskState;
-use drover_core::unit::Ledger;
+use drover_core::node::unit::Ledger;
 use drover_telemetry::{
     Counter, FAST_BUCKETS, Format, Gauge, Histogram, Instrument, PROCESS, SIZE_BUCKETS, SLOW_BUCKETS, Samples, observe_process,
     page as render,
@@ -73,7 +73,9 @@ pub(crate) fn observe(ledger: &Ledger, bytes: u64, outbox: usize, has_bus: bool)
         match &task.status {
             None => *tasks.entry("assigned").or_default() += 1,
             // Its store paths are being fetched.
-            Some(status) if status.state == drover_core::task::TaskState::Staging => *tasks.entry("assigned").or_default() += 1,
+            Some(status) if status.state == drover_core::model::task::TaskState::Staging => {
+                *tasks.entry("assigned").or_default() += 1
+            }
             Some(status) if status.state.is_terminal() => ended += 1,
             Some(status) => *tasks.entry(TaskState::from(status.state).label()).or_default() += 1,
         }

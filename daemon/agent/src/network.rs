@@ -19,12 +19,12 @@ pub use config::NetworkConfig;
 pub(crate) use resolv_conf::bypass_nscd;
 
 use drover_api::agent::{NodeReply, PROBED_ROUTERS_MAX};
-use drover_core::ids::{AgentId, TaskId};
-use drover_core::network::NodeNetwork;
+use drover_core::decide::services::ServicesRevision;
+use drover_core::model::ids::{AgentId, TaskId};
+use drover_core::model::network::NodeNetwork;
+use drover_core::model::sandbox::Manager;
 use drover_core::node::FetchOutcome;
-use drover_core::sandbox::Manager;
-use drover_core::services::ServicesRevision;
-use drover_core::unit::{Ledger, NodeFacts};
+use drover_core::node::unit::{Ledger, NodeFacts};
 use drover_systemd::Systemd;
 use keeper::{Keeper, Reached, Wanted};
 use std::collections::BTreeMap;

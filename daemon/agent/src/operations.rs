@@ -10,17 +10,17 @@ use crate::run_usage::RunUsage;
 use crate::store::Store;
 use crate::volumes::Volumes;
 use crate::{executable, metrics, restart, task_credentials};
-use drover_core::ids::TaskId;
-use drover_core::node::{CallError, Completion, Effect, FetchOutcome, STARTS_MAX, StartOutcome};
-use drover_core::reservation::VolumeKey;
-use drover_core::resources::Scalars;
-use drover_core::sandbox::Manager;
-use drover_core::sidecar::StepKind;
-use drover_core::task::{TaskSpec, Workload};
-use drover_core::unit::{
+use drover_core::model::ids::TaskId;
+use drover_core::model::reservation::VolumeKey;
+use drover_core::model::resources::Scalars;
+use drover_core::model::sandbox::Manager;
+use drover_core::model::sidecar::StepKind;
+use drover_core::model::task::{TaskSpec, Workload};
+use drover_core::node::unit::{
     ContentsPlan, DownloadPlan, FetchPlan, Ledger, ListedUnit, NodeFacts, ObservedUnit, PropertyValue, PullPlan, StartError,
     UnitPlan, is_unit_of_a_task, limits, sandbox_directory, slices_for_one, volume_directory,
 };
+use drover_core::node::{CallError, Completion, Effect, FetchOutcome, STARTS_MAX, StartOutcome};
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, LogFieldFiles, StartResult, Systemd, UnitChangeReceiver, journal};
 use futures_util::future::BoxFuture;

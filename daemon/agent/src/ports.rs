@@ -4,8 +4,8 @@
 //! Each change becomes an entry in the masters' log. A port therefore counts as used or free only after two equal
 //! checks in a row, and changes are reported at most once in [`CHANGE_INTERVAL_MIN`].
 
-use drover_core::agent::UsedPorts;
-use drover_core::resources::Ports;
+use drover_core::model::agent::UsedPorts;
+use drover_core::model::resources::Ports;
 use std::collections::{BTreeSet, HashSet};
 use std::io::{BufRead, BufReader};
 use std::time::Duration;

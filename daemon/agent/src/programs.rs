@@ -1,7 +1,7 @@
 //! Other programs that the agent has systemd run for images, volumes and devices.
 
 use crate::prober::output::Output;
-use drover_core::unit::PropertyValue;
+use drover_core::node::unit::PropertyValue;
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
 use itertools::Itertools;

@@ -1,10 +1,10 @@
-//! Prepares the [restart](drover_core::restarts) of a task, so that it finds what a new task would find. Its unit has been unloaded.
+//! Prepares the [restart](drover_core::model::restarts) of a task, so that it finds what a new task would find. Its unit has been unloaded.
 
 use crate::contents;
 use crate::images::Images;
-use drover_core::ids::TaskId;
-use drover_core::task::TaskSpec;
-use drover_core::unit::{NodeFacts, container_name, sandbox_directory};
+use drover_core::model::ids::TaskId;
+use drover_core::model::task::TaskSpec;
+use drover_core::node::unit::{NodeFacts, container_name, sandbox_directory};
 use drover_images::Digest;
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;

@@ -1,9 +1,9 @@
 //! Reads what the exited task of a job has used. All values are final counters of the kernel, never samples.
 
 use crate::metrics;
-use drover_core::ids::TaskId;
-use drover_core::task::Usage;
-use drover_core::unit::{Ledger, NodeFacts, SYSTEMD_KEEPS_USAGE, counting_slice};
+use drover_core::model::ids::TaskId;
+use drover_core::model::task::Usage;
+use drover_core::node::unit::{Ledger, NodeFacts, SYSTEMD_KEEPS_USAGE, counting_slice};
 use drover_systemd::cgroup::Tree;
 use drover_systemd::{Error, Systemd};
 use tracing::debug;

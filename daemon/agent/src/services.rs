@@ -1,4 +1,4 @@
-//! The node's copy of the cluster's [services](drover_core::services). The leader keeps it up to date, the disk keeps
+//! The node's copy of the cluster's [services](drover_core::decide::services). The leader keeps it up to date, the disk keeps
 //! it for times without a leader, and the node's edge, DNS server and cluster network read it.
 //!
 //! ```text
@@ -9,7 +9,7 @@
 
 use crate::services_file::ServicesFile;
 use drover_api::agent::{AgentMessage, MasterMessage};
-use drover_core::services::{EdgeReport, ServiceChange, Services, ServicesRevision};
+use drover_core::decide::services::{EdgeReport, ServiceChange, Services, ServicesRevision};
 use drover_telemetry::Instrument;
 use std::fmt;
 use std::io;
@@ -212,8 +212,8 @@ async fn next_applied(applied: &mut Option<watch::Receiver<EdgeReport>>) -> Opti
 mod tests {
     use super::*;
     use crate::services_file::{ServicesReader, names_directory};
-    use drover_core::ids::AppId;
-    use drover_core::services::ServiceDefinition;
+    use drover_core::decide::services::ServiceDefinition;
+    use drover_core::model::ids::AppId;
 
     fn define(name: &str) -> ServiceChange {
         ServiceChange::Define { app: AppId::parse(name).unwrap(), definition: ServiceDefinition::default() }

@@ -4,7 +4,7 @@
 //! has changed. It is replaced when those lines outweigh the rest, and when the agent stops, because earlier releases cannot read
 //! them. It has a second name in a directory of its own, which is all that the resolver sees of the agent's files.
 
-use drover_core::services::{ServiceChange, Services};
+use drover_core::decide::services::{ServiceChange, Services};
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -111,7 +111,7 @@ impl ServicesFile {
         match (std::mem::replace(&mut self.state, FileState::Outdated), difference) {
             (FileState::Outdated, _) => Ok(()),
             (FileState::Current { mut file, first, appended }, Some(changes)) if appended < first.max(APPENDED_BYTES_MIN) => {
-                let mut line = drover_core::json::to_vec(&changes);
+                let mut line = drover_core::model::json::to_vec(&changes);
                 line.push(b'\n');
                 file.write_all(&line)?;
                 self.state = FileState::Current { file, first, appended: appended + line.len() };
@@ -143,7 +143,7 @@ impl ServicesFile {
         // They only exist after a crash, and may then be names of the present file.
         fs::remove_file(&new).ok();
         fs::remove_file(&link).ok();
-        let mut text = drover_core::json::to_vec(services);
+        let mut text = drover_core::model::json::to_vec(services);
         text.push(b'\n');
         let mut file = File::create_new(&new)?;
         file.set_permissions(Permissions::from_mode(0o644))?;
@@ -160,8 +160,8 @@ impl ServicesFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::AppId;
-    use drover_core::services::ServiceDefinition;
+    use drover_core::decide::services::ServiceDefinition;
+    use drover_core::model::ids::AppId;
 
     fn define(name: &str, label: String) -> ServiceChange {
         let definition = ServiceDefinition { labels: [("a".to_owned(), label)].into(), ..ServiceDefinition::default() };

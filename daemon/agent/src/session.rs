@@ -15,10 +15,10 @@ use crate::services::{Follower, Stored, Update};
 use crate::streams::{StreamConnection, StreamOpener};
 use drover_api::agent::{AgentMessage, MasterMessage, NotLeader, Protocols, SESSION_PATH, TERM_HEADER};
 use drover_api::membership_status::MembershipStatus;
-use drover_core::agent::AgentInfo;
+use drover_core::decide::services::EdgeReport;
+use drover_core::model::agent::AgentInfo;
+use drover_core::model::time::Millis;
 use drover_core::node::{self, Keepalive, MasterDetector, Next, Timer};
-use drover_core::services::EdgeReport;
-use drover_core::time::Millis;
 use drover_pki::Credentials;
 use drover_pki::batch::{LineProgress, Lines, TooLong, batched, write_line};
 use drover_pki::client::{ClientError, ClusterClient, error_chain, full};
@@ -520,7 +520,7 @@ fn jitter() -> u32 {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use drover_core::ids::AgentId;
+    use drover_core::model::ids::AgentId;
     use drover_pki::{Role, directory, tls};
     use futures_util::stream;
     use http_body_util::StreamBody;
@@ -539,7 +539,7 @@ pub(crate) mod tests {
         AgentInfo {
             boot_id: "b1".into(),
             tasks_max: 1,
-            used_ports: drover_core::agent::UsedPorts::default(),
+            used_ports: drover_core::model::agent::UsedPorts::default(),
             runs_checks: true,
             ..AgentInfo::new(AgentId::new("a"), "a".into())
         }

@@ -9,10 +9,10 @@ use crate::masters::LearnedMasters;
 use crate::services::Follower;
 use crate::session::{self, FromLeader};
 use drover_api::agent::{AgentMessage, AssignedTask, CgroupUsage, MasterMessage, UsageReport};
-use drover_core::agent::AgentInfo;
-use drover_core::health::Health;
-use drover_core::ids::TaskId;
-use drover_core::task::{Exit, Program, Reason, TaskState, TaskStatus, Usage};
+use drover_core::model::agent::AgentInfo;
+use drover_core::model::health::Health;
+use drover_core::model::ids::TaskId;
+use drover_core::model::task::{Exit, Program, Reason, TaskState, TaskStatus, Usage};
 use drover_pki::Credentials;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -255,7 +255,7 @@ impl Tasks {
 mod tests {
     use super::*;
     use crate::prober::spec;
-    use drover_core::task::TaskSpec;
+    use drover_core::model::task::TaskSpec;
 
     #[test]
     fn tasks_run_when_assigned_and_terminate_when_killed() {

@@ -3,7 +3,7 @@
 
 use crate::{facts, findings};
 use drover_api::agent::MEMORY_SHORTAGE_FILE;
-use drover_core::unit::{
+use drover_core::node::unit::{
     Ledger, NodeFacts, NodeMemory, ObservedUnit, SUMMED_PROPERTIES, SliceSettings, SliceSums, memory_shortage,
     task_slice_settings,
 };

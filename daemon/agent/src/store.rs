@@ -12,12 +12,12 @@
 //! loop removes the links that no other task needs. It also does so once after a start, because a crash may have left links.
 
 use crate::metrics;
-use drover_core::health::cut;
-use drover_core::ids::TaskId;
+use drover_core::model::health::cut;
+use drover_core::model::ids::TaskId;
+use drover_core::model::sandbox::Manager;
+use drover_core::model::store_paths::{FETCH_TIMEOUT, StorePath};
 use drover_core::node::FetchOutcome;
-use drover_core::sandbox::Manager;
-use drover_core::store_paths::{FETCH_TIMEOUT, StorePath};
-use drover_core::unit::{FetchPlan, ObservedUnit, PropertyValue, StartError};
+use drover_core::node::unit::{FetchPlan, ObservedUnit, PropertyValue, StartError};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd, journal, journald};
 use itertools::Itertools;
@@ -293,7 +293,7 @@ fn summarize(lines: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::store_paths::in_text;
+    use drover_core::model::store_paths::in_text;
     use futures_util::FutureExt;
     use std::fs::{Permissions, create_dir, set_permissions};
     use std::os::unix::fs::PermissionsExt;

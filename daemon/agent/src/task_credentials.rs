@@ -1,6 +1,6 @@
 //! Checks the files of a task's credentials before it starts, because systemd's error does not name the missing file.
 
-use drover_core::unit::{PropertyValue, StartError};
+use drover_core::node::unit::{PropertyValue, StartError};
 use std::io::ErrorKind;
 use std::os::unix::fs::FileTypeExt;
 

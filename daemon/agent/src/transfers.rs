@@ -12,10 +12,10 @@ use crate::programs;
 use crate::streams::StreamOpener;
 use bytes::BytesMut;
 use drover_api::agent::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferReport};
-use drover_core::ids::VolumeId;
-use drover_core::sandbox::Manager;
-use drover_core::unit::{Ledger, NodeFacts, PropertyValue, exec, is_volume_id, unit_name, volume_path};
-use drover_core::volume::VolumeRequest;
+use drover_core::model::ids::VolumeId;
+use drover_core::model::sandbox::Manager;
+use drover_core::model::volume::VolumeRequest;
+use drover_core::node::unit::{Ledger, NodeFacts, PropertyValue, exec, is_volume_id, unit_name, volume_path};
 use drover_pki::batch::write_line;
 use drover_pki::client::{BodyError, ClusterClient, error_chain};
 use drover_systemd::cgroup::Tree;
@@ -236,7 +236,7 @@ impl Running {
     fn properties(&self, job: &TransferJob) -> Vec<(String, PropertyValue)> {
         use PropertyValue as V;
         let Shared { facts, droverd, .. } = &*self.shared;
-        let job_text = drover_core::json::to_string(job);
+        let job_text = drover_core::model::json::to_string(job);
         let command = |words: &[&str]| exec(words.iter().map(|word| (*word).to_owned()).collect_vec());
         let mut all = vec![("ExecStart", command(&[droverd, "transfer", &job_text]))];
         if job.order == TransferOrder::Export {

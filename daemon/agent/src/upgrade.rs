@@ -9,9 +9,11 @@
 
 use crate::programs;
 use drover_api::agent::NodeReply;
-use drover_core::node_upgrade::{BootState, LOG_LINES_MAX, RUNS_COMMAND, SWITCHES_CLOSURE, UNIT, UpgradeOrder, UpgradeReport};
-use drover_core::store_paths;
-use drover_core::unit::PropertyValue as V;
+use drover_core::model::node_upgrade::{
+    BootState, LOG_LINES_MAX, RUNS_COMMAND, SWITCHES_CLOSURE, UNIT, UpgradeOrder, UpgradeReport,
+};
+use drover_core::model::store_paths;
+use drover_core::node::unit::PropertyValue as V;
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd, journal};
 use itertools::Itertools;

@@ -11,9 +11,9 @@ mod ring;
 
 use drover_api::agent::{CgroupUsage, NodeReply, TaskCounters, UsageReport};
 use drover_api::drover::UsageSeries;
-use drover_core::ids::TaskId;
-use drover_core::time::{Millis, Now};
-use drover_core::unit::{Ledger, ObservedUnit};
+use drover_core::model::ids::TaskId;
+use drover_core::model::time::{Millis, Now};
+use drover_core::node::unit::{Ledger, ObservedUnit};
 use drover_systemd::cgroup::{Counters, Tree, group_of_slice};
 use itertools::Itertools;
 use ring::{History, Ring};
@@ -277,8 +277,8 @@ fn series(ring: &Ring<SERIES>) -> UsageSeries {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::time::Timestamp;
-    use drover_core::unit::ActiveState;
+    use drover_core::model::time::Timestamp;
+    use drover_core::node::unit::ActiveState;
     use std::path::{Path, PathBuf};
 
     const SECOND: Duration = Duration::from_secs(1);

@@ -18,10 +18,10 @@ pub use tree::{TreeEntry, walk_tree};
 
 use crate::programs;
 use drover_api::agent::{NodeReply, VolumeUsage};
-use drover_core::ids::{TaskId, VolumeId};
-use drover_core::sandbox::Manager;
-use drover_core::task::TaskSpec;
-use drover_core::unit::{
+use drover_core::model::ids::{TaskId, VolumeId};
+use drover_core::model::sandbox::Manager;
+use drover_core::model::task::TaskSpec;
+use drover_core::node::unit::{
     Ledger, NodeFacts, PlannedVolume, PropertyValue, StartError, UnitPlan, VIEWS, VolumeRecord, container_name, disk_limit,
     exec, is_volume_id, planned_scratch, planned_volumes, real_sandbox, views_directory, volume_path, volume_unit_names,
     volumes_directory,

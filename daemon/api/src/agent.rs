@@ -37,15 +37,15 @@ pub use services::{EncodedChanges, EncodedServices};
 pub use transfers::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferProgress, TransferReport};
 pub use usage::{CgroupUsage, NodeQuery, NodeReply, PROBED_ROUTERS_MAX, PeerProbe, TaskCounters, UsageReport, VolumeUsage};
 
-use drover_core::agent::AgentInfo;
-use drover_core::app::Backoff;
-use drover_core::assignment::{Assignment, TaskAssignment};
-use drover_core::ids::TaskId;
-use drover_core::reservation::VolumeKey;
-use drover_core::services::{EdgeReport, ServiceChange};
+use drover_core::decide::services::{EdgeReport, ServiceChange};
+use drover_core::model::agent::AgentInfo;
+use drover_core::model::app::Backoff;
+use drover_core::model::assignment::{Assignment, TaskAssignment};
+use drover_core::model::ids::TaskId;
+use drover_core::model::reservation::VolumeKey;
+use drover_core::model::task::{TaskSpec, TaskStatus};
+use drover_core::model::time::Millis;
 use drover_core::state::{STATE_VERSION, supported_version};
-use drover_core::task::{TaskSpec, TaskStatus};
-use drover_core::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -265,7 +265,7 @@ pub enum MasterMessage {
 pub struct ExecutorMessage {
     /// The task that is the executor.
     pub executor: TaskId,
-    /// In base64, at most [`EXECUTOR_DATA_BYTES_MAX`](drover_core::framework::EXECUTOR_DATA_BYTES_MAX) before that.
+    /// In base64, at most [`EXECUTOR_DATA_BYTES_MAX`](drover_core::model::framework::EXECUTOR_DATA_BYTES_MAX) before that.
     pub data: String,
 }
 
@@ -431,7 +431,7 @@ pub enum LogNote {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::services::{InstanceState, ServiceInstance};
+    use drover_core::decide::services::{InstanceState, ServiceInstance};
     use serde_json::json;
 
     #[test]

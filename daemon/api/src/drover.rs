@@ -113,9 +113,9 @@ pub use warning::{Severity, Subject, SubjectKind, Warning};
 pub use why::{NodeReason, NodeReasons, NotServed, Waiting, Why};
 
 // Clients keep a copy of the services, as edges do.
-pub use drover_core::services::{InstanceState, ServiceChange, ServiceInstance, Services, Target};
+pub use drover_core::decide::services::{InstanceState, ServiceChange, ServiceInstance, Services, Target};
 
-use drover_core::time::Timestamp;
+use drover_core::model::time::Timestamp;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;

@@ -19,7 +19,7 @@
 //! `POST /agent/v1/transfers/{stream}` on a connection of its own, also to send only an `Error`.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use drover_core::ids::TaskId;
+use drover_core::model::ids::TaskId;
 use serde::{Deserialize, Serialize};
 
 /// Size limit of a payload.
@@ -179,10 +179,10 @@ impl Frame {
             bytes.freeze()
         };
         match self {
-            Self::Open(open) => with(0, &drover_core::json::to_vec(open)),
+            Self::Open(open) => with(0, &drover_core::model::json::to_vec(open)),
             Self::Stdin(bytes) => with(1, bytes),
             Self::StdinEnd => with(2, &[]),
-            Self::Resize(size) => with(3, &drover_core::json::to_vec(size)),
+            Self::Resize(size) => with(3, &drover_core::model::json::to_vec(size)),
             Self::Signal(signal) => with(4, &[*signal]),
             Self::Started => with(5, &[]),
             Self::Stdout(bytes) => with(6, bytes),

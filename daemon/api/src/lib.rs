@@ -29,7 +29,7 @@ mod validation;
 
 pub use template::one_off::read_request as read_one_off;
 
-pub use drover_core::store_paths;
+pub use drover_core::model::store_paths;
 pub use template::volumes::check_name as check_volume_name;
 
 /// The OpenAPI document of the [routes].

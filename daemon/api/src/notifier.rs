@@ -6,11 +6,11 @@ use crate::secret::Secret;
 use crate::template::SECONDS_MAX;
 use crate::template::secrets::{RefView, ValueView, read_object};
 use crate::validation::ValidationErrors;
-use drover_core::ids::{JobName, NotifierName};
-use drover_core::notifier::{
+use drover_core::model::ids::{JobName, NotifierName};
+use drover_core::model::notifier::{
     Channel, Format, Mail, NAMED_MAX, NOTIFIERS_MAX, Notifier, Notify, Setting, Tls, is_domain, is_mail_address,
 };
-use drover_core::time::{Millis, Timestamp};
+use drover_core::model::time::{Millis, Timestamp};
 use itertools::Itertools;
 use serde::Serialize;
 use serde_json::{Number, Value};

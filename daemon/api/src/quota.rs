@@ -1,6 +1,6 @@
 //! Weights and the amounts of quotas as clients write them, for all dialects.
 
-use drover_core::quota::QuotaResource;
+use drover_core::model::quota::QuotaResource;
 
 /// Maximum weight of a role.
 const WEIGHT_MAX: f64 = 1_000_000.0;

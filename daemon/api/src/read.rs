@@ -4,11 +4,11 @@
 use crate::members::{Asked, Search, Unknown};
 use crate::units;
 use crate::validation::{ITEMS_MAX, ValidationErrors};
-use drover_core::feature::Feature;
-use drover_core::ids::{GroupId, SecretName};
-use drover_core::schedule;
+use drover_core::model::feature::Feature;
+use drover_core::model::ids::{GroupId, SecretName};
+use drover_core::model::schedule;
+use drover_core::model::time::Millis;
 use drover_core::state::ClusterVersion;
-use drover_core::time::Millis;
 use itertools::Itertools;
 use serde_json::Value;
 use std::cell::{Cell, OnceCell, RefCell};

@@ -551,7 +551,7 @@ mod tests {
     use crate::members::Search;
     use crate::read::{Dialect, Reading};
     use crate::validation::ValidationErrors;
-    use drover_core::time::Timestamp;
+    use drover_core::model::time::Timestamp;
     use std::collections::BTreeSet;
 
     /// The last of the alternatives, which has the most members.

@@ -18,17 +18,17 @@ pub(crate) mod volumes;
 
 use crate::read::{JsonField, SecretScope};
 use crate::validation::ValidationErrors;
-use drover_core::app::Constraint;
-use drover_core::download::Download;
-use drover_core::file::TaskFile;
-use drover_core::ids::GroupId;
-use drover_core::image::Container;
-use drover_core::sandbox;
-use drover_core::secret::SecretRef;
-use drover_core::task::Program;
-use drover_core::task_options::TaskOptions;
-use drover_core::time::Millis;
-use drover_core::volume::VolumeRequest;
+use drover_core::model::app::Constraint;
+use drover_core::model::download::Download;
+use drover_core::model::file::TaskFile;
+use drover_core::model::ids::GroupId;
+use drover_core::model::image::Container;
+use drover_core::model::sandbox;
+use drover_core::model::secret::SecretRef;
+use drover_core::model::task::Program;
+use drover_core::model::task_options::TaskOptions;
+use drover_core::model::time::Millis;
+use drover_core::model::volume::VolumeRequest;
 use resources::{CPUS_MAX, MEBIBYTES_MAX, ResourceMembers};
 use std::collections::BTreeMap;
 

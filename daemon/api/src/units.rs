@@ -1,6 +1,6 @@
 //! Sizes and durations as people write them in `drover.toml` and in files of definitions, and counts in messages.
 
-use drover_core::time::Millis;
+use drover_core::model::time::Millis;
 use jiff::{Span, SpanRelativeTo};
 use serde_json::Value;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Commands together with their JSON. They are encoded once, when they are proposed. The log and the messages to other masters reuse
 //! the text.
 
-use drover_core::json;
+use drover_core::model::json;
 use drover_core::state::Command;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -67,8 +67,8 @@ impl<'de> Deserialize<'de> for Batch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::Role;
-    use drover_core::time::Timestamp;
+    use drover_core::model::ids::Role;
+    use drover_core::model::time::Timestamp;
 
     fn command(weight_milli: u64) -> Command {
         Command::SetRoleWeight { role: Role::any(), weight_milli, at: Timestamp(5) }

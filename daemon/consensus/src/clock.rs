@@ -1,6 +1,6 @@
 //! The only place in this crate that reads the time of day.
 
-use drover_core::time::Timestamp;
+use drover_core::model::time::Timestamp;
 
 /// Now, in whole milliseconds.
 pub(crate) fn now() -> Timestamp {

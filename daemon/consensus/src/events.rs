@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use drover_core::event::Event;
+use drover_core::model::event::Event;
 use tokio::sync::watch;
 
 /// How long [`EventSubscriber::catch_up`] waits. An index that this master does not reach by then is treated as if it belonged
@@ -190,9 +190,9 @@ impl EventSubscriber {
 
 #[cfg(test)]
 mod tests {
-    use drover_core::event::EventKind;
-    use drover_core::ids::AppId;
-    use drover_core::time::Timestamp;
+    use drover_core::model::event::EventKind;
+    use drover_core::model::ids::AppId;
+    use drover_core::model::time::Timestamp;
     use futures_util::FutureExt;
 
     use super::*;

@@ -207,7 +207,7 @@ pub(crate) fn header_line(kind: &str, identity: LogIdentity, content: &[u8]) -> 
         length: content.len() as u64,
         crc: crc32fast::hash(content),
     };
-    let mut line = drover_core::json::to_vec(&header);
+    let mut line = drover_core::model::json::to_vec(&header);
     line.push(b'\n');
     line
 }

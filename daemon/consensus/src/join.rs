@@ -173,7 +173,7 @@ impl Consensus {
 
     async fn send_request(&self, address: &str, request: &AddMasterRequest) -> Result<JoinReply, ClientError> {
         let client = ClusterClient::new(&self.inner.credentials, address, Expect::AnyMaster);
-        let body = drover_core::json::to_vec(request);
+        let body = drover_core::model::json::to_vec(request);
         let request = Request::post(MEMBERS_PATH).body(client::full(body)).expect("a constant path makes a request");
         // A leader of the previous release responds only when this master has its vote.
         let response = tokio::time::timeout(CHANGE_TIMEOUT, client.call(request, RESPONSE_LIMIT));

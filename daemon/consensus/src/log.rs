@@ -169,7 +169,7 @@ fn write_value(
     kind: &str,
     value: &impl serde::Serialize,
 ) -> Result<(), StoreError> {
-    let bytes = drover_core::json::to_vec(value);
+    let bytes = drover_core::model::json::to_vec(value);
     files::write_with_checksum(&dir.join(name), kind, identity, &bytes)
 }
 

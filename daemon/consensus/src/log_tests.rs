@@ -1,8 +1,8 @@
 //! Tests of the log store. openraft's own suite is in `state_machine_tests.rs`.
 
-use drover_core::ids::TaskId;
+use drover_core::model::ids::TaskId;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterVersion, Command, TooNew};
-use drover_core::time::Timestamp;
 use futures_util::FutureExt;
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::{EntryPayload, Membership};
@@ -30,10 +30,10 @@ fn a_log_of_format_1_is_read() {
     let EntryPayload::Normal(payload) = &entries[2].payload else { panic!("{:?}", entries[2]) };
     assert_eq!(payload.batch.len(), 1);
     for (entry, text) in entries.iter().zip(ENTRIES) {
-        assert_eq!(drover_core::json::to_string(entry), text);
+        assert_eq!(drover_core::model::json::to_string(entry), text);
     }
     let vote: Vote = serde_json::from_str(VOTE_VALUE).unwrap();
-    assert_eq!(drover_core::json::to_string(&vote), VOTE_VALUE);
+    assert_eq!(drover_core::model::json::to_string(&vote), VOTE_VALUE);
 }
 
 #[test]

@@ -6,7 +6,7 @@
 //!
 //! A learner does not count towards a majority, and can be removed like any other member. There is only one change at a time.
 
-use drover_core::feature::Feature;
+use drover_core::model::feature::Feature;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

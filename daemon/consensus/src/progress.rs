@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use drover_core::event::Event;
+use drover_core::model::event::Event;
 use drover_core::state::{ClusterState, Replaced};
 
 /// Gets the progress in its order. It must not block, except in [`Progress::BeforeSnapshot`].

@@ -3,11 +3,11 @@
 //! Each entry costs a sync, messages and a wake-up of whatever watches the state. So one task keeps up to two entries in flight, and meanwhile
 //! collects the next proposals into one entry. Commands keep the order in which they were proposed. Those proposed together are in the same entry.
 
-use drover_core::feature::Feature;
+use drover_core::model::feature::Feature;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use drover_core::access::Forbidden;
+use drover_core::requests::access::Forbidden;
 use drover_core::state::{ClusterState, ClusterVersion, Command, Rejection};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader};

@@ -7,8 +7,8 @@
 use futures_util::future::join_all;
 use std::time::Instant;
 
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterVersion, Command, supported_version};
-use drover_core::time::Timestamp;
 
 use crate::handle::Consensus;
 use crate::membership::CHANGE_TIMEOUT;

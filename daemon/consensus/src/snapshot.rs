@@ -118,7 +118,7 @@ impl SnapshotDir {
     pub(crate) fn write(&self, meta: &SnapshotMeta, state: &ClusterState) -> Result<(), StoreError> {
         let started = Instant::now();
         let metadata = Metadata { state_version: state.version.0, meta: meta.clone().into() };
-        let mut content = drover_core::json::to_vec(&metadata);
+        let mut content = drover_core::model::json::to_vec(&metadata);
         content.push(b'\n');
         serde_json::to_writer(&mut content, state).expect("plain data can be encoded");
         let unfinished = self.unfinished();

@@ -198,7 +198,7 @@ impl Wal {
         let number = self.segments.back().map_or(1, |segment| segment.number + 1);
         let path = self.segment_path(number);
         let header = Header { format: FORMAT, identity: self.identity, number };
-        let bytes = frame(HEADER, &[&drover_core::json::to_vec(&header)]);
+        let bytes = frame(HEADER, &[&drover_core::model::json::to_vec(&header)]);
         let file = files::write_atomically(&path, &[&bytes])?;
         let file = Arc::new(SegmentFile { path, file });
         self.segments.push_back(Segment { file, number, length: bytes.len() as u64, next_index });

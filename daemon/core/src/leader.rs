@@ -10,20 +10,20 @@
 //! exceptions. Ports that apps have released recently are reused last, and only after the wait for the edges. Agents that
 //! probably have the Nix store paths of a task are preferred.
 
-use crate::allocator::Shares;
-use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, Role, TaskId};
-use crate::job::StopReason;
-use crate::json::json_bytes;
-use crate::liveness::{self, Expunge, contact_deadline};
-use crate::network::NetworkSettings;
-use crate::outbox;
-use crate::released_ports::{PortRelease, ReleasedPorts};
-use crate::repairs;
-use crate::resources::Scalars;
-use crate::scaling::Unhealthy;
+use crate::decide::allocator::Shares;
+use crate::decide::liveness::{self, Expunge, contact_deadline};
+use crate::decide::outbox;
+use crate::decide::released_ports::{PortRelease, ReleasedPorts};
+use crate::decide::repairs;
+use crate::decide::scaling::Unhealthy;
+use crate::model::ids::{AgentId, AppId, DeploymentId, FrameworkId, Role, TaskId};
+use crate::model::job::StopReason;
+use crate::model::json::json_bytes;
+use crate::model::network::NetworkSettings;
+use crate::model::resources::Scalars;
+use crate::model::table::Table;
+use crate::model::time::{Millis, Now, Timestamp};
 use crate::state::{ClusterState, Command};
-use crate::table::Table;
-use crate::time::{Millis, Now, Timestamp};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,6 +48,7 @@ pub use queue::{LaunchQueue, QueuedLaunch};
 
 mod borrowers;
 mod capacities;
+pub mod certificate_orders;
 mod changes;
 pub mod drains;
 pub mod edges;
@@ -157,7 +158,7 @@ pub struct Decision {
     pub commands: Vec<Command>,
     /// When to decide again even if nothing has changed.
     pub wake_at: Option<Timestamp>,
-    /// Whether to decide again once an edge confirms something: a launch waits for [released ports](crate::released_ports).
+    /// Whether to decide again once an edge confirms something: a launch waits for [released ports](crate::decide::released_ports).
     pub waits_for_edges: bool,
     /// The launches that wait.
     pub queue: LaunchQueue,

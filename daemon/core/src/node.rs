@@ -19,8 +19,10 @@ mod keepalive;
 mod master_detector;
 mod probes;
 mod resizes;
+pub mod secret_variables;
 mod state;
 mod status_texts;
+pub mod unit;
 mod units;
 
 pub use effect::{Effect, ExecutorEffect};

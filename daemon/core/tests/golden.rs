@@ -1,7 +1,7 @@
 //! What masters replicate, and what agents keep on disk.
 
+use drover_core::node::unit::Record;
 use drover_core::state::{ClusterState, Command};
-use drover_core::unit::Record;
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]

@@ -2,11 +2,11 @@
 //! APPS others with INSTANCES each. It makes CHANGES changes one after the other, tells as JSON what they cost beyond what is done without
 //! any, and serves until its input ends.
 
-use drover_core::ids::{AppId, TaskId};
-use drover_core::resources::Ports;
-use drover_core::services::{
+use drover_core::decide::services::{
     EdgeReport, InstanceState, Service, ServiceChange, ServiceInstance, ServicePort, Services, ServicesRevision,
 };
+use drover_core::model::ids::{AppId, TaskId};
+use drover_core::model::resources::Ports;
 use drover_discovery::{EdgeConfig, edge};
 use std::collections::BTreeSet;
 use std::io::Read;

@@ -5,8 +5,8 @@
 
 use crate::certificate_list::Certificate;
 use crate::files;
-use drover_core::certificate::Validity;
-use drover_core::time::Timestamp;
+use drover_core::model::certificate::Validity;
+use drover_core::model::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::ops::Range;

@@ -5,8 +5,8 @@
 
 use crate::certificate_list::{Certificate, Coverage};
 use crate::config::EdgeConfig;
-use drover_core::certificate::CertificateReport;
-use drover_core::services::Services;
+use drover_core::decide::services::Services;
+use drover_core::model::certificate::CertificateReport;
 use std::collections::BTreeSet;
 
 /// Precedes the token in the path of a challenge.

@@ -3,8 +3,8 @@
 
 use crate::render::{Configuration, app_at};
 use anyhow::Context;
-use drover_core::ids::AppId;
-use drover_core::services::Services;
+use drover_core::decide::services::Services;
+use drover_core::model::ids::AppId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Output;

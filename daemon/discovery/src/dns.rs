@@ -4,7 +4,7 @@
 //! resolver. The resolver of tasks ([`resolve`]) forwards those to the node's name servers, and only responds to the node's own subnet
 //! of the cluster network. There is one task for each socket; all of them stop with the function that has started them.
 
-use drover_core::services::{Services, ServicesRevision};
+use drover_core::decide::services::{Services, ServicesRevision};
 use drover_systemd::kept_sockets;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;

@@ -27,9 +27,11 @@ use crate::render::{Configuration, NodeConditions, digest_in, render};
 use crate::worker::Worker;
 use anyhow::{Context, bail};
 use draining::draining;
-use drover_core::ids::{AppId, TaskId};
-use drover_core::sandbox::Manager;
-use drover_core::services::{APPS_WITH_ERRORS_MAX, EdgeReport, RoutingError, ServiceDefinition, Services, ServicesRevision};
+use drover_core::decide::services::{
+    APPS_WITH_ERRORS_MAX, EdgeReport, RoutingError, ServiceDefinition, Services, ServicesRevision,
+};
+use drover_core::model::ids::{AppId, TaskId};
+use drover_core::model::sandbox::Manager;
 use drover_systemd::Systemd;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

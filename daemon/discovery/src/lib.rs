@@ -1,6 +1,6 @@
 //! Makes apps reachable: HAProxy forwards requests to their instances, and a DNS server resolves their names.
 //!
-//! [`render`] creates HAProxy's configuration from [`drover_core::services::Services`], the operator's [`EdgeConfig`] and the
+//! [`render`] creates HAProxy's configuration from [`drover_core::decide::services::Services`], the operator's [`EdgeConfig`] and the
 //! conditions of the node. It is a pure function, so edges with the same input write the same file. [`edge::run`] applies it to
 //! a running HAProxy, and [`dns::run`] is the DNS server. Both run until their token is cancelled, and leave no tasks behind.
 

@@ -180,8 +180,8 @@ mod tests {
     use super::*;
     use crate::EdgeConfig;
     use crate::render::{NodeConditions, render};
-    use drover_core::ids::{AppId, TaskId};
-    use drover_core::services::{InstanceState, Service, ServiceInstance, ServicePort, Services};
+    use drover_core::decide::services::{InstanceState, Service, ServiceInstance, ServicePort, Services};
+    use drover_core::model::ids::{AppId, TaskId};
     use std::sync::Mutex;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::UnixListener;

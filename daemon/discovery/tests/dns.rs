@@ -2,10 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
-use drover_core::ids::{AppId, TaskId};
-use drover_core::services::{
+use drover_core::decide::services::{
     InstanceState, Service, ServiceDefinition, ServiceInstance, ServicePort, Services, ServicesRevision,
 };
+use drover_core::model::ids::{AppId, TaskId};
 use drover_discovery::dns::{self, DnsConfig, InheritedSockets};
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, Record, RecordType};

@@ -2,13 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
-use drover_core::ids::{AppId, TaskId};
-use drover_core::resources::Ports;
-use drover_core::route::Route;
-use drover_core::services::{
+use drover_core::decide::services::{
     EdgeReport, InstanceState, OwnNetwork, Service, ServiceInstance, ServicePort, ServiceRoute, Services, ServicesRevision,
     Target,
 };
+use drover_core::model::ids::{AppId, TaskId};
+use drover_core::model::resources::Ports;
+use drover_core::model::route::Route;
 use drover_discovery::{EdgeConfig, LabelPermissions, edge};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};

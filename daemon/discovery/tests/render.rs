@@ -2,8 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
-use drover_core::ids::{AppId, TaskId};
-use drover_core::services::{InstanceState, RoutingError, Service, ServiceInstance, ServicePort, Services, Target};
+use drover_core::decide::services::{InstanceState, RoutingError, Service, ServiceInstance, ServicePort, Services, Target};
+use drover_core::model::ids::{AppId, TaskId};
 use drover_discovery::{Certificate, Configuration, EdgeConfig, LabelPermissions, NodeConditions, render};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
@@ -202,7 +202,7 @@ fn what_two_apps_ask_for_belongs_to_one() {
         ("/closed", &[10_000], &[], &[]),
     ]);
     let config = EdgeConfig {
-        ports: drover_core::resources::Ports::from_ranges([(80, 80), (10_000, 10_100)]),
+        ports: drover_core::model::resources::Ports::from_ranges([(80, 80), (10_000, 10_100)]),
         ..config(directory.path())
     };
     let node = NodeConditions { taken_ports: [10_003].into(), ..NodeConditions::default() };

@@ -2,9 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
-use drover_core::ids::{AppId, TaskId};
-use drover_core::route::Route;
-use drover_core::services::{InstanceState, Service, ServiceInstance, ServicePort, ServiceRoute, Services, Target};
+use drover_core::decide::services::{InstanceState, Service, ServiceInstance, ServicePort, ServiceRoute, Services, Target};
+use drover_core::model::ids::{AppId, TaskId};
+use drover_core::model::route::Route;
 use drover_discovery::{Certificate, EdgeConfig, NodeConditions, render};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -92,7 +92,7 @@ impl Edge {
             listen: vec!["127.0.0.1".parse().unwrap()],
             http_port: Some(http),
             https_port: Some(https),
-            ports: drover_core::resources::Ports::from_ranges([(1, u16::MAX)]),
+            ports: drover_core::model::resources::Ports::from_ranges([(1, u16::MAX)]),
             statistics: None,
             user: None,
             ..EdgeConfig::default()

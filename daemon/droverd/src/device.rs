@@ -2,7 +2,7 @@
 //! unit that the agent starts.
 
 use anyhow::{Context, bail, ensure};
-use drover_core::unit::DEVICE_COPIES;
+use drover_core::node::unit::DEVICE_COPIES;
 use nix::errno::Errno;
 use nix::sys::stat::{Mode, SFlag, mknod};
 use std::fs::{self, DirBuilder, Metadata};

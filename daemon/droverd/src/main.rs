@@ -14,7 +14,7 @@ mod volume;
 
 use anyhow::Context;
 use clap::{Parser, Subcommand};
-use drover_core::permissions::Permissions;
+use drover_core::model::permissions::Permissions;
 use drover_discovery::dns::InheritedSockets;
 use drover_pki::{Credentials, Role, directory};
 use droverd::config::{Config, ConfigError, FILE};

@@ -4,8 +4,8 @@
 
 use anyhow::Context;
 use drover_agent::{AgentConfig, ApiListen, Manager};
-use drover_core::permissions::Permissions;
-use drover_core::sandbox;
+use drover_core::model::permissions::Permissions;
+use drover_core::model::sandbox;
 use drover_discovery::dns::DnsConfig;
 use drover_master::MasterConfig;
 use drover_pki::{Role, directory};

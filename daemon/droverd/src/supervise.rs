@@ -1,8 +1,8 @@
 //! Runs the roles as tasks of this process, and notifies systemd of their state (sd_notify(3)).
 
 use anyhow::Context;
-use drover_core::permissions::Permissions;
-use drover_core::services::{EdgeReport, ServicesRevision};
+use drover_core::decide::services::{EdgeReport, ServicesRevision};
+use drover_core::model::permissions::Permissions;
 use drover_discovery::dns::{self, DnsConfig, InheritedSockets};
 use drover_discovery::{EdgeConfig, edge};
 use droverd::config::{Config, ConfigError};

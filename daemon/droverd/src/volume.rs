@@ -8,7 +8,7 @@ pub(crate) mod view;
 
 use anyhow::{Context, bail, ensure};
 use drover_agent::{VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
-use drover_core::unit::{PlannedVolume, VolumeRecord};
+use drover_core::node::unit::{PlannedVolume, VolumeRecord};
 use nix::mount::{MntFlags, umount2};
 use owners::Owner;
 use std::fs::{self, DirBuilder, File};
@@ -207,7 +207,7 @@ pub(crate) fn beside(directory: &Path, suffix: &str) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::VolumeId;
+    use drover_core::model::ids::VolumeId;
 
     fn volume(node: &Path, id: &str, is_new: bool) -> PlannedVolume {
         let record = VolumeRecord {

@@ -5,8 +5,8 @@
 mod support;
 
 use drover_agent::simulate;
-use drover_core::agent::unreserved;
-use drover_core::resources::{Ports, Scalars};
+use drover_core::model::agent::unreserved;
+use drover_core::model::resources::{Ports, Scalars};
 use drover_pki::{Credentials, Role, directory};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

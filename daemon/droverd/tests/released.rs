@@ -11,7 +11,7 @@ mod support;
 
 use compare::{differences, merge};
 use drover_api::routes::{Direct, Id, Kind, ROUTES};
-use drover_core::unit::{Record, ledger_text, read_ledger};
+use drover_core::node::unit::{Record, ledger_text, read_ledger};
 use drover_pki::backup::{Backup, request_recovery};
 use replay::{FrozenMaster, Release, Request, json_values};
 use serde_json::{Map, Value};

@@ -11,10 +11,10 @@ mod support;
 
 use drover_agent::{SimulationTotals, simulate};
 use drover_api::agent::{CONTENTS_PATH, split_contents};
-use drover_core::ability::Ability;
-use drover_core::agent::{AgentInfo, unreserved};
-use drover_core::ids::AgentId;
-use drover_core::resources::{Ports, Scalars};
+use drover_core::model::ability::Ability;
+use drover_core::model::agent::{AgentInfo, unreserved};
+use drover_core::model::ids::AgentId;
+use drover_core::model::resources::{Ports, Scalars};
 use drover_pki::client::{ClusterClient, full};
 use drover_pki::join::{JoinOptions, join};
 use drover_pki::sealing::{self, SealingKey};

@@ -1,12 +1,12 @@
 //! The small cluster that processes the inputs: one agent, two apps with their tasks, a scheduled job and a dependent job.
 
-use drover_core::agent::{AgentInfo, TASKS_MAX, unreserved};
-use drover_core::ids::AgentId;
 use drover_core::leader::Scheduler;
-use drover_core::resources::{Ports, Scalars};
+use drover_core::model::agent::{AgentInfo, TASKS_MAX, unreserved};
+use drover_core::model::ids::AgentId;
+use drover_core::model::resources::{Ports, Scalars};
+use drover_core::model::time::{Millis, Now, Timestamp};
+use drover_core::node::unit::NodeFacts;
 use drover_core::state::{ClusterState, Command};
-use drover_core::time::{Millis, Now, Timestamp};
-use drover_core::unit::NodeFacts;
 use drover_master::inputs::{FuzzRequest, respond};
 use std::collections::BTreeMap;
 use std::sync::OnceLock;

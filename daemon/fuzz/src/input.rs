@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 /// `T`.
 pub(crate) fn check_round_trip<T: DeserializeOwned + Serialize + PartialEq + std::fmt::Debug>(bytes: &[u8]) -> Option<T> {
     let read: T = serde_json::from_slice(bytes).ok()?;
-    let written = drover_core::json::to_vec(&read);
+    let written = drover_core::model::json::to_vec(&read);
     let again: T = serde_json::from_slice(&written).unwrap_or_else(|error| {
         panic!("a written value cannot be parsed again: {error}: {}", String::from_utf8_lossy(&written))
     });

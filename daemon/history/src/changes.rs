@@ -3,7 +3,7 @@
 use crate::reader::{Cursor, Reader};
 use crate::record::{CHANGES, Changes, Position, Record};
 use drover_api::drover::{ApiVersion, RecordedChange, RecordedChanges};
-use drover_core::time::{Millis, Timestamp};
+use drover_core::model::time::{Millis, Timestamp};
 use std::ops::Range;
 
 /// Which changes are requested.
@@ -41,7 +41,7 @@ impl Changes {
             }
         }
         // The commands of `exec` are hidden when a viewer's response is encoded.
-        let encoded = drover_api::secret::reveal(true, || drover_core::json::to_raw_value(list));
+        let encoded = drover_api::secret::reveal(true, || drover_core::model::json::to_raw_value(list));
         Self { at: Timestamp(list[0].event.at.millis()), names, list: encoded }
     }
 }

@@ -1,6 +1,6 @@
 //! The log entries whose records a store has received.
 
-use drover_core::time::Timestamp;
+use drover_core::model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// Consecutive log entries whose records a master lacks.

@@ -5,12 +5,12 @@ use crate::record::{Record, subject};
 use drover_api::drover::{self as api, ChangeKind, RecordedChange, changed_fields};
 use drover_api::notifier::NotifierDefinition;
 use drover_api::{chronos, secret, v2};
-use drover_core::event::{Event, EventKind};
-use drover_core::ids::JobName;
-use drover_core::json::to_value;
-use drover_core::notifier::Notifier;
+use drover_core::model::event::{Event, EventKind};
+use drover_core::model::ids::JobName;
+use drover_core::model::json::to_value;
+use drover_core::model::notifier::Notifier;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{AppRecord, ClusterState, JobEntry, Replaced};
-use drover_core::time::Timestamp;
 use serde_json::Value;
 use std::sync::Arc;
 

@@ -7,9 +7,9 @@ use crate::queue::{Item, Queue, Shared};
 use crate::reader::Reader;
 use crate::store::Retention;
 use crate::writer::{BATCH_FACTS, Writer};
-use drover_core::event::Event;
+use drover_core::model::event::Event;
+use drover_core::model::time::Now;
 use drover_core::state::{ClusterState, Replaced};
-use drover_core::time::Now;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::task::Poll;
@@ -145,7 +145,7 @@ impl Drop for History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::time::Timestamp;
+    use drover_core::model::time::Timestamp;
     use std::pin::pin;
     use std::sync::atomic::{AtomicBool, Ordering};
     use std::task::{Context, Wake, Waker};

@@ -65,7 +65,7 @@ impl StorageBackend for Paced {
 #[cfg(test)]
 mod tests {
     use crate::store::{Error, open};
-    use drover_core::time::Timestamp;
+    use drover_core::model::time::Timestamp;
 
     #[test]
     fn only_one_process_has_the_store() {

@@ -1,9 +1,9 @@
 //! The records, and their keys and rows in the index. Keys are bytes that sort in the order of reading.
 
-use drover_core::ids::JobName;
-use drover_core::job::{Run, RunState, Skipped};
-use drover_core::task::TaskState;
-use drover_core::time::Timestamp;
+use drover_core::model::ids::JobName;
+use drover_core::model::job::{Run, RunState, Skipped};
+use drover_core::model::task::TaskState;
+use drover_core::model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 

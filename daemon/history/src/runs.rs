@@ -3,9 +3,9 @@
 use crate::reader::{ALL_TIMES, Cursor, Reader};
 use crate::record::{Outcome, Record, Row, Source};
 use drover_api::drover::{self as api, HistoryBucket, JobHistory, Percentiles, RunCounts, RunStatistics, SkippedSlots};
-use drover_core::job::Run;
+use drover_core::model::job::Run;
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, JobEntry};
-use drover_core::time::{Millis, Timestamp};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;

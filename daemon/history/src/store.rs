@@ -10,8 +10,8 @@
 use crate::coverage::Coverage;
 use crate::paced::Paced;
 use crate::record::{CHANGES, Position, Record, key};
-use drover_core::job::Run;
-use drover_core::time::{Millis, Timestamp, clock_was_set_back};
+use drover_core::model::job::Run;
+use drover_core::model::time::{Millis, Timestamp, clock_was_set_back};
 use redb::backends::FileBackend;
 use redb::{Database, Durability, ReadableTable, Table, TableDefinition};
 use serde::{Deserialize, Serialize};
@@ -183,7 +183,7 @@ pub(crate) fn write(
         };
         let commit = change(&mut tables)?;
         if commit != Commit::No {
-            meta_table.insert(META_KEY, drover_core::json::to_vec(&tables.meta).as_slice())?;
+            meta_table.insert(META_KEY, drover_core::model::json::to_vec(&tables.meta).as_slice())?;
         }
         commit
     };
@@ -230,7 +230,7 @@ impl Tables<'_> {
         if let Some(seed) = known {
             self.remove(seed)?;
         }
-        let json = drover_core::json::to_vec(record);
+        let json = drover_core::model::json::to_vec(record);
         self.records.insert(position.encode().as_slice(), json.as_slice())?;
         self.index.insert(index_key.as_slice(), row.as_slice())?;
         self.meta.bytes += json.len() as u64 + OVERHEAD_BYTES;

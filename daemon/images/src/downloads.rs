@@ -12,7 +12,7 @@ use std::fs::{self, File};
 use std::io::Seek;
 use std::path::{Path, PathBuf};
 
-use drover_core::download::Download;
+use drover_core::model::download::Download;
 use serde::{Deserialize, Serialize};
 
 use crate::connection::{Credentials, credentials};

@@ -7,7 +7,7 @@
 //! everything again.
 //!
 //! An *edge* is a node whose HAProxy routes requests to the apps. The *services* are the service discovery data that edges and
-//! DNS servers need ([`drover_core::services`]).
+//! DNS servers need ([`drover_core::decide::services`]).
 
 mod exec;
 mod executors;
@@ -25,11 +25,11 @@ use crate::services::{ServicePublisher, ServiceWatcher, Unconfirmed};
 use bytes::Bytes;
 use drover_api::agent::{EncodedServices, MasterMessage};
 use drover_consensus::Consensus;
-use drover_core::ids::AgentId;
 use drover_core::leader::edges::Edges;
+use drover_core::model::ids::AgentId;
+use drover_core::model::table::Table;
+use drover_core::model::time::Millis;
 use drover_core::state::ClusterState;
-use drover_core::table::Table;
-use drover_core::time::Millis;
 use drover_pki::client::{self, Body};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;

@@ -227,7 +227,7 @@ async fn reject_plain_http(stream: TcpStream) {
 /// still sending, the client would lose the response. `head` is the status, with any further headers.
 async fn respond_and_close(mut stream: impl AsyncRead + AsyncWrite + Unpin, head: &str, problem: &Problem) {
     let Ok(_permit) = REJECTIONS.try_acquire() else { return };
-    let body = drover_core::json::to_string(problem);
+    let body = drover_core::model::json::to_string(problem);
     let response = format!(
         "HTTP/1.1 {head}\r\nContent-Type: {PROBLEM_JSON}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
         body.len()

@@ -1,6 +1,6 @@
 //! The only place in the master that reads the system clock and generates random ids. Everything else gets them as arguments.
 
-use drover_core::time::{Now, Timestamp};
+use drover_core::model::time::{Now, Timestamp};
 use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::time::Instant;

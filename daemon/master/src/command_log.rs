@@ -1,13 +1,13 @@
 //! Log messages about commands, with the ids of what they change. Master and agent use the same journal fields, so that
 //! `journalctl DROVER_TASK_ID=…` on all nodes shows everything that happened to a task.
 
-use drover_core::ids::AppId;
-use drover_core::job::{AttemptReport, Skipped};
-use drover_core::repair::RepairChange;
-use drover_core::reservation::ReservationChange;
-use drover_core::rollout::RolloutStep;
+use drover_core::model::ids::AppId;
+use drover_core::model::job::{AttemptReport, Skipped};
+use drover_core::model::repair::RepairChange;
+use drover_core::model::reservation::ReservationChange;
+use drover_core::model::rollout::RolloutStep;
+use drover_core::model::task::Workload;
 use drover_core::state::{ClusterState, Command};
-use drover_core::task::Workload;
 use itertools::Itertools;
 use tracing::{debug, info};
 

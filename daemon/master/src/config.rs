@@ -1,11 +1,11 @@
 //! The configuration of a master, and all its defaults. `droverd` fills it from the configuration file.
 
-use drover_core::certificate::AcmeSettings;
-use drover_core::ids::Role;
 use drover_core::leader::frameworks::OFFER_TIMEOUT;
-use drover_core::network::NetworkSettings;
+use drover_core::model::certificate::AcmeSettings;
+use drover_core::model::ids::Role;
+use drover_core::model::network::NetworkSettings;
+use drover_core::model::time::Millis;
 use drover_core::state::Bounds;
-use drover_core::time::Millis;
 use drover_history::Retention;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -172,9 +172,9 @@ pub struct Limits {
 
 impl Limits {
     /// Those that a change of apps is planned with.
-    pub(crate) fn of_apps(self) -> drover_core::change::Limits {
+    pub(crate) fn of_apps(self) -> drover_core::decide::change::Limits {
         let Self { apps, instances, instances_total, kill_grace, .. } = self;
-        drover_core::change::Limits { apps, instances, instances_total, kill_grace }
+        drover_core::decide::change::Limits { apps, instances, instances_total, kill_grace }
     }
 }
 

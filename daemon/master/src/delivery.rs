@@ -1,4 +1,4 @@
-//! Delivers the [outbox](drover_core::outbox) while this master leads, to webhooks, mail servers and watchdogs.
+//! Delivers the [outbox](drover_core::decide::outbox) while this master leads, to webhooks, mail servers and watchdogs.
 //!
 //! ```text
 //! outbox::due ─▶ queue: a task for each recipient ─▶ compose ─▶ sender ─▶ webhook, mail ─▶ AcknowledgeNotices

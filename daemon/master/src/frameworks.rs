@@ -9,10 +9,10 @@
 //! term never gets them. Subscriptions are registered and queued under the same lock, so the scheduler gets them in that order.
 
 use drover_api::mesos::messages::Event;
-use drover_core::ids::{FrameworkId, Role};
 use drover_core::leader::frameworks::{FrameworkCall, FrameworkEvent, NamedTask, SubscribedFrameworks};
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{LAUNCHES_MAX, Scheduler};
+use drover_core::model::ids::{FrameworkId, Role};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -406,10 +406,10 @@ impl Drop for FrameworkCalls {
 mod tests {
     use super::*;
     use drover_api::mesos::convert;
-    use drover_core::framework::Operation;
-    use drover_core::ids::OfferId;
+    use drover_core::model::framework::Operation;
+    use drover_core::model::ids::OfferId;
+    use drover_core::model::time::{Millis, Now};
     use drover_core::state::ClusterState;
-    use drover_core::time::{Millis, Now};
     use futures_util::FutureExt;
     use serde_json::json;
 

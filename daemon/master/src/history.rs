@@ -89,7 +89,7 @@ async fn fetch(history: &Arc<History>, credentials: &Credentials, member: &Membe
     let client = ClusterClient::new(credentials, member.address.as_str(), Expect::Master(member.id));
     let mut wanted = PieceRequest::new(history.gaps());
     while !history.gaps().is_empty() {
-        let body = client::full(drover_core::json::to_vec(&wanted));
+        let body = client::full(drover_core::model::json::to_vec(&wanted));
         let request = Request::post(HISTORY_PATH).body(body).expect("a constant path makes a request");
         let response = timeout(PIECE_TIMEOUT, client.call(request, PIECE_BYTES_MAX)).await;
         let response = response.map_err(|_| "it does not respond".to_owned())?.map_err(|error| error_chain(&error))?;

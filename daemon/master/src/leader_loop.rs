@@ -8,12 +8,12 @@ use crate::config::MasterConfig;
 use crate::frameworks::Frameworks;
 use crate::metrics;
 use drover_consensus::{Consensus, Leadership, ProposeError};
-use drover_core::framework::Launch;
-use drover_core::ids::AgentId;
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{Decision, LaunchQueue, Next, REJECTED_PAUSE, Scheduler};
+use drover_core::model::framework::Launch;
+use drover_core::model::ids::AgentId;
+use drover_core::model::task::Workload;
 use drover_core::state::{ClusterState, Command, RunOutcome, weight_milli};
-use drover_core::task::Workload;
 use itertools::Itertools;
 use std::sync::Arc;
 use std::time::Instant;
@@ -237,9 +237,9 @@ mod tests {
     use super::*;
     use crate::cluster_listener::tests::{Machine, SETTINGS, soon, weight};
     use drover_consensus::Settings;
-    use drover_core::ids::Role;
-    use drover_core::join_token::NodeRole;
-    use drover_core::time::{Millis, Timestamp};
+    use drover_core::model::ids::Role;
+    use drover_core::model::join_token::NodeRole;
+    use drover_core::model::time::{Millis, Timestamp};
     use std::time::Duration;
 
     fn leader_loop(master: &Machine, config: MasterConfig) -> LeaderLoop {

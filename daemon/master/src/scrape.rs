@@ -6,12 +6,12 @@ use crate::config::MasterConfig;
 use crate::metrics;
 use drover_api::drover::TaskState;
 use drover_consensus::{Consensus, MemberRole};
-use drover_core::agent::Reachability;
-use drover_core::job::RunState;
 use drover_core::leader::LaunchQueue;
-use drover_core::resources::Scalars;
+use drover_core::model::agent::Reachability;
+use drover_core::model::job::RunState;
+use drover_core::model::resources::Scalars;
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
-use drover_core::time::Timestamp;
 use drover_telemetry::{Format, PROCESS, Samples, observe_process};
 use std::collections::BTreeMap;
 use tokio::sync::watch;
@@ -209,7 +209,7 @@ fn zeros(labels: &[&'static str]) -> BTreeMap<&'static str, u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::join_token::{JoinToken, NodeRole};
+    use drover_core::model::join_token::{JoinToken, NodeRole};
     use drover_core::state::Command;
 
     #[test]

@@ -9,8 +9,8 @@
 
 use data_encoding::BASE64;
 use drover_consensus::{Consensus, Member, MemberRole};
-use drover_core::ids::{SecretKeyId, SecretName};
-use drover_core::secret::{SealedValue, SecretRef};
+use drover_core::model::ids::{SecretKeyId, SecretName};
+use drover_core::model::secret::{SealedValue, SecretRef};
 use drover_core::state::ClusterState;
 use drover_pki::Credentials;
 use drover_pki::client::{self, Body, ClusterClient, error_chain};
@@ -201,7 +201,7 @@ impl SecretKeys {
                     Ok(()) => {
                         let keys = self.texts_of(&request.ids);
                         let response = Exchange { keys, ids: self.known().keys.keys().cloned().collect() };
-                        (StatusCode::OK, drover_core::json::to_string(&response))
+                        (StatusCode::OK, drover_core::model::json::to_string(&response))
                     }
                 }
             }
@@ -304,7 +304,7 @@ impl SecretKeys {
     async fn exchange(&self, member: &Member, request: &Exchange) -> Result<Exchange, String> {
         let connect = || ClusterClient::new(&self.credentials, member.address.as_str(), Expect::Master(member.id));
         let client = self.known().clients.entry((member.id, member.address.clone())).or_insert_with(connect).clone();
-        let body = client::full(drover_core::json::to_vec(request));
+        let body = client::full(drover_core::model::json::to_vec(request));
         let request = Request::post(KEYS_PATH).body(body).expect("a constant path makes a request");
         let why = match tokio::time::timeout(EXCHANGE_TIMEOUT, client.call(request, MESSAGE_BYTES_MAX)).await {
             Ok(Ok(response)) if response.status() == StatusCode::OK => match serde_json::from_slice(response.body()) {

@@ -1,4 +1,4 @@
-//! Sends changes of the cluster's [services](drover_core::services) to edges and other agents, on the leader, and to API clients, on any master.
+//! Sends changes of the cluster's [services](drover_core::decide::services) to edges and other agents, on the leader, and to API clients, on any master.
 //!
 //! There are few edges, and each gets every change immediately, from a [`ServiceWatcher`] of its own. The others may be all
 //! agents of the cluster: they share one watcher ([`ServicePublisher`]), and each gets its changes once in [`PUBLISH_INTERVAL`]. The cluster
@@ -11,11 +11,11 @@ use crate::clock;
 use crate::rush::Rush;
 use drover_api::agent::EncodedChanges;
 use drover_consensus::{Consensus, EventSubscriber};
-use drover_core::ids::AgentId;
-use drover_core::services::{ChangedObjects, ServiceChange, Services, Tracker};
+use drover_core::decide::services::{ChangedObjects, ServiceChange, Services, Tracker};
+use drover_core::model::ids::AgentId;
+use drover_core::model::table::Table;
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
-use drover_core::table::Table;
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -455,9 +455,9 @@ impl ServiceSubscription {
 mod tests {
     use super::*;
     use crate::rush::RUSH_AGENTS;
-    use drover_core::ids::AppId;
-    use drover_core::network::NetworkSettings;
-    use drover_core::services::{Service, ServiceDefinition};
+    use drover_core::decide::services::{Service, ServiceDefinition};
+    use drover_core::model::ids::AppId;
+    use drover_core::model::network::NetworkSettings;
     use futures_util::FutureExt;
     use serde_json::json;
 

@@ -1,5 +1,5 @@
 //! Carries out the moves and deletions of volumes while this master leads. The replicated state has the phases
-//! ([`drover_core::volume_transfer`]), so a new leader continues where its predecessor has stopped. Every step can be repeated.
+//! ([`drover_core::model::volume_transfer`]), so a new leader continues where its predecessor has stopped. Every step can be repeated.
 //!
 //! An import is carried out by the handler that has its archive. This module only aborts one that has no handler any more.
 
@@ -9,14 +9,14 @@ use crate::clock;
 use crate::leading::{lead_once, propose_until_decided};
 use drover_api::agent::TransferProgress;
 use drover_consensus::Consensus;
-use drover_core::agent::Agent;
-use drover_core::ids::VolumeId;
+use drover_core::decide::volume_moves::{is_worth_another_pass, obstacle};
+use drover_core::model::agent::Agent;
+use drover_core::model::ids::VolumeId;
+use drover_core::model::table::Table;
+use drover_core::model::volume::Volume;
+use drover_core::model::volume_change::VolumeChange;
+use drover_core::model::volume_transfer::{Phase, Transfer};
 use drover_core::state::{ClusterState, Command};
-use drover_core::table::Table;
-use drover_core::volume::Volume;
-use drover_core::volume_change::VolumeChange;
-use drover_core::volume_moves::{is_worth_another_pass, obstacle};
-use drover_core::volume_transfer::{Phase, Transfer};
 use itertools::Itertools;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -11,14 +11,14 @@ mod stream;
 
 use crate::client::{KILL_GRACE, task_program};
 use crate::plan::{FrameworkBehaviour, Ms, ROLES};
-use drover_core::framework::{Capability, FrameworkInfo, TaskInfo};
-use drover_core::health::Checks;
-use drover_core::ids::{FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
 use drover_core::leader::frameworks::{FrameworkCall, FrameworkEvent};
 use drover_core::leader::offers::Offer;
-use drover_core::resources::Scalars;
-use drover_core::time::Millis;
-use drover_core::variables::Variables;
+use drover_core::model::framework::{Capability, FrameworkInfo, TaskInfo};
+use drover_core::model::health::Checks;
+use drover_core::model::ids::{FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
+use drover_core::model::resources::Scalars;
+use drover_core::model::time::Millis;
+use drover_core::model::variables::Variables;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

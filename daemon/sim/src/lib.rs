@@ -34,8 +34,8 @@ pub use run::run;
 pub use shrink::shrink;
 pub use world::EPOCH;
 
-use drover_core::event::Event;
-use drover_core::ids::TaskId;
+use drover_core::model::event::Event;
+use drover_core::model::ids::TaskId;
 use std::collections::BTreeMap;
 
 /// An error built into the simulation on purpose, to test that the invariants detect it.

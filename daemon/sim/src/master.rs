@@ -11,14 +11,14 @@ mod versions;
 use crate::client::Client;
 use crate::plan::Ms;
 use crate::raft::{CallId, Confirmation, OnSynced, PersistentState, Raft, SETTINGS, Snapshot};
-use drover_core::framework::Launch;
-use drover_core::ids::{AgentId, FrameworkId};
+use drover_core::decide::outbox::Batch;
 use drover_core::leader::frameworks::FrameworkCall;
 use drover_core::leader::session::{Session, SessionInput};
 use drover_core::leader::{Decision, LaunchQueue, Scheduler};
-use drover_core::outbox::Batch;
+use drover_core::model::framework::Launch;
+use drover_core::model::ids::{AgentId, FrameworkId};
+use drover_core::model::time::Millis;
 use drover_core::state::{ClusterState, Rejection, STATE_VERSION};
-use drover_core::time::Millis;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 

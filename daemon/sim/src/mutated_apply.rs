@@ -1,11 +1,11 @@
 //! The mutants that are errors of `apply`. Masters and the reference model have the same error, so their states stay equal.
 
 use crate::Mutant;
-use drover_core::network::Addresses;
-use drover_core::rollout::RolloutPhase;
+use drover_core::model::network::Addresses;
+use drover_core::model::rollout::RolloutPhase;
+use drover_core::model::time::Millis;
+use drover_core::model::volume::{Volume, VolumeOwner};
 use drover_core::state::{Applied, ClusterState, Command};
-use drover_core::time::Millis;
-use drover_core::volume::{Volume, VolumeOwner};
 use std::sync::Arc;
 
 /// Applies a command, and then makes the error of the mutant.

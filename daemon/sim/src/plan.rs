@@ -13,10 +13,10 @@ mod volumes;
 pub(crate) use operators::QUOTA_ROLES;
 
 use crate::rng::Rng;
-use drover_core::ids::JobName;
-use drover_core::job::Job;
-use drover_core::job_policies::Policies;
-use drover_core::rollout::RolloutPolicy;
+use drover_core::model::ids::JobName;
+use drover_core::model::job::Job;
+use drover_core::model::job_policies::Policies;
+use drover_core::model::rollout::RolloutPolicy;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -2,13 +2,13 @@
 //! that stay loaded until they are stopped or reset. Each call returns an [`Output`]: replies, signals, and later actions
 //! ([`Scheduled`]).
 
-use drover_core::ids::TaskId;
-use drover_core::node::{CallError, Completion, Effect, StartOutcome};
-use drover_core::task::Usage;
-use drover_core::time::Timestamp;
-use drover_core::unit::{
+use drover_core::model::ids::TaskId;
+use drover_core::model::task::Usage;
+use drover_core::model::time::Timestamp;
+use drover_core::node::unit::{
     ActiveState, FIELD_TASK, JournalResult, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitPatch, UnitPlan,
 };
+use drover_core::node::{CallError, Completion, Effect, StartOutcome};
 use std::collections::BTreeMap;
 
 /// Behaviour of a task's program.

@@ -1,7 +1,7 @@
 //! Instances that keep their task: they are resized, or restarted by their node. The masters are lost at each step of both.
 
-use drover_core::event::EventKind;
-use drover_core::task::{Task, TaskState};
+use drover_core::model::event::EventKind;
+use drover_core::model::task::{Task, TaskState};
 use drover_sim::{Coverage, Crash, Fault, Ms, Options, Place, Plan, Program, Request, run};
 use std::collections::BTreeSet;
 

@@ -5,13 +5,13 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
-use drover_core::event::{Event, EventKind};
-use drover_core::ids::JobName;
-use drover_core::job::{Job, Run, RunState, SkipReason, Trigger};
-use drover_core::job_policies::{Missed, Overlap, Policies, RunOn};
-use drover_core::schedule::{self, Schedule};
-use drover_core::task::{Program, TaskState};
-use drover_core::time::{Millis, Timestamp};
+use drover_core::model::event::{Event, EventKind};
+use drover_core::model::ids::JobName;
+use drover_core::model::job::{Job, Run, RunState, SkipReason, Trigger};
+use drover_core::model::job_policies::{Missed, Overlap, Policies, RunOn};
+use drover_core::model::schedule::{self, Schedule};
+use drover_core::model::task::{Program, TaskState};
+use drover_core::model::time::{Millis, Timestamp};
 use drover_sim::{EPOCH, Fault, Ms, Options, Place, Plan, Request, run};
 use std::collections::{BTreeMap, BTreeSet};
 

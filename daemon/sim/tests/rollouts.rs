@@ -2,10 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
-use drover_core::event::EventKind;
-use drover_core::ids::TaskId;
-use drover_core::rollout::RolloutPolicy;
-use drover_core::time::Millis;
+use drover_core::model::event::EventKind;
+use drover_core::model::ids::TaskId;
+use drover_core::model::rollout::RolloutPolicy;
+use drover_core::model::time::Millis;
 use drover_sim::{Crash, Fault, Ms, Mutant, Options, Place, Plan, Program, Release, Report, Request, RolloutAction, run};
 use std::collections::BTreeMap;
 

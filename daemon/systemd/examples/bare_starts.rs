@@ -6,7 +6,7 @@
 //! of their unit jobs. The units are not removed.
 
 use anyhow::{Context, Result, ensure};
-use drover_core::unit::SLICE_UNITS_MAX;
+use drover_core::node::unit::SLICE_UNITS_MAX;
 use futures_util::{StreamExt, TryStreamExt};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};

@@ -5,10 +5,10 @@ use crate::cheaper_sandbox;
 use crate::names::{SYSTEMD, UNITS_NAMESPACE, path_of};
 use crate::runtime;
 use crate::value::{self, Properties, to_variant, variants};
-use drover_core::ids::TaskId;
-use drover_core::sandbox::Manager;
-use drover_core::task::Usage;
-use drover_core::unit::{
+use drover_core::model::ids::TaskId;
+use drover_core::model::sandbox::Manager;
+use drover_core::model::task::Usage;
+use drover_core::node::unit::{
     ActiveState, FIELD_DEVICES, FIELD_TASK, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitPlan,
 };
 use futures_util::future::BoxFuture;
@@ -531,7 +531,7 @@ impl Systemd {
             Err(error) => return Err(error),
         };
         // Either the unit is not drover's, or it was unloaded between the two calls.
-        if drover_core::unit::is_unit_of_a_task(unit) && value::journal_field(&service, FIELD_TASK).is_none() {
+        if drover_core::node::unit::is_unit_of_a_task(unit) && value::journal_field(&service, FIELD_TASK).is_none() {
             let state = self.get("Get LoadState", &path, UNIT, "LoadState").await?;
             if String::try_from(state).is_ok_and(|state| state == "not-found") {
                 return Ok(None);
@@ -626,7 +626,7 @@ impl Systemd {
         Ok(value::text(&slice, "ActiveState") != Some("active") || value::has_job(&slice) == Some(true))
     }
 
-    /// What a unit has used, as far as systemd still has it. Before [`SYSTEMD_KEEPS_USAGE`](drover_core::unit::SYSTEMD_KEEPS_USAGE),
+    /// What a unit has used, as far as systemd still has it. Before [`SYSTEMD_KEEPS_USAGE`](drover_core::node::unit::SYSTEMD_KEEPS_USAGE),
     /// only the CPU time is right after the exit: the rest is missing, or is what the last client has read.
     ///
     /// # Errors

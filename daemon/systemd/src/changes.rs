@@ -5,7 +5,7 @@
 
 use crate::names::{SYSTEMD, may_be_own_unit, may_be_task_unit, unit_of};
 use crate::value::{self, Properties};
-use drover_core::unit::{ActiveState, UnitPatch};
+use drover_core::node::unit::{ActiveState, UnitPatch};
 use futures_util::{Stream, StreamExt};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -220,7 +220,7 @@ fn handle_signal(message: &Message, shared: &Shared) -> zbus::Result<()> {
         ("org.freedesktop.systemd1.Manager", "UnitNew" | "UnitRemoved") => {
             let body = message.body();
             let (unit, _): (String, zbus::OwnedObjectPath) = body.deserialize()?;
-            if drover_core::unit::is_unit_of_a_task(&unit) {
+            if drover_core::node::unit::is_unit_of_a_task(&unit) {
                 let is_loaded = Some(member.as_str() == "UnitNew");
                 shared.patch(unit, UnitPatch { is_loaded, ..UnitPatch::default() });
             }
@@ -247,7 +247,7 @@ fn handle_signal(message: &Message, shared: &Shared) -> zbus::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::unit::ObservedUnit;
+    use drover_core::node::unit::ObservedUnit;
 
     fn active(state: ActiveState) -> UnitPatch {
         UnitPatch { active: Some(state), ..UnitPatch::default() }

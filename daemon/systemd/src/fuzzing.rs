@@ -5,7 +5,7 @@ use crate::changes::{UnitChanges, changes_in};
 use crate::journal::{self, Entry};
 use crate::value::Properties;
 use crate::{bus, names};
-use drover_core::unit::{JournalResult, ListedUnit, ObservedUnit};
+use drover_core::node::unit::{JournalResult, ListedUnit, ObservedUnit};
 use zbus::message::Message;
 use zbus::wire::LE;
 use zbus::wire::serialized::{Context, Data};

@@ -8,9 +8,9 @@
 //! belongs to a task only if `_SYSTEMD_UNIT` confirms it.
 
 use crate::journal_copies::Copies;
-use drover_core::ids::TaskId;
-use drover_core::sandbox::Manager;
-use drover_core::unit::{
+use drover_core::model::ids::TaskId;
+use drover_core::model::sandbox::Manager;
+use drover_core::node::unit::{
     FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK, JournalResult, is_fetch_unit,
     is_unit_of_a_task, unit_name,
 };

@@ -1,4 +1,4 @@
-//! Access to systemd over D-Bus, and to the journal. Uses the types of `drover_core::unit`.
+//! Access to systemd over D-Bus, and to the journal. Uses the types of `drover_core::node::unit`.
 //!
 //! ```text
 //!                        StartTransientUnit, StopUnit, GetAll, …

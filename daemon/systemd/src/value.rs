@@ -1,7 +1,7 @@
 //! Converts property values to D-Bus variants and back.
 
-use drover_core::time::Timestamp;
-use drover_core::unit::PropertyValue;
+use drover_core::model::time::Timestamp;
+use drover_core::node::unit::PropertyValue;
 use std::collections::HashMap;
 use zbus::{OwnedVariant, Variant};
 

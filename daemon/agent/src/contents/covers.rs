@@ -3,9 +3,9 @@
 //!
 //! The links are relative, because systemd follows them while the task's root is still elsewhere.
 //!
-//! [`ContentsPlan::covers`]: drover_core::unit::ContentsPlan::covers
+//! [`ContentsPlan::covers`]: drover_core::node::unit::ContentsPlan::covers
 
-use drover_core::unit::{FILES_COVERS, FILES_NODE, FILES_VIEW};
+use drover_core::node::unit::{FILES_COVERS, FILES_NODE, FILES_VIEW};
 use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};

@@ -2,10 +2,10 @@
 
 use crate::companion::{Companion, RunningTask};
 use drover_api::exec::{NodeExec, Open};
-use drover_core::container::Network;
-use drover_core::sandbox::has_private_network;
-use drover_core::task::Program;
-use drover_core::unit::{LedgerTask, NodeFacts, ObservedUnit, Phase, PropertyValue, container_name};
+use drover_core::model::container::Network;
+use drover_core::model::sandbox::has_private_network;
+use drover_core::model::task::Program;
+use drover_core::node::unit::{LedgerTask, NodeFacts, ObservedUnit, Phase, PropertyValue, container_name};
 use itertools::Itertools;
 use std::net::IpAddr;
 
@@ -95,9 +95,9 @@ pub(super) fn verb(open: &Open) -> &'static str {
 mod tests {
     use super::*;
     use crate::prober;
-    use drover_core::health::Probe;
-    use drover_core::network::ClusterNetwork;
-    use drover_core::unit::{ActiveState, UnitsPerSlice};
+    use drover_core::model::health::Probe;
+    use drover_core::model::network::ClusterNetwork;
+    use drover_core::node::unit::{ActiveState, UnitsPerSlice};
     use std::sync::Arc;
 
     fn planned(open: Open, change: impl FnOnce(&mut LedgerTask, &mut ObservedUnit)) -> Result<Companion, String> {
@@ -122,8 +122,8 @@ mod tests {
         }
         let own = planned(command(), |_, _| {}).unwrap().properties;
         assert!(!format!("{own:?}").contains("s3cret"));
-        let id = drover_core::ids::TaskId::new("t");
-        let of_task = drover_core::unit::plan(&id, &prober::spec(), &prober::facts(), &UnitsPerSlice::new()).unwrap();
+        let id = drover_core::model::ids::TaskId::new("t");
+        let of_task = drover_core::node::unit::plan(&id, &prober::spec(), &prober::facts(), &UnitsPerSlice::new()).unwrap();
         let is_of_sandbox =
             |name: &str| ["Protect", "Private", "Restrict", "Capa", "NoNew"].iter().any(|it| name.starts_with(it));
         let sandbox: Vec<_> = of_task.properties.iter().filter(|(name, _)| is_of_sandbox(name)).collect();

@@ -5,8 +5,8 @@
 //! only the start of a long output.
 
 use drover_api::agent::{FileEntry, FilePage};
-use drover_core::ids::TaskId;
-use drover_core::unit::FIELD_TASK;
+use drover_core::model::ids::TaskId;
+use drover_core::node::unit::FIELD_TASK;
 use drover_systemd::journal::{self, Entry, Item, Query};
 use drover_systemd::journald;
 use std::io;

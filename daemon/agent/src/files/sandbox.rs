@@ -11,8 +11,8 @@
 //! openat2(2) could do the first part, but `RestrictSUIDSGID=` in the agent's unit disables it.
 
 use drover_api::agent::{FileEntry, FileError, FilePage};
-use drover_core::ids::TaskId;
-use drover_core::unit::sandbox_directory;
+use drover_core::model::ids::TaskId;
+use drover_core::node::unit::sandbox_directory;
 use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, OFlag, openat};
 use nix::sys::stat::Mode;

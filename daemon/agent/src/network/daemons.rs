@@ -1,7 +1,7 @@
 //! The transient units of the cluster network. They outlive the agent, so it records what it has started them with, and replaces a unit
 //! only if that has changed: after an upgrade, or with another configuration.
 
-use drover_core::unit::{NETWORK_TARGET, PropertyValue, exec};
+use drover_core::node::unit::{NETWORK_TARGET, PropertyValue, exec};
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, Systemd};
 use itertools::Itertools;

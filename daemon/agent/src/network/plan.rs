@@ -3,12 +3,12 @@
 //! The plan states [who may reach whom](Scope::may_reach) with audiences. A task belongs to its zone and to each scope around it. An address
 //! is reachable for the zone of its task, and for each scope in `reachableFrom`.
 
-use drover_core::container::PortMapping;
-use drover_core::ids::{AgentId, TaskId};
-use drover_core::network::{self, Scope};
-use drover_core::services::Services;
-use drover_core::task::TaskSpec;
-use drover_core::unit::{container_name, slice_of};
+use drover_core::decide::services::Services;
+use drover_core::model::container::PortMapping;
+use drover_core::model::ids::{AgentId, TaskId};
+use drover_core::model::network::{self, Scope};
+use drover_core::model::task::TaskSpec;
+use drover_core::node::unit::{container_name, slice_of};
 use drover_network::{Peer, Plan, Protocol, PublishedPort, Subnet, Task, Transport};
 use drover_systemd::cgroup::group_of_slice;
 use itertools::Itertools;
@@ -114,11 +114,11 @@ fn add_reachable(plan: &mut Plan, address: Ipv4Addr, scope: &Scope, reachable_fr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::{AppId, GroupId};
-    use drover_core::network::{ClusterNetwork, NetworkSettings};
-    use drover_core::services::{NetworkPeer, ServiceNode, TaskAddress};
-    use drover_core::task::{Program, Workload};
-    use drover_core::time::Timestamp;
+    use drover_core::decide::services::{NetworkPeer, ServiceNode, TaskAddress};
+    use drover_core::model::ids::{AppId, GroupId};
+    use drover_core::model::network::{ClusterNetwork, NetworkSettings};
+    use drover_core::model::task::{Program, Workload};
+    use drover_core::model::time::Timestamp;
 
     fn services() -> Services {
         let settings = NetworkSettings::default();

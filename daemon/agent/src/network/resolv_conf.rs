@@ -1,10 +1,10 @@
 //! The `resolv.conf` of each task that uses the cluster's resolver ([`names_directory`]).
 
 use super::plan::Tasks;
-use drover_core::ids::TaskId;
-use drover_core::services::resolv_conf;
-use drover_core::task::TaskSpec;
-use drover_core::unit::{NAMES, NAMES_FILES, RESOLV_CONF, UnitPlan, mounted_resolv_conf, names_directory, unit_name};
+use drover_core::decide::services::resolv_conf;
+use drover_core::model::ids::TaskId;
+use drover_core::model::task::TaskSpec;
+use drover_core::node::unit::{NAMES, NAMES_FILES, RESOLV_CONF, UnitPlan, mounted_resolv_conf, names_directory, unit_name};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
 use std::collections::BTreeSet;

@@ -2,7 +2,7 @@
 //! is in the node's namespace, where it reaches the node's name servers.
 
 use super::daemons::{Daemon, after_router, identity, named, service};
-use drover_core::unit::PropertyValue;
+use drover_core::node::unit::PropertyValue;
 use itertools::Itertools;
 use std::net::Ipv4Addr;
 use std::path::Path;

@@ -3,7 +3,7 @@
 use super::config::NetworkConfig;
 use super::daemons::{Daemon, identity, service};
 use crate::programs;
-use drover_core::unit::PropertyValue;
+use drover_core::node::unit::PropertyValue;
 use drover_network::{PROGRAMS, TUNNEL_LINK};
 use std::path::{Path, PathBuf};
 

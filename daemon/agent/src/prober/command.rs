@@ -4,11 +4,11 @@
 
 use super::output::Output;
 use crate::companion::{Companion, RunningTask};
-use drover_core::health::{ProbeReport, ProbeResult};
+use drover_core::model::health::{ProbeReport, ProbeResult};
+use drover_core::model::task::{Program, TaskSpec};
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::node::ProbeRequest;
-use drover_core::task::{Program, TaskSpec};
-use drover_core::time::{Millis, Timestamp};
-use drover_core::unit::{
+use drover_core::node::unit::{
     EXIT_CREDENTIALS, EXIT_NOT_FOUND, NodeFacts, ObservedUnit, PropertyValue, StartError, check_unit_name, container_name,
     missing_program_hint,
 };
@@ -149,9 +149,9 @@ fn result_of(unit: &ObservedUnit, has_credentials: bool) -> ProbeResult {
 mod tests {
     use super::*;
     use crate::prober::tests::{facts, request, spec};
-    use drover_core::health::Probe;
-    use drover_core::ids::TaskId;
-    use drover_core::unit::{ActiveState, UnitsPerSlice, plan};
+    use drover_core::model::health::Probe;
+    use drover_core::model::ids::TaskId;
+    use drover_core::node::unit::{ActiveState, UnitsPerSlice, plan};
 
     fn command(user: Option<&str>) -> Command {
         let spec = TaskSpec { user: user.map(str::to_owned), ..spec() };

@@ -2,7 +2,7 @@
 //! All share one TLS configuration.
 
 use bytes::Bytes;
-use drover_core::health::{BODY_BYTES_MAX, HttpRequest, ProbeResult, Response};
+use drover_core::model::health::{BODY_BYTES_MAX, HttpRequest, ProbeResult, Response};
 use drover_pki::client::error_chain;
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1;

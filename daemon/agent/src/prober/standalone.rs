@@ -1,12 +1,12 @@
 //! Runs the prober without an agent, for `./bench probes` and tests.
 
 use super::Prober;
-use drover_core::health::{AddressKind, Checks, Endpoint, Health, HealthCheck, HttpRequest, PortRef, Probe};
-use drover_core::ids::{AppId, TaskId};
-use drover_core::permissions::Permissions;
-use drover_core::task::{Program, Reason, TaskSpec, TaskState, TaskStatus, Workload};
-use drover_core::time::{Millis, Timestamp};
-use drover_core::unit::{Ledger, LedgerTask, NodeFacts, Phase};
+use drover_core::model::health::{AddressKind, Checks, Endpoint, Health, HealthCheck, HttpRequest, PortRef, Probe};
+use drover_core::model::ids::{AppId, TaskId};
+use drover_core::model::permissions::Permissions;
+use drover_core::model::task::{Program, Reason, TaskSpec, TaskState, TaskStatus, Workload};
+use drover_core::model::time::{Millis, Timestamp};
+use drover_core::node::unit::{Ledger, LedgerTask, NodeFacts, Phase};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::Ipv4Addr;

@@ -2,8 +2,8 @@
 
 use super::tree::walk_tree;
 use drover_api::agent::VolumeUsage;
-use drover_core::ids::VolumeId;
-use drover_core::unit::is_volume_id;
+use drover_core::model::ids::VolumeId;
+use drover_core::node::unit::is_volume_id;
 use itertools::Itertools;
 use std::collections::{HashMap, HashSet};
 use std::io;

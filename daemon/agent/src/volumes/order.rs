@@ -1,6 +1,6 @@
 //! What the agent has `droverd volume` do. It passes the order as JSON on the command line.
 
-use drover_core::unit::PlannedVolume;
+use drover_core::node::unit::PlannedVolume;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 

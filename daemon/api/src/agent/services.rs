@@ -1,7 +1,7 @@
 //! Service changes in the form in which they are sent. Thousands of agents get the same ones, so they are encoded once.
 
-use drover_core::json;
-use drover_core::services::ServiceChange;
+use drover_core::decide::services::ServiceChange;
+use drover_core::model::json;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use std::sync::Arc;
@@ -79,7 +79,7 @@ impl EncodedServices {
 mod tests {
     use super::super::MasterMessage;
     use super::*;
-    use drover_core::ids::AppId;
+    use drover_core::model::ids::AppId;
 
     fn messages(revision: u64, full: bool, changes: &[ServiceChange]) -> Vec<(usize, MasterMessage)> {
         let messages = EncodedServices::messages(revision, full, EncodedChanges::encode(changes), true);

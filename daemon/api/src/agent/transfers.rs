@@ -3,7 +3,7 @@
 //! The leader sends a [`TransferOrder`] as a query. The agent replies with lines of [`TransferReport`], and opens
 //! `POST /agent/v1/transfers/{stream}` for the bytes, which flow in both directions. It stops when the leader closes the reply.
 
-use drover_core::ids::VolumeId;
+use drover_core::model::ids::VolumeId;
 use serde::{Deserialize, Serialize};
 
 /// Path prefix of the requests that carry the bytes.

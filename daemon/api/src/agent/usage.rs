@@ -4,9 +4,9 @@ use super::files::{FileError, FileList, FilePage, FileQuery};
 use super::transfers::NodeTransfer;
 use crate::drover::{ImageOperation, Images, Pressure, PullProgress, TaskProcess, TaskUnit, UsageSeries, Use};
 use crate::exec::NodeExec;
-use drover_core::ids::{TaskId, VolumeId};
-use drover_core::node_upgrade::{UpgradeOrder, UpgradeReport};
-use drover_core::time::Millis;
+use drover_core::model::ids::{TaskId, VolumeId};
+use drover_core::model::node_upgrade::{UpgradeOrder, UpgradeReport};
+use drover_core::model::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;
 

@@ -5,10 +5,10 @@ use super::error::{Error, ValidationErrors};
 use crate::members::Search;
 use crate::read::{Dialect, Reading};
 use crate::template::network::NetworkMode;
-use drover_core::ids::JobName;
-use drover_core::job::Job;
+use drover_core::model::ids::JobName;
+use drover_core::model::job::Job;
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterVersion;
-use drover_core::time::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

@@ -8,16 +8,18 @@ use crate::notifier::read_notify;
 use crate::read::{Dialect, JsonField, Reading};
 use crate::template::network::NetworkMode;
 use crate::template::{SECONDS_MAX, SharedMembers};
-use drover_core::ids::{GroupId, JobName};
-use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger};
-use drover_core::job_policies::{Policies, SCHEDULES_MAX};
-use drover_core::kernel_limits::{self, TooLarge};
-use drover_core::resources::Scalars;
-use drover_core::run_spec::largest_spec;
-use drover_core::schedule::{self, Part, Schedule};
-use drover_core::task_options::TaskOptions;
-use drover_core::time::{Millis, Timestamp};
-use drover_core::{sandbox, store_paths};
+use drover_core::model::ids::{GroupId, JobName};
+use drover_core::model::job::{
+    EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger,
+};
+use drover_core::model::job_policies::{Policies, SCHEDULES_MAX};
+use drover_core::model::kernel_limits::{self, TooLarge};
+use drover_core::model::resources::Scalars;
+use drover_core::model::run_spec::largest_spec;
+use drover_core::model::schedule::{self, Part, Schedule};
+use drover_core::model::task_options::TaskOptions;
+use drover_core::model::time::{Millis, Timestamp};
+use drover_core::model::{sandbox, store_paths};
 use itertools::Itertools;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

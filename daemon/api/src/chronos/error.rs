@@ -1,7 +1,7 @@
 //! Errors of this API. They have the two members and the status codes of Chronos. They have a message instead of a stack trace,
 //! and list all validation errors with their paths.
 
-use drover_core::job_change::JobChangeError;
+use drover_core::requests::job_change::JobChangeError;
 use itertools::Itertools;
 use serde_json::{Value, json};
 

@@ -4,13 +4,13 @@
 use crate::read::JsonField;
 use crate::units::period;
 use crate::validation::ValidationErrors;
-use drover_core::app::Constraint;
-use drover_core::ids::JobName;
-use drover_core::job::{Job, Trigger};
-use drover_core::job_policies::{
+use drover_core::model::app::Constraint;
+use drover_core::model::ids::JobName;
+use drover_core::model::job::{Job, Trigger};
+use drover_core::model::job_policies::{
     LATENESS_MIN, MISSED_MAX, Missed, Overlap, POOL_NAME_BYTES_MAX, POOLS_MAX, Policies, RunOn, SPREAD_MAX,
 };
-use drover_core::time::Millis;
+use drover_core::model::time::Millis;
 use itertools::Itertools;
 use serde::Serialize;
 use serde_json::Value;

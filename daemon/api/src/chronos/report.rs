@@ -1,13 +1,13 @@
 //! Summaries, statistics and the graph of jobs.
 
 use super::shown;
-use drover_core::ids::JobName;
-use drover_core::job::{Run, RunState, Trigger};
-use drover_core::job_change::parents_of;
-use drover_core::run_spec::task_id;
+use drover_core::model::ids::JobName;
+use drover_core::model::job::{Run, RunState, Trigger};
+use drover_core::model::run_spec::task_id;
+use drover_core::model::task::TaskState;
+use drover_core::model::time::{Millis, Timestamp};
+use drover_core::requests::job_change::parents_of;
 use drover_core::state::{ClusterState, JobEntry};
-use drover_core::task::TaskState;
-use drover_core::time::{Millis, Timestamp};
 use itertools::Itertools;
 use serde::Serialize;
 use serde_json::{Map, Value, json};

@@ -5,10 +5,10 @@ use super::error::{Error, ValidationErrors};
 use super::policies;
 use super::shown::{self, Version};
 use crate::template::{network, volumes};
-use drover_core::job::{Job, Trigger};
-use drover_core::schedule;
+use drover_core::model::job::{Job, Trigger};
+use drover_core::model::schedule;
+use drover_core::model::time::Timestamp;
 use drover_core::state::JobEntry;
-use drover_core::time::Timestamp;
 use serde_json::Value;
 
 /// Completes a job that was `read` from a `document` in Chronos' API with what clients of Chronos do not know. The group, the
@@ -32,7 +32,7 @@ pub fn keep_own_members(
         document["schedule"].is_null() && document["parents"].as_array().map_or(document["parents"].is_null(), Vec::is_empty);
     let kind = if before.job.is_on_request() && has_no_trigger { Kind::OnRequest } else { kind };
     let read = if kind == Kind::OnRequest { read_job(document, kind, now) } else { read };
-    let shown = || drover_core::json::to_value(&shown::job(before, Version::Three));
+    let shown = || drover_core::model::json::to_value(&shown::job(before, Version::Three));
     let has_own_operator = before.job.constraints.iter().any(|constraint| constraint.operator.counts_tasks());
     let mut job = if has_own_operator && document["constraints"] == shown()["constraints"] {
         let mut document = document.clone();

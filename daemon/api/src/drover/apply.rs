@@ -2,7 +2,7 @@
 
 use super::{ApiVersion, Time, ValidationError};
 use crate::{chronos, notifier, v2};
-use drover_core::time::Timestamp;
+use drover_core::model::time::Timestamp;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -3,13 +3,13 @@
 use super::task::has_quit;
 use super::{ApiVersion, NodeState, Run, RunState, Skipped, TaskHealth, TaskState, Time, health_cause, termination_message};
 use crate::units::count;
-use drover_core::event::EventKind;
-use drover_core::exec::ExecUse;
-use drover_core::ids::FrameworkId;
-use drover_core::task;
-use drover_core::volume::VolumeOwner;
-use drover_core::volume_change::VolumeEvent;
-use drover_core::volume_transfer::Phase;
+use drover_core::model::event::EventKind;
+use drover_core::model::exec::ExecUse;
+use drover_core::model::ids::FrameworkId;
+use drover_core::model::task;
+use drover_core::model::volume::VolumeOwner;
+use drover_core::model::volume_change::VolumeEvent;
+use drover_core::model::volume_transfer::Phase;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
@@ -75,7 +75,7 @@ pub struct Event {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
-#[allow(missing_docs, reason = "drover_core::event::EventKind documents them")]
+#[allow(missing_docs, reason = "drover_core::model::event::EventKind documents them")]
 pub enum EventType {
     AppChanged,
     AppRemoved,
@@ -181,7 +181,7 @@ impl EventType {
 
 impl Event {
     /// Converts an event of the log entry at `index`.
-    pub fn new(index: u64, event: &drover_core::event::Event) -> Self {
+    pub fn new(index: u64, event: &drover_core::model::event::Event) -> Self {
         let mut view = Self {
             api_version: ApiVersion,
             index,
@@ -326,7 +326,7 @@ impl Event {
             EventKind::OneOffQueued { app, task, program } => {
                 (view.kind, view.state) = (EventType::ExecOpened, Some("run".to_owned()));
                 (view.app, view.task) = (Some(app.to_string()), Some(task.to_string()));
-                view.command = Some(drover_core::exec::shortened(&match program {
+                view.command = Some(drover_core::model::exec::shortened(&match program {
                     task::Program::Shell(line) => line.clone(),
                     task::Program::Argv(words) => shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default(),
                 }));
@@ -412,7 +412,7 @@ impl Event {
         self.framework = Some(framework.to_string());
     }
 
-    fn set_deployment(&mut self, kind: EventType, deployment: &drover_core::deployment::Deployment) {
+    fn set_deployment(&mut self, kind: EventType, deployment: &drover_core::model::deployment::Deployment) {
         self.kind = kind;
         self.deployment = Some(deployment.id.to_string());
         let apps: Vec<&str> = deployment.apps().into_iter().map(|app| app.as_str()).collect_vec();
@@ -430,9 +430,9 @@ fn as_secret<S: serde::Serializer>(value: &Option<String>, serializer: S) -> Res
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::{JobName, RunId, TaskId};
-    use drover_core::job;
-    use drover_core::time::Timestamp;
+    use drover_core::model::ids::{JobName, RunId, TaskId};
+    use drover_core::model::job;
+    use drover_core::model::time::Timestamp;
     use serde_json::json;
 
     #[test]
@@ -468,7 +468,7 @@ mod tests {
         assert_eq!(serde_json::from_value::<Run>(value).unwrap(), view);
         let event = Event::new(
             4,
-            &drover_core::event::Event { at: Timestamp(9), by: None, kind: EventKind::RunChanged(Box::new(run)) },
+            &drover_core::model::event::Event { at: Timestamp(9), by: None, kind: EventKind::RunChanged(Box::new(run)) },
         );
         assert_eq!(
             (event.kind, event.state.as_deref(), event.run.as_deref()),

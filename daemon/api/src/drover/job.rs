@@ -1,7 +1,7 @@
 //! Jobs in lists, and their runs.
 
 use super::{ApiVersion, ExitStatus, ListCounts, Repair, RepairKind, TaskState, Time};
-use drover_core::{job, run_spec, task};
+use drover_core::model::{job, run_spec, task};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 

@@ -4,8 +4,8 @@
 //! job's schedule.
 
 use super::{ApiVersion, Time};
-use drover_core::ids::JobName;
-use drover_core::repair::{self, RepairEnd};
+use drover_core::model::ids::JobName;
+use drover_core::model::repair::{self, RepairEnd};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};

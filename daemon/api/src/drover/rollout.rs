@@ -1,9 +1,9 @@
 //! The state of an app's rollout, and the requests that promote, pause and resume it.
 
 use super::{ApiVersion, Time};
-use drover_core::one_off::OneOffState;
-use drover_core::rollout::RolloutPhase;
-use drover_core::rollout_steps::{NOT_UPDATED, due_at};
+use drover_core::decide::rollout_steps::{NOT_UPDATED, due_at};
+use drover_core::model::one_off::OneOffState;
+use drover_core::model::rollout::RolloutPhase;
 use drover_core::state::AppRecord;
 use serde::{Deserialize, Serialize};
 
@@ -109,7 +109,7 @@ impl RolloutStatus {
             }
             Some(own) => {
                 let is_earlier =
-                    |one: &&drover_core::one_off::OneOff| one.kind == own.kind && one.task != own.task && one.has_task();
+                    |one: &&drover_core::model::one_off::OneOff| one.kind == own.kind && one.task != own.task && one.has_task();
                 let why = match record.one_offs.iter().find(is_earlier).map(|one| &one.task) {
                     Some(task) => format!("waits for that of an earlier version, which `drover tasks stop {task}` ends"),
                     None => "has not started yet".to_owned(),

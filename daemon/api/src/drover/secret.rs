@@ -1,7 +1,7 @@
 //! Secrets. No response has a value.
 
 use super::{ApiVersion, Time};
-use drover_core::ids::{GroupId, SecretName};
+use drover_core::model::ids::{GroupId, SecretName};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -114,7 +114,7 @@ impl SecretItem {
 
 impl SecretValue {
     /// Largest value, in bytes.
-    pub const BYTES_MAX: usize = drover_core::secret::VALUE_BYTES_MAX;
+    pub const BYTES_MAX: usize = drover_core::model::secret::VALUE_BYTES_MAX;
 
     /// The request for these bytes.
     pub fn of(bytes: &[u8]) -> Self {

@@ -1,10 +1,10 @@
 //! Addresses of the apps: as a list, as a stream of changes, and as targets for Prometheus.
 
 use super::ApiVersion;
-use drover_core::ids::{AgentId, AppId, TaskId};
-use drover_core::services::{
+use drover_core::decide::services::{
     InstanceState, RoutingError, Service, ServiceChange, ServiceInstance, ServicePort, Services, Target,
 };
+use drover_core::model::ids::{AgentId, AppId, TaskId};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

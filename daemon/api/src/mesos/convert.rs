@@ -23,10 +23,10 @@ pub use status::{not_launched, reconciled, status, unknown, update_id};
 pub use task::task_info;
 
 use super::messages as wire;
-use drover_core::framework::{Capability, FrameworkInfo};
-use drover_core::ids::{FrameworkId, FrameworkTaskId, Role};
-use drover_core::sandbox;
-use drover_core::time::Millis;
+use drover_core::model::framework::{Capability, FrameworkInfo};
+use drover_core::model::ids::{FrameworkId, FrameworkTaskId, Role};
+use drover_core::model::sandbox;
+use drover_core::model::time::Millis;
 use itertools::Itertools;
 use prost::Message as _;
 use std::collections::BTreeSet;

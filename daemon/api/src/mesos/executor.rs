@@ -8,11 +8,11 @@ use super::messages::{ExecutorInfo, FrameworkInfo, Id, Source, TaskGroupInfo, Ta
 use super::{Encoding, UUID_BYTES, decode, json, record};
 use crate::mesos::decode::stored;
 use data_encoding::BASE64;
-use drover_core::framework::EXECUTOR_DATA_BYTES_MAX;
-use drover_core::health::cut;
-use drover_core::ids::{AgentId, FrameworkTaskId};
+use drover_core::model::framework::EXECUTOR_DATA_BYTES_MAX;
+use drover_core::model::health::cut;
+use drover_core::model::ids::{AgentId, FrameworkTaskId};
+use drover_core::model::task::{ExecutorPart, ExecutorUpdate, TaskSpec, Workload};
 use drover_core::node::ExecutorStatus;
-use drover_core::task::{ExecutorPart, ExecutorUpdate, TaskSpec, Workload};
 use itertools::Itertools;
 use prost::{DecodeError, Message as _};
 use std::collections::BTreeSet;

@@ -6,7 +6,7 @@
 
 use crate::json_value;
 use data_encoding::BASE64;
-use drover_core::health::cut;
+use drover_core::model::health::cut;
 use serde::de::value::StrDeserializer;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -33,7 +33,7 @@ fn one_line(error: Error) -> String {
 
 /// Writes a message without unset fields and empty lists.
 pub(super) fn write(message: &impl Serialize) -> Vec<u8> {
-    let mut value = drover_core::json::to_value(message);
+    let mut value = drover_core::model::json::to_value(message);
     remove_unset(&mut value, |field| field.is_null() || field.as_array().is_some_and(Vec::is_empty));
     value.to_string().into_bytes()
 }

@@ -111,7 +111,7 @@ pub struct Capability {
     pub r#type: Option<i32>,
 }
 
-/// See [`drover_core::framework::Capability`].
+/// See [`drover_core::model::framework::Capability`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 #[repr(i32)]

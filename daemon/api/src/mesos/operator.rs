@@ -27,7 +27,7 @@ pub use task::task_id;
 
 use agent::{Agent, AgentDetails, AgentSummary, registered_agents};
 use cluster::{Empty, seconds};
-use drover_core::ids::FrameworkId;
+use drover_core::model::ids::FrameworkId;
 use drover_core::state::ClusterState;
 use framework::{Framework, FrameworkSummary, frameworks_with_tasks};
 use itertools::Itertools;
@@ -152,7 +152,7 @@ pub fn agents(cluster: Cluster<'_>, id: Option<&str>) -> impl Serialize {
 }
 
 /// `/tasks` with these tasks.
-pub fn tasks<'a>(state: &'a ClusterState, tasks: Vec<&'a drover_core::task::Task>) -> impl Serialize {
+pub fn tasks<'a>(state: &'a ClusterState, tasks: Vec<&'a drover_core::model::task::Task>) -> impl Serialize {
     One("tasks", TaskList { state, tasks })
 }
 

@@ -6,7 +6,7 @@ use super::messages::event::{Error, Failure, Offers, Rescind, Subscribed, Type, 
 use super::messages::{Call, Event, Id, MasterInfo, Offer, Operation, OperationStatus, TaskStatus};
 use super::{Encoding, UUID_BYTES, decode, record};
 use data_encoding::BASE64;
-use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId};
+use drover_core::model::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId};
 use prost::Message as _;
 use std::time::Duration;
 
@@ -108,7 +108,7 @@ impl Event {
     /// The record of the event in a stream.
     pub fn to_record(&self, encoding: Encoding) -> Vec<u8> {
         record::encode(&match encoding {
-            Encoding::Json => drover_core::json::to_vec(self),
+            Encoding::Json => drover_core::model::json::to_vec(self),
             Encoding::Protobuf => self.encode_to_vec(),
         })
     }

@@ -9,7 +9,7 @@ use super::messages::{
 };
 use super::scheduler::{decode_call, validate};
 use super::{Encoding, record};
-use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId};
+use drover_core::model::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId};
 use prost::Message as _;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! What a row of the table says about its route.
 
-use drover_core::access::{Object, Verb};
+use drover_core::requests::access::{Object, Verb};
 
 /// The access that a route requires. For writes, it only says whether apps or jobs are written: which ones follows from the commands
 /// that the request leads to.

@@ -5,12 +5,12 @@ use crate::files::{FILES_MAX, MODE_DEFAULT, check_sum, decode, hash_of, mode_of}
 use crate::read::JsonField;
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
-use drover_core::file::{FileContent, PATH_BYTES_MAX, TaskFile};
-use drover_core::ids::ContentHash;
-use drover_core::image::Container;
-use drover_core::permissions::is_within;
-use drover_core::task_options::TaskOptions;
-use drover_core::unit::check_file_path;
+use drover_core::model::file::{FileContent, PATH_BYTES_MAX, TaskFile};
+use drover_core::model::ids::ContentHash;
+use drover_core::model::image::Container;
+use drover_core::model::permissions::is_within;
+use drover_core::model::task_options::TaskOptions;
+use drover_core::node::unit::check_file_path;
 use itertools::Itertools;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -151,7 +151,7 @@ mod tests {
     use crate::secret::reveal;
     use crate::template::options::OptionsView;
     use crate::v2::definition::{AppUpdate, read_applied};
-    use drover_core::time::Timestamp;
+    use drover_core::model::time::Timestamp;
     use serde_json::{Value, json};
 
     /// Reads the members as a part of an app and of a job. Returns the files as they are shown, or the errors of the job.

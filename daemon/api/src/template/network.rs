@@ -2,13 +2,13 @@
 
 use crate::read::JsonField;
 use crate::validation::ValidationErrors;
-use drover_core::container::{ContainerOptions, Network, PortMapping};
-use drover_core::feature::Feature;
-use drover_core::ids::GroupId;
-use drover_core::image::Container;
-use drover_core::network::{ClusterNetwork, REACHABLE_FROM_MAX, Scope};
-use drover_core::sandbox;
-use drover_core::task_options::TaskOptions;
+use drover_core::model::container::{ContainerOptions, Network, PortMapping};
+use drover_core::model::feature::Feature;
+use drover_core::model::ids::GroupId;
+use drover_core::model::image::Container;
+use drover_core::model::network::{ClusterNetwork, REACHABLE_FROM_MAX, Scope};
+use drover_core::model::sandbox;
+use drover_core::model::task_options::TaskOptions;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the cluster network, for the APIs in which networks have names. In a request, every name means it.

@@ -7,10 +7,10 @@ use super::volumes::RequestView;
 use crate::drover::resource_limits::ResourceLimits;
 use crate::read::JsonField;
 use crate::validation::ValidationErrors;
-use drover_core::app::App;
-use drover_core::ids::GroupId;
-use drover_core::network::Scope;
-use drover_core::task_options::TaskOptions;
+use drover_core::model::app::App;
+use drover_core::model::ids::GroupId;
+use drover_core::model::network::Scope;
+use drover_core::model::task_options::TaskOptions;
 use itertools::Itertools;
 use serde::Serialize;
 

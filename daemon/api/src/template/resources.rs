@@ -2,10 +2,10 @@
 
 use crate::read::JsonField;
 use crate::validation::ValidationErrors;
-use drover_core::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS};
-use drover_core::resource_limits::{ResourceLimits, UNLIMITED};
-use drover_core::resources::Scalars;
-use drover_core::task_options::TaskOptions;
+use drover_core::model::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS};
+use drover_core::model::resource_limits::{ResourceLimits, UNLIMITED};
+use drover_core::model::resources::Scalars;
+use drover_core::model::task_options::TaskOptions;
 use itertools::Itertools;
 use serde::Serialize;
 use std::collections::BTreeMap;

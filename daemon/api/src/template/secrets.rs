@@ -5,8 +5,8 @@
 use crate::read::{JsonField, SecretScope};
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
-use drover_core::ids::{GroupId, SecretName};
-use drover_core::secret::SecretRef;
+use drover_core::model::ids::{GroupId, SecretName};
+use drover_core::model::secret::SecretRef;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

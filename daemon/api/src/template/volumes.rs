@@ -1,15 +1,15 @@
 //! Reads, checks and shows the `volumes` of an app or a job. Whether the owner that `of` names exists is checked by
-//! `drover_core::definition_change`, which knows the other definitions.
+//! `drover_core::requests::definition_change`, which knows the other definitions.
 
 use crate::read::JsonField;
 use crate::units;
 use crate::validation::ValidationErrors;
-use drover_core::ids::{GroupId, JobName};
-use drover_core::image::Container;
-use drover_core::permissions::{is_within, overlaps};
-use drover_core::sidecar::Mount;
-use drover_core::unit::check_volume_path;
-use drover_core::volume::{REQUESTS_MAX, VolumeOwner, VolumeRequest};
+use drover_core::model::ids::{GroupId, JobName};
+use drover_core::model::image::Container;
+use drover_core::model::permissions::{is_within, overlaps};
+use drover_core::model::sidecar::Mount;
+use drover_core::model::volume::{REQUESTS_MAX, VolumeOwner, VolumeRequest};
+use drover_core::node::unit::check_volume_path;
 use itertools::Itertools;
 use serde::Serialize;
 use serde_json::Value;

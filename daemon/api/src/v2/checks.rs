@@ -4,16 +4,16 @@ use super::error::ValidationErrors;
 use super::fields::keyword;
 use super::{Decimal, Time};
 use crate::read::JsonField;
-use drover_core::app::{App, PortDefinition};
-use drover_core::container::Network;
-use drover_core::health::{
+use drover_core::model::app::{App, PortDefinition};
+use drover_core::model::container::Network;
+use drover_core::model::health::{
     AddressKind, CheckResult, Endpoint, HealthCheck, HttpRequest, PortRef, Probe, ReadinessCheck, Response, Verdict,
 };
-use drover_core::ids::{AppId, TaskId};
-use drover_core::kernel_limits;
+use drover_core::model::ids::{AppId, TaskId};
+use drover_core::model::kernel_limits;
+use drover_core::model::task;
+use drover_core::model::time::Millis;
 use drover_core::state::ClusterState;
-use drover_core::task;
-use drover_core::time::Millis;
 use itertools::Itertools;
 use serde::Serialize;
 use std::collections::BTreeSet;

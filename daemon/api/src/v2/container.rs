@@ -9,11 +9,11 @@ use super::secrets::{self, SecretVolumeView};
 use crate::container::{ParameterView, VolumeView, is_writable, read_parameter, read_reference};
 use crate::read::JsonField;
 use crate::template::secrets::RefView;
-use drover_core::app::App;
-use drover_core::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network};
-use drover_core::image::{Container, ContainerKind, ImageSource};
-use drover_core::task::TaskSpec;
-use drover_core::unit::check_paths_of_node;
+use drover_core::model::app::App;
+use drover_core::model::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network};
+use drover_core::model::image::{Container, ContainerKind, ImageSource};
+use drover_core::model::task::TaskSpec;
+use drover_core::node::unit::check_paths_of_node;
 use itertools::Itertools;
 use serde::Serialize;
 

@@ -2,8 +2,8 @@
 
 use super::Time;
 use super::checks::{self, ReadinessCheckResult};
-use drover_core::deployment::{Action, ActionKind, Deployment};
-use drover_core::ids::{AppId, DeploymentId};
+use drover_core::model::deployment::{Action, ActionKind, Deployment};
+use drover_core::model::ids::{AppId, DeploymentId};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use serde::Serialize;

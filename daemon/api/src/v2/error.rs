@@ -1,6 +1,6 @@
 //! Errors of this API, in Marathon's format.
 
-use drover_core::ids::DeploymentId;
+use drover_core::model::ids::DeploymentId;
 use serde_json::{Value, json};
 
 pub use crate::validation::ValidationErrors;

@@ -6,11 +6,11 @@ use super::deployment::{Plan, Step};
 use super::embed::Embed;
 use super::instance_id;
 use super::task::{addresses, app_and_version};
-use drover_core::deployment::{ActionKind, Deployment};
-use drover_core::event::{Event, EventKind};
-use drover_core::health::Health;
-use drover_core::task::{Task, TaskState};
-use drover_core::time::Timestamp;
+use drover_core::model::deployment::{ActionKind, Deployment};
+use drover_core::model::event::{Event, EventKind};
+use drover_core::model::health::Health;
+use drover_core::model::task::{Task, TaskState};
+use drover_core::model::time::Timestamp;
 use itertools::Itertools;
 use serde_json::{Value, json};
 
@@ -33,7 +33,7 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
             let uri = format!("/v2/apps{}", app.id);
             vec![new_event(
                 "api_post_event",
-                json!({ "clientIp": "", "uri": uri, "appDefinition": drover_core::json::to_value(&App::definition(app, &Embed::default())) }),
+                json!({ "clientIp": "", "uri": uri, "appDefinition": drover_core::model::json::to_value(&App::definition(app, &Embed::default())) }),
             )]
         }
         EventKind::DeploymentStarted(deployment) => vec![

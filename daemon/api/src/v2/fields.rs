@@ -3,9 +3,9 @@
 use super::error::ValidationErrors;
 use crate::read::JsonField;
 use crate::template::read_seconds;
-use drover_core::app::{KillSelection, PortDefinition, UnreachableStrategy, UpgradeStrategy};
-use drover_core::ids::Role;
-use drover_core::time::Millis;
+use drover_core::model::app::{KillSelection, PortDefinition, UnreachableStrategy, UpgradeStrategy};
+use drover_core::model::ids::Role;
+use drover_core::model::time::Millis;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 

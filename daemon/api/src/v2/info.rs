@@ -1,8 +1,8 @@
 //! `/v2/info`. Clients parse its three maps strictly and fail on unknown keys, so it only has keys of Marathon. The information
 //! about drover is in `/drover/v1/status`.
 
-use drover_core::change::SERVICE_PORTS;
-use drover_core::ids::FrameworkId;
+use drover_core::decide::change::SERVICE_PORTS;
+use drover_core::model::ids::FrameworkId;
 use serde::Serialize;
 use serde_json::{Value, json};
 

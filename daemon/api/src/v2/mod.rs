@@ -40,7 +40,7 @@ mod tests;
 
 pub use error::{Error, ValidationErrors};
 
-use drover_core::time::Timestamp;
+use drover_core::model::time::Timestamp;
 use serde::{Serialize, Serializer};
 
 /// Parses the body of a request.

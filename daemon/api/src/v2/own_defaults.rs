@@ -5,9 +5,9 @@
 
 use super::error::ValidationErrors;
 use crate::read::JsonField;
-use drover_core::app::App;
-use drover_core::health::HealthCheck;
-use drover_core::time::Millis;
+use drover_core::model::app::App;
+use drover_core::model::health::HealthCheck;
+use drover_core::model::time::Millis;
 
 const CPUS_MILLI: u64 = 100;
 

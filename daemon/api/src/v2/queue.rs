@@ -3,11 +3,11 @@
 use super::Time;
 use super::app::App;
 use super::embed::Embed;
-use drover_core::ids::AgentId;
+use drover_core::decide::matcher::NoMatchReason;
 use drover_core::leader::{LaunchKey, LaunchQueue};
-use drover_core::matcher::NoMatchReason;
+use drover_core::model::ids::AgentId;
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -171,7 +171,7 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
         NoMatchReason::Unreachable | NoMatchReason::Cordoned | NoMatchReason::Tasks { .. } => "AgentMaintenance",
         // Mesos makes no offers beyond a quota. That what is free is for other roles is closest.
         NoMatchReason::Role { .. } | NoMatchReason::Quota { .. } => "UnfulfilledRole",
-        NoMatchReason::Device { name, .. } if name == drover_core::device::GPUS => "InsufficientGpus",
+        NoMatchReason::Device { name, .. } if name == drover_core::model::device::GPUS => "InsufficientGpus",
         NoMatchReason::Constraint { .. }
         | NoMatchReason::DataElsewhere { .. }
         | NoMatchReason::DataHeld

@@ -2,9 +2,9 @@
 
 use super::error::ValidationErrors;
 use crate::read::JsonField;
-use drover_core::app::App;
-use drover_core::route::{self, ROUTES_MAX, Route, RoutePort};
-use drover_core::services::route_errors;
+use drover_core::decide::services::route_errors;
+use drover_core::model::app::App;
+use drover_core::model::route::{self, ROUTES_MAX, Route, RoutePort};
 use serde::Serialize;
 
 type Check = fn(&str) -> Result<String, (String, &'static str)>;

@@ -8,12 +8,12 @@ use crate::read::{JsonField, SecretScope};
 use crate::secret::Secret;
 use crate::template::files::normalised;
 use crate::template::secrets::{FILE_MODE, RefView, ValueView, read_aliases, read_ref};
-use drover_core::app::App;
-use drover_core::container::HostVolume;
-use drover_core::file::{FileContent, TaskFile};
-use drover_core::ids::{AppId, GroupId, SecretName};
-use drover_core::image::SANDBOX;
-use drover_core::secret::SecretRef;
+use drover_core::model::app::App;
+use drover_core::model::container::HostVolume;
+use drover_core::model::file::{FileContent, TaskFile};
+use drover_core::model::ids::{AppId, GroupId, SecretName};
+use drover_core::model::image::SANDBOX;
+use drover_core::model::secret::SecretRef;
 use itertools::Itertools;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -168,11 +168,11 @@ mod tests {
     use crate::v2::app::App as AppView;
     use crate::v2::definition::{AppUpdate, Mode, read_app};
     use crate::v2::embed::Embed;
-    use drover_core::app::App;
-    use drover_core::job::JobRecord;
+    use drover_core::model::app::App;
+    use drover_core::model::job::JobRecord;
+    use drover_core::model::task_options::TaskOptions;
+    use drover_core::model::time::Timestamp;
     use drover_core::state::JobEntry;
-    use drover_core::task_options::TaskOptions;
-    use drover_core::time::Timestamp;
     use serde_json::{Value, json};
 
     fn read(mut document: Value, mode: Mode, current: Option<&App>) -> Result<App, Vec<String>> {

@@ -4,8 +4,8 @@ use super::Decimal;
 use super::checks::{read_line, read_path, read_port, read_seconds};
 use super::error::ValidationErrors;
 use crate::read::JsonField;
-use drover_core::health::{AddressKind, CheckStatus, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
-use drover_core::time::Millis;
+use drover_core::model::health::{AddressKind, CheckStatus, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
+use drover_core::model::time::Millis;
 use serde_json::{Value, json};
 
 /// `None`: it is empty, which removes it, or has errors.

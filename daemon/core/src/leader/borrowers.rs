@@ -2,9 +2,9 @@
 //! whenever it decides about the owner.
 
 use super::changes::{Changes, WorkloadId};
+use crate::model::table::Table;
+use crate::model::volume::VolumeOwner;
 use crate::state::ClusterState;
-use crate::table::Table;
-use crate::volume::VolumeOwner;
 use imbl::OrdSet;
 
 /// Owners and borrowers, in both directions. No list or set is empty.

@@ -3,17 +3,17 @@
 //! [held](super::holds) for instances.
 
 use super::holds::Hold;
-use crate::agent::Agent;
-use crate::ids::{AgentId, AppId, Role};
-use crate::matcher::utilization_of;
-use crate::network::{Addresses, Subnet};
-use crate::quota::unreserved_part;
-use crate::reservation::Transfer;
-use crate::resource_sum::ResourceSum;
-use crate::resources::{Allocation, Pool, Pools, Ports, Scalars};
+use crate::decide::matcher::utilization_of;
+use crate::model::agent::Agent;
+use crate::model::ids::{AgentId, AppId, Role};
+use crate::model::network::{Addresses, Subnet};
+use crate::model::quota::unreserved_part;
+use crate::model::reservation::Transfer;
+use crate::model::resource_sum::ResourceSum;
+use crate::model::resources::{Allocation, Pool, Pools, Ports, Scalars};
+use crate::model::table::Table;
+use crate::model::task::TaskSpec;
 use crate::state::ClusterState;
-use crate::table::Table;
-use crate::task::TaskSpec;
 use imbl::OrdSet;
 use itertools::Itertools;
 use litemap::LiteMap;

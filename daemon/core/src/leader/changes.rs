@@ -1,20 +1,20 @@
 //! What a decision must check: everything that has changed since the last one.
 
-use crate::agent::Agent;
-use crate::deployment::Deployment;
-use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, Role, RunId, TaskId, VolumeId};
-use crate::instance::Instance;
-use crate::job::{Run, RunState};
-use crate::network::NetworkSettings;
-use crate::notice::{Alarm, Subject};
-use crate::notifier::Notifier;
-use crate::resources::Scalars;
-use crate::runs::is_usable;
-use crate::settling::is_current;
+use crate::decide::runs::is_usable;
+use crate::decide::settling::is_current;
+use crate::model::agent::Agent;
+use crate::model::deployment::Deployment;
+use crate::model::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, Role, RunId, TaskId, VolumeId};
+use crate::model::instance::Instance;
+use crate::model::job::{Run, RunState};
+use crate::model::network::NetworkSettings;
+use crate::model::notice::{Alarm, Subject};
+use crate::model::notifier::Notifier;
+use crate::model::resources::Scalars;
+use crate::model::table::Table;
+use crate::model::task::{Task, TaskState, Workload};
+use crate::model::volume::{VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
 use crate::state::{AppRecord, Bounds, ClusterState, ClusterVersion, Command, JobEntry};
-use crate::table::Table;
-use crate::task::{Task, TaskState, Workload};
-use crate::volume::{VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Which changes of the [services](crate::services) the edges have applied, and how long an instance with a kill request waits
+//! Which changes of the [services](crate::decide::services) the edges have applied, and how long an instance with a kill request waits
 //! for them. This state is only in the leader's memory.
 //!
 //! ```text
@@ -6,9 +6,9 @@
 //!                     at most CONFIRM_TIMEOUT         at most the task's `kill_grace`
 //! ```
 
-use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
-use crate::json::json_bytes;
-use crate::services::{APPS_WITH_ERRORS_MAX, EdgeReport};
+use crate::decide::services::{APPS_WITH_ERRORS_MAX, EdgeReport};
+use crate::model::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
+use crate::model::json::json_bytes;
 use litemap::LiteMap;
 use std::time::Duration;
 

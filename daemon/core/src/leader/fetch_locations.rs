@@ -2,9 +2,9 @@
 //! with the same there, or has passed on an operator's pull. A new leader starts without this information. It is only a
 //! preference, so the agents are not queried.
 
-use crate::ids::AgentId;
-use crate::image::ImageName;
-use crate::store_paths::StorePath;
+use crate::model::ids::AgentId;
+use crate::model::image::ImageName;
+use crate::model::store_paths::StorePath;
 use litemap::LiteMap;
 use std::collections::{BTreeSet, VecDeque};
 
@@ -65,10 +65,10 @@ impl FetchLocations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::App;
-    use crate::ids::AppId;
-    use crate::store_paths;
-    use crate::task::Program;
+    use crate::model::app::App;
+    use crate::model::ids::AppId;
+    use crate::model::store_paths;
+    use crate::model::task::Program;
 
     fn paths(number: usize) -> Fetched {
         let path = format!("/nix/store/{}-{number}", "a".repeat(32));

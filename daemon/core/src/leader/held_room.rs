@@ -4,7 +4,7 @@
 use super::Scheduler;
 use super::changes::ChangedApp;
 use super::holds::holds_of;
-use crate::ids::AgentId;
+use crate::model::ids::AgentId;
 use crate::state::ClusterState;
 use itertools::Itertools;
 

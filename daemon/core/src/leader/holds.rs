@@ -6,17 +6,17 @@
 //! volumes are moved, it also has one on their new node.
 
 use super::launch::role_of_app;
-use crate::agent::Agent;
-use crate::app::App;
-use crate::data_nodes::DataNodes;
-use crate::every_node::NodeFit;
-use crate::ids::{AgentId, AppId, Role};
-use crate::matcher::{PortRequest, port_requests};
-use crate::resources::{Ports, Scalars};
+use crate::decide::data_nodes::DataNodes;
+use crate::decide::every_node::NodeFit;
+use crate::decide::matcher::{PortRequest, port_requests};
+use crate::model::agent::Agent;
+use crate::model::app::App;
+use crate::model::ids::{AgentId, AppId, Role};
+use crate::model::resources::{Ports, Scalars};
+use crate::model::task::Task;
+use crate::model::time::Timestamp;
+use crate::model::volume::VolumeOwner;
 use crate::state::ClusterState;
-use crate::task::Task;
-use crate::time::Timestamp;
-use crate::volume::VolumeOwner;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 

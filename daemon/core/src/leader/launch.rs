@@ -1,11 +1,11 @@
 //! What the leader launches: instances and one-off tasks of apps, and runs of jobs.
 
-use crate::app::{App, Failures};
-use crate::ids::{AgentId, AppId, Role, RunId, TaskId};
-use crate::job_policies::PoolId;
-use crate::resources::Scalars;
+use crate::model::app::{App, Failures};
+use crate::model::ids::{AgentId, AppId, Role, RunId, TaskId};
+use crate::model::job_policies::PoolId;
+use crate::model::resources::Scalars;
+use crate::model::time::Timestamp;
 use crate::state::ClusterState;
-use crate::time::Timestamp;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 

@@ -6,17 +6,17 @@ use super::launch::{LaunchKey, pools_of, recent_failures, scalars_of};
 use super::placement::LaunchRequest;
 use super::queue::QueuePosition;
 use super::{LAUNCHES_MAX, Scheduler};
-use crate::framework::Launch;
-use crate::ids::{AgentId, Role};
-use crate::job_policies::PoolId;
-use crate::json::json_bytes;
-use crate::quota::Limit;
-use crate::resources::Scalars;
-use crate::scaling::LAUNCH_TIMEOUT;
+use crate::decide::scaling::LAUNCH_TIMEOUT;
+use crate::decide::volume_places::VolumePlaces;
+use crate::model::framework::Launch;
+use crate::model::ids::{AgentId, Role};
+use crate::model::job_policies::PoolId;
+use crate::model::json::json_bytes;
+use crate::model::quota::Limit;
+use crate::model::resources::Scalars;
+use crate::model::time::Timestamp;
+use crate::model::volume::VolumeOwner;
 use crate::state::{ClusterState, Command};
-use crate::time::Timestamp;
-use crate::volume::VolumeOwner;
-use crate::volume_places::VolumePlaces;
 use itertools::Itertools;
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -248,11 +248,11 @@ impl Scheduler {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::App;
-    use crate::app_spec::task_spec;
-    use crate::ids::{AppId, TaskId};
-    use crate::resources::{Allocation, Pool};
-    use crate::task::Program;
+    use crate::model::app::App;
+    use crate::model::app_spec::task_spec;
+    use crate::model::ids::{AppId, TaskId};
+    use crate::model::resources::{Allocation, Pool};
+    use crate::model::task::Program;
     use std::sync::Arc;
 
     #[test]

@@ -8,9 +8,9 @@
 //! Offered resources do not count as free, so nothing else is launched with them.
 
 use super::timers::Timers;
-use crate::ids::{AgentId, FrameworkId, OfferId, Role};
-use crate::resources::{Pool, Pools, Scalars};
-use crate::table::Table;
+use crate::model::ids::{AgentId, FrameworkId, OfferId, Role};
+use crate::model::resources::{Pool, Pools, Scalars};
+use crate::model::table::Table;
 use itertools::Itertools;
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -169,8 +169,8 @@ impl OfferBook {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::unreserved;
-    use crate::resources::Ports;
+    use crate::model::agent::unreserved;
+    use crate::model::resources::Ports;
 
     fn offer(number: u64, framework: &str, agent: &str, cpus_milli: u64) -> Arc<Offer> {
         let scalars = Scalars { cpus_milli, ..Scalars::default() };

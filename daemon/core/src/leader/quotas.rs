@@ -9,12 +9,12 @@
 //! quotas, nothing is computed.
 
 use super::offers::Offer;
-use crate::ids::Role;
-use crate::quota::{Limit, Quota, QuotaReason, QuotaResource, unreserved_part};
-use crate::resource_sum::ResourceSum;
-use crate::resources::{Allocation, Scalars};
+use crate::model::ids::Role;
+use crate::model::quota::{Limit, Quota, QuotaReason, QuotaResource, unreserved_part};
+use crate::model::resource_sum::ResourceSum;
+use crate::model::resources::{Allocation, Scalars};
+use crate::model::table::Table;
 use crate::state::{ClusterState, RoleRecord};
-use crate::table::Table;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 

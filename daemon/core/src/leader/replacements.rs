@@ -4,12 +4,12 @@
 use super::Scheduler;
 use super::changes::Changes;
 use super::placement::reasons_against;
-use crate::ids::{AgentId, AppId, TaskId};
-use crate::resources::Scalars;
-use crate::scaling::REPLACED;
+use crate::decide::scaling::REPLACED;
+use crate::model::ids::{AgentId, AppId, TaskId};
+use crate::model::resources::Scalars;
+use crate::model::task::Task;
+use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command};
-use crate::task::Task;
-use crate::time::Timestamp;
 use std::collections::BTreeMap;
 
 impl Scheduler {

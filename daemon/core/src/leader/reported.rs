@@ -1,12 +1,12 @@
 //! Limits the size of what agents report, because it is replicated and an agent may be compromised. Long texts are cut between
 //! characters. Surplus items, and long items that would mean something else if they were cut, are dropped.
 
-use crate::agent::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, AgentInfo, HOST_BYTES_MAX};
-use crate::device::DEVICES_MAX;
-use crate::framework::EXECUTOR_DATA_BYTES_MAX;
-use crate::health::{BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckResult, cut};
-use crate::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
-use crate::task::TaskStatus;
+use crate::model::agent::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, AgentInfo, HOST_BYTES_MAX};
+use crate::model::device::DEVICES_MAX;
+use crate::model::framework::EXECUTOR_DATA_BYTES_MAX;
+use crate::model::health::{BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckResult, cut};
+use crate::model::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
+use crate::model::task::TaskStatus;
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -180,13 +180,13 @@ fn limit_ports(ports: &mut Ports, ranges: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::{UsedPorts, unreserved};
-    use crate::health::{Health, Response};
-    use crate::ids::{AgentId, Role, TaskId};
-    use crate::json::json_bytes;
-    use crate::permissions::Permissions;
-    use crate::task::{ExecutorUpdate, Reason, TaskState};
-    use crate::time::Timestamp;
+    use crate::model::agent::{UsedPorts, unreserved};
+    use crate::model::health::{Health, Response};
+    use crate::model::ids::{AgentId, Role, TaskId};
+    use crate::model::json::json_bytes;
+    use crate::model::permissions::Permissions;
+    use crate::model::task::{ExecutorUpdate, Reason, TaskState};
+    use crate::model::time::Timestamp;
 
     /// Long, and never to be cut in the middle of a character.
     fn long() -> String {
@@ -246,7 +246,7 @@ mod tests {
             shared: BTreeMap::new(),
         });
         let public_key = Some("a=\n[Peer]".to_owned());
-        said.network = Some(crate::network::NodeNetwork { public_key, endpoint: None, problem: Some(long()) });
+        said.network = Some(crate::model::network::NodeNetwork { public_key, endpoint: None, problem: Some(long()) });
         limit_info(&mut said);
         assert_eq!(said.network.as_ref().unwrap().public_key, None);
         assert_eq!(said.host, "€".repeat(HOST_BYTES_MAX / 3));

@@ -1,4 +1,4 @@
-//! Resizes the instances whose new version only has other resources, where their node has the difference. [`scaling`](crate::scaling) replaces
+//! Resizes the instances whose new version only has other resources, where their node has the difference. [`scaling`](crate::decide::scaling) replaces
 //! the others afterwards.
 
 use super::Scheduler;
@@ -7,13 +7,13 @@ use super::changes::{ChangedApp, Changes};
 use super::drains::capacities_and_quotas;
 use super::launch::role_of_app;
 use super::quotas::Quotas;
-use crate::app::App;
-use crate::ids::{AgentId, AppId, TaskId};
-use crate::quota::{Limit, unreserved_part};
-use crate::resources::{Allocation, Scalars};
+use crate::model::app::App;
+use crate::model::ids::{AgentId, AppId, TaskId};
+use crate::model::quota::{Limit, unreserved_part};
+use crate::model::resources::{Allocation, Scalars};
+use crate::model::task::Task;
+use crate::model::time::Timestamp;
 use crate::state::{AppRecord, ClusterState, Command};
-use crate::task::Task;
-use crate::time::Timestamp;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 

@@ -6,18 +6,18 @@
 
 use super::edges::{Drain, Edges};
 use super::reported::{limit_info, limit_status};
-use crate::ability::Ability;
-use crate::agent::{ABSENCE_MAX, AgentInfo, Reachability};
-use crate::app::Backoff;
-use crate::assignment::{Assignment, TaskAssignment};
-use crate::feature::Feature;
-use crate::health::Health;
-use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
-use crate::reservation::volume_keys;
+use crate::model::ability::Ability;
+use crate::model::agent::{ABSENCE_MAX, AgentInfo, Reachability};
+use crate::model::app::Backoff;
+use crate::model::assignment::{Assignment, TaskAssignment};
+use crate::model::feature::Feature;
+use crate::model::health::Health;
+use crate::model::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
+use crate::model::reservation::volume_keys;
+use crate::model::task::{Task, TaskSpec, TaskState, TaskStatus};
+use crate::model::time::{Millis, Now};
+use crate::model::written_paths::WrittenPaths;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
-use crate::task::{Task, TaskSpec, TaskState, TaskStatus};
-use crate::time::{Millis, Now};
-use crate::written_paths::WrittenPaths;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -121,7 +121,7 @@ pub struct Session {
     has_heartbeats: bool,
     /// The last assignment that was sent: its generation, and its tasks. `None` before the first one.
     sent: Option<(u64, BTreeMap<TaskId, SentTask>)>,
-    /// Whether the agent was known to [restart](crate::restarts) instances then.
+    /// Whether the agent was known to [restart](crate::model::restarts) instances then.
     has_sent_backoffs: bool,
     pending: Option<Pending>,
     /// The agent's information and the cluster version when it arrived, if that version is older than the newest that this

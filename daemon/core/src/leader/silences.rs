@@ -14,10 +14,10 @@
 //! late. In every case that is not decided here, `agent_timeout` still applies. So it does after a closed connection: only a running
 //! kernel closes one, so the tasks probably run too.
 
-use crate::ability::Ability;
-use crate::ids::AgentId;
+use crate::model::ability::Ability;
+use crate::model::ids::AgentId;
+use crate::model::time::Millis;
 use crate::state::ClusterState;
-use crate::time::Millis;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 use std::time::Duration;

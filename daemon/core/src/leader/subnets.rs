@@ -2,12 +2,12 @@
 //! able agent a subnet.
 
 use super::changes::Changes;
-use crate::agent::Agent;
-use crate::feature::Feature;
-use crate::ids::AgentId;
-use crate::network::{NetworkSettings, Numbers};
+use crate::model::agent::Agent;
+use crate::model::feature::Feature;
+use crate::model::ids::AgentId;
+use crate::model::network::{NetworkSettings, Numbers};
+use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command};
-use crate::time::Timestamp;
 use std::collections::BTreeSet;
 
 /// What the scheduler keeps about the cluster network.

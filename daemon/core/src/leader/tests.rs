@@ -4,22 +4,22 @@
 use super::edges::{Edges, next_revision};
 use super::session::{Session, SessionEffect, SessionError, SessionInput, SessionOutput};
 use super::*;
-use crate::agent::{AgentInfo, UsedPorts, test_agent, unreserved};
-use crate::app::{
+use crate::decide::change::{self, Edit};
+use crate::decide::matcher::NoMatchReason;
+use crate::decide::runs;
+use crate::model::agent::{AgentInfo, UsedPorts, test_agent, unreserved};
+use crate::model::app::{
     App, Backoff, Constraint, KillSelection, Operator, PortDefinition, Program, UnreachableStrategy, UpgradeStrategy,
 };
-use crate::assignment::Assignment;
-use crate::change::{self, Edit};
-use crate::event::EventKind;
-use crate::ids::DeploymentId;
-use crate::job::{Job, Trigger};
-use crate::matcher::NoMatchReason;
-use crate::resources::{Pool, Ports};
-use crate::runs;
-use crate::schedule;
+use crate::model::assignment::Assignment;
+use crate::model::event::EventKind;
+use crate::model::ids::DeploymentId;
+use crate::model::job::{Job, Trigger};
+use crate::model::resources::{Pool, Ports};
+use crate::model::schedule;
+use crate::model::task::{Reason, Task, TaskState, TaskStatus, Workload};
+use crate::node::unit::{Ledger, Record};
 use crate::state::{Applied, ClusterVersion};
-use crate::task::{Reason, Task, TaskState, TaskStatus, Workload};
-use crate::unit::{Ledger, Record};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -75,7 +75,7 @@ struct Sim {
     running: BTreeMap<AgentId, BTreeMap<TaskId, u64>>,
     queue: LaunchQueue,
     /// Everything that was told.
-    events: Vec<crate::event::Event>,
+    events: Vec<crate::model::event::Event>,
 }
 
 impl Sim {
@@ -107,9 +107,9 @@ impl Sim {
         let info = AgentInfo {
             resources: unreserved(scalars, Ports::from_ranges([(31000, 31999)])),
             attributes: [("rack".to_owned(), host[..1].to_owned())].into(),
-            tasks_max: crate::agent::TASKS_MAX,
+            tasks_max: crate::model::agent::TASKS_MAX,
             address: Some(address_of(host)),
-            abilities: crate::ability::Ability::names_of_this_release(),
+            abilities: crate::model::ability::Ability::names_of_this_release(),
             ..test_agent(host)
         };
         self.running.entry(info.id.clone()).or_default();
@@ -390,10 +390,10 @@ fn job(name: &str, schedule_text: &str, now: Timestamp) -> Job {
         retries: 2,
         retry_delay: Millis::from_secs(60),
         epsilon: Millis::from_secs(60),
-        resources: crate::job::JOB_RESOURCES_DEFAULT,
+        resources: crate::model::job::JOB_RESOURCES_DEFAULT,
         changed_at: now,
         ..Job::new(
-            crate::ids::JobName::parse(name).unwrap(),
+            crate::model::ids::JobName::parse(name).unwrap(),
             Trigger::Schedule(schedule::parse(schedule_text, "", now).unwrap()),
             Program::Shell("true".into()),
         )

@@ -1,23 +1,23 @@
-//! Decides the steps of an [upgrade of nodes](crate::node_upgrade). The leader calls it about twice a second while one is in progress.
+//! Decides the steps of an [upgrade of nodes](crate::model::node_upgrade). The leader calls it about twice a second while one is in progress.
 //! A decision follows from the state and from what masters and nodes report now, so a new leader continues at the same step.
 //!
 //! Nodes go in waves, and a wave starts when the one before has finished. A wave has at most one master, leaves an edge out, and has
 //! no two nodes with data of the same app. Nodes without a master go first, and the leader goes last.
 
 use super::drains::waits_for;
-use crate::agent::Agent;
-use crate::app::App;
-use crate::health::cut;
-use crate::ids::{AgentId, AppId};
-use crate::instance::Instance;
-use crate::node_upgrade::{
+use crate::decide::settling::Settling;
+use crate::model::agent::Agent;
+use crate::model::app::App;
+use crate::model::health::cut;
+use crate::model::ids::{AgentId, AppId};
+use crate::model::instance::Instance;
+use crate::model::node_upgrade::{
     Advance, BootState, LINE_BYTES_MAX, LOG_LINES_MAX, RUNS_COMMAND, Reboot, SWITCHES_CLOSURE, UNIT, Upgrade, UpgradeChange,
     UpgradeFailure, UpgradeReport, UpgradeSettings, UpgradeStep, UpgradedNode,
 };
-use crate::settling::Settling;
+use crate::model::task::Task;
+use crate::model::time::{Millis, Timestamp, clock_was_set_back};
 use crate::state::{ClusterState, Command};
-use crate::task::Task;
-use crate::time::{Millis, Timestamp, clock_was_set_back};
 use itertools::Itertools;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};

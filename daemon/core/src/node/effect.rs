@@ -1,9 +1,9 @@
 //! The operations that [`AgentState`](super::AgentState) requests.
 
-use crate::ids::{FrameworkTaskId, TaskId};
-use crate::reservation::VolumeKey;
-use crate::resources::Scalars;
-use crate::unit::{ContentsPlan, DownloadPlan, FetchPlan, PropertyValue, PullPlan, UnitPlan};
+use crate::model::ids::{FrameworkTaskId, TaskId};
+use crate::model::reservation::VolumeKey;
+use crate::model::resources::Scalars;
+use crate::node::unit::{ContentsPlan, DownloadPlan, FetchPlan, PropertyValue, PullPlan, UnitPlan};
 use std::time::Duration;
 
 /// An operation to execute. Each results in one [`Completion`](super::Completion) and may be repeated.
@@ -29,7 +29,7 @@ pub enum Effect {
         /// Reason for the log.
         reason: String,
         /// When to kill all processes of a task that can extend systemd's stop timeout
-        /// ([`may_notify`](crate::sandbox::may_notify)).
+        /// ([`may_notify`](crate::model::sandbox::may_notify)).
         kill_after: Option<Duration>,
     },
     /// Change the limits of a running unit.
@@ -64,7 +64,7 @@ pub enum Effect {
     },
     /// List all units.
     List,
-    /// Query the unit again. If systemd no longer has this start of it ([`is_start`](crate::unit::ObservedUnit::is_start)),
+    /// Query the unit again. If systemd no longer has this start of it ([`is_start`](crate::node::unit::ObservedUnit::is_start)),
     /// query the journal for its exit.
     QueryJournal {
         /// The task.

@@ -15,11 +15,11 @@
 use super::effect::ExecutorEffect;
 use super::input::{ExecutorEvent, ExecutorStatus};
 use super::units::Units;
-use crate::ids::{FrameworkTaskId, TaskId};
-use crate::resources::Scalars;
-use crate::task::{ExecutorUpdate, Reason, TaskState, TaskStatus, Workload};
-use crate::time::Now;
-use crate::unit::{ActiveState, Ledger, LedgerTask, ObservedUnit, Phase, UnitAction, unit_name};
+use crate::model::ids::{FrameworkTaskId, TaskId};
+use crate::model::resources::Scalars;
+use crate::model::task::{ExecutorUpdate, Reason, TaskState, TaskStatus, Workload};
+use crate::model::time::Now;
+use crate::node::unit::{ActiveState, Ledger, LedgerTask, ObservedUnit, Phase, UnitAction, unit_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -11,13 +11,13 @@
 //! ```
 
 use super::effect::Effect;
-use crate::ids::TaskId;
-use crate::image::ImageSource;
-use crate::secret::SecretRef;
-use crate::sidecar::StepKind;
-use crate::store_paths::{self, StorePath};
-use crate::task::TaskSpec;
-use crate::unit::{
+use crate::model::ids::TaskId;
+use crate::model::image::ImageSource;
+use crate::model::secret::SecretRef;
+use crate::model::sidecar::StepKind;
+use crate::model::store_paths::{self, StorePath};
+use crate::model::task::TaskSpec;
+use crate::node::unit::{
     Fetch, Ledger, NodeFacts, Phase, download_unit_name, fetch_unit_name, has_contents, plan_contents, plan_download,
     plan_fetch, plan_pull, pull_unit_name,
 };

@@ -1,15 +1,15 @@
 //! The events that [`AgentState`](super::AgentState) handles.
 
 use super::fetches::FetchOutcome;
-use crate::assignment::Assignment;
-use crate::health::Health;
-use crate::ids::{FrameworkTaskId, TaskId};
-use crate::image::ImageSource;
-use crate::reservation::VolumeKey;
-use crate::secret::SecretRef;
-use crate::store_paths::StorePath;
-use crate::task::{ExecutorUpdate, TaskState, Usage};
-use crate::unit::{JournalResult, ListedUnit, ObservedUnit, StartError, UnitPatch};
+use crate::model::assignment::Assignment;
+use crate::model::health::Health;
+use crate::model::ids::{FrameworkTaskId, TaskId};
+use crate::model::image::ImageSource;
+use crate::model::reservation::VolumeKey;
+use crate::model::secret::SecretRef;
+use crate::model::store_paths::StorePath;
+use crate::model::task::{ExecutorUpdate, TaskState, Usage};
+use crate::node::unit::{JournalResult, ListedUnit, ObservedUnit, StartError, UnitPatch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -216,7 +216,7 @@ pub enum Completion {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StartOutcome {
     /// The start job succeeded. The program may still not have been executed: see
-    /// [`unconfirmed_starts`](crate::unit::ReconcileInput::unconfirmed_starts).
+    /// [`unconfirmed_starts`](crate::node::unit::ReconcileInput::unconfirmed_starts).
     Started,
     /// The start job failed or was cancelled.
     JobFailed,

@@ -1,6 +1,6 @@
 //! How an agent detects that the connection to a master is lost.
 
-use crate::time::Millis;
+use crate::model::time::Millis;
 use std::time::Duration;
 
 /// Heartbeat interval until the leader has named its own.

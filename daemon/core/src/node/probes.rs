@@ -5,14 +5,14 @@
 //! [`ProbeSchedule::take_changes`] at [`ProbeSchedule::next_at`], and [`ProbeSchedule::record`] exactly once for each
 //! [`ProbeRequest`], whatever its result. It passes the changes to [`super::AgentState`] as [`super::Input::Health`].
 
-use crate::health::{
+use crate::model::health::{
     BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckState, CheckStatus, Checks, Health, HealthCheck, Probe, ProbeOutcome, ProbeReport,
     ProbeResult, Response, cut,
 };
-use crate::ids::TaskId;
-use crate::task::{TaskSpec, TaskState, Workload};
-use crate::time::{Millis, Now};
-use crate::unit::{Ledger, LedgerTask};
+use crate::model::ids::TaskId;
+use crate::model::task::{TaskSpec, TaskState, Workload};
+use crate::model::time::{Millis, Now};
+use crate::node::unit::{Ledger, LedgerTask};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -2,9 +2,9 @@
 
 use super::effect::Effect;
 use super::units::Units;
-use crate::ids::TaskId;
-use crate::task::TaskSpec;
-use crate::unit::{Ledger, NodeFacts, Phase, limits_of_running, unit_name};
+use crate::model::ids::TaskId;
+use crate::model::task::TaskSpec;
+use crate::node::unit::{Ledger, NodeFacts, Phase, limits_of_running, unit_name};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -7,17 +7,17 @@ use super::input::{Completion, Ignored, Input, StartOutcome};
 use super::resizes::Resizes;
 use super::status_texts::StatusTexts;
 use super::units::Units;
-use crate::assignment::{Assignment, TaskAssignment};
-use crate::health::Health;
-use crate::ids::TaskId;
-use crate::permissions::Permissions;
-use crate::reservation::VolumeKey;
-use crate::restarts::MASTERS_AWAY;
-use crate::sandbox;
-use crate::store_paths::StorePath;
-use crate::task::TaskStatus;
-use crate::time::{Millis, Now, Timestamp};
-use crate::unit::{
+use crate::model::assignment::{Assignment, TaskAssignment};
+use crate::model::health::Health;
+use crate::model::ids::TaskId;
+use crate::model::permissions::Permissions;
+use crate::model::reservation::VolumeKey;
+use crate::model::restarts::MASTERS_AWAY;
+use crate::model::sandbox;
+use crate::model::store_paths::StorePath;
+use crate::model::task::TaskStatus;
+use crate::model::time::{Millis, Now, Timestamp};
+use crate::node::unit::{
     JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, LedgerTask, ListedUnit, NodeFacts, ObservedUnit, ReconcileInput, Record,
     StartError, UnitAction, counting_slice, reconcile,
 };

@@ -3,7 +3,7 @@
 //! A program may change its text a thousand times a second. The text is included in every status of a task. A status
 //! for the text alone is sent only after a pause, which doubles as long as the text keeps changing.
 
-use crate::ids::TaskId;
+use crate::model::ids::TaskId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

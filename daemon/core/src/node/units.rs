@@ -4,10 +4,10 @@
 
 use super::effect::Effect;
 use super::input::CallError;
-use crate::ids::TaskId;
-use crate::task::Usage;
-use crate::time::Timestamp;
-use crate::unit::{ActiveState, Ledger, ListedUnit, ObservedUnit, UnitPatch, UnitPlan, is_unit_of_a_task, unit_name};
+use crate::model::ids::TaskId;
+use crate::model::task::Usage;
+use crate::model::time::Timestamp;
+use crate::node::unit::{ActiveState, Ledger, ListedUnit, ObservedUnit, UnitPatch, UnitPlan, is_unit_of_a_task, unit_name};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

@@ -2,13 +2,13 @@
 
 use super::byte_counts::bytes_of_reservations;
 use super::{ClusterState, EventSink, Rejection};
-use crate::agent::{Agent, AgentInfo, Cordon, Drain, Reachability};
-use crate::event::EventKind;
-use crate::feature::Feature;
-use crate::ids::{AgentId, TaskId};
-use crate::notice::Subject;
-use crate::task::{Reason, Task, TaskState};
-use crate::time::{Millis, Timestamp};
+use crate::model::agent::{Agent, AgentInfo, Cordon, Drain, Reachability};
+use crate::model::event::EventKind;
+use crate::model::feature::Feature;
+use crate::model::ids::{AgentId, TaskId};
+use crate::model::notice::Subject;
+use crate::model::task::{Reason, Task, TaskState};
+use crate::model::time::{Millis, Timestamp};
 use itertools::Itertools;
 use std::collections::BTreeMap;
 use std::sync::Arc;

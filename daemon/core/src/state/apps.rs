@@ -3,16 +3,16 @@
 use super::byte_counts::AppBytes;
 use super::owners::may_change;
 use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
-use crate::app::{App, Failures};
-use crate::deployment::Deployment;
-use crate::event::EventKind;
-use crate::failures_by_agent::FailuresByAgent;
-use crate::feature::Feature;
-use crate::ids::{AppId, DeploymentId, TaskId};
-use crate::instance::Instance;
-use crate::notice::{Cause, Notice, Subject};
-use crate::task::Task;
-use crate::time::Timestamp;
+use crate::model::app::{App, Failures};
+use crate::model::deployment::Deployment;
+use crate::model::event::EventKind;
+use crate::model::failures_by_agent::FailuresByAgent;
+use crate::model::feature::Feature;
+use crate::model::ids::{AppId, DeploymentId, TaskId};
+use crate::model::instance::Instance;
+use crate::model::notice::{Cause, Notice, Subject};
+use crate::model::task::Task;
+use crate::model::time::Timestamp;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -147,7 +147,7 @@ impl ClusterState {
         }
     }
 
-    /// Agents [restart](crate::restarts) instances with the back-off in their assignment.
+    /// Agents [restart](crate::model::restarts) instances with the back-off in their assignment.
     fn reassign_for_backoff(&mut self, app: &App) {
         if self.has(Feature::Restarts) && self.apps.get(&app.id).is_some_and(|record| record.app.backoff != app.backoff) {
             let agents = self.tasks_of_app(&app.id).map(|task| task.agent.clone()).collect::<BTreeSet<_>>();

@@ -2,7 +2,7 @@
 //! proposes those of its configuration.
 
 use super::ClusterVersion;
-use crate::feature::Feature;
+use crate::model::feature::Feature;
 use serde::{Deserialize, Serialize};
 
 /// The replicated limits.

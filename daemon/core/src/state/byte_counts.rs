@@ -5,19 +5,19 @@
 //! masters at one [cluster version](super::ClusterVersion). The constants in this module may only change with that version.
 
 use super::content_counts::{ContentCounts, Holder, Transfer};
-use crate::app::App;
-use crate::deployment::Deployment;
-use crate::file::Content;
-use crate::framework::{FrameworkInfo, StatusUpdates};
-use crate::ids::{AppId, ContentHash, JobName};
-use crate::image::Container;
-use crate::job::{Job, Run};
-use crate::json::json_bytes;
-use crate::reservation::Reservation;
-use crate::secret::SealedValue;
-use crate::table::Table;
-use crate::task::{Task, Workload};
-use crate::task_options::TaskOptions;
+use crate::model::app::App;
+use crate::model::deployment::Deployment;
+use crate::model::file::Content;
+use crate::model::framework::{FrameworkInfo, StatusUpdates};
+use crate::model::ids::{AppId, ContentHash, JobName};
+use crate::model::image::Container;
+use crate::model::job::{Job, Run};
+use crate::model::json::json_bytes;
+use crate::model::reservation::Reservation;
+use crate::model::secret::SealedValue;
+use crate::model::table::Table;
+use crate::model::task::{Task, Workload};
+use crate::model::task_options::TaskOptions;
 use imbl::OrdSet;
 use std::collections::BTreeMap;
 
@@ -300,7 +300,7 @@ fn container_bytes(container: Option<&Container>) -> u64 {
 
 /// What a copy of the options takes. Without any it is nothing, as in earlier releases.
 fn options_bytes(options: &TaskOptions) -> u64 {
-    if crate::sparse::is_unset(options) { 0 } else { json_bytes(options) }
+    if crate::model::sparse::is_unset(options) { 0 } else { json_bytes(options) }
 }
 
 impl AppBytes {

@@ -1,10 +1,10 @@
-//! The command about [certificates](crate::certificate). It rejects a change that was planned on another account or record, so two
+//! The command about [certificates](crate::model::certificate). It rejects a change that was planned on another account or record, so two
 //! leaders cannot both start an order for a name.
 
 use super::{ClusterState, EventSink, Rejection};
-use crate::certificate::{AcmeAccount, CertificateChange, HostRecord, ORDER_BURST, ORDER_PACE};
-use crate::event::EventKind;
-use crate::time::Millis;
+use crate::model::certificate::{AcmeAccount, CertificateChange, HostRecord, ORDER_BURST, ORDER_PACE};
+use crate::model::event::EventKind;
+use crate::model::time::Millis;
 
 impl ClusterState {
     pub(super) fn change_certificates(&mut self, change: &CertificateChange, events: &mut EventSink) -> Result<(), Rejection> {

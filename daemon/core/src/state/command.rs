@@ -3,34 +3,34 @@
 //! before the command is proposed.
 
 use super::{Bounds, ClusterVersion};
-use crate::agent::{AgentInfo, Cordon};
-use crate::app::App;
-use crate::certificate::CertificateChange;
-use crate::deployment::Deployment;
-use crate::exec::ExecUse;
-use crate::file::Contents;
-use crate::framework::{FrameworkInfo, Launch};
-use crate::ids::{
+use crate::model::agent::{AgentInfo, Cordon};
+use crate::model::app::App;
+use crate::model::certificate::CertificateChange;
+use crate::model::deployment::Deployment;
+use crate::model::exec::ExecUse;
+use crate::model::file::Contents;
+use crate::model::framework::{FrameworkInfo, Launch};
+use crate::model::ids::{
     AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, OwnerName, PrincipalName, Role, RunId, SecretKeyId,
     SecretName, TaskId,
 };
-use crate::job::{AttemptReport, Job, Run, Skipped, StopReason};
-use crate::join_token::{JoinToken, NodeRole};
-use crate::network::{NetworkSettings, Subnet};
-use crate::node_upgrade::UpgradeChange;
-use crate::notice::{Alarm, Notice, Receipt, Subject};
-use crate::notifier::Notifier;
-use crate::ownership::Ownership;
-use crate::principal::Principal;
-use crate::quota::Quota;
-use crate::repair::RepairChange;
-use crate::reservation::ReservationChange;
-use crate::resources::Allocation;
-use crate::rollout::RolloutStep;
-use crate::secret::SealedValue;
-use crate::task::{TaskGroup, TaskState, TaskStatus};
-use crate::time::{Millis, Timestamp};
-use crate::volume_change::VolumeChange;
+use crate::model::job::{AttemptReport, Job, Run, Skipped, StopReason};
+use crate::model::join_token::{JoinToken, NodeRole};
+use crate::model::network::{NetworkSettings, Subnet};
+use crate::model::node_upgrade::UpgradeChange;
+use crate::model::notice::{Alarm, Notice, Receipt, Subject};
+use crate::model::notifier::Notifier;
+use crate::model::ownership::Ownership;
+use crate::model::principal::Principal;
+use crate::model::quota::Quota;
+use crate::model::repair::RepairChange;
+use crate::model::reservation::ReservationChange;
+use crate::model::resources::Allocation;
+use crate::model::rollout::RolloutStep;
+use crate::model::secret::SealedValue;
+use crate::model::task::{TaskGroup, TaskState, TaskStatus};
+use crate::model::time::{Millis, Timestamp};
+use crate::model::volume_change::VolumeChange;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -85,7 +85,7 @@ pub enum Command {
     /// Creates, changes or removes apps, in one deployment. Rejected as a whole if any change conflicts.
     ChangeApps { changes: Vec<AppChange>, deployment: Box<Deployment>, force: bool, at: Timestamp },
     /// Writes or removes the records of groups. The change of apps with this `version` follows it in its [list](Self::Atomic).
-    ChangeGroups { changes: crate::group::GroupChanges, version: Timestamp, at: Timestamp },
+    ChangeGroups { changes: crate::model::group::GroupChanges, version: Timestamp, at: Timestamp },
     /// Stores contents of files for the definitions that follow it in its [list](Self::Atomic). Those that nothing names afterwards
     /// are removed again.
     PutContents { contents: Contents, at: Timestamp },
@@ -96,7 +96,7 @@ pub enum Command {
     /// Makes a step of the rollout of an app. Rejected unless the app has this version, and its rollout allows the step.
     ChangeRollout { app: AppId, version: Timestamp, step: RolloutStep, at: Timestamp },
     /// Queues a one-off task of an app.
-    QueueOneOff { app: AppId, task: TaskId, command: crate::one_off::OneOffCommand, at: Timestamp },
+    QueueOneOff { app: AppId, task: TaskId, command: crate::model::one_off::OneOffCommand, at: Timestamp },
     /// Drops a one-off task that is queued, or kills one that was launched.
     CancelOneOff { app: AppId, task: TaskId, why: String, at: Timestamp },
     /// Resets the back-off of an app.

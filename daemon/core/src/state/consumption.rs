@@ -3,13 +3,13 @@
 //!
 //! As in Mesos, unreachable agents do not count. Otherwise the tasks that replace lost ones could exceed the limit.
 
-use crate::agent::Agent;
-use crate::ids::{AgentId, Role};
-use crate::quota::unreserved_part;
-use crate::resource_sum::ResourceSum;
-use crate::resources::Scalars;
-use crate::table::Table;
-use crate::task::Task;
+use crate::model::agent::Agent;
+use crate::model::ids::{AgentId, Role};
+use crate::model::quota::unreserved_part;
+use crate::model::resource_sum::ResourceSum;
+use crate::model::resources::Scalars;
+use crate::model::table::Table;
+use crate::model::task::Task;
 use imbl::OrdSet;
 use std::collections::BTreeMap;
 

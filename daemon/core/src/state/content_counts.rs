@@ -1,7 +1,7 @@
 //! Who names each stored content, and whose size it counts for. A content counts once, for the first of its holders.
 
-use crate::ids::{AppId, ContentHash, JobName};
-use crate::table::Table;
+use crate::model::ids::{AppId, ContentHash, JobName};
+use crate::model::table::Table;
 use imbl::OrdSet;
 
 /// Something that keeps contents in the state. Versions are last, so a content only counts as removable if nothing else names it.

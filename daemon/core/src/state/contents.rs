@@ -2,9 +2,9 @@
 //! names. So a content arrives in one [list](Command::Atomic) with the first definition that names it.
 
 use super::{ClusterState, Command, Rejection};
-use crate::file::Contents;
-use crate::ids::ContentHash;
-use crate::task_options::TaskOptions;
+use crate::model::file::Contents;
+use crate::model::ids::ContentHash;
+use crate::model::task_options::TaskOptions;
 
 impl ClusterState {
     /// Adds to a command those of `given` that it names and that the state lacks. Without any, the command stays as it is.

@@ -1,10 +1,10 @@
 //! Records on which agents the instances of an app have left data, and keeps a second writer from being launched.
 
 use super::{ClusterState, Rejection};
-use crate::feature::Feature;
-use crate::framework::Launch;
-use crate::task::{Reason, Task, TaskState};
-use crate::written_paths::WrittenPaths;
+use crate::model::feature::Feature;
+use crate::model::framework::Launch;
+use crate::model::task::{Reason, Task, TaskState};
+use crate::model::written_paths::WrittenPaths;
 
 impl ClusterState {
     /// Rejects an instance of an exclusive app on an agent where another one writes: it was planned before that was launched.

@@ -4,15 +4,15 @@
 use super::byte_counts::AppBytes;
 use super::index::Coverage;
 use super::{ClusterState, Rejection};
-use crate::agent::Agent;
-use crate::app::App;
-use crate::constraint::CompiledConstraint;
-use crate::event::{Event, EventKind};
-use crate::framework::Launch;
-use crate::health::Verdict;
-use crate::ids::{AgentId, AppId, TaskId};
-use crate::instance::Instance;
-use crate::task::{Task, Workload};
+use crate::model::agent::Agent;
+use crate::model::app::App;
+use crate::model::constraint::CompiledConstraint;
+use crate::model::event::{Event, EventKind};
+use crate::model::framework::Launch;
+use crate::model::health::Verdict;
+use crate::model::ids::{AgentId, AppId, TaskId};
+use crate::model::instance::Instance;
+use crate::model::task::{Task, Workload};
 use itertools::Itertools;
 use std::sync::Arc;
 

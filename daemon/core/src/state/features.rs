@@ -5,12 +5,12 @@
 
 use super::version::{ClusterVersion, STATE_VERSION};
 use super::{ClusterState, Command};
-use crate::agent::{AgentInfo, UsedPorts};
-use crate::feature::{Feature, Newest};
-use crate::framework::Launch;
-use crate::job::{Job, Trigger};
-use crate::resources::CustomResources;
-use crate::task::{Reason, Workload};
+use crate::model::agent::{AgentInfo, UsedPorts};
+use crate::model::feature::{Feature, Newest};
+use crate::model::framework::Launch;
+use crate::model::job::{Job, Trigger};
+use crate::model::resources::CustomResources;
+use crate::model::task::{Reason, Workload};
 
 impl ClusterState {
     /// Whether the cluster's version has a feature.

@@ -2,15 +2,15 @@
 
 use super::byte_counts::{bytes_of_framework, bytes_of_updates};
 use super::{ClusterState, EventSink, Rejection};
-use crate::event::EventKind;
-use crate::feature::Feature;
-use crate::framework::{
+use crate::model::event::EventKind;
+use crate::model::feature::Feature;
+use crate::model::framework::{
     Capability, Disconnection, Framework, FrameworkInfo, Launch, StatusUpdate, StatusUpdates, TaskContainer,
 };
-use crate::health::Verdict;
-use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, TaskId};
-use crate::task::{ExecutorUpdate, Task, TaskState, Workload};
-use crate::time::{Timestamp, clock_was_set_back};
+use crate::model::health::Verdict;
+use crate::model::ids::{AgentId, FrameworkId, FrameworkTaskId, TaskId};
+use crate::model::task::{ExecutorUpdate, Task, TaskState, Workload};
+use crate::model::time::{Timestamp, clock_was_set_back};
 use itertools::Itertools;
 
 /// Number of removed frameworks whose ids are remembered, so that they cannot subscribe again. As in Mesos.

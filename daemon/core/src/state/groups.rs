@@ -1,17 +1,17 @@
-//! The records of [groups](crate::group), and their versions.
+//! The records of [groups](crate::model::group), and their versions.
 //!
 //! Whenever a definition leaves the state, [`Group::complete_since`] of the groups above it moves past the time in which it was
 //! valid. So a version of a group is either exact or not listed.
 
 use super::{AppRecord, ClusterState, Rejection};
-use crate::app::App;
-use crate::group::{
+use crate::model::app::App;
+use crate::model::group::{
     FORMER_BYTES_MAX, FORMER_MAX, Former, FormerDefinition, GROUPS_MAX, Group, GroupChanges, Member, paths_upwards,
 };
-use crate::ids::GroupId;
-use crate::json::json_bytes;
-use crate::permissions::is_within;
-use crate::time::Timestamp;
+use crate::model::ids::GroupId;
+use crate::model::json::json_bytes;
+use crate::model::permissions::is_within;
+use crate::model::time::Timestamp;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::ops::Bound;

@@ -1,10 +1,10 @@
 //! Old versions of apps and finished runs of jobs, and when they are removed.
 
 use super::{AppRecord, Bounds, ClusterState, JobEntry};
-use crate::app::App;
-use crate::feature::Feature;
-use crate::ids::{AppId, JobName};
-use crate::time::Timestamp;
+use crate::model::app::App;
+use crate::model::feature::Feature;
+use crate::model::ids::{AppId, JobName};
+use crate::model::time::Timestamp;
 use itertools::Itertools;
 
 impl ClusterState {

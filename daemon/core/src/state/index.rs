@@ -3,21 +3,21 @@
 
 use super::byte_counts::{ByteCounts, bytes_of_updates};
 use super::consumption::Consumption;
-use crate::constraint::CompiledConstraint;
-use crate::deployment::Deployment;
-use crate::framework::StatusUpdates;
-use crate::ids::{
+use crate::model::constraint::CompiledConstraint;
+use crate::model::deployment::Deployment;
+use crate::model::framework::StatusUpdates;
+use crate::model::ids::{
     AgentId, AppId, DeploymentId, FrameworkId, FrameworkTaskId, JobName, PrincipalName, RunId, SecretName, TaskId, VolumeId,
 };
-use crate::instance::Instance;
-use crate::job::{Job, Run, RunState};
-use crate::job_policies::PoolId;
-use crate::principal::Principal;
-use crate::resources::Pools;
-use crate::table::Table;
-use crate::task::{Task, Workload};
-use crate::time::Timestamp;
-use crate::volume::{Volume, VolumeOwner};
+use crate::model::instance::Instance;
+use crate::model::job::{Job, Run, RunState};
+use crate::model::job_policies::PoolId;
+use crate::model::principal::Principal;
+use crate::model::resources::Pools;
+use crate::model::table::Table;
+use crate::model::task::{Task, Workload};
+use crate::model::time::Timestamp;
+use crate::model::volume::{Volume, VolumeOwner};
 use imbl::{OrdMap, OrdSet};
 use litemap::LiteMap;
 use std::collections::BTreeMap;

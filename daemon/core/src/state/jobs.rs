@@ -3,14 +3,14 @@
 use super::byte_counts::JobBytes;
 use super::owners::may_change;
 use super::{ClusterState, EventSink, JobChange, JobEntry, Rejection};
-use crate::event::EventKind;
-use crate::failures_by_agent::FailuresByAgent;
-use crate::feature::Feature;
-use crate::ids::{JobName, OwnerName, RunId, TaskId};
-use crate::job::{Job, JobRecord, Run, Trigger};
-use crate::notice::Subject;
-use crate::ownership::Ownership;
-use crate::time::Timestamp;
+use crate::model::event::EventKind;
+use crate::model::failures_by_agent::FailuresByAgent;
+use crate::model::feature::Feature;
+use crate::model::ids::{JobName, OwnerName, RunId, TaskId};
+use crate::model::job::{Job, JobRecord, Run, Trigger};
+use crate::model::notice::Subject;
+use crate::model::ownership::Ownership;
+use crate::model::time::Timestamp;
 use itertools::Itertools;
 
 impl ClusterState {

@@ -89,39 +89,39 @@ pub use size_limit::StateSize;
 pub use version::{ClusterVersion, STATE_VERSION, TooNew, check_supported, play_next_release, supported_version};
 pub use volume_sites::{VolumeSite, VolumeWait};
 
-use crate::agent::Agent;
-use crate::app::{App, Failures};
-use crate::certificate::Certificates;
-use crate::deployment::Deployment;
-use crate::event::{Event, EventKind};
-use crate::failures_by_agent::FailuresByAgent;
-use crate::feature::Feature;
-use crate::file::Content;
-use crate::framework::{Framework, StatusUpdates};
-use crate::group::{Former, Group};
-use crate::ids::{
+use crate::model::agent::Agent;
+use crate::model::app::{App, Failures};
+use crate::model::certificate::Certificates;
+use crate::model::deployment::Deployment;
+use crate::model::event::{Event, EventKind};
+use crate::model::failures_by_agent::FailuresByAgent;
+use crate::model::feature::Feature;
+use crate::model::file::Content;
+use crate::model::framework::{Framework, StatusUpdates};
+use crate::model::group::{Former, Group};
+use crate::model::ids::{
     AgentId, AppId, ContentHash, DeploymentId, FrameworkId, GroupId, JobName, NotifierName, OwnerName, PrincipalName, Role,
     RunId, SecretKeyId, SecretName, TaskId, VolumeId,
 };
-use crate::instance::Instance;
-use crate::job::{Job, JobRecord, Run};
-use crate::join_token::JoinToken;
-use crate::network::{NetworkSettings, Numbers, Subnet};
-use crate::node_upgrade::Upgrade;
-use crate::notice::{Alarm, Outbox};
-use crate::notifier::Notifier;
-use crate::one_off::OneOff;
-use crate::ownership::Ownership;
-use crate::principal::Principal;
-use crate::quota::Quota;
-use crate::repair::Repairs;
-use crate::resources::Pools;
-use crate::rollout::{Rollout, RolloutFailure};
-use crate::secret::SecretRecord;
-use crate::table::Table;
-use crate::task::{Task, TaskFailure};
-use crate::time::Timestamp;
-use crate::volume::Volume;
+use crate::model::instance::Instance;
+use crate::model::job::{Job, JobRecord, Run};
+use crate::model::join_token::JoinToken;
+use crate::model::network::{NetworkSettings, Numbers, Subnet};
+use crate::model::node_upgrade::Upgrade;
+use crate::model::notice::{Alarm, Outbox};
+use crate::model::notifier::Notifier;
+use crate::model::one_off::OneOff;
+use crate::model::ownership::Ownership;
+use crate::model::principal::Principal;
+use crate::model::quota::Quota;
+use crate::model::repair::Repairs;
+use crate::model::resources::Pools;
+use crate::model::rollout::{Rollout, RolloutFailure};
+use crate::model::secret::SecretRecord;
+use crate::model::table::Table;
+use crate::model::task::{Task, TaskFailure};
+use crate::model::time::Timestamp;
+use crate::model::volume::Volume;
 use imbl::OrdSet;
 use index::Index;
 use itertools::Itertools;
@@ -145,7 +145,7 @@ pub struct AppRecord {
     /// Its owner, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ownership: Option<Ownership>,
-    /// The agents on which instances have written [paths](crate::written_paths), by the time when these were killed or failed,
+    /// The agents on which instances have written [paths](crate::model::written_paths), by the time when these were killed or failed,
     /// the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data_nodes: Vec<AgentId>,
@@ -219,7 +219,7 @@ pub struct ClusterState {
     /// The notices that have not been delivered yet.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub outbox: Outbox,
-    /// The lasting problems, by their [subject](crate::notice::Subject) as text.
+    /// The lasting problems, by their [subject](crate::model::notice::Subject) as text.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub alarms: Table<String, Alarm>,
     /// The contents of the files that definitions, kept versions, deployments and tasks name.

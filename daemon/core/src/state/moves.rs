@@ -1,8 +1,8 @@
 //! Instances that are moved to other nodes on request. They are replaced like those on a draining agent, but have no deadline.
 
 use super::{ClusterState, Rejection};
-use crate::ids::{AppId, TaskId};
-use crate::task::Task;
+use crate::model::ids::{AppId, TaskId};
+use crate::model::task::Task;
 use itertools::Itertools;
 
 impl ClusterState {

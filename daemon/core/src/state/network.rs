@@ -1,13 +1,13 @@
 //! The cluster network in the replicated state: its settings, the subnets of agents, and the addresses of tasks.
 
 use super::{ClusterState, EventSink, Rejection};
-use crate::agent::{Agent, AgentInfo};
-use crate::event::EventKind;
-use crate::framework::Launch;
-use crate::ids::AgentId;
-use crate::network::{Addresses, Lost, NetworkSettings, NodeNetwork, Subnet};
-use crate::task::{Task, TaskStatus};
-use crate::time::Timestamp;
+use crate::model::agent::{Agent, AgentInfo};
+use crate::model::event::EventKind;
+use crate::model::framework::Launch;
+use crate::model::ids::AgentId;
+use crate::model::network::{Addresses, Lost, NetworkSettings, NodeNetwork, Subnet};
+use crate::model::task::{Task, TaskStatus};
+use crate::model::time::Timestamp;
 use std::sync::Arc;
 
 impl ClusterState {

@@ -1,12 +1,12 @@
-//! The command about the [upgrade of nodes](crate::node_upgrade). A node is drained and resumed by the command that records its step,
+//! The command about the [upgrade of nodes](crate::model::node_upgrade). A node is drained and resumed by the command that records its step,
 //! so no change of leader comes between the two.
 
 use super::{ClusterState, Command, EventSink, Rejection};
-use crate::agent::{Cordon, Drain};
-use crate::event::EventKind;
-use crate::node_upgrade::{Advance, OwnDrain, Upgrade, UpgradeChange, UpgradeFailure, UpgradeStep, UpgradedNode};
-use crate::notice::{Cause, Notice, Subject};
-use crate::time::Millis;
+use crate::model::agent::{Cordon, Drain};
+use crate::model::event::EventKind;
+use crate::model::node_upgrade::{Advance, OwnDrain, Upgrade, UpgradeChange, UpgradeFailure, UpgradeStep, UpgradedNode};
+use crate::model::notice::{Cause, Notice, Subject};
+use crate::model::time::Millis;
 use itertools::Itertools;
 use std::sync::Arc;
 

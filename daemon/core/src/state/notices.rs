@@ -1,16 +1,16 @@
-//! How notices enter and leave the [outbox](crate::notice::Outbox), and which ones other commands cause.
+//! How notices enter and leave the [outbox](crate::model::notice::Outbox), and which ones other commands cause.
 //!
 //! Nothing here has an effect in a cluster without notifiers and pings, so logs of earlier versions lead to the same state as before.
 //! The constants are part of the replicated behaviour: they may only change with the cluster version.
 
 use super::{ClusterState, Rejection, RunOutcome};
-use crate::ids::{AgentId, JobName, NotifierName};
-use crate::job::{Job, Run};
-use crate::json::json_bytes;
-use crate::notice::{Alarm, Cause, Notice, Queue, Receipt, Subject};
-use crate::notifier::{NAMED_MAX, is_mail_address};
-use crate::run_spec;
-use crate::time::{Millis, Timestamp};
+use crate::model::ids::{AgentId, JobName, NotifierName};
+use crate::model::job::{Job, Run};
+use crate::model::json::json_bytes;
+use crate::model::notice::{Alarm, Cause, Notice, Queue, Receipt, Subject};
+use crate::model::notifier::{NAMED_MAX, is_mail_address};
+use crate::model::run_spec;
+use crate::model::time::{Millis, Timestamp};
 use itertools::Itertools;
 use std::collections::BTreeSet;
 

@@ -4,13 +4,13 @@
 //! `apply` rejects a command that has any.
 
 use super::{ClusterState, Command, EventSink, Rejection};
-use crate::app::App;
-use crate::event::EventKind;
-use crate::ids::{AppId, JobName, NotifierName, SecretName};
-use crate::job::{Job, Trigger};
-use crate::notice::Subject;
-use crate::notifier::{Channel, NOTIFIERS_MAX, Notifier, Notify, Setting};
-use crate::time::Timestamp;
+use crate::model::app::App;
+use crate::model::event::EventKind;
+use crate::model::ids::{AppId, JobName, NotifierName, SecretName};
+use crate::model::job::{Job, Trigger};
+use crate::model::notice::Subject;
+use crate::model::notifier::{Channel, NOTIFIERS_MAX, Notifier, Notify, Setting};
+use crate::model::time::Timestamp;
 use itertools::Itertools;
 use std::collections::{BTreeMap, VecDeque};
 

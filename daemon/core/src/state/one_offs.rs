@@ -1,12 +1,12 @@
-//! Records the [one-off tasks](crate::one_off) of apps, and which versions wait for their `beforeDeploy`.
+//! Records the [one-off tasks](crate::model::one_off) of apps, and which versions wait for their `beforeDeploy`.
 
 use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
-use crate::app::App;
-use crate::event::EventKind;
-use crate::ids::{AppId, TaskId};
-use crate::one_off::{ONE_OFFS_MAX, OneOff, OneOffCommand, OneOffKind, OneOffState};
-use crate::rollout::RolloutPhase;
-use crate::task::{Task, TaskState, Workload};
+use crate::model::app::App;
+use crate::model::event::EventKind;
+use crate::model::ids::{AppId, TaskId};
+use crate::model::one_off::{ONE_OFFS_MAX, OneOff, OneOffCommand, OneOffKind, OneOffState};
+use crate::model::rollout::RolloutPhase;
+use crate::model::task::{Task, TaskState, Workload};
 use itertools::Itertools;
 
 impl AppRecord {
@@ -84,7 +84,7 @@ impl ClusterState {
     }
 
     fn define_one_off(&self, app: &App, kind: OneOffKind, command: &OneOffCommand) -> App {
-        let owner = crate::volume::VolumeOwner::App(app.id.clone());
+        let owner = crate::model::volume::VolumeOwner::App(app.id.clone());
         app.for_one_off(kind, &command.program, &|name| self.volume_of(&owner, 0, name).is_some_and(|volume| !volume.is_new))
     }
 

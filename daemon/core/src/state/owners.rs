@@ -1,9 +1,9 @@
 //! The command that sets the owner of apps and jobs, and the check of the owner in other commands.
 
 use super::{ClusterState, Command, EventSink, OwnerChange, Rejection};
-use crate::event::EventKind;
-use crate::ids::{AppId, JobName, OwnerName};
-use crate::ownership::Ownership;
+use crate::model::event::EventKind;
+use crate::model::ids::{AppId, JobName, OwnerName};
+use crate::model::ownership::Ownership;
 use std::collections::BTreeMap;
 
 /// Maximum number of owners in [`ClusterState::declared`]. Those with the latest changes are kept.

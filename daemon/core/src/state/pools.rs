@@ -2,8 +2,8 @@
 
 use super::ClusterState;
 use super::index::{put, take};
-use crate::ids::{JobName, RunId};
-use crate::job_policies::PoolId;
+use crate::model::ids::{JobName, RunId};
+use crate::model::job_policies::PoolId;
 
 impl ClusterState {
     /// The runs in a pool.

@@ -1,10 +1,10 @@
-//! Principals with an API token. Only the hash of a token is stored. [`crate::access`] decides what a principal may do.
+//! Principals with an API token. Only the hash of a token is stored. [`crate::requests::access`] decides what a principal may do.
 
 use super::index::take_first;
 use super::{ClusterState, Rejection};
-use crate::ids::PrincipalName;
-use crate::principal::Principal;
-use crate::time::Timestamp;
+use crate::model::ids::PrincipalName;
+use crate::model::principal::Principal;
+use crate::model::time::Timestamp;
 
 impl ClusterState {
     /// The principal whose token has this hash, unless it has expired.

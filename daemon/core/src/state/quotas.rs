@@ -1,11 +1,11 @@
 //! Weights and quotas of roles.
 
 use super::{ClusterState, Rejection, RoleRecord};
-use crate::feature::Feature;
-use crate::ids::{AppId, Role, TaskId};
-use crate::quota::Quota;
-use crate::resources::Scalars;
-use crate::task::Task;
+use crate::model::feature::Feature;
+use crate::model::ids::{AppId, Role, TaskId};
+use crate::model::quota::Quota;
+use crate::model::resources::Scalars;
+use crate::model::task::Task;
 use std::collections::BTreeMap;
 
 /// The weight of a role whose weight is not set, in thousandths.

@@ -2,10 +2,10 @@
 
 use super::ClusterState;
 use super::index::{ByTime, take_first};
-use crate::assignment::GENERATIONS_LOST;
-use crate::feature::Feature;
-use crate::ids::AgentId;
-use crate::time::{Millis, Timestamp};
+use crate::model::assignment::GENERATIONS_LOST;
+use crate::model::feature::Feature;
+use crate::model::ids::AgentId;
+use crate::model::time::{Millis, Timestamp};
 use itertools::Itertools;
 
 /// How long a removed node is on the list: longer than any certificate is valid.
@@ -67,8 +67,8 @@ impl ClusterState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::test_agent;
-    use crate::join_token::{JoinToken, NodeRole};
+    use crate::model::agent::test_agent;
+    use crate::model::join_token::{JoinToken, NodeRole};
     use crate::state::ClusterVersion;
     use crate::state::Command;
 

@@ -1,12 +1,12 @@
-//! Commands about [repairs](crate::repair), and the two places where a repair changes the counts of the regular cycle: a job that it
+//! Commands about [repairs](crate::model::repair), and the two places where a repair changes the counts of the regular cycle: a job that it
 //! starts uses up the results of its parents for that slot, and a job that it defers gets the results of its runs.
 
 use super::{ClusterState, EventSink, Rejection, RunOutcome};
-use crate::event::EventKind;
-use crate::ids::{JobName, RunId};
-use crate::job::{Run, RunState};
-use crate::repair::{Chain, REPAIRS_MAX, Repair, RepairChange, RepairEnd, RepairKind, RepairTag, Step};
-use crate::time::Timestamp;
+use crate::model::event::EventKind;
+use crate::model::ids::{JobName, RunId};
+use crate::model::job::{Run, RunState};
+use crate::model::repair::{Chain, REPAIRS_MAX, Repair, RepairChange, RepairEnd, RepairKind, RepairTag, Step};
+use crate::model::time::Timestamp;
 use itertools::Itertools;
 
 impl RepairChange {

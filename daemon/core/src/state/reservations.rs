@@ -2,8 +2,8 @@
 
 use super::byte_counts::bytes_of_reservations;
 use super::{ClusterState, EventSink, Rejection};
-use crate::ids::{AgentId, FrameworkId};
-use crate::reservation::{ReservationChange, ReservationError};
+use crate::model::ids::{AgentId, FrameworkId};
+use crate::model::reservation::{ReservationChange, ReservationError};
 
 impl ClusterState {
     /// Makes all changes or none. Each can use what the earlier ones have reserved.

@@ -2,17 +2,17 @@
 //! and `apply` checks it with the same rules, so a change of them needs a new cluster version.
 
 use super::{AppRecord, ClusterState, EventSink, Rejection};
-use crate::ability::Ability;
-use crate::agent::Agent;
-use crate::app::App;
-use crate::event::EventKind;
-use crate::feature::Feature;
-use crate::ids::TaskId;
-use crate::quota::unreserved_part;
-use crate::resource_limits::ResourceLimits;
-use crate::resources::{Allocation, Scalars};
-use crate::task::{Task, TaskSpec, Workload};
-use crate::time::Timestamp;
+use crate::model::ability::Ability;
+use crate::model::agent::Agent;
+use crate::model::app::App;
+use crate::model::event::EventKind;
+use crate::model::feature::Feature;
+use crate::model::ids::TaskId;
+use crate::model::quota::unreserved_part;
+use crate::model::resource_limits::ResourceLimits;
+use crate::model::resources::{Allocation, Scalars};
+use crate::model::task::{Task, TaskSpec, Workload};
+use crate::model::time::Timestamp;
 use itertools::Itertools;
 use std::ops::RangeInclusive;
 use std::sync::Arc;

@@ -1,17 +1,17 @@
-//! Records the [rollouts](crate::rollout) of apps, and answers what they hold back.
+//! Records the [rollouts](crate::model::rollout) of apps, and answers what they hold back.
 
 use super::resizes::can_grow;
 use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
-use crate::app::{App, Failures};
-use crate::deployment::{Action, ActionKind, Deployment};
-use crate::event::EventKind;
-use crate::feature::Feature;
-use crate::ids::{AppId, DeploymentId, TaskId};
-use crate::instance::Instance;
-use crate::notice::{Cause, Notice, Subject};
-use crate::rollout::{Held, Rollout, RolloutPhase, RolloutStep};
-use crate::secret::SecretRef;
-use crate::time::Timestamp;
+use crate::model::app::{App, Failures};
+use crate::model::deployment::{Action, ActionKind, Deployment};
+use crate::model::event::EventKind;
+use crate::model::feature::Feature;
+use crate::model::ids::{AppId, DeploymentId, TaskId};
+use crate::model::instance::Instance;
+use crate::model::notice::{Cause, Notice, Subject};
+use crate::model::rollout::{Held, Rollout, RolloutPhase, RolloutStep};
+use crate::model::secret::SecretRef;
+use crate::model::time::Timestamp;
 use itertools::Itertools;
 
 impl AppRecord {

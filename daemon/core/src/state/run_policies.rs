@@ -1,14 +1,14 @@
-//! The commands and checks that the [policies](crate::job_policies) of jobs add.
+//! The commands and checks that the [policies](crate::model::job_policies) of jobs add.
 
 use super::{ClusterState, EventSink, Rejection};
-use crate::event::EventKind;
-use crate::ids::{AgentId, RunId, TaskId};
-use crate::job::{AttemptReport, Callback, Run, RunState, Siblings, SkipReason, Skipped, StopReason, Trigger};
-use crate::job_policies::Missed;
-use crate::notice::{Cause, Notice, Subject};
-use crate::run_spec::task_id;
-use crate::task::TaskState;
-use crate::time::Timestamp;
+use crate::model::event::EventKind;
+use crate::model::ids::{AgentId, RunId, TaskId};
+use crate::model::job::{AttemptReport, Callback, Run, RunState, Siblings, SkipReason, Skipped, StopReason, Trigger};
+use crate::model::job_policies::Missed;
+use crate::model::notice::{Cause, Notice, Subject};
+use crate::model::run_spec::task_id;
+use crate::model::task::TaskState;
+use crate::model::time::Timestamp;
 use std::collections::BTreeSet;
 
 impl ClusterState {

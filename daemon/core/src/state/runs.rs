@@ -2,14 +2,14 @@
 
 use super::byte_counts::JobBytes;
 use super::{ClusterState, EventSink, JobEntry, Rejection, RunOutcome};
-use crate::event::EventKind;
-use crate::feature::Feature;
-use crate::ids::{JobName, RunId};
-use crate::job::{Cause, JobRecord, Run, RunResult, RunState, SkipReason, Skipped, StopReason};
-use crate::job_policies::{Missed, Overlap, RunOn};
-use crate::notice::{self, Notice, Subject};
-use crate::task::TaskState;
-use crate::time::Timestamp;
+use crate::model::event::EventKind;
+use crate::model::feature::Feature;
+use crate::model::ids::{JobName, RunId};
+use crate::model::job::{Cause, JobRecord, Run, RunResult, RunState, SkipReason, Skipped, StopReason};
+use crate::model::job_policies::{Missed, Overlap, RunOn};
+use crate::model::notice::{self, Notice, Subject};
+use crate::model::task::TaskState;
+use crate::model::time::Timestamp;
 use std::sync::Arc;
 
 impl ClusterState {

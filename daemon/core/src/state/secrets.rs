@@ -1,18 +1,18 @@
 //! Commands about secrets, and the versions that definitions and tasks name.
 //!
 //! Every current definition names the current version of its secrets: a new value is applied in one list with the apps and jobs that name
-//! it ([`crate::secret_change`]). The value before the current one stays, because it may be the only way into a database. Earlier ones stay
+//! it ([`crate::requests::secret_change`]). The value before the current one stays, because it may be the only way into a database. Earlier ones stay
 //! for as long as a task was launched with them.
 
 use super::byte_counts::bytes_of_secret;
 use super::{AppRecord, ClusterState, EventSink, NewSecret, Rejection};
-use crate::app::App;
-use crate::event::EventKind;
-use crate::file::FileContent;
-use crate::ids::{SecretName, TaskId};
-use crate::job::Job;
-use crate::secret::{SealedValue, SecretError, SecretRecord, SecretRef};
-use crate::task_options::TaskOptions;
+use crate::model::app::App;
+use crate::model::event::EventKind;
+use crate::model::file::FileContent;
+use crate::model::ids::{SecretName, TaskId};
+use crate::model::job::Job;
+use crate::model::secret::{SealedValue, SecretError, SecretRecord, SecretRef};
+use crate::model::task_options::TaskOptions;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 

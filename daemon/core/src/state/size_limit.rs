@@ -15,8 +15,8 @@ use super::byte_counts::{
     AppBytes, ByteCounts, JobBytes, bytes_of_framework, bytes_of_reservations, bytes_of_secret, bytes_of_updates,
 };
 use super::{ClusterState, Command, Rejection};
-use crate::group::FormerDefinition;
-use crate::ids::AppId;
+use crate::model::group::FormerDefinition;
+use crate::model::ids::AppId;
 use itertools::Itertools;
 use std::fmt;
 

@@ -4,13 +4,13 @@
 //! has a group that continues after a failure, and a new leader need not know about the terminated task.
 //!
 //! If an executor of the framework runs the group, that decides what follows from a failure, as in Mesos. Its tasks only have a
-//! [`GroupMember`](crate::task::GroupMember), for their agent.
+//! [`GroupMember`](crate::model::task::GroupMember), for their agent.
 
 use super::{ClusterState, EventSink, Rejection};
-use crate::framework::Launch;
-use crate::ids::TaskId;
-use crate::task::{Task, TaskGroup, TaskState};
-use crate::time::Timestamp;
+use crate::model::framework::Launch;
+use crate::model::ids::TaskId;
+use crate::model::task::{Task, TaskGroup, TaskState};
+use crate::model::time::Timestamp;
 use itertools::Itertools;
 
 impl ClusterState {

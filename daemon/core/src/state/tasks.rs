@@ -1,20 +1,20 @@
 //! Commands about tasks.
 
 use super::{ClusterState, EventSink, Rejection};
-use crate::agent::{Agent, Reachability};
-use crate::app::UnreachableStrategy;
-use crate::event::EventKind;
-use crate::feature::Feature;
-use crate::framework::Launch;
-use crate::health::{Health, Verdict};
-use crate::ids::{AgentId, TaskId};
-use crate::job::{Attempt, RunState};
-use crate::json::json_bytes;
-use crate::notice::Cause;
-use crate::quota::unreserved_part;
-use crate::reservation::VolumeKey;
-use crate::task::{KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
-use crate::time::Timestamp;
+use crate::model::agent::{Agent, Reachability};
+use crate::model::app::UnreachableStrategy;
+use crate::model::event::EventKind;
+use crate::model::feature::Feature;
+use crate::model::framework::Launch;
+use crate::model::health::{Health, Verdict};
+use crate::model::ids::{AgentId, TaskId};
+use crate::model::job::{Attempt, RunState};
+use crate::model::json::json_bytes;
+use crate::model::notice::Cause;
+use crate::model::quota::unreserved_part;
+use crate::model::reservation::VolumeKey;
+use crate::model::task::{KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
+use crate::model::time::Timestamp;
 use std::sync::Arc;
 
 impl ClusterState {

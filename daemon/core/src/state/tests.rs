@@ -1,10 +1,10 @@
 //! Tests for the removal of expired tokens, principals and removed nodes.
 
 use super::{ClusterState, ClusterVersion, Command, REMOVED_KEPT};
-use crate::ids::PrincipalName;
-use crate::join_token::{JoinToken, NodeRole};
-use crate::principal::{Grant, Principal};
-use crate::time::Timestamp;
+use crate::model::ids::PrincipalName;
+use crate::model::join_token::{JoinToken, NodeRole};
+use crate::model::principal::{Grant, Principal};
+use crate::model::time::Timestamp;
 
 #[test]
 fn only_expired_entries_are_removed() {

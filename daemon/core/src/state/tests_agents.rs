@@ -1,10 +1,10 @@
 //! Tests for cordoned agents.
 
 use super::{ClusterState, Command, Rejection};
-use crate::agent::{Cordon, Drain, test_agent};
-use crate::event::EventKind;
-use crate::ids::AgentId;
-use crate::time::Timestamp;
+use crate::model::agent::{Cordon, Drain, test_agent};
+use crate::model::event::EventKind;
+use crate::model::ids::AgentId;
+use crate::model::time::Timestamp;
 
 #[test]
 fn an_agent_is_cordoned_until_it_is_resumed() {

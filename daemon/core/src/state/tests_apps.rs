@@ -1,13 +1,13 @@
 //! Tests for commands about apps.
 
 use super::{AppChange, Bounds, ClusterState, ClusterVersion, Command, Rejection};
-use crate::app::App;
-use crate::change::{self, Edit, Plan, Request};
-use crate::deployment::Deployment;
-use crate::event::EventKind;
-use crate::ids::{AppId, DeploymentId};
-use crate::task::Program;
-use crate::time::{Millis, Timestamp};
+use crate::decide::change::{self, Edit, Plan, Request};
+use crate::model::app::App;
+use crate::model::deployment::Deployment;
+use crate::model::event::EventKind;
+use crate::model::ids::{AppId, DeploymentId};
+use crate::model::task::Program;
+use crate::model::time::{Millis, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 const NOW: Timestamp = Timestamp(1_704_103_200_000);

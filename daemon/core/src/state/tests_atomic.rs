@@ -2,17 +2,17 @@
 
 use super::tests_jobs::job;
 use super::{Applied, ClusterState, ClusterVersion, Command, Rejection};
-use crate::access::check_all;
-use crate::app::App;
-use crate::change::{self, Edit, Request};
-use crate::declaration::Declaration;
-use crate::ids::{AppId, DeploymentId, GroupId, JobName, OwnerName};
-use crate::job::Job;
-use crate::job_change::{DefinitionRules, plan_put};
-use crate::json::json_bytes;
-use crate::principal::Grant;
-use crate::task::Program;
-use crate::time::Timestamp;
+use crate::decide::change::{self, Edit, Request};
+use crate::model::app::App;
+use crate::model::ids::{AppId, DeploymentId, GroupId, JobName, OwnerName};
+use crate::model::job::Job;
+use crate::model::json::json_bytes;
+use crate::model::principal::Grant;
+use crate::model::task::Program;
+use crate::model::time::Timestamp;
+use crate::requests::access::check_all;
+use crate::requests::declaration::Declaration;
+use crate::requests::job_change::{DefinitionRules, plan_put};
 use std::collections::{BTreeMap, BTreeSet};
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);

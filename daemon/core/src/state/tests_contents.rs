@@ -2,20 +2,21 @@
 
 use super::tests_jobs::job;
 use super::{Bounds, ClusterState, ClusterVersion, Command, Rejection, RunOutcome};
-use crate::agent::test_agent;
-use crate::app::App;
-use crate::change::{self, Edit, Request};
-use crate::file::{Content, Contents, FileContent, TaskFile};
-use crate::framework::Launch;
-use crate::ids::{AgentId, AppId, ContentHash, DeploymentId, JobName, TaskId};
-use crate::job::{Job, RunState};
-use crate::job_change::{Children, DefinitionRules, plan_put, plan_remove};
-use crate::json::json_bytes;
-use crate::resources::Allocation;
-use crate::task::{Program, Reason, TaskSpec, TaskState, TaskStatus};
-use crate::task_options::TaskOptions;
-use crate::time::Timestamp;
-use crate::{app_spec, run_spec, runs};
+use crate::decide::change::{self, Edit, Request};
+use crate::decide::runs;
+use crate::model::agent::test_agent;
+use crate::model::app::App;
+use crate::model::file::{Content, Contents, FileContent, TaskFile};
+use crate::model::framework::Launch;
+use crate::model::ids::{AgentId, AppId, ContentHash, DeploymentId, JobName, TaskId};
+use crate::model::job::{Job, RunState};
+use crate::model::json::json_bytes;
+use crate::model::resources::Allocation;
+use crate::model::task::{Program, Reason, TaskSpec, TaskState, TaskStatus};
+use crate::model::task_options::TaskOptions;
+use crate::model::time::Timestamp;
+use crate::model::{app_spec, run_spec};
+use crate::requests::job_change::{Children, DefinitionRules, plan_put, plan_remove};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 
@@ -126,7 +127,7 @@ fn command(state: &ClusterState, kind: u8, which: u8, letters: &str, turn: usize
                 exit: None,
                 invocation: None,
                 usage: None,
-                health: crate::health::Health::default(),
+                health: crate::model::health::Health::default(),
                 update: None,
                 restarts: None,
                 is_provisional: false,

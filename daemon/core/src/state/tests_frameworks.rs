@@ -2,16 +2,16 @@
 
 use super::frameworks::TASKS_MAX;
 use super::{Bounds, ClusterState, ClusterVersion, Command, REMOVED_FRAMEWORKS_KEPT, Rejection};
-use crate::agent::{AgentInfo, test_agent};
-use crate::framework::{Capability, FrameworkInfo, Launch, TaskInfo};
-use crate::framework_spec::task_spec;
-use crate::health::{CheckResult, Checks, Health, HealthCheck, Probe, Verdict};
-use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
-use crate::permissions::Permissions;
-use crate::resources::Scalars;
-use crate::task::{ExecutorPart, ExecutorUpdate, Program, Reason, TaskGroup, TaskSpec, TaskState, TaskStatus};
-use crate::time::{Millis, Timestamp};
-use crate::variables::Variables;
+use crate::model::agent::{AgentInfo, test_agent};
+use crate::model::framework::{Capability, FrameworkInfo, Launch, TaskInfo};
+use crate::model::framework_spec::task_spec;
+use crate::model::health::{CheckResult, Checks, Health, HealthCheck, Probe, Verdict};
+use crate::model::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
+use crate::model::permissions::Permissions;
+use crate::model::resources::Scalars;
+use crate::model::task::{ExecutorPart, ExecutorUpdate, Program, Reason, TaskGroup, TaskSpec, TaskState, TaskStatus};
+use crate::model::time::{Millis, Timestamp};
+use crate::model::variables::Variables;
 use std::sync::Arc;
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);

@@ -1,13 +1,13 @@
 //! Tests for commands about jobs.
 
 use super::{Bounds, ClusterState, ClusterVersion, Command, JobChange, Rejection, RunOutcome};
-use crate::ids::{JobName, RunId};
-use crate::job::{Cause, EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, Run, RunState, Trigger};
-use crate::job_change::{Children, DefinitionRules, JobChangeError, plan_put, plan_removals, plan_remove, plan_set};
-use crate::runs;
-use crate::schedule;
-use crate::task::{Program, TaskState};
-use crate::time::{Millis, Timestamp};
+use crate::decide::runs;
+use crate::model::ids::{JobName, RunId};
+use crate::model::job::{Cause, EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, Run, RunState, Trigger};
+use crate::model::schedule;
+use crate::model::task::{Program, TaskState};
+use crate::model::time::{Millis, Timestamp};
+use crate::requests::job_change::{Children, DefinitionRules, JobChangeError, plan_put, plan_removals, plan_remove, plan_set};
 use std::collections::BTreeSet;
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);

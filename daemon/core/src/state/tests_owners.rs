@@ -3,13 +3,13 @@
 
 use super::tests_jobs::job;
 use super::{AppChange, ClusterState, ClusterVersion, Command, DECLARED_KEPT, JobEntry, OwnerChange, Rejection};
-use crate::app::App;
-use crate::change::{self, Edit, Request};
-use crate::event::EventKind;
-use crate::ids::{AppId, DeploymentId, JobName, OwnerName};
-use crate::ownership::Ownership;
-use crate::task::Program;
-use crate::time::Timestamp;
+use crate::decide::change::{self, Edit, Request};
+use crate::model::app::App;
+use crate::model::event::EventKind;
+use crate::model::ids::{AppId, DeploymentId, JobName, OwnerName};
+use crate::model::ownership::Ownership;
+use crate::model::task::Program;
+use crate::model::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);

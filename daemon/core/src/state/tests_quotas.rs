@@ -1,17 +1,17 @@
 //! Tests for quotas, and for what counts for them.
 
 use super::{Applied, ClusterState, ClusterVersion, Command, Rejection};
-use crate::agent::{Agent, AgentInfo, test_agent};
-use crate::app::App;
-use crate::app_spec::task_spec;
-use crate::change::{self, Edit, Request};
-use crate::framework::Launch;
-use crate::health::Health;
-use crate::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
-use crate::quota::{Limit, Quota, unreserved_part};
-use crate::resources::{Pool, Pools, Scalars};
-use crate::task::{Program, Reason, TaskState, TaskStatus};
-use crate::time::{Millis, Timestamp};
+use crate::decide::change::{self, Edit, Request};
+use crate::model::agent::{Agent, AgentInfo, test_agent};
+use crate::model::app::App;
+use crate::model::app_spec::task_spec;
+use crate::model::framework::Launch;
+use crate::model::health::Health;
+use crate::model::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
+use crate::model::quota::{Limit, Quota, unreserved_part};
+use crate::model::resources::{Pool, Pools, Scalars};
+use crate::model::task::{Program, Reason, TaskState, TaskStatus};
+use crate::model::time::{Millis, Timestamp};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

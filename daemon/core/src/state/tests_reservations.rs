@@ -1,14 +1,14 @@
 //! Tests for changes of reservations and volumes: resources move between pools, and none is lost or used twice.
 
 use super::{ClusterState, Command, Rejection};
-use crate::agent::{AgentInfo, test_agent, unreserved};
-use crate::framework::FrameworkInfo;
-use crate::ids::{AgentId, FrameworkId, Role};
-use crate::reservation::{
+use crate::model::agent::{AgentInfo, test_agent, unreserved};
+use crate::model::framework::FrameworkInfo;
+use crate::model::ids::{AgentId, FrameworkId, Role};
+use crate::model::reservation::{
     LABEL_BYTES_MAX, NamedResources, NamedVolume, RESERVATIONS_MAX, ReservationAction, ReservationInfo, VOLUMES_MAX,
 };
-use crate::resources::{Allocation, Pool, Ports, Scalars};
-use crate::time::Timestamp;
+use crate::model::resources::{Allocation, Pool, Ports, Scalars};
+use crate::model::time::Timestamp;
 use ReservationAction as Action;
 use proptest::prelude::*;
 

@@ -3,18 +3,19 @@
 
 use super::tests_jobs::job;
 use super::{Applied, Bounds, ClusterState, Command, Rejection, RunOutcome, StateSize};
-use crate::agent::test_agent;
-use crate::app::App;
-use crate::change::{self, Edit, Request};
-use crate::framework::Launch;
-use crate::ids::{AgentId, AppId, DeploymentId, JobName, TaskId};
-use crate::job::{Job, RunState};
-use crate::job_change::{Children, DefinitionRules, plan_put, plan_remove};
-use crate::json::json_bytes;
-use crate::resources::Allocation;
-use crate::task::{Program, Reason, Task, TaskSpec, TaskState, TaskStatus};
-use crate::time::Timestamp;
-use crate::{app_spec, run_spec, runs};
+use crate::decide::change::{self, Edit, Request};
+use crate::decide::runs;
+use crate::model::agent::test_agent;
+use crate::model::app::App;
+use crate::model::framework::Launch;
+use crate::model::ids::{AgentId, AppId, DeploymentId, JobName, TaskId};
+use crate::model::job::{Job, RunState};
+use crate::model::json::json_bytes;
+use crate::model::resources::Allocation;
+use crate::model::task::{Program, Reason, Task, TaskSpec, TaskState, TaskStatus};
+use crate::model::time::Timestamp;
+use crate::model::{app_spec, run_spec};
+use crate::requests::job_change::{Children, DefinitionRules, plan_put, plan_remove};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 
@@ -100,7 +101,7 @@ fn command(state: &ClusterState, kind: u8, which: u8, bytes: usize, turn: usize)
                 exit: None,
                 invocation: None,
                 usage: None,
-                health: crate::health::Health::default(),
+                health: crate::model::health::Health::default(),
                 update: None,
                 restarts: None,
                 is_provisional: false,

@@ -1,22 +1,22 @@
 //! Tests for deleting, moving and importing volumes.
 
 use super::{ClusterState, Command};
-use crate::access::check_all;
-use crate::agent::test_agent;
-use crate::app::App;
-use crate::change::{self, Edit, Request};
-use crate::event::EventKind;
-use crate::framework::Launch;
-use crate::ids::{AgentId, AppId, DeploymentId, GroupId, SecretName, TaskId, VolumeId};
-use crate::principal::Grant;
-use crate::resources::{Allocation, Scalars};
-use crate::secret::SecretRef;
-use crate::task::{Program, TaskState};
-use crate::time::Timestamp;
-use crate::volume::{BoundVolume, INSTANCE_VARIABLE, Volume, VolumeOwner, VolumeRequest};
-use crate::volume_change::VolumeChange;
-use crate::volume_moves::{companions, obstacle};
-use crate::volume_transfer::{Phase, Transfer};
+use crate::decide::change::{self, Edit, Request};
+use crate::decide::volume_moves::{companions, obstacle};
+use crate::model::agent::test_agent;
+use crate::model::app::App;
+use crate::model::event::EventKind;
+use crate::model::framework::Launch;
+use crate::model::ids::{AgentId, AppId, DeploymentId, GroupId, SecretName, TaskId, VolumeId};
+use crate::model::principal::Grant;
+use crate::model::resources::{Allocation, Scalars};
+use crate::model::secret::SecretRef;
+use crate::model::task::{Program, TaskState};
+use crate::model::time::Timestamp;
+use crate::model::volume::{BoundVolume, INSTANCE_VARIABLE, Volume, VolumeOwner, VolumeRequest};
+use crate::model::volume_change::VolumeChange;
+use crate::model::volume_transfer::{Phase, Transfer};
+use crate::requests::access::check_all;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -75,7 +75,7 @@ fn command(state: &ClusterState, step: &str) -> Command {
         ["recover"] => return Command::RecoverCluster { lost: Vec::new(), at },
         ["launch", volume, host] => {
             let (app, task) = (&state.apps[&app_id("/db")].app, TaskId::new("db.1"));
-            let mut spec = crate::app_spec::task_spec(app, &task, &[], host);
+            let mut spec = crate::model::app_spec::task_spec(app, &task, &[], host);
             spec.options.volumes[0].bound = Some(BoundVolume { id: VolumeId::new(volume), is_new: false });
             spec.env.extend([(INSTANCE_VARIABLE.to_owned(), "0".to_owned())]);
             let launch = Launch { task, agent: AgentId::new(host), allocation: Allocation::default(), spec: Arc::new(spec) };

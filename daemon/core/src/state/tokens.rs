@@ -2,9 +2,9 @@
 
 use super::index::take_first;
 use super::{ClusterState, Rejection};
-use crate::feature::Feature;
-use crate::join_token::{JoinToken, NodeRole};
-use crate::time::Timestamp;
+use crate::model::feature::Feature;
+use crate::model::join_token::{JoinToken, NodeRole};
+use crate::model::time::Timestamp;
 
 /// Number of join tokens below which expired ones are kept; the same for principals and removed nodes.
 const EXPIRED_KEPT: usize = 2000;

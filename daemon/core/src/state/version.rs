@@ -15,7 +15,7 @@
 //! To add a command or a replicated field: add a [`Feature`], name the commands that need it in `state/features.rs`, and omit the field while it
 //! is not set (`skip_serializing_if`, `default`). `apply` may set it only if the cluster has the feature.
 
-use crate::feature::Feature;
+use crate::model::feature::Feature;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -79,9 +79,9 @@ pub fn check_supported(version: u32) -> Result<(), TooNew> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::{Event, EventKind};
+    use crate::model::event::{Event, EventKind};
+    use crate::model::time::Timestamp;
     use crate::state::{Applied, ClusterState, Command, Rejection};
-    use crate::time::Timestamp;
 
     fn raise(to: u32) -> Command {
         Command::RaiseVersion { to: ClusterVersion(to), at: Timestamp(5) }

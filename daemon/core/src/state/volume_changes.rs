@@ -3,13 +3,13 @@
 //! Only a directory in [`ClusterState::discarded`] is ever deleted, and no record gets the id of one.
 
 use super::{ClusterState, EventSink, Rejection};
-use crate::agent::Agent;
-use crate::event::EventKind;
-use crate::ids::{AgentId, TaskId, VolumeId};
-use crate::task::{KillRequest, Task, Workload};
-use crate::volume::{VOLUMES_MAX, Volume};
-use crate::volume_change::{VolumeChange, VolumeConflict, VolumeEvent};
-use crate::volume_transfer::{Phase, Transfer};
+use crate::model::agent::Agent;
+use crate::model::event::EventKind;
+use crate::model::ids::{AgentId, TaskId, VolumeId};
+use crate::model::task::{KillRequest, Task, Workload};
+use crate::model::volume::{VOLUMES_MAX, Volume};
+use crate::model::volume_change::{VolumeChange, VolumeConflict, VolumeEvent};
+use crate::model::volume_transfer::{Phase, Transfer};
 use itertools::Itertools;
 
 impl ClusterState {

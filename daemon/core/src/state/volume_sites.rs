@@ -5,12 +5,12 @@
 //! `apply` uses these rules, so a change of them needs a new cluster version.
 
 use super::{ClusterState, Rejection};
-use crate::framework::Launch;
-use crate::ids::{AgentId, VolumeId};
-use crate::task::Task;
-use crate::time::Timestamp;
-use crate::volume::{BoundVolume, VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
-use crate::volume_transfer::Phase;
+use crate::model::framework::Launch;
+use crate::model::ids::{AgentId, VolumeId};
+use crate::model::task::Task;
+use crate::model::time::Timestamp;
+use crate::model::volume::{BoundVolume, VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
+use crate::model::volume_transfer::Phase;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,10 +1,10 @@
-//! The records of [volumes](crate::volume), and which tasks use them.
+//! The records of [volumes](crate::model::volume), and which tasks use them.
 
 use super::ClusterState;
-use crate::ids::{TaskId, VolumeId};
-use crate::task::{Reason, Task, TaskState, TaskStatus};
-use crate::task_options::TaskOptions;
-use crate::volume::{Volume, VolumeOwner, VolumeRequest};
+use crate::model::ids::{TaskId, VolumeId};
+use crate::model::task::{Reason, Task, TaskState, TaskStatus};
+use crate::model::task_options::TaskOptions;
+use crate::model::volume::{Volume, VolumeOwner, VolumeRequest};
 use std::sync::Arc;
 
 impl ClusterState {

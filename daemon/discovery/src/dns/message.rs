@@ -138,8 +138,8 @@ fn encode(answer: &mut Message, bytes_max: u16, transport: Transport) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::{AppId, TaskId};
-    use drover_core::services::{InstanceState, Service, ServiceDefinition, ServiceInstance, ServicePort, Services};
+    use drover_core::decide::services::{InstanceState, Service, ServiceDefinition, ServiceInstance, ServicePort, Services};
+    use drover_core::model::ids::{AppId, TaskId};
     use hickory_proto::op::Query;
     use hickory_proto::rr::rdata::SRV;
     use hickory_proto::rr::{Name, RData, Record, RecordType};

@@ -23,8 +23,10 @@
 //! An instance on the cluster network has its own address and ports for clients on that network. Other clients get its node's address
 //! and its published ports, and nothing if it has none.
 
-use drover_core::ids::{AppId, TaskId};
-use drover_core::services::{InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services, Target};
+use drover_core::decide::services::{
+    InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services, Target,
+};
+use drover_core::model::ids::{AppId, TaskId};
 use hickory_proto::rr::rdata::{PTR, SOA, SRV};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use std::collections::{BTreeMap, BTreeSet};

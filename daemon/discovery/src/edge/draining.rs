@@ -2,8 +2,8 @@
 
 use crate::render::routes_prefix;
 use crate::worker::Worker;
-use drover_core::ids::TaskId;
-use drover_core::services::{InstanceState, Services};
+use drover_core::decide::services::{InstanceState, Services};
+use drover_core::model::ids::TaskId;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 

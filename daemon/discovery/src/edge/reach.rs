@@ -4,7 +4,7 @@
 //! it has responded with 503.
 
 use crate::render::Configuration;
-use drover_core::services::Services;
+use drover_core::decide::services::Services;
 use futures_util::future::select_ok;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

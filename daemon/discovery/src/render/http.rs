@@ -6,7 +6,7 @@
 use crate::certificate_list::Coverage;
 use crate::config::EdgeConfig;
 use crate::files::digest_of;
-use drover_core::services::labels::{InstanceProtocol, Rule};
+use drover_core::decide::services::labels::{InstanceProtocol, Rule};
 
 /// Networks whose load balancers are trusted, unless the operator names others.
 const PRIVATE_NETWORKS: [&str; 7] =

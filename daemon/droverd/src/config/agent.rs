@@ -3,12 +3,12 @@
 use super::reader::{Reader, boolean, count, duration, milli, size, text, text_map, texts};
 use super::values::{address, fit, host_and_port, meant_as_megabytes, ports, set, size_within, unreachable_address};
 use drover_agent::{AgentConfig, ApiListen, Manager, MetricsListen};
-use drover_core::agent::{ABSENCE_MAX, ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX};
-use drover_core::ids::{GroupId, JobName, Role};
-use drover_core::permissions::{ANY_USER, EVERYTHING, Permissions, is_within};
-use drover_core::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName};
-use drover_core::sandbox;
-use drover_core::unit::check_shared_directory;
+use drover_core::model::agent::{ABSENCE_MAX, ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX};
+use drover_core::model::ids::{GroupId, JobName, Role};
+use drover_core::model::permissions::{ANY_USER, EVERYTHING, Permissions, is_within};
+use drover_core::model::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName};
+use drover_core::model::sandbox;
+use drover_core::node::unit::check_shared_directory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
@@ -195,7 +195,7 @@ fn agent_limits(reader: &mut Reader<'_>, default: drover_agent::Limits) -> drove
     }
 }
 
-fn usage_interval(value: &toml::Value) -> Result<Option<drover_core::time::Millis>, String> {
+fn usage_interval(value: &toml::Value) -> Result<Option<drover_core::model::time::Millis>, String> {
     if value.as_str() == Some("off") {
         return Ok(None);
     }

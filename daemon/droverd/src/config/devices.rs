@@ -3,10 +3,10 @@
 use super::reader::{Reader, text, texts};
 use super::values::set;
 use drover_agent::AgentConfig;
-use drover_core::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS, NodeDevice};
-use drover_core::permissions::is_within;
-use drover_core::resources::CUSTOM_RESOURCES_MAX;
-use drover_core::unit::DEVICE_COPIES;
+use drover_core::model::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS, NodeDevice};
+use drover_core::model::permissions::is_within;
+use drover_core::model::resources::CUSTOM_RESOURCES_MAX;
+use drover_core::node::unit::DEVICE_COPIES;
 use std::collections::BTreeSet;
 
 /// Maximum number of apps, groups and jobs in `for`.

@@ -2,8 +2,8 @@
 
 use super::reader::{Reader, boolean, duration, text, texts};
 use super::values::{absolute, address, ports, set, unless_off};
-use drover_core::services::labels::network;
-use drover_core::time::Millis;
+use drover_core::decide::services::labels::network;
+use drover_core::model::time::Millis;
 use drover_discovery::{EdgeConfig, LabelPermissions};
 use std::collections::BTreeSet;
 use std::convert::identity;

@@ -2,7 +2,7 @@
 //! never read are unknown, which is also an error.
 
 use drover_api::units;
-use drover_core::time::Millis;
+use drover_core::model::time::Millis;
 use std::collections::BTreeMap;
 use toml::{Table, Value};
 

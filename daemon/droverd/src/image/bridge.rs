@@ -7,8 +7,8 @@
 use super::files::read_json;
 use anyhow::{Context, ensure};
 use drover_agent::{CONNECTIONS, NodeBridge, of_stopped_containers};
-use drover_core::container::PortMapping;
-use drover_core::unit::container_directory;
+use drover_core::model::container::PortMapping;
+use drover_core::node::unit::container_directory;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fs::{self, File};

@@ -7,7 +7,7 @@ use super::container::{ID, crun_beside, keep_mounts_private};
 use super::files::read_json;
 use anyhow::Context;
 use drover_agent::NodeImages;
-use drover_core::unit::container_directory;
+use drover_core::node::unit::container_directory;
 use nix::sys::signal::{SigSet, Signal, raise};
 use rustix::process::{Pid, Resource, Rlimit, kill_process, prlimit};
 use std::fs;

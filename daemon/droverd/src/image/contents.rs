@@ -2,8 +2,8 @@
 
 use super::files::read_json;
 use anyhow::Context;
-use drover_core::image::SANDBOX;
-use drover_core::unit::{CONTENTS_FILES, CONTENTS_VARIABLES, ContainerPlan};
+use drover_core::model::image::SANDBOX;
+use drover_core::node::unit::{CONTENTS_FILES, CONTENTS_VARIABLES, ContainerPlan};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;

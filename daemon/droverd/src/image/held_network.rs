@@ -6,8 +6,8 @@
 use super::bridge;
 use anyhow::Context;
 use drover_agent::NodeImages;
-use drover_core::container::Network;
-use drover_core::unit::{ContainerPlan, container_name, held_network};
+use drover_core::model::container::Network;
+use drover_core::node::unit::{ContainerPlan, container_name, held_network};
 use nix::sched::{CloneFlags, setns};
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;

@@ -1,6 +1,6 @@
 //! The files with which a container resolves names. As in Docker, each has copies of its own, which it may change.
 
-use drover_core::container::RunOptions;
+use drover_core::model::container::RunOptions;
 use std::net::IpAddr;
 
 /// The files of the node that they are made from.

@@ -1,10 +1,10 @@
 //! The configuration of a container for crun (OCI runtime specification): what it runs, by Docker's rules, and its sandbox.
 
 use anyhow::{Context, ensure};
-use drover_core::container::{HostVolume, Network, RunOptions};
-use drover_core::image::SANDBOX;
-use drover_core::sandbox::all_capabilities;
-use drover_core::unit::ContainerPlan;
+use drover_core::model::container::{HostVolume, Network, RunOptions};
+use drover_core::model::image::SANDBOX;
+use drover_core::model::sandbox::all_capabilities;
+use drover_core::node::unit::ContainerPlan;
 use drover_images::{Config, Settings, User};
 use nix::errno::Errno;
 use nix::sched::CloneFlags;

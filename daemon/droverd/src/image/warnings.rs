@@ -1,8 +1,8 @@
 //! What a container gets differently from what the author of its image expects. These lines start the log of its task.
 
 use super::oci::Bundle;
-use drover_core::container::Network;
-use drover_core::sandbox::parse_signal;
+use drover_core::model::container::Network;
+use drover_core::model::sandbox::parse_signal;
 use drover_images::Image;
 use std::path::Path;
 

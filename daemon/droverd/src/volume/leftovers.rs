@@ -1,6 +1,6 @@
 //! Removes what an entry of `files` has left in a volume, before the first task without that entry starts.
 
-use drover_core::unit::{CONTENTS_VIEW, FILES_VIEW};
+use drover_core::node::unit::{CONTENTS_VIEW, FILES_VIEW};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, ResolveFlags, open, openat2, readlinkat, renameat, statat, unlinkat};
 use rustix::io::{Errno, Result};
 use std::path::Path;

@@ -3,10 +3,10 @@
 use crate::support::{Master, eventually, soon};
 use drover_agent::{SimulationTotals, simulate};
 use drover_api::exec::{Frame, Open};
-use drover_core::ability::Ability;
-use drover_core::agent::{AgentInfo, unreserved};
-use drover_core::ids::AgentId;
-use drover_core::resources::{Ports, Scalars};
+use drover_core::model::ability::Ability;
+use drover_core::model::agent::{AgentInfo, unreserved};
+use drover_core::model::ids::AgentId;
+use drover_core::model::resources::{Ports, Scalars};
 use drover_pki::join::{JoinOptions, join};
 use drover_pki::{Credentials, Role};
 use serde_json::{Value, json};

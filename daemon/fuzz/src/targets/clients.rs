@@ -10,14 +10,14 @@ use drover_api::v2::app::App;
 use drover_api::v2::definition::{AppUpdate, Mode, read_app, read_apps};
 use drover_api::v2::embed::Embed;
 use drover_api::{agent, chronos, v2};
-use drover_core::app;
-use drover_core::app_spec::task_spec;
-use drover_core::ids::{AppId, TaskId};
-use drover_core::job_change;
+use drover_core::model::app;
+use drover_core::model::app_spec::task_spec;
+use drover_core::model::ids::{AppId, TaskId};
+use drover_core::model::task::TaskSpec;
+use drover_core::model::time::Millis;
+use drover_core::node::unit::{UnitsPerSlice, plan};
+use drover_core::requests::job_change;
 use drover_core::state::{ClusterState, Command};
-use drover_core::task::TaskSpec;
-use drover_core::time::Millis;
-use drover_core::unit::{UnitsPerSlice, plan};
 use drover_master::inputs::{FuzzRequest, respond};
 use serde_json::Value;
 
@@ -99,15 +99,15 @@ fn check_rejection(body: &[u8]) {
 /// Checks that the state equals its snapshot, and that every API can return all of it.
 pub(super) fn check_state(state: &ClusterState) {
     let mut again: ClusterState =
-        serde_json::from_slice(&drover_core::json::to_vec(state)).expect("a written state can be parsed");
+        serde_json::from_slice(&drover_core::model::json::to_vec(state)).expect("a written state can be parsed");
     again.rebuild_indexes();
     assert_eq!(*state, again, "the state differs from its snapshot");
     let everything = Embed { tasks: true, counts: true, deployments: true, task_stats: true, ..Embed::one() };
     for record in state.apps.values() {
-        drover_core::json::to_vec(&App::of(state, record, &everything, NOW));
+        drover_core::model::json::to_vec(&App::of(state, record, &everything, NOW));
     }
     for version in [chronos::Version::Two, chronos::Version::Three] {
-        drover_core::json::to_vec(&chronos::jobs(state, version));
+        drover_core::model::json::to_vec(&chronos::jobs(state, version));
     }
 }
 
@@ -231,7 +231,7 @@ pub(super) fn drover_api(bytes: &[u8]) {
     check_round_trip::<api::Event>(bytes);
     check_round_trip::<api::LogItem>(bytes);
     if let Some(line) = check_round_trip::<agent::LogLine>(bytes) {
-        let entry = drover_core::json::to_vec(&api::LogItem::Entry(line.into()));
+        let entry = drover_core::model::json::to_vec(&api::LogItem::Entry(line.into()));
         assert!(check_round_trip::<api::LogItem>(&entry).is_some(), "a client can parse the entry");
     }
     for (method, target) in [("POST", "/drover/v1/tokens"), ("POST", "/drover/v1/jobs/backup/run")] {

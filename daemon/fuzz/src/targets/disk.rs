@@ -5,8 +5,8 @@ use crate::input::{lines, unescape};
 use drover_consensus::StoreError;
 use drover_consensus::fuzzing::{CheckedFile, DirectoryContent, Frame, apply_entry, read_directory, segment};
 use drover_core::node::AgentState;
+use drover_core::node::unit::{FORMAT, ledger_text, read_ledger};
 use drover_core::state::ClusterState;
-use drover_core::unit::{FORMAT, ledger_text, read_ledger};
 use std::path::Path;
 use uuid::Uuid;
 
@@ -27,7 +27,7 @@ pub(super) fn log_entries(bytes: &[u8]) {
     }
     assert_eq!(state, twin, "two masters have different states");
     let mut again: ClusterState =
-        serde_json::from_slice(&drover_core::json::to_vec(&state)).expect("a written state can be parsed");
+        serde_json::from_slice(&drover_core::model::json::to_vec(&state)).expect("a written state can be parsed");
     again.rebuild_indexes();
     assert_eq!(state, again, "the state differs from its snapshot");
 }
@@ -68,7 +68,7 @@ pub(super) fn snapshot(bytes: &[u8]) {
     write(&directory.path().join(CheckedFile::Snapshot.name()), &CheckedFile::Snapshot.with_content(CLUSTER, NODE, bytes));
     let Some(content) = check_directory(directory.path()) else { return };
     let state = content.state.expect("the directory has a snapshot");
-    let content = [b"{\"state_version\":1,\"meta\":{\"last_log_id\":null,\"last_membership\":{\"log_id\":null,\"membership\":{\"configs\":[],\"nodes\":{}}},\"snapshot_id\":\"\"}}\n".as_slice(), &drover_core::json::to_vec(&state)].concat();
+    let content = [b"{\"state_version\":1,\"meta\":{\"last_log_id\":null,\"last_membership\":{\"log_id\":null,\"membership\":{\"configs\":[],\"nodes\":{}}},\"snapshot_id\":\"\"}}\n".as_slice(), &drover_core::model::json::to_vec(&state)].concat();
     write(&directory.path().join(CheckedFile::Snapshot.name()), &CheckedFile::Snapshot.with_content(CLUSTER, NODE, &content));
     let again = check_directory(directory.path()).expect("a state that was read can be written and read again");
     assert_eq!(again.state.as_ref(), Some(&state), "the state differs from its snapshot");

@@ -6,13 +6,13 @@ use drover_api::mesos::messages::{Call, Event};
 use drover_api::mesos::operator::v1::{self, CallError};
 use drover_api::mesos::scheduler::{decode_call, validate};
 use drover_api::mesos::{Encoding, convert, executor};
-use drover_core::framework::{EXECUTOR_DATA_BYTES_MAX, FrameworkInfo, Operation, TaskInfo};
-use drover_core::framework_spec::task_spec;
-use drover_core::ids::{FrameworkId, Role, TaskId};
 use drover_core::leader::frameworks::FrameworkCall;
+use drover_core::model::framework::{EXECUTOR_DATA_BYTES_MAX, FrameworkInfo, Operation, TaskInfo};
+use drover_core::model::framework_spec::task_spec;
+use drover_core::model::ids::{FrameworkId, Role, TaskId};
+use drover_core::model::time::Millis;
 use drover_core::node::ExecutorStatus;
 use drover_core::state::Command;
-use drover_core::time::Millis;
 use prost::Message as _;
 use std::collections::BTreeSet;
 

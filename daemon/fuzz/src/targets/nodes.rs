@@ -3,12 +3,12 @@
 use crate::fixture;
 use crate::input::{check_round_trip, lines};
 use drover_api::agent::{AgentMessage, LogQuery, MasterMessage, Protocols};
-use drover_core::assignment::{Assignment, TaskAssignment};
 use drover_core::leader::session::{Session, SessionEffect, SessionInput};
+use drover_core::model::assignment::{Assignment, TaskAssignment};
+use drover_core::model::task::Usage;
+use drover_core::model::time::Millis;
+use drover_core::node::unit::Ledger;
 use drover_core::node::{AgentState, Completion, Effect, FetchOutcome, Input, StartOutcome};
-use drover_core::task::Usage;
-use drover_core::time::Millis;
-use drover_core::unit::Ledger;
 use drover_pki::join::{JoinRequest, RenewRequest};
 use drover_pki::{Authority, Identity, JoinToken, PeerIdentity};
 use std::convert::Infallible;
@@ -97,8 +97,8 @@ fn run_effects(agent: &mut AgentState, at: u64) {
         let now = fixture::after(at + round);
         agent.reconcile_if_due(fixture::after(at + round + 10));
         let Ok(effects) = agent.persist(|records, _| {
-            let text = drover_core::unit::ledger_text(records);
-            let read = drover_core::unit::read_ledger(&text).expect("written records can be read");
+            let text = drover_core::node::unit::ledger_text(records);
+            let read = drover_core::node::unit::read_ledger(&text).expect("written records can be read");
             assert_eq!((read.valid_bytes, read.lines), (text.len(), records.len()), "all written records are read");
             Ok::<_, Infallible>(())
         });
@@ -118,7 +118,7 @@ fn complete(effect: Effect) -> Option<Completion> {
     Some(match effect {
         Effect::Connect => Completion::Connected { manager_started_at: 1, units: Vec::new() },
         Effect::Start { task, plan, .. } => {
-            assert!(drover_core::unit::is_unit_of_a_task(&plan.name), "{:?} is not the unit of a task", plan.name);
+            assert!(drover_core::node::unit::is_unit_of_a_task(&plan.name), "{:?} is not the unit of a task", plan.name);
             Completion::Started { task, unit: plan.name, outcome: StartOutcome::Started }
         }
         Effect::Stop { unit, .. } | Effect::Unload { unit, .. } => Completion::Stopped { unit, outcome: Ok(()) },

@@ -4,8 +4,8 @@ use crate::fixture;
 use crate::input::check_round_trip;
 use drover_api::agent::LogLine;
 use drover_api::drover::LogItem;
+use drover_core::node::unit::{Ledger, is_unit_of_a_task};
 use drover_core::node::{AgentState, Completion, Input};
-use drover_core::unit::{Ledger, is_unit_of_a_task};
 use drover_systemd::fuzzing::{self, Parsed};
 use std::convert::Infallible;
 

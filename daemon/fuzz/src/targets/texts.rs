@@ -3,11 +3,11 @@
 use crate::fixture::NOW;
 use drover_api::request_id::RequestId;
 use drover_api::v2::selector::Selector;
-use drover_core::ids::{AppId, GroupId, JobName, RunId, TaskId};
-use drover_core::resources::Pool;
-use drover_core::schedule;
-use drover_core::time::Timestamp;
-use drover_core::unit::{is_unit_of_a_task, sandbox_directory, unit_name};
+use drover_core::model::ids::{AppId, GroupId, JobName, RunId, TaskId};
+use drover_core::model::resources::Pool;
+use drover_core::model::schedule;
+use drover_core::model::time::Timestamp;
+use drover_core::node::unit::{is_unit_of_a_task, sandbox_directory, unit_name};
 use drover_pki::JoinToken;
 use droverd::config::{Config, ConfigError, Machine};
 use std::path::Path;

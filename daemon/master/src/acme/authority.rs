@@ -3,8 +3,8 @@
 
 use crate::delivery::{client_builder, retry_after, root_cause};
 use bytes::Bytes;
-use drover_core::certificate::{AcmeSettings, Failure, FailureKind};
-use drover_core::time::{Millis, Timestamp};
+use drover_core::model::certificate::{AcmeSettings, Failure, FailureKind};
+use drover_core::model::time::{Millis, Timestamp};
 use drover_pki::host_certificate::Leaf;
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;

@@ -1,4 +1,4 @@
-//! Carries out the decisions of [`drover_core::certificate_orders`]. Each step of an order is committed before the next request to
+//! Carries out the decisions of [`drover_core::leader::certificate_orders`]. Each step of an order is committed before the next request to
 //! the authority, so any of them can be the last one of this leader.
 
 use super::authority::Authority;
@@ -9,16 +9,16 @@ use crate::leading::{lead_once, propose_until_decided};
 use crate::secret_keys::{self, RESTORE_KEY, SecretKeys};
 use crate::{clock, metrics};
 use drover_consensus::Consensus;
-use drover_core::certificate::{
+use drover_core::leader::certificate_orders::{HostIndex, Hosts, Planner, WORK_MAX, Work, advised_at};
+use drover_core::leader::edges::Edges;
+use drover_core::model::certificate::{
     AcmeAccount, AcmeOrder, AcmeSettings, CHAIN_BYTES_MAX, CertificateChange, Failure, FailureKind, HostRecord, Issued,
     Setback, Validity,
 };
-use drover_core::certificate_orders::{HostIndex, Hosts, Planner, WORK_MAX, Work, advised_at};
-use drover_core::ids::{AgentId, SecretKeyId};
-use drover_core::leader::edges::Edges;
-use drover_core::secret::SealedValue;
+use drover_core::model::ids::{AgentId, SecretKeyId};
+use drover_core::model::secret::SealedValue;
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, Command};
-use drover_core::time::{Millis, Timestamp};
 use drover_pki::host_certificate::{Leaf, generate_key, signing_request};
 use drover_pki::sealing::SealingKey;
 use futures_util::future::join_all;

@@ -4,7 +4,7 @@ use super::{Agents, Opened};
 use crate::clock;
 use drover_api::agent::{MasterMessage, NodeQuery};
 use drover_api::exec::NodeExec;
-use drover_core::ids::AgentId;
+use drover_core::model::ids::AgentId;
 use drover_pki::client::Body;
 use std::time::Duration;
 use tokio::sync::oneshot;

@@ -5,10 +5,10 @@ use super::{Agents, ToAgent};
 use crate::frameworks::Frameworks;
 use drover_api::agent::{ExecutorMessage, MasterMessage};
 use drover_api::mesos::messages::Event;
-use drover_core::framework::EXECUTOR_DATA_BYTES_MAX;
-use drover_core::ids::{AgentId, FrameworkId};
+use drover_core::model::framework::EXECUTOR_DATA_BYTES_MAX;
+use drover_core::model::ids::{AgentId, FrameworkId};
+use drover_core::model::task::{Exit, Task, Workload};
 use drover_core::state::{ClusterState, Command};
-use drover_core::task::{Exit, Task, Workload};
 use std::sync::Arc;
 
 /// What a framework is told about one of its executors.
@@ -69,8 +69,8 @@ impl Agents {
 mod tests {
     use super::*;
     use drover_api::mesos::messages::event::Failure;
-    use drover_core::ids::TaskId;
-    use drover_core::time::Timestamp;
+    use drover_core::model::ids::TaskId;
+    use drover_core::model::time::Timestamp;
     use serde_json::json;
 
     fn state() -> ClusterState {

@@ -2,7 +2,7 @@
 
 use super::{Agents, Piece};
 use drover_api::agent::{MasterMessage, NodeQuery, NodeReply};
-use drover_core::ids::AgentId;
+use drover_core::model::ids::AgentId;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -11,14 +11,14 @@ use drover_api::agent::{
 };
 use drover_api::drover as api;
 use drover_consensus::Consensus;
-use drover_core::ids::{AgentId, TaskId};
+use drover_core::decide::services::ServiceChange;
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
-use drover_core::network::Subnet;
-use drover_core::services::ServiceChange;
+use drover_core::model::ids::{AgentId, TaskId};
+use drover_core::model::network::Subnet;
+use drover_core::model::task::TaskState;
+use drover_core::model::time::Millis;
 use drover_core::state::{ClusterState, Command};
-use drover_core::task::TaskState;
-use drover_core::time::Millis;
 use drover_pki::batch::{LineProgress, Lines, TooLong, interruptible, write_line};
 use drover_pki::client::{self, Body};
 use hyper::body::Incoming;
@@ -46,7 +46,7 @@ impl Agents {
         let leadership = consensus.leadership().borrow().clone();
         if !leadership.is_me {
             let leader = leadership.leader.map(|leader| leader.address);
-            let body = drover_core::json::to_vec(&NotLeader { leader });
+            let body = drover_core::model::json::to_vec(&NotLeader { leader });
             let mut response = Response::new(client::full(body));
             *response.status_mut() = StatusCode::MISDIRECTED_REQUEST;
             return response;

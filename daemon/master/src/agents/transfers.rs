@@ -14,7 +14,7 @@
 use super::{Agents, Opened, Piece, Stream, status};
 use bytes::{Bytes, BytesMut};
 use drover_api::agent::{MasterMessage, NodeQuery, NodeTransfer, TransferOrder, TransferProgress, TransferReport};
-use drover_core::ids::{AgentId, VolumeId};
+use drover_core::model::ids::{AgentId, VolumeId};
 use drover_pki::client::{self, Body, BodyError};
 use futures_util::future::select_all;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -296,7 +296,7 @@ async fn failure_of(sides: &mut [Side]) -> Option<TransferError> {
 mod tests {
     use super::super::{Contact, ToAgent};
     use super::*;
-    use drover_core::time::Millis;
+    use drover_core::model::time::Millis;
     use drover_pki::batch::write_line;
     use tokio::sync::mpsc;
 

@@ -2,10 +2,10 @@
 
 use drover_api::agent::{CgroupUsage, UsageReport, VolumeUsage};
 use drover_api::drover::Use;
-use drover_core::ids::{AgentId, TaskId, VolumeId};
+use drover_core::model::ids::{AgentId, TaskId, VolumeId};
+use drover_core::model::task::Task;
+use drover_core::node::unit::is_volume_id;
 use drover_core::state::ClusterState;
-use drover_core::task::Task;
-use drover_core::unit::is_volume_id;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -101,10 +101,10 @@ impl Reports {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::agent::unreserved;
-    use drover_core::resources::{Ports, Scalars};
+    use drover_core::model::agent::unreserved;
+    use drover_core::model::resources::{Ports, Scalars};
+    use drover_core::model::time::Timestamp;
     use drover_core::state::Command;
-    use drover_core::time::Timestamp;
     use serde_json::json;
 
     fn state() -> ClusterState {

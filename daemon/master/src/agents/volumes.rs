@@ -2,7 +2,7 @@
 
 use super::Agents;
 use drover_api::agent::{NodeQuery, NodeReply, VolumeUsage};
-use drover_core::ids::{AgentId, VolumeId};
+use drover_core::model::ids::{AgentId, VolumeId};
 use std::sync::Arc;
 
 impl Agents {

@@ -7,9 +7,9 @@ use itertools::Itertools;
 use std::time::Duration;
 
 use drover_api::drover::code;
-use drover_core::join_token::NodeRole;
+use drover_core::model::join_token::NodeRole;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command, Rejection};
-use drover_core::time::Timestamp;
 use drover_pki::authority::AuthorityError;
 use drover_pki::client::{self, Body, ClusterClient};
 use drover_pki::join::{JOIN_PATH, JoinRequest, JoinResponse, RenewRequest, RenewResponse, UNRESOLVED};

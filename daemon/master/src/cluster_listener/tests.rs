@@ -10,12 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use drover_api::agent::{SESSION_PATH, STREAMS_PATH};
-use drover_core::agent::{AgentInfo, unreserved};
-use drover_core::ids::{AgentId, Role as FrameworkRole};
-use drover_core::join_token::{JoinToken as TokenRecord, NodeRole};
-use drover_core::resources::{Ports, Scalars};
+use drover_core::model::agent::{AgentInfo, unreserved};
+use drover_core::model::ids::{AgentId, Role as FrameworkRole};
+use drover_core::model::join_token::{JoinToken as TokenRecord, NodeRole};
+use drover_core::model::resources::{Ports, Scalars};
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, Command};
-use drover_core::time::{Millis, Timestamp};
 use drover_pki::batch::{LineProgress, Lines, batched, write_line};
 use drover_pki::client::{self, ClientError, ClusterClient};
 use drover_pki::join::{JoinError, JoinOptions, join, renew};

@@ -4,7 +4,7 @@ use super::mask::Mask;
 use super::text;
 use drover_api::drover::{ApiVersion, ExitStatus, Notification, NotificationItem};
 use drover_api::units::count;
-use drover_core::notice::{Cause, Notice, Subject};
+use drover_core::model::notice::{Cause, Notice, Subject};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -130,8 +130,8 @@ fn next_command(notice: &Notice) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::{JobName, RunId, TaskId};
-    use drover_core::time::Timestamp;
+    use drover_core::model::ids::{JobName, RunId, TaskId};
+    use drover_core::model::time::Timestamp;
 
     fn notice(job: &str, cause: Cause, number: u64) -> Notice {
         let name = JobName::parse(job).unwrap();

@@ -4,7 +4,7 @@ use super::mask::Mask;
 use super::outcome::{Failure, FailureKind, Outcome, RESPONSE_BYTES_MAX, root_cause};
 use super::text;
 use drover_api::drover::Notification;
-use drover_core::notifier::{self, Mail};
+use drover_core::model::notifier::{self, Mail};
 use lettre::address::Envelope;
 use lettre::message::Mailbox;
 use lettre::message::header::{ContentTransferEncoding, ContentType, HeaderName, HeaderValue};

@@ -11,12 +11,12 @@ use crate::metrics;
 use crate::secret_keys::SecretKeys;
 use drover_api::drover::DeliveryAttempt;
 use drover_consensus::Consensus;
-use drover_core::ids::NotifierName;
-use drover_core::notice::Notice;
-use drover_core::notifier::{Channel, Notifier};
-use drover_core::outbox::{self, Batch, Recipient};
+use drover_core::decide::outbox::{self, Batch, Recipient};
+use drover_core::model::ids::NotifierName;
+use drover_core::model::notice::Notice;
+use drover_core::model::notifier::{Channel, Notifier};
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
-use drover_core::time::Timestamp;
 use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -298,8 +298,8 @@ fn label(to: &Recipient) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::notice::{Cause, Subject};
-    use drover_core::time::Millis;
+    use drover_core::model::notice::{Cause, Subject};
+    use drover_core::model::time::Millis;
 
     #[tokio::test]
     async fn a_ping_is_dropped_if_it_gets_too_old_while_it_waits_for_a_connection() {

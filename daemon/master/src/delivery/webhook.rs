@@ -5,8 +5,8 @@ use super::outcome::{Failure, FailureKind, Outcome, RESPONSE_BYTES_MAX, root_cau
 use super::text;
 use data_encoding::BASE64;
 use drover_api::drover::Notification;
-use drover_core::notice::Cause;
-use drover_core::notifier::Format;
+use drover_core::model::notice::Cause;
+use drover_core::model::notifier::Format;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
 use reqwest::{Certificate, Client, ClientBuilder, RequestBuilder, StatusCode, Url, redirect};
 use rustls_pki_types::CertificateDer;
@@ -40,7 +40,7 @@ impl Webhooks {
     pub(super) async fn post(&self, url: &Url, format: Format, message: &Notification) -> Outcome {
         let request = self.client().await?.post(url.clone()).header("Idempotency-Key", header_text(&message.id));
         let request = match format {
-            Format::Json => request.header(CONTENT_TYPE, "application/json").body(drover_core::json::to_vec(message)),
+            Format::Json => request.header(CONTENT_TYPE, "application/json").body(drover_core::model::json::to_vec(message)),
             Format::Slack => {
                 let body = serde_json::json!({ "text": message.text, "unfurl_links": false, "unfurl_media": false });
                 request.header(CONTENT_TYPE, "application/json").body(body.to_string())

@@ -2,11 +2,11 @@
 
 use crate::config::Anonymous;
 use drover_api::drover::{AccessRole, WhoAmI};
-use drover_core::access::{Object, Verb, check};
-use drover_core::ids::{GroupId, Role};
-use drover_core::principal::Grant;
+use drover_core::model::ids::{GroupId, Role};
+use drover_core::model::principal::Grant;
+use drover_core::model::time::Timestamp;
+use drover_core::requests::access::{Object, Verb, check};
 use drover_core::state::ClusterState;
-use drover_core::time::Timestamp;
 use hyper::header::{HeaderName, HeaderValue};
 use itertools::Itertools;
 use std::collections::BTreeSet;

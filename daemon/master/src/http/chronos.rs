@@ -38,14 +38,14 @@ use drover_api::members::{Search, ignored};
 use drover_api::routes::Chronos;
 use drover_api::v2::ValidationErrors;
 use drover_consensus::computing;
-use drover_core::access::check_all;
-use drover_core::ids::{JobName, TaskId};
-use drover_core::job::{AttemptReport, Job, Trigger};
-use drover_core::job_change::{self, Children, DefinitionRules, JobChangeError};
-use drover_core::principal::Grant;
-use drover_core::runs::{self, PastStart, ReportError};
+use drover_core::decide::runs::{self, PastStart, ReportError};
+use drover_core::model::ids::{JobName, TaskId};
+use drover_core::model::job::{AttemptReport, Job, Trigger};
+use drover_core::model::principal::Grant;
+use drover_core::model::time::Timestamp;
+use drover_core::requests::access::check_all;
+use drover_core::requests::job_change::{self, Children, DefinitionRules, JobChangeError};
 use drover_core::state::{ClusterState, Command, JobEntry};
-use drover_core::time::Timestamp;
 use drover_pki::client::Body;
 use hyper::header::ETAG;
 use hyper::http::request::Parts;
@@ -157,7 +157,7 @@ impl Definition {
         if self.document["command"].as_str() != Some(api::command(&entry.job).0) {
             return false;
         }
-        let current = drover_core::json::to_value(&api::job(entry, version));
+        let current = drover_core::model::json::to_value(&api::job(entry, version));
         (self.kind == Kind::Scheduled) == matches!(entry.job.trigger, Trigger::Schedule(_))
             && changed_fields(&current, &self.document).iter().all(|field| field.path == "/disabled")
     }

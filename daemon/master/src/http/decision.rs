@@ -14,9 +14,10 @@ use super::problem::ProblemResponse;
 use super::request::is_read;
 use super::response::ApiResponse;
 use drover_consensus::ProposeError;
-use drover_core::feature::Feature;
+use drover_core::decide::data_nodes;
+use drover_core::model::feature::Feature;
+use drover_core::requests::declaration;
 use drover_core::state::{ClusterState, Command, Rejection};
-use drover_core::{data_nodes, declaration};
 use hyper::Method;
 use itertools::Itertools;
 
@@ -352,11 +353,11 @@ mod tests {
     use crate::config::MasterConfig;
     use crate::http::caller::AuthMethod;
     use drover_api::chronos;
-    use drover_core::ids::{AgentId, DeploymentId, JobName, Role};
     use drover_core::leader::LaunchQueue;
-    use drover_core::principal::Grant;
+    use drover_core::model::ids::{AgentId, DeploymentId, JobName, Role};
+    use drover_core::model::principal::Grant;
+    use drover_core::model::time::{Millis, Timestamp};
     use drover_core::state::JobChange;
-    use drover_core::time::{Millis, Timestamp};
     use futures_util::FutureExt;
     use std::sync::Arc;
     use tokio::sync::watch;

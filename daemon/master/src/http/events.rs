@@ -17,8 +17,8 @@ use crate::metrics;
 use drover_api::drover::{EventType, ValidationError};
 use drover_api::{drover, members, secret, v2};
 use drover_consensus::{EntryEvents, EventSubscriber, Gap};
-use drover_core::event::Event;
-use drover_core::health::cut;
+use drover_core::model::event::Event;
+use drover_core::model::health::cut;
 use drover_pki::batch::batched;
 use drover_pki::client::Body;
 use hyper::body::Incoming;
@@ -242,7 +242,7 @@ impl EventStream {
     }
 
     fn encode(&self, event_type: &'static str, data: &impl Serialize) -> EncodedEvent {
-        let text = drover_core::json::to_string(data);
+        let text = drover_core::model::json::to_string(data);
         let text = if self.sees_environments { text } else { without_outputs(text) };
         (event_type, frame_text(event_type, &text).into())
     }

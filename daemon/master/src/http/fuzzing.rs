@@ -4,8 +4,8 @@ use super::request::{allows_stale, request_id};
 use super::{chronos, drover, mesos, routing, v2};
 use crate::config::Limits;
 use drover_api::routes::Id;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
-use drover_core::time::Timestamp;
 use hyper::Request;
 use hyper::body::Bytes;
 

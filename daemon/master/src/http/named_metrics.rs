@@ -5,9 +5,9 @@
 
 use super::task_index::TaskIndex;
 use crate::metrics;
-use drover_core::job::{Run, RunState};
+use drover_core::model::job::{Run, RunState};
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
-use drover_core::time::{Millis, Timestamp};
 use drover_telemetry::Samples;
 use itertools::Itertools;
 
@@ -111,9 +111,9 @@ fn seconds(at: Timestamp) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::{JobName, RunId};
-    use drover_core::job::{Cause, Job, JobRecord, Trigger};
-    use drover_core::task::{Program, TaskState};
+    use drover_core::model::ids::{JobName, RunId};
+    use drover_core::model::job::{Cause, Job, JobRecord, Trigger};
+    use drover_core::model::task::{Program, TaskState};
     use drover_telemetry::Format;
 
     const NOW: Timestamp = Timestamp(1_000_000);

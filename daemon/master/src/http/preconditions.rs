@@ -1,7 +1,7 @@
 //! `ETag`, `If-Match` and `If-None-Match` (RFC 9110, 13.1). A client changes only the version that it has read, or only creates what does not
 //! exist yet, so that two clients do not overwrite each other's changes. The tag of an app or a job is the version of its definition.
 
-use drover_core::time::Timestamp;
+use drover_core::model::time::Timestamp;
 use hyper::header::{AsHeaderName, HeaderMap, IF_MATCH, IF_NONE_MATCH};
 use itertools::Itertools;
 

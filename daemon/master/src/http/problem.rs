@@ -3,7 +3,7 @@
 use super::response::json;
 use drover_api::drover::{PROBLEM_JSON, Problem, ValidationError, code};
 use drover_consensus::ProposeError;
-use drover_core::access::RequiredGrant;
+use drover_core::requests::access::RequiredGrant;
 use drover_core::state::Rejection;
 use drover_pki::client::Body;
 use hyper::header::{CONTENT_TYPE, HeaderValue};

@@ -6,7 +6,7 @@ use super::planning::{InFlight, Uninterrupted};
 use crate::command_log::CommandLog;
 use crate::metrics;
 use drover_consensus::{Proposal, ProposeError};
-use drover_core::access::check_all;
+use drover_core::requests::access::check_all;
 use drover_core::state::{ClusterState, Command, Rejection};
 use itertools::Itertools;
 

@@ -30,7 +30,7 @@ pub(super) struct ApiResponse {
 
 impl ApiResponse {
     pub(super) fn json(status: StatusCode, body: &impl Serialize) -> Self {
-        let body = drover_core::json::to_vec(body);
+        let body = drover_core::model::json::to_vec(body);
         Self { body, ..Self::empty(status) }.with_header(CONTENT_TYPE, "application/json")
     }
 

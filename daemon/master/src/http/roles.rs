@@ -7,7 +7,7 @@ use drover_core::state::{ClusterState, Command};
 use hyper::Method;
 
 impl Api {
-    /// Plans changes with [`role_change::plan`](drover_core::role_change::plan), and proposes them together.
+    /// Plans changes with [`role_change::plan`](drover_core::requests::role_change::plan), and proposes them together.
     pub(super) async fn change_roles<E>(
         &self,
         caller: &Caller,

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use drover_api::request_id::REQUEST_ID_HEADER;
 use drover_api::routes::{Direct, Id, Kind, Mesos, Open};
 use drover_consensus::computing;
-use drover_core::ids::TaskId;
+use drover_core::model::ids::TaskId;
 use drover_pki::client::{self, Body};
 use drover_pki::records::one_per_chunk;
 use drover_telemetry::{Format, Samples};

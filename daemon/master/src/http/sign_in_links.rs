@@ -1,7 +1,7 @@
 //! The links that `drover ui` opens. Each signs a browser in, once.
 
 use super::problem::ProblemResponse;
-use drover_core::time::{Millis, Timestamp};
+use drover_core::model::time::{Millis, Timestamp};
 use drover_pki::{random_hex, sha256_hex};
 use std::collections::HashMap;
 use std::sync::Mutex;

@@ -1,12 +1,12 @@
 //! The instances of an app, counted by state.
 
-use drover_core::app::App;
-use drover_core::health::Verdict;
-use drover_core::instance::Instance;
-use drover_core::settling::{Settling, is_outdated};
+use drover_core::decide::settling::{Settling, is_outdated};
+use drover_core::model::app::App;
+use drover_core::model::health::Verdict;
+use drover_core::model::instance::Instance;
+use drover_core::model::task::{Task, TaskState};
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
-use drover_core::task::{Task, TaskState};
-use drover_core::time::Timestamp;
 use std::cell::LazyCell;
 use std::sync::Arc;
 

@@ -5,11 +5,11 @@ use crate::Mutant;
 use crate::plan::{Crash, Ms, Place, millis};
 use crate::reference::terminated_tasks_have_no_process;
 use crate::world::{Direction, EPOCH, Event, Item, World, note};
-use drover_core::health::{Probe, ProbeResult};
 use drover_core::leader::session::SessionInput;
+use drover_core::model::health::{Probe, ProbeResult};
+use drover_core::model::time::Millis;
+use drover_core::node::unit::{FORMAT, NodeFacts, Record, ledger_text, read_ledger};
 use drover_core::node::{AgentState, Input, MasterDetector, ProbeRequest, ProbeSchedule, TICK};
-use drover_core::time::Millis;
-use drover_core::unit::{FORMAT, NodeFacts, Record, ledger_text, read_ledger};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -158,7 +158,7 @@ impl World {
         }
     }
 
-    pub(super) fn agent_now(&self, number: usize) -> drover_core::time::Now {
+    pub(super) fn agent_now(&self, number: usize) -> drover_core::model::time::Now {
         let clock_start = self.agents[number].proc.as_ref().map_or(self.now, |proc| proc.clock_start);
         self.clock(Place::Agent(number), clock_start)
     }

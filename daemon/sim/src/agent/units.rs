@@ -3,11 +3,11 @@
 use crate::plan::Ms;
 use crate::systemd::{CallId, Output, Scheduled};
 use crate::world::{EPOCH, Event, World, note};
-use drover_core::ids::TaskId;
+use drover_core::model::ids::TaskId;
+use drover_core::model::task::Usage;
+use drover_core::model::time::Timestamp;
+use drover_core::node::unit::{LedgerTask, read_ledger, unit_name};
 use drover_core::node::{CallError, Completion, Effect, FetchOutcome, Input, StartOutcome};
-use drover_core::task::Usage;
-use drover_core::time::Timestamp;
-use drover_core::unit::{LedgerTask, read_ledger, unit_name};
 
 impl World {
     pub(super) fn execute(&mut self, number: usize, effect: Effect) {

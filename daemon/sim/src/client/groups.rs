@@ -1,15 +1,15 @@
 //! The requests about the group `/shop`.
 
 use crate::plan::{GroupAction, Program};
-use drover_core::app::App;
-use drover_core::change::{self, Limits};
-use drover_core::feature::Feature;
-use drover_core::group_change::{self, GroupEdit, Outline};
-use drover_core::ids::{AppId, DeploymentId, GroupId};
-use drover_core::resources::Scalars;
+use drover_core::decide::change::{self, Limits};
+use drover_core::model::app::App;
+use drover_core::model::feature::Feature;
+use drover_core::model::ids::{AppId, DeploymentId, GroupId};
+use drover_core::model::resources::Scalars;
+use drover_core::model::task;
+use drover_core::model::time::{Millis, Timestamp};
+use drover_core::requests::group_change::{self, GroupEdit, Outline};
 use drover_core::state::{ClusterState, Command};
-use drover_core::task;
-use drover_core::time::{Millis, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 const KILL_GRACE: Millis = Millis::from_secs(5);

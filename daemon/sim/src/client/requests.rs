@@ -5,7 +5,7 @@ use super::{Client, Response, plan};
 use crate::master::Proposer;
 use crate::plan::{Place, Request};
 use crate::world::{Event, World, note};
-use drover_core::feature::Feature;
+use drover_core::model::feature::Feature;
 use drover_core::state::{Command, Rejection};
 
 /// How often a client sends a request.

@@ -3,12 +3,12 @@
 
 use crate::agent::agent_id;
 use crate::plan::{Mount, VolumeAction};
+use drover_core::model::task_options::TaskOptions;
+use drover_core::model::time::Timestamp;
+use drover_core::model::volume::{Volume, VolumeRequest};
+use drover_core::model::volume_change::VolumeChange;
+use drover_core::model::volume_transfer::Transfer;
 use drover_core::state::{ClusterState, Command};
-use drover_core::task_options::TaskOptions;
-use drover_core::time::Timestamp;
-use drover_core::volume::{Volume, VolumeRequest};
-use drover_core::volume_change::VolumeChange;
-use drover_core::volume_transfer::Transfer;
 
 pub(super) fn options(mounts: &[Mount]) -> TaskOptions {
     let request = |Mount { name, of, is_read_only }: &Mount| VolumeRequest {

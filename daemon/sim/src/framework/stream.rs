@@ -6,8 +6,8 @@ use crate::Mutant;
 use crate::master::{Outcome, Proposer};
 use crate::plan::Ms;
 use crate::world::{Event, World};
-use drover_core::ids::FrameworkTaskId;
 use drover_core::leader::frameworks::FrameworkEvent;
+use drover_core::model::ids::FrameworkTaskId;
 use drover_core::state::Command;
 
 /// Maximum time until an end of a broken stream notices it. Real clients need up to 75 s (Mesos).

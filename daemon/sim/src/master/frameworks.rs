@@ -3,12 +3,12 @@
 
 use super::Subscriptions;
 use crate::world::World;
-use drover_core::framework::Launch;
-use drover_core::ids::{FrameworkId, Role};
 use drover_core::leader::Scheduler;
 use drover_core::leader::frameworks::{FrameworkCall, FrameworkEvent};
+use drover_core::model::framework::Launch;
+use drover_core::model::ids::{FrameworkId, Role};
+use drover_core::model::task::Workload;
 use drover_core::state::Command;
-use drover_core::task::Workload;
 use std::collections::BTreeSet;
 
 impl Subscriptions {

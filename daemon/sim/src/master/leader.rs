@@ -11,13 +11,13 @@ use crate::reference::{
     offers_stay_within_limits, runs_follow_their_policies,
 };
 use crate::world::{AGENT_TIMEOUT, RESTART_PAUSE, SILENCE_TIMEOUT, World, note};
-use drover_core::ids::{AgentId, OfferId};
 use drover_core::leader::frameworks::FrameworkEvent;
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{Next, REJECTED_PAUSE, Scheduler};
-use drover_core::network::NetworkSettings;
+use drover_core::model::ids::{AgentId, OfferId};
+use drover_core::model::network::NetworkSettings;
+use drover_core::model::time::{Millis, Now};
 use drover_core::state::{ClusterState, Command};
-use drover_core::time::{Millis, Now};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use super::Proposer;
 use crate::Mutant;
 use crate::plan::Ms;
 use crate::world::{World, note};
-use drover_core::outbox;
+use drover_core::decide::outbox;
 
 /// How long a message takes, and the pause before the next.
 const MESSAGE: Ms = 700;

@@ -95,7 +95,7 @@ impl World {
         self.run_master(number);
     }
 
-    pub(crate) fn master_now(&self, number: usize) -> drover_core::time::Now {
+    pub(crate) fn master_now(&self, number: usize) -> drover_core::model::time::Now {
         let started_at = self.masters[number].proc.as_ref().map_or(self.now, |proc| proc.started_at);
         self.clock(Place::Master(number), started_at)
     }
@@ -116,7 +116,7 @@ impl World {
                     self.check(verdict);
                 }
                 Step::TakeSnapshot(builder) => {
-                    let bytes = drover_core::json::to_vec(&proc.state);
+                    let bytes = drover_core::model::json::to_vec(&proc.state);
                     builder.send(Snapshot { index: proc.applied, version: proc.state.version.0, bytes }).ok();
                     self.coverage.snapshots += 1;
                 }

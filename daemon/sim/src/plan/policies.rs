@@ -3,9 +3,9 @@
 use super::{Ms, Request};
 use crate::client::{RETRY_DELAY_MAX, job_name};
 use crate::rng::Rng;
-use drover_core::job_policies::{Missed, Overlap, Policies, RunOn};
-use drover_core::schedule;
-use drover_core::time::{Millis, Timestamp};
+use drover_core::model::job_policies::{Missed, Overlap, Policies, RunOn};
+use drover_core::model::schedule;
+use drover_core::model::time::{Millis, Timestamp};
 
 /// Gives policies to the jobs of some plans, and lets clients repair them.
 pub(super) fn add_requests(faults_end_at: Ms, requests: &mut Vec<(Ms, Request)>, rng: &mut Rng) {

@@ -2,8 +2,8 @@
 
 use super::{Fault, Ms, Program, Release, Request, RolloutAction};
 use crate::rng::Rng;
-use drover_core::rollout::RolloutPolicy;
-use drover_core::time::Millis;
+use drover_core::model::rollout::RolloutPolicy;
+use drover_core::model::time::Millis;
 
 /// Gives new versions and a policy to the first app of some plans. The leader may die at a step of these rollouts.
 pub(super) fn add_requests(faults_end_at: Ms, requests: &mut Vec<(Ms, Request)>, faults: &mut Vec<(Ms, Fault)>, rng: &mut Rng) {

@@ -1,8 +1,8 @@
 //! The invariant about the addresses of the cluster network.
 
 use super::Violation;
-use drover_core::framework::Launch;
-use drover_core::ids::TaskId;
+use drover_core::model::framework::Launch;
+use drover_core::model::ids::TaskId;
 use drover_core::state::ClusterState;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

@@ -1,10 +1,10 @@
 //! The invariants about `beforeDeploy`. A command has succeeded when its process has exited with 0, whatever the masters know.
 
 use super::Violation;
-use drover_core::app::App;
-use drover_core::ids::TaskId;
+use drover_core::model::app::App;
+use drover_core::model::ids::TaskId;
+use drover_core::model::task::Workload;
 use drover_core::state::{ClusterState, Command};
-use drover_core::task::Workload;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The commands that were requested, launched and successful, each by the definition of its app.

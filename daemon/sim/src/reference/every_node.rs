@@ -2,12 +2,12 @@
 //! apps of this kind have no constraints.
 
 use super::violation::Violation;
-use drover_core::agent::Agent;
-use drover_core::app::App;
+use drover_core::decide::scaling::REPLACED;
 use drover_core::leader::Decision;
-use drover_core::scaling::REPLACED;
+use drover_core::model::agent::Agent;
+use drover_core::model::app::App;
+use drover_core::model::task::Task;
 use drover_core::state::{ClusterState, Command};
-use drover_core::task::Task;
 
 /// The agents that should have an instance.
 pub(crate) fn nodes(state: &ClusterState) -> impl Iterator<Item = &Agent> {

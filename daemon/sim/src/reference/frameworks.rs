@@ -1,16 +1,16 @@
 //! What registered frameworks can rely on.
 
 use super::Violation;
-use drover_core::event::{Event, EventKind};
-use drover_core::framework::Launch;
-use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
 use drover_core::leader::frameworks::FrameworkEvent;
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{Decision, Scheduler};
-use drover_core::resources::{Ports, Scalars};
+use drover_core::model::event::{Event, EventKind};
+use drover_core::model::framework::Launch;
+use drover_core::model::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
+use drover_core::model::resources::{Ports, Scalars};
+use drover_core::model::task::{TaskState, Workload};
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
-use drover_core::task::{TaskState, Workload};
-use drover_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -166,7 +166,7 @@ pub(crate) fn offers_stay_within_limits(state: &ClusterState, scheduler: &Schedu
         let own = scheduler.offers().filter(|offer| offer.role.is_within(role));
         let offered = own.fold(Scalars::default(), |sum, offer| sum.plus(&offer.resources.total()));
         let used = state.consumed_by(role);
-        if let Some(quota) = <std::option::Option<drover_core::quota::Quota> as Clone>::clone(&record.quota)
+        if let Some(quota) = <std::option::Option<drover_core::model::quota::Quota> as Clone>::clone(&record.quota)
             .filter(|quota| offered.cpus_milli > 0 && !quota.limit.allows(&used.plus(&offered)))
         {
             let details = format!("{role} uses {used:?} and is offered {offered:?}; its quota is {quota:?}");

@@ -1,10 +1,10 @@
 //! Each version that a group lists has the apps that the group had at that time.
 
 use super::violation::Violation;
-use drover_core::group::Member;
-use drover_core::ids::AppId;
+use drover_core::model::group::Member;
+use drover_core::model::ids::AppId;
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
-use drover_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 /// The versions of all apps, after each change.

@@ -1,11 +1,11 @@
 //! The invariant about notices.
 
 use super::Violation;
-use drover_core::ids::RunId;
-use drover_core::notice::Cause;
-use drover_core::outbox::Batch;
+use drover_core::decide::outbox::Batch;
+use drover_core::model::ids::RunId;
+use drover_core::model::notice::Cause;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command, RunOutcome};
-use drover_core::time::Timestamp;
 use std::collections::BTreeSet;
 
 /// The failed runs of jobs with a notifier, each with the time of its failure.

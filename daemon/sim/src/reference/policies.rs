@@ -2,13 +2,13 @@
 //! slots of a single schedule, and the delay that `spread` gives a job.
 
 use super::Violation;
-use drover_core::ids::JobName;
-use drover_core::job::{Cause, Job, Run, RunState, SkipReason, Skipped, StopReason, Trigger};
-use drover_core::job_policies::{Missed, Overlap};
 use drover_core::leader::Decision;
+use drover_core::model::ids::JobName;
+use drover_core::model::job::{Cause, Job, Run, RunState, SkipReason, Skipped, StopReason, Trigger};
+use drover_core::model::job_policies::{Missed, Overlap};
+use drover_core::model::task::{TaskState, Workload};
+use drover_core::model::time::{Millis, Timestamp, clock_was_set_back};
 use drover_core::state::{ClusterState, Command, JobEntry, RunOutcome};
-use drover_core::task::{TaskState, Workload};
-use drover_core::time::{Millis, Timestamp, clock_was_set_back};
 use std::collections::BTreeMap;
 use std::iter::successors;
 

@@ -2,13 +2,13 @@
 //! of held instances.
 
 use super::{BeforeDeploys, Violation};
-use drover_core::app::App;
-use drover_core::ids::{AppId, TaskId};
+use drover_core::decide::scaling::REPLACED;
 use drover_core::leader::Decision;
-use drover_core::rollout::RolloutStep;
-use drover_core::scaling::REPLACED;
+use drover_core::model::app::App;
+use drover_core::model::ids::{AppId, TaskId};
+use drover_core::model::rollout::RolloutStep;
+use drover_core::model::task::{Task, Workload};
 use drover_core::state::{AppChange, ClusterState, Command};
-use drover_core::task::{Task, Workload};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A configuration that must not replace anything: its `beforeDeploy` has not succeeded, or its canaries are not promoted.

@@ -1,8 +1,8 @@
 //! The invariants about the `init` and the `sidecars` of an instance, which are units that the masters do not know.
 
 use super::Violation;
-use drover_core::framework::Launch;
-use drover_core::ids::TaskId;
+use drover_core::model::framework::Launch;
+use drover_core::model::ids::TaskId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The units of all instances that have several.

@@ -2,10 +2,10 @@
 //! for launches.
 
 use super::Violation;
-use drover_core::framework::Launch;
-use drover_core::ids::{AgentId, TaskId, VolumeId};
+use drover_core::model::framework::Launch;
+use drover_core::model::ids::{AgentId, TaskId, VolumeId};
+use drover_core::model::volume_change::VolumeChange;
 use drover_core::state::{ClusterState, Command};
-use drover_core::volume_change::VolumeChange;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The owner of a volume, the number of its instance, and its name.

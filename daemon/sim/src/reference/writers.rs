@@ -1,10 +1,10 @@
 //! The invariants about apps that write a directory of their node. They use nothing of drover's own rules.
 
 use super::Violation;
-use drover_core::app::App;
-use drover_core::ids::{AgentId, AppId, TaskId};
+use drover_core::model::app::App;
+use drover_core::model::ids::{AgentId, AppId, TaskId};
+use drover_core::model::task::Workload;
 use drover_core::state::{ClusterState, Command};
-use drover_core::task::Workload;
 use std::collections::BTreeMap;
 
 /// The instances that write, and where their data is.

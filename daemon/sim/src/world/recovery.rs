@@ -5,25 +5,25 @@ use super::{AGENT_TIMEOUT, EPOCH, Event, Stage, World, note};
 use crate::client::{self, BACKOFF_MAX, Client, KILL_GRACE, RETRY_DELAY, RETRY_DELAY_MAX};
 use crate::plan::{Ms, QUOTA_ROLES, Request, VolumeAction};
 use crate::reference::every_node;
-use drover_core::agent::Agent;
-use drover_core::alarms::{self, AlarmDecision};
-use drover_core::app::App;
-use drover_core::data_nodes::{DataNodes, with_data};
-use drover_core::ids::{AppId, Role, RunId, TaskId};
-use drover_core::instance::Instance;
-use drover_core::job::{Run, RunState, Trigger};
+use drover_core::decide::alarms::{self, AlarmDecision};
+use drover_core::decide::data_nodes::{DataNodes, with_data};
+use drover_core::decide::runs::{Wait, wait_of};
+use drover_core::decide::settling::{self, Settling};
+use drover_core::decide::volume_places::VolumePlaces;
 use drover_core::leader::holds::held_for_others;
 use drover_core::leader::{LaunchKey, role_of_app, role_of_jobs};
-use drover_core::resources::{Ports, Scalars};
-use drover_core::rollout::Held;
-use drover_core::runs::{Wait, wait_of};
-use drover_core::settling::{self, Settling};
+use drover_core::model::agent::Agent;
+use drover_core::model::app::App;
+use drover_core::model::ids::{AppId, Role, RunId, TaskId};
+use drover_core::model::instance::Instance;
+use drover_core::model::job::{Run, RunState, Trigger};
+use drover_core::model::resources::{Ports, Scalars};
+use drover_core::model::rollout::Held;
+use drover_core::model::task::{Program, Task, Workload};
+use drover_core::model::time::{Millis, Timestamp};
+use drover_core::model::volume::VolumeOwner;
+use drover_core::node::unit::unit_name;
 use drover_core::state::{ClusterState, RoleRecord};
-use drover_core::task::{Program, Task, Workload};
-use drover_core::time::{Millis, Timestamp};
-use drover_core::unit::unit_name;
-use drover_core::volume::VolumeOwner;
-use drover_core::volume_places::VolumePlaces;
 use std::collections::BTreeSet;
 
 /// Time between two checks of the recovery.
@@ -213,7 +213,8 @@ impl World {
         let index_of = |role: &Role| QUOTA_ROLES.iter().position(|name| *name == role.as_str());
         let roles = self.reference.state.roles.iter().filter(|(_, record)| has_guarantee(record));
         let request = |(role, record): (&Role, &RoleRecord)| {
-            let limit_milli = <std::option::Option<drover_core::quota::Quota> as Clone>::clone(&record.quota)?.limit.cpus_milli;
+            let limit_milli =
+                <std::option::Option<drover_core::model::quota::Quota> as Clone>::clone(&record.quota)?.limit.cpus_milli;
             Some(Request::SetQuota { role: index_of(role)?, guarantee_milli: 0, limit_milli })
         };
         let requests: Vec<Request> = roles.filter_map(request).collect();
@@ -497,7 +498,7 @@ impl World {
 }
 
 fn has_guarantee(record: &RoleRecord) -> bool {
-    <std::option::Option<drover_core::quota::Quota> as Clone>::clone(&record.quota)
+    <std::option::Option<drover_core::model::quota::Quota> as Clone>::clone(&record.quota)
         .is_some_and(|quota| !quota.guarantee.is_zero())
 }
 

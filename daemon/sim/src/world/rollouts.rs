@@ -4,7 +4,7 @@ use super::World;
 use super::recovery::{fits_a_one_off, fits_one_more};
 use crate::client::app_id;
 use crate::plan::{Request, RolloutAction};
-use drover_core::rollout::RolloutPhase;
+use drover_core::model::rollout::RolloutPhase;
 use drover_core::state::{AppRecord, ClusterState};
 
 impl World {

@@ -3,8 +3,8 @@
 //! In a hybrid setup, this hierarchy still has CPU time and pressure. Values that it does not have are `None`.
 
 use super::{ROOT, init_root};
-use drover_core::task::Usage;
-use drover_core::unit::MemoryUse;
+use drover_core::model::task::Usage;
+use drover_core::node::unit::MemoryUse;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};

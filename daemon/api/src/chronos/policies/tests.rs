@@ -1,8 +1,8 @@
 use crate::chronos::{Kind, Version, keep_own_members, read_applied, read_job};
-use drover_core::job::{Job, JobRecord};
-use drover_core::job_policies::Policies;
+use drover_core::model::job::{Job, JobRecord};
+use drover_core::model::job_policies::Policies;
+use drover_core::model::time::Timestamp;
 use drover_core::state::JobEntry;
-use drover_core::time::Timestamp;
 use serde_json::{Value, json};
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);

@@ -2,13 +2,13 @@
 
 use super::{Errors, NOT_SUPPORTED, wire};
 use crate::template::network::as_on_bridge;
-use drover_core::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network, OptionPart, Parameter, PortMapping};
-use drover_core::health::{AddressKind, Endpoint, PortRef};
-use drover_core::image::{ImageSource, TaskImage, check_reference};
-use drover_core::network::ClusterNetwork;
-use drover_core::resources::Ports;
-use drover_core::sandbox;
-use drover_core::unit::check_host_volume;
+use drover_core::model::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network, OptionPart, Parameter, PortMapping};
+use drover_core::model::health::{AddressKind, Endpoint, PortRef};
+use drover_core::model::image::{ImageSource, TaskImage, check_reference};
+use drover_core::model::network::ClusterNetwork;
+use drover_core::model::resources::Ports;
+use drover_core::model::sandbox;
+use drover_core::node::unit::check_host_volume;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 

@@ -1,9 +1,9 @@
 //! Offers in the format that the framework supports.
 
 use super::{resources, wire};
-use drover_core::agent::Agent;
-use drover_core::framework::{Capability, Framework};
 use drover_core::leader::offers::Offer;
+use drover_core::model::agent::Agent;
+use drover_core::model::framework::{Capability, Framework};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 

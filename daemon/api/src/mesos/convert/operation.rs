@@ -1,10 +1,10 @@
 //! The operations of frameworks on reservations and volumes, and their results.
 
 use super::{named_resources, wire};
-use drover_core::framework::ReservationRequest;
-use drover_core::ids::{AgentId, FrameworkTaskId};
 use drover_core::leader::frameworks::LaunchError;
-use drover_core::reservation::ReservationAction;
+use drover_core::model::framework::ReservationRequest;
+use drover_core::model::ids::{AgentId, FrameworkTaskId};
+use drover_core::model::reservation::ReservationAction;
 use wire::{OperationState, OperationType};
 
 /// Reads an operation that launches no tasks.

@@ -3,9 +3,9 @@
 
 use super::{Errors, wire};
 use crate::template::volumes::check_name;
-use drover_core::permissions::overlaps;
-use drover_core::sidecar::{ENTRIES_MAX, Mount};
-use drover_core::unit::check_volume_path;
+use drover_core::model::permissions::overlaps;
+use drover_core::model::sidecar::{ENTRIES_MAX, Mount};
+use drover_core::node::unit::check_volume_path;
 
 /// Removes these volumes from the container of a task, and returns them.
 pub(super) fn take(task: &mut wire::TaskInfo, errors: &mut Errors) -> Vec<Mount> {

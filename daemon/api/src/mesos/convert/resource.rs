@@ -1,11 +1,15 @@
 //! Resources in both formats of Mesos. The older one names a role, and can only show one reservation. The newer one lists the
-//! reservations ([`Capability::ReservationRefinement`](drover_core::framework::Capability::ReservationRefinement)).
+//! reservations ([`Capability::ReservationRefinement`](drover_core::model::framework::Capability::ReservationRefinement)).
 
 use super::{Errors, MEGABYTE, NOT_SUPPORTED, wire};
-use drover_core::agent::Agent;
-use drover_core::ids::Role;
-use drover_core::reservation::{NamedResources, NamedVolume, RESERVATIONS_MAX, ReservationInfo, VOLUMES_MAX, reservations_of};
-use drover_core::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
+use drover_core::model::agent::Agent;
+use drover_core::model::ids::Role;
+use drover_core::model::reservation::{
+    NamedResources, NamedVolume, RESERVATIONS_MAX, ReservationInfo, VOLUMES_MAX, reservations_of,
+};
+use drover_core::model::resources::{
+    CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars,
+};
 use itertools::Itertools;
 use std::sync::Arc;
 

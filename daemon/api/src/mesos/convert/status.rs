@@ -4,12 +4,12 @@ use super::wire;
 use crate::mesos::decode::stored;
 use crate::template::network::CLUSTER_NETWORK;
 use data_encoding::BASE64;
-use drover_core::framework::{Capability, Framework, StatusUpdate, StatusUpdates, TaskContainer};
-use drover_core::health::Verdict;
-use drover_core::ids::{AgentId, FrameworkTaskId, TaskId};
 use drover_core::leader::frameworks::LaunchError;
-use drover_core::task::{Reason, Task, TaskState};
-use drover_core::time::Timestamp;
+use drover_core::model::framework::{Capability, Framework, StatusUpdate, StatusUpdates, TaskContainer};
+use drover_core::model::health::Verdict;
+use drover_core::model::ids::{AgentId, FrameworkTaskId, TaskId};
+use drover_core::model::task::{Reason, Task, TaskState};
+use drover_core::model::time::Timestamp;
 use std::net::IpAddr;
 
 /// Converts a status update of a task. The framework must acknowledge it with its [`update_id`]. `current`: the task, if it still exists.

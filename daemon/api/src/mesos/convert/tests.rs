@@ -2,16 +2,16 @@
 
 use super::*;
 use crate::mesos::json;
-use drover_core::agent::Agent;
-use drover_core::framework::{Framework, StatusUpdate, StatusUpdates, TaskInfo};
-use drover_core::health::{AddressKind, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
-use drover_core::ids::{AgentId, OfferId, TaskId};
 use drover_core::leader::frameworks::LaunchError;
 use drover_core::leader::offers::Offer;
-use drover_core::reservation::{ReservationAction, pool_of};
-use drover_core::resources::Scalars;
-use drover_core::task::{Program, Reason, Task, TaskState};
-use drover_core::time::Timestamp;
+use drover_core::model::agent::Agent;
+use drover_core::model::framework::{Framework, StatusUpdate, StatusUpdates, TaskInfo};
+use drover_core::model::health::{AddressKind, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
+use drover_core::model::ids::{AgentId, OfferId, TaskId};
+use drover_core::model::reservation::{ReservationAction, pool_of};
+use drover_core::model::resources::Scalars;
+use drover_core::model::task::{Program, Reason, Task, TaskState};
+use drover_core::model::time::Timestamp;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -58,7 +58,7 @@ fn custom_resources_are_read_as_they_are_written() {
         { "name": "vlans", "type": "RANGES", "ranges": { "range": [{ "begin": 3, "end": 9 }] }, "role": "*" },
     ]);
     let read = |list: Value| named_resources(&serde_json::from_value::<Vec<wire::Resource>>(list).unwrap());
-    let pools = drover_core::agent::unreserved(read(given.clone()).unwrap().remove(0).scalars, Default::default());
+    let pools = drover_core::model::agent::unreserved(read(given.clone()).unwrap().remove(0).scalars, Default::default());
     let info = json!({ "id": "a", "host": "n", "boot_id": "b", "systemd": 252, "version": "1", "enforces": [], "attributes": {}, "resources": pools });
     let agent =
         serde_json::from_value(json!({ "info": info, "reachability": "up", "generation": 1, "admitted_at": 0 })).unwrap();
@@ -407,7 +407,7 @@ fn executor(fields: Value) -> Value {
 
 #[test]
 fn the_uris_of_a_task_and_of_an_executor_become_downloads() {
-    use drover_core::download::Download;
+    use drover_core::model::download::Download;
     let uri = json!({ "value": " http://a/b", "executable": true, "extract": false, "cache": true, "output_file": "c" });
     let command = json!({ "value": "./c", "uris": [uri, { "value": "/d" }] });
     let first = Download { path: Some("c".into()), is_executable: true, is_cached: true, ..Download::new("http://a/b") };

@@ -109,7 +109,7 @@ pub struct Limitation {
     pub resources: Vec<Resource>,
 }
 
-/// See [`drover_core::task::TaskState`].
+/// See [`drover_core::model::task::TaskState`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 #[repr(i32)]

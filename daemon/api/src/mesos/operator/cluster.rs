@@ -2,8 +2,8 @@
 
 use crate::mesos::messages::{Address, MasterInfo, Nanoseconds};
 use drover_core::leader::offers::Offer;
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::ClusterState;
-use drover_core::time::{Millis, Timestamp};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 

@@ -5,10 +5,10 @@ use crate::mesos::json;
 use crate::mesos::messages::Resource;
 use crate::quota;
 use crate::v2::Decimal;
-use drover_core::ids::Role;
-use drover_core::quota::{Quota, QuotaResource};
-use drover_core::resources::Scalars;
-use drover_core::role_change::{RoleChange, RoleField};
+use drover_core::model::ids::Role;
+use drover_core::model::quota::{Quota, QuotaResource};
+use drover_core::model::resources::Scalars;
+use drover_core::requests::role_change::{RoleChange, RoleField};
 use drover_core::state::{ClusterState, WEIGHT_DEFAULT};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
@@ -265,7 +265,7 @@ pub fn role_field_name(field: RoleField) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::quota::Limit;
+    use drover_core::model::quota::Limit;
     use drover_core::state::RoleRecord;
 
     fn cluster() -> ClusterState {

@@ -3,10 +3,10 @@
 use crate::mesos::convert;
 use crate::mesos::messages::{Resource, Scalar, ValueType};
 use crate::v2::Decimal;
-use drover_core::agent::Agent;
-use drover_core::ids::Role;
-use drover_core::reservation::reservations_of;
-use drover_core::resources::{Allocation, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
+use drover_core::model::agent::Agent;
+use drover_core::model::ids::Role;
+use drover_core::model::reservation::reservations_of;
+use drover_core::model::resources::{Allocation, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
 use itertools::Itertools;
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -3,10 +3,10 @@
 use super::cluster::seconds;
 use super::task::task_id;
 use crate::agent::TaskCounters;
-use drover_core::ids::{AgentId, FrameworkId, TaskId};
-use drover_core::resource_limits::UNLIMITED;
+use drover_core::model::ids::{AgentId, FrameworkId, TaskId};
+use drover_core::model::resource_limits::UNLIMITED;
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -1,14 +1,14 @@
 //! A cluster with one agent, one task of each kind and a registered framework, as tools for Mesos see it.
 
 use super::*;
-use drover_core::agent::unreserved;
-use drover_core::app::{App, Failures, PortDefinition, Program};
-use drover_core::ids::{AgentId, AppId, OfferId, Role, TaskId};
 use drover_core::leader::offers::Offer;
-use drover_core::resources::{Ports, Scalars};
+use drover_core::model::agent::unreserved;
+use drover_core::model::app::{App, Failures, PortDefinition, Program};
+use drover_core::model::ids::{AgentId, AppId, OfferId, Role, TaskId};
+use drover_core::model::resources::{Ports, Scalars};
+use drover_core::model::table::Table;
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{AppRecord, Command};
-use drover_core::table::Table;
-use drover_core::time::{Millis, Timestamp};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;

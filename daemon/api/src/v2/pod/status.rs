@@ -7,10 +7,10 @@ use crate::v2::embed::Embed;
 use crate::v2::event::condition;
 use crate::v2::task::Task as TaskView;
 use crate::v2::{Decimal, Time, checks};
-use drover_core::app::App;
-use drover_core::sidecar::step_id;
+use drover_core::model::app::App;
+use drover_core::model::sidecar::step_id;
+use drover_core::model::task::{Task, TaskState};
 use drover_core::state::{AppRecord, ClusterState};
-use drover_core::task::{Task, TaskState};
 use itertools::Itertools;
 use serde_json::{Value, json};
 
@@ -51,7 +51,7 @@ pub fn killed_instance(app: &App, task: &Task) -> Value {
         "agentInfo": { "host": task.reachable_address(), "agentId": task.agent, "attributes": [] },
         "state": { "condition": condition(task.visible_state()), "since": since(task), "goal": "Running" },
         "runSpecVersion": Time(task.app_version().unwrap_or(app.version)),
-        "unreachableStrategy": drover_core::json::to_value(&AppView::definition(app, &Embed::default()))["unreachableStrategy"],
+        "unreachableStrategy": drover_core::model::json::to_value(&AppView::definition(app, &Embed::default()))["unreachableStrategy"],
     })
 }
 
@@ -59,7 +59,7 @@ fn instance(state: &ClusterState, record: &AppRecord, task: &Task) -> Value {
     let version = task.app_version().unwrap_or(record.app.version);
     // The history drops a version that was only scaled first. The next one has the same containers.
     let app = record.versions.range(version..).next().map_or(&record.app, |(_, app)| app);
-    let of_task = drover_core::json::to_value(&TaskView::of(state, task));
+    let of_task = drover_core::model::json::to_value(&TaskView::of(state, task));
     let resources = task.allocation.total();
     let addresses: Value = of_task["ipAddresses"].as_array().into_iter().flatten().map(|it| it["ipAddress"].clone()).collect();
     let mut network = json!({ "addresses": addresses });

@@ -3,7 +3,7 @@
 use crate::secret::Secret;
 use crate::v2::app::App as AppView;
 use crate::v2::embed::Embed;
-use drover_core::app::App;
+use drover_core::model::app::App;
 use serde_json::{Value, json};
 
 /// The pod that an app was defined as, if it was.
@@ -18,7 +18,7 @@ pub fn view(app: &App) -> Option<Value> {
             }
         }
     }
-    let of_app = drover_core::json::to_value(&AppView::definition(app, &Embed::default()));
+    let of_app = drover_core::model::json::to_value(&AppView::definition(app, &Embed::default()));
     let copy = |names: &[&str], to: &mut Value| {
         names.iter().filter_map(|name| Some((name, of_app.get(name)?))).for_each(|(name, value)| to[name] = value.clone());
     };

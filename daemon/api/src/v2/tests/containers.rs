@@ -1,7 +1,7 @@
 //! Networks, port mappings, volumes and parameters.
 
 use super::{App, Mode, Value, json, out, read, validation_errors};
-use drover_core::services::ServiceDefinition;
+use drover_core::decide::services::ServiceDefinition;
 
 /// An app with an image. `members` are added to it: each key is a path, such as `container/docker/network`.
 pub(super) fn document(members: &Value) -> Value {

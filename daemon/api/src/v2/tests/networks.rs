@@ -4,10 +4,10 @@ use super::containers::paths;
 use super::{App, Mode, Value, json, out, read};
 use crate::chronos::{self, Kind, Version};
 use crate::v2::definition::{AppUpdate, read_applied_for};
-use drover_core::job::Job;
+use drover_core::model::job::Job;
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterVersion;
 use drover_core::state::JobEntry;
-use drover_core::time::Timestamp;
 
 fn with(mut document: Value, members: &Value) -> Value {
     document.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
@@ -103,7 +103,7 @@ fn routes_lead_to_apps_in_each_network() {
     ] {
         let app = app(&members, None);
         network(&app);
-        assert_eq!(drover_core::services::ServiceDefinition::of(&app).routes.len(), 2, "{members}");
+        assert_eq!(drover_core::decide::services::ServiceDefinition::of(&app).routes.len(), 2, "{members}");
     }
 }
 

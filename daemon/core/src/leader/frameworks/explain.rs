@@ -2,14 +2,14 @@
 //! queue. The reasons are found when somebody asks for them, outside the leader loop, because this examines every agent.
 
 use super::offering::{OFFERED_MIN, is_too_small, limit_unreserved, unusable_ports};
-use crate::framework::{Capability, Framework};
-use crate::ids::{AgentId, FrameworkId, Role};
 use crate::leader::capacities::AgentCapacity;
 use crate::leader::offers::{Filters, Offer};
 use crate::leader::{LaunchQueue, Scheduler};
-use crate::quota::Limit;
-use crate::resources::Ports;
-use crate::table::Table;
+use crate::model::framework::{Capability, Framework};
+use crate::model::ids::{AgentId, FrameworkId, Role};
+use crate::model::quota::Limit;
+use crate::model::resources::Ports;
+use crate::model::table::Table;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

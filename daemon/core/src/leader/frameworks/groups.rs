@@ -2,11 +2,11 @@
 
 use super::operations::Accepted;
 use super::{LaunchError, Launches, plan_launches};
-use crate::framework::{CustomGroup, GroupInfo, Launch};
-use crate::json::json_bytes;
 use crate::leader::Scheduler;
+use crate::model::framework::{CustomGroup, GroupInfo, Launch};
+use crate::model::json::json_bytes;
+use crate::model::task::{ExecutorPart, GroupMember, TaskGroup};
 use crate::state::{ClusterState, Command};
-use crate::task::{ExecutorPart, GroupMember, TaskGroup};
 use std::sync::Arc;
 
 impl Scheduler {

@@ -1,9 +1,9 @@
 //! The calls of registered frameworks, and what the leader sends to them.
 
-use crate::framework::{Operation, StatusUpdates};
-use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
 use crate::leader::offers::Offer;
-use crate::time::Millis;
+use crate::model::framework::{Operation, StatusUpdates};
+use crate::model::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
+use crate::model::time::Millis;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -12,20 +12,20 @@
 
 use super::rounds::{Rescinds, Rounds};
 use super::{FrameworkEvent, Frameworks, workload_of};
-use crate::agent::Agent;
-use crate::allocator::{Share, dominant_share};
-use crate::framework::Capability;
-use crate::ids::{AgentId, FrameworkId, OfferId, Role};
+use crate::decide::allocator::{Share, dominant_share};
+use crate::decide::released_ports::ReleasedPorts;
 use crate::leader::changes::WorkloadId;
 use crate::leader::launch::scalars_of;
 use crate::leader::offers::Offer;
 use crate::leader::queue::QueuePosition;
 use crate::leader::{LAUNCHES_MAX, Scheduler};
-use crate::quota::{Limit, unreserved_part};
-use crate::released_ports::ReleasedPorts;
-use crate::resources::{CustomResources, Pool, Pools, Ports, Scalars};
+use crate::model::agent::Agent;
+use crate::model::framework::Capability;
+use crate::model::ids::{AgentId, FrameworkId, OfferId, Role};
+use crate::model::quota::{Limit, unreserved_part};
+use crate::model::resources::{CustomResources, Pool, Pools, Ports, Scalars};
+use crate::model::time::Now;
 use crate::state::{ClusterState, weight_milli};
-use crate::time::Now;
 use itertools::Itertools;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

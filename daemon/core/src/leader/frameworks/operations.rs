@@ -1,14 +1,14 @@
 //! The operations of a framework on the resources of accepted offers. They run in their order: each can use what the earlier
 //! ones have reserved or created, before the state contains it.
 
-use crate::agent::Agent;
-use crate::framework::{FrameworkInfo, ReservationRequest, TaskInfo};
-use crate::ids::{AgentId, FrameworkId, Role};
 use crate::leader::offers::Offer;
-use crate::reservation::{NamedResources, NamedVolume, ReservationAction, ReservationChange, Transfer, pool_of};
-use crate::resources::{Allocation, Pool, Pools, Scalars};
-use crate::task::VolumeMount;
-use crate::time::Timestamp;
+use crate::model::agent::Agent;
+use crate::model::framework::{FrameworkInfo, ReservationRequest, TaskInfo};
+use crate::model::ids::{AgentId, FrameworkId, Role};
+use crate::model::reservation::{NamedResources, NamedVolume, ReservationAction, ReservationChange, Transfer, pool_of};
+use crate::model::resources::{Allocation, Pool, Pools, Scalars};
+use crate::model::task::VolumeMount;
+use crate::model::time::Timestamp;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;

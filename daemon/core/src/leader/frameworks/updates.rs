@@ -2,11 +2,11 @@
 //! task until it is acknowledged, and then sends the next one.
 
 use super::messages::FrameworkEvent;
-use crate::framework::StatusUpdates;
-use crate::ids::TaskId;
 use crate::leader::timers::Timers;
+use crate::model::framework::StatusUpdates;
+use crate::model::ids::TaskId;
+use crate::model::table::Table;
 use crate::state::ClusterState;
-use crate::table::Table;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

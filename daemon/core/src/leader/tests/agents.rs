@@ -172,7 +172,7 @@ fn an_agent_cannot_ask_for_more_absence_than_there_is() {
     let sim = Sim::new(&["a"]);
     let mut session = Session::new(AgentId::new("a"), Millis(1000), sim.clock());
     let answer = session.handle(SessionInput::Goodbye(Some(Millis(u64::MAX))), &sim.state, sim.clock());
-    let absence = Some(crate::agent::ABSENCE_MAX);
+    let absence = Some(crate::model::agent::ABSENCE_MAX);
     let command = Command::MarkAgentAbsent { agent: AgentId::new("a"), absence, at: sim.now };
     assert_eq!(answer, Ok(SessionEffect::Propose(vec![command])));
     // Masters of the release before know no absence: it falls silent, and is told so.
@@ -193,7 +193,7 @@ fn tasks_move_with_the_address_of_their_agent() {
     info.address = Some(address_of("a2"));
     let told = sim.apply(Command::AdmitAgent { info: Box::new(info.clone()), at: sim.now }).events;
     assert_eq!(address(&sim), address_of("a2").to_string());
-    let is_about_task = |event: &crate::event::Event| matches!(event.kind, EventKind::TaskChanged(_));
+    let is_about_task = |event: &crate::model::event::Event| matches!(event.kind, EventKind::TaskChanged(_));
     assert_eq!(told.iter().filter(|event| is_about_task(event)).count(), 1);
     let told = sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).events;
     assert!(!told.iter().any(is_about_task), "nothing is new");

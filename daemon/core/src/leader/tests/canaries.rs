@@ -1,9 +1,9 @@
 //! Rollouts with canaries, deadlines, pauses and rollbacks. The leader is lost every 20 seconds.
 
 use super::*;
-use crate::rollout::{RolloutPolicy, RolloutStep};
-use crate::rollout_steps;
-use crate::task::Task;
+use crate::decide::rollout_steps;
+use crate::model::rollout::{RolloutPolicy, RolloutStep};
+use crate::model::task::Task;
 
 const DEADLINE: RolloutPolicy = RolloutPolicy { deadline: Some(Millis(30_000)), canary: 0, promote: None, rollback: false };
 const CANARY: RolloutPolicy = RolloutPolicy { canary: 1, ..DEADLINE };

@@ -1,16 +1,16 @@
 //! When certificates are ordered. The tests play the authority and the edges.
 
 use super::*;
-use crate::certificate::{
+use crate::decide::services::EdgeReport;
+use crate::leader::certificate_orders::{HostIndex, Planner, WORK_MAX, Wait, Work, advised_at};
+use crate::model::certificate::{
     AcmeAccount, AcmeOrder, AcmeSettings, CertificateChange, CertificateReport, Failure, FailureKind, HostRecord, Issued,
     LETS_ENCRYPT, Setback, Validity, refusal,
 };
-use crate::certificate_orders::{HostIndex, Planner, WORK_MAX, Wait, Work, advised_at};
-use crate::ids::SecretKeyId;
-use crate::notice::Cause;
-use crate::route::Route;
-use crate::secret::SealedValue;
-use crate::services::EdgeReport;
+use crate::model::ids::SecretKeyId;
+use crate::model::notice::Cause;
+use crate::model::route::Route;
+use crate::model::secret::SealedValue;
 use crate::state::Rejection;
 
 const HOST: &str = "shop.test";

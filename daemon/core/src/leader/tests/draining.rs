@@ -1,10 +1,10 @@
 //! What becomes of the tasks of a draining agent.
 
 use super::*;
-use crate::agent::{Cordon, Drain};
-use crate::ids::JobName;
-use crate::job_change;
-use crate::quota::Quota;
+use crate::model::agent::{Cordon, Drain};
+use crate::model::ids::JobName;
+use crate::model::quota::Quota;
+use crate::requests::job_change;
 use crate::state::Rejection;
 
 const MINUTE: Millis = Millis::from_secs(60);
@@ -294,7 +294,7 @@ fn without_time_everything_is_killed_immediately() {
     let status = TaskStatus { reason: Reason::KillRequested, ..sim.status(&task.id, task.seq + 1, TaskState::Killed) };
     let command = Command::RecordStatus { agent: task.agent.clone(), status: Box::new(status), at: sim.now };
     let events = sim.apply(command).events;
-    let is_reported = |event: &crate::event::Event| match &event.kind {
+    let is_reported = |event: &crate::model::event::Event| match &event.kind {
         EventKind::TaskChanged(task) => task.reason == Reason::AgentDraining,
         _ => false,
     };

@@ -1,9 +1,9 @@
 //! Runs that a leader of 0.1.0 has recorded before their slot.
 
 use super::*;
-use crate::ids::JobName;
-use crate::job::{LEAD_MAX, RunState};
-use crate::job_change::{DefinitionRules, plan_put};
+use crate::model::ids::JobName;
+use crate::model::job::{LEAD_MAX, RunState};
+use crate::requests::job_change::{DefinitionRules, plan_put};
 
 const DUE: Timestamp = Timestamp(1_003_000);
 

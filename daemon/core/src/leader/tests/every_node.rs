@@ -1,9 +1,9 @@
 //! Apps with `everyNode`.
 
 use super::*;
-use crate::agent::Cordon;
-use crate::every_node::left_out;
-use crate::health::Verdict;
+use crate::decide::every_node::left_out;
+use crate::model::agent::Cordon;
+use crate::model::health::Verdict;
 use crate::state::Rejection;
 use proptest::prelude::*;
 
@@ -122,8 +122,11 @@ fn the_state_rejects_a_second_instance_on_a_node() {
     let is_launch = |command: &Command| matches!(command, Command::LaunchTask { .. });
     let Some(Command::LaunchTask { launch, at }) = decision.commands.into_iter().find(is_launch) else { panic!("no launch") };
     for (task, agent, is_applied) in [("exporter.1", "b1", false), ("exporter.2", "a1", true), ("exporter.3", "a1", false)] {
-        let launch =
-            Box::new(crate::framework::Launch { task: TaskId::new(task), agent: AgentId::new(agent), ..*launch.clone() });
+        let launch = Box::new(crate::model::framework::Launch {
+            task: TaskId::new(task),
+            agent: AgentId::new(agent),
+            ..*launch.clone()
+        });
         let expected = if is_applied { Ok(()) } else { Err(Rejection::Stale("app /exporter".into())) };
         assert_eq!(sim.apply(Command::LaunchTask { launch, at }).result, expected, "{task}");
     }

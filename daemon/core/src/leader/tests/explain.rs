@@ -2,10 +2,10 @@
 
 use super::frameworks::{Cluster, agent, info, task};
 use super::*;
-use crate::agent::Cordon;
 use crate::leader::frameworks::{FrameworkCall, NoOfferReason};
 use crate::leader::offers::Offer;
-use crate::quota::{Limit, Quota};
+use crate::model::agent::Cordon;
+use crate::model::quota::{Limit, Quota};
 
 /// The agents that are not offered to a framework, by their reason.
 fn reasons(cluster: &Cluster, framework: &str) -> Vec<(NoOfferReason, String)> {

@@ -2,13 +2,13 @@
 //! The frameworks use everything that they are offered.
 
 use super::frameworks::{Cluster, agent, info, task};
-use crate::ids::{AgentId, FrameworkId, Role};
 use crate::leader::offers::Offer;
-use crate::quota::{Limit, Quota, unreserved_part};
-use crate::resources::{Pool, Scalars};
-use crate::role_change::quota as quota_of;
+use crate::model::ids::{AgentId, FrameworkId, Role};
+use crate::model::quota::{Limit, Quota, unreserved_part};
+use crate::model::resources::{Pool, Scalars};
+use crate::model::time::{Millis, Timestamp};
+use crate::requests::role_change::quota as quota_of;
 use crate::state::{ClusterState, Command};
-use crate::time::{Millis, Timestamp};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

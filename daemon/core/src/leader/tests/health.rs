@@ -1,7 +1,7 @@
 //! What becomes of instances whose checks fail, and of deployments that wait for checks.
 
 use super::*;
-use crate::health::{
+use crate::model::health::{
     AddressKind, CheckResult, Endpoint, Health, HealthCheck, HttpRequest, PortRef, Probe, ReadinessCheck, Response, Verdict,
 };
 use crate::state::Rejection;
@@ -176,7 +176,10 @@ fn one_failed_check_holds_up_no_deployment() {
     sim.check(|task| if Some(&task.id) == flaky.as_ref() { Verdict::Failing } else { Verdict::Healthy });
     sim.settle();
     assert!(sim.state.deployments.is_empty());
-    assert!(!crate::scaling::is_fully_up(&sim.state, &AppId::parse("/web").unwrap(), sim.now), "people are told all the same");
+    assert!(
+        !crate::decide::scaling::is_fully_up(&sim.state, &AppId::parse("/web").unwrap(), sim.now),
+        "people are told all the same"
+    );
 }
 
 #[test]
@@ -314,7 +317,7 @@ fn a_cluster_of_an_older_version_gets_no_checks_in_its_log() {
         ownership: None,
         notifies_rollback: false,
     };
-    let deployment = crate::deployment::Deployment {
+    let deployment = crate::model::deployment::Deployment {
         id: DeploymentId::new("d"),
         version: sim.now,
         started_at: sim.now,

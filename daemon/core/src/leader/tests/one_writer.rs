@@ -1,8 +1,8 @@
 //! Apps that write a path of their node, and what a task holds until it has terminated.
 
 use super::*;
+use crate::model::written_paths::SHARED_LABEL;
 use crate::state::Rejection;
-use crate::written_paths::SHARED_LABEL;
 
 fn writer(app: &mut App) {
     app.instances = 1;
@@ -283,6 +283,6 @@ fn scaling_a_writer_up_is_warned_of() {
         let (edits, deployment) = ([(app.id.clone(), Edit::Put(Box::new(app)))].into(), DeploymentId::new("scale"));
         let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now: sim.now };
         let command = change::plan(&sim.state, request).unwrap().command();
-        assert_eq!(crate::data_nodes::warn_if_unprotected(&sim.state, &[command]).is_some(), is_warned);
+        assert_eq!(crate::decide::data_nodes::warn_if_unprotected(&sim.state, &[command]).is_some(), is_warned);
     }
 }

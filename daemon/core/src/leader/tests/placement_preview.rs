@@ -1,12 +1,12 @@
 //! Tests for the preview of placements.
 
 use super::*;
-use crate::agent::{Cordon, Drain};
 use crate::leader::drains::for_drain;
 use crate::leader::placement_preview::{for_app, for_job};
-use crate::quota::{Limit, Quota};
+use crate::model::agent::{Cordon, Drain};
+use crate::model::quota::{Limit, Quota};
 
-fn fitting(reasons: Vec<(&crate::agent::Agent, Vec<NoMatchReason>)>) -> Vec<String> {
+fn fitting(reasons: Vec<(&crate::model::agent::Agent, Vec<NoMatchReason>)>) -> Vec<String> {
     reasons.into_iter().filter(|(_, against)| against.is_empty()).map(|(agent, _)| agent.info.host.clone()).collect()
 }
 

@@ -1,10 +1,10 @@
 //! The policies of jobs that depend on placement: pools, `everyNode`, and deadlines in the queue.
 
 use super::*;
-use crate::ids::JobName;
-use crate::job::Run;
-use crate::job_policies::{NODE_WAIT_MAX, Overlap, Policies};
-use crate::runs::{Wait, wait_of};
+use crate::decide::runs::{Wait, wait_of};
+use crate::model::ids::JobName;
+use crate::model::job::Run;
+use crate::model::job_policies::{NODE_WAIT_MAX, Overlap, Policies};
 
 fn name(text: &str) -> JobName {
     JobName::parse(text).unwrap()
@@ -100,7 +100,7 @@ fn a_pool_admits_the_longest_waiting_run_that_fits() {
         sim.define(after(job, &[], pools(&[("db", 2)])));
     }
     let mut foreign = after("foreign", &[], pools(&[("db", 1)]));
-    foreign.options.group = Some(crate::ids::GroupId::parse("/shop").unwrap());
+    foreign.options.group = Some(crate::model::ids::GroupId::parse("/shop").unwrap());
     sim.define(foreign);
     ["huge", "d", "c", "b", "a", "foreign"].into_iter().for_each(|job| sim.request_run(job));
     sim.settle();

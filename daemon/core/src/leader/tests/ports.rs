@@ -2,7 +2,7 @@
 //! longest.
 
 use super::*;
-use crate::services::EdgeReport;
+use crate::decide::services::EdgeReport;
 use proptest::prelude::*;
 
 const EDGE: &str = "e1";
@@ -231,7 +231,7 @@ fn play(offered: u16, steps: Vec<(usize, u32)>) -> Result<(), TestCaseError> {
         }
         model.update(&mut sim);
         sim.step();
-        let launched = |event: &crate::event::Event| match &event.kind {
+        let launched = |event: &crate::model::event::Event| match &event.kind {
             EventKind::TaskChanged(task) if task.state == TaskState::Staging && task.kill.is_none() => Some(task.clone()),
             _ => None,
         };

@@ -1,8 +1,8 @@
 //! What is said of each place of an app while its instances change.
 
 use super::*;
-use crate::instance::Instance;
-use crate::scaling::progress::{InstanceReplacement, WaitsFor, replacements};
+use crate::decide::scaling::progress::{InstanceReplacement, WaitsFor, replacements};
+use crate::model::instance::Instance;
 
 impl Sim {
     /// `old>new:what it waits for`, a word for each place.

@@ -3,7 +3,7 @@
 use super::frameworks::{Cluster, info};
 use super::*;
 use crate::leader::offers::Offer;
-use crate::quota::{Limit, Quota};
+use crate::model::quota::{Limit, Quota};
 use proptest::prelude::*;
 
 const GIB: u64 = 1 << 30;

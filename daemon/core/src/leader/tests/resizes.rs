@@ -2,11 +2,11 @@
 
 use super::*;
 
-use crate::assignment::TaskAssignment;
 use crate::leader::resizes::preview;
-use crate::quota::{Limit, Quota};
+use crate::model::assignment::TaskAssignment;
+use crate::model::quota::{Limit, Quota};
+use crate::model::task::Restarts;
 use crate::state::Rejection;
-use crate::task::Restarts;
 
 const MIB: u64 = 1 << 20;
 

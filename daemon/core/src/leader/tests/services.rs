@@ -1,10 +1,10 @@
 //! What clients see of the cluster, whatever happens in it.
 
 use super::*;
-use crate::certificate::{CertificateChange, HostRecord};
-use crate::network::{ClusterNetwork, NetworkSettings, NodeNetwork, Scope};
-use crate::services::{ChangedObjects, InstanceState, ServiceChange, Services, Tracker};
-use crate::services::{EdgeReport, Target};
+use crate::decide::services::{ChangedObjects, InstanceState, ServiceChange, Services, Tracker};
+use crate::decide::services::{EdgeReport, Target};
+use crate::model::certificate::{CertificateChange, HostRecord};
+use crate::model::network::{ClusterNetwork, NetworkSettings, NodeNetwork, Scope};
 use proptest::prelude::*;
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ fn an_instance_leaves_before_it_ends_and_a_new_one_comes_before() {
     }
     let mut edge = Edge::new(&sim);
     assert!(ready(&edge.copy).is_empty(), "it has only begun");
-    assert_eq!(edge.tracker.next_at(), Some(sim.now + crate::settling::FIRST));
+    assert_eq!(edge.tracker.next_at(), Some(sim.now + crate::decide::settling::FIRST));
     sim.pass(1000);
     edge.update(&mut sim);
     let old = ready(&edge.copy);
@@ -388,7 +388,7 @@ fn only_edges_get_the_names_that_need_a_certificate() {
 #[test]
 fn an_instance_on_the_cluster_network_has_its_own_ports_and_its_published_ones() {
     let mut sim = sim_with_network(&["a1"]);
-    let mapping = crate::container::PortMapping { host_port: 0, container_port: 80, protocol: "tcp".into() };
+    let mapping = crate::model::container::PortMapping { host_port: 0, container_port: 80, protocol: "tcp".into() };
     let network = ClusterNetwork { mappings: vec![mapping], ..ClusterNetwork::default() };
     sim.put(|app| (app.instances, app.ports, app.options.network) = (1, named_ports("http"), Some(network)));
     sim.settle();
@@ -514,7 +514,7 @@ proptest! {
             prop_assert_eq!(wanted.len(), instances.len());
             for task in wanted {
                 let instance = instances[&task.id];
-                let has_settled = sim.now.since(task.running_since.unwrap()) >= crate::settling::FIRST;
+                let has_settled = sim.now.since(task.running_since.unwrap()) >= crate::decide::settling::FIRST;
                 let is_ready = task.kill.is_none() && task.state == TaskState::Running && has_settled;
                 prop_assert_eq!(Some(instance.address), sim.state.agents[&task.agent].info.address);
                 prop_assert_eq!(&instance.ports, &task.allocation.ports);

@@ -1,13 +1,13 @@
 //! Upgrades of nodes, with the real scheduler and a model of machines and masters.
 
 use super::*;
-use crate::agent::Cordon;
 use crate::leader::upgrades::{self, Observations, Voter};
-use crate::node_upgrade::{
+use crate::model::agent::Cordon;
+use crate::model::node_upgrade::{
     BootState, RUNS_COMMAND, Reboot, SWITCHES_CLOSURE, Upgrade, UpgradeChange, UpgradeOrder, UpgradeReport, UpgradeSettings,
     UpgradeStep,
 };
-use crate::volume::VolumeRequest;
+use crate::model::volume::VolumeRequest;
 use proptest::prelude::*;
 
 const SETTINGS: UpgradeSettings =

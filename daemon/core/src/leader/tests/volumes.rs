@@ -1,11 +1,11 @@
 //! Apps and jobs with volumes: where their tasks run, what they wait for, and which launches `apply` rejects.
 
 use super::*;
-use crate::framework::Launch;
-use crate::ids::{GroupId, JobName, VolumeId};
+use crate::model::framework::Launch;
+use crate::model::ids::{GroupId, JobName, VolumeId};
+use crate::model::task::TaskSpec;
+use crate::model::volume::{BoundVolume, INSTANCE_VARIABLE, VolumeRequest};
 use crate::state::{Rejection, VolumeWait};
-use crate::task::TaskSpec;
-use crate::volume::{BoundVolume, INSTANCE_VARIABLE, VolumeRequest};
 
 type Operation = fn(&mut Sim);
 
@@ -57,8 +57,13 @@ impl Sim {
     fn run_job(&mut self, name: &str, group: Option<&str>, volume: VolumeRequest, runs: usize) {
         let mut job = Job { concurrent: true, ..job(name, "R/2100-01-01T00:00:00Z/P1D", self.now) };
         (job.options.group, job.options.volumes) = (group.map(|group| GroupId::parse(group).unwrap()), vec![volume]);
-        let put =
-            crate::job_change::plan_put(&self.state, job, crate::job_change::DefinitionRules::chronos(9), self.now).unwrap();
+        let put = crate::requests::job_change::plan_put(
+            &self.state,
+            job,
+            crate::requests::job_change::DefinitionRules::chronos(9),
+            self.now,
+        )
+        .unwrap();
         self.apply(put).result.unwrap();
         for _ in 0..runs {
             let run = runs::manual_run(&self.state, &JobName::parse(name).unwrap(), Vec::new(), self.now).unwrap();
@@ -362,7 +367,7 @@ fn apply_rejects_a_launch_that_does_not_have_the_volumes_of_its_instance() {
 
 #[test]
 fn an_instance_is_replaced_when_the_last_quota_is_removed() {
-    use crate::quota::{Limit, Quota};
+    use crate::model::quota::{Limit, Quota};
     let mut sim = Sim::new(&["b1"]);
     let set = |sim: &mut Sim, quota| {
         assert_eq!(sim.apply(Command::SetQuotas { quotas: [(Role::new("db"), quota)].into(), at: sim.now }).result, Ok(()));

@@ -1,12 +1,12 @@
 //! An agent with a running executor `e.1`.
 
 use super::*;
-use crate::assignment::{Assignment, TaskAssignment};
-use crate::ids::{AgentId, FrameworkId, Role};
+use crate::model::assignment::{Assignment, TaskAssignment};
+use crate::model::ids::{AgentId, FrameworkId, Role};
+use crate::model::task::{ExecutorPart, GroupMember, Program, TaskSpec};
+use crate::model::time::{Millis, Timestamp};
+use crate::node::unit::{NodeFacts, Record};
 use crate::node::{AgentState, Completion, Effect, Input};
-use crate::task::{ExecutorPart, GroupMember, Program, TaskSpec};
-use crate::time::{Millis, Timestamp};
-use crate::unit::{NodeFacts, Record};
 use std::convert::Infallible;
 
 const SECOND: u64 = 1000;

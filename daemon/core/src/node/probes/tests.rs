@@ -1,9 +1,9 @@
 use super::*;
-use crate::health::{AddressKind, Endpoint, HealthCheck, PortRef, Verdict};
-use crate::ids::AppId;
-use crate::task::{Program, Reason, TaskSpec, TaskStatus, Workload};
-use crate::time::Timestamp;
-use crate::unit::Phase;
+use crate::model::health::{AddressKind, Endpoint, HealthCheck, PortRef, Verdict};
+use crate::model::ids::AppId;
+use crate::model::task::{Program, Reason, TaskSpec, TaskStatus, Workload};
+use crate::model::time::Timestamp;
+use crate::node::unit::Phase;
 
 fn at(millis: u64) -> Now {
     Now { time: Timestamp(1_000_000) + Millis(millis), monotonic: Duration::from_millis(millis) }
@@ -29,7 +29,7 @@ fn ledger_of(app: &str, tasks: usize, check: &HealthCheck) -> Ledger {
     let task = |n: usize| {
         let id = TaskId::of_app(&app, &n.to_string());
         let spec = TaskSpec {
-            resources: crate::resources::Scalars::default(),
+            resources: crate::model::resources::Scalars::default(),
             kill_grace: Millis(3000),
             checks: Checks { health: vec![check.clone()], readiness: None }.into(),
             ..TaskSpec::new(Workload::App { app: app.clone(), version: Timestamp(0) }, Program::Shell("web".into()))

@@ -4,10 +4,10 @@ use super::super::fetches::FetchOutcome;
 use super::super::input::CallError;
 use super::super::units::OBSERVED_PER_LIST;
 use super::*;
-use crate::health::{CheckResult, Verdict};
-use crate::task::{Program, TaskSpec, TaskState, VolumeMount, Workload};
-use crate::unit::contents_tests;
-use crate::unit::{ActiveState, FetchPlan, ListedUnit, UnitPatch, unit_name};
+use crate::model::health::{CheckResult, Verdict};
+use crate::model::task::{Program, TaskSpec, TaskState, VolumeMount, Workload};
+use crate::node::unit::contents_tests;
+use crate::node::unit::{ActiveState, FetchPlan, ListedUnit, UnitPatch, unit_name};
 use std::convert::Infallible;
 
 mod restarts;
@@ -19,10 +19,10 @@ fn at(millis: u64) -> Now {
 
 fn spec() -> TaskSpec {
     TaskSpec {
-        resources: crate::resources::Scalars::default(),
+        resources: crate::model::resources::Scalars::default(),
         kill_grace: Millis(3000),
         ..TaskSpec::new(
-            Workload::App { app: crate::ids::AppId::parse("/web").unwrap(), version: Timestamp(1) },
+            Workload::App { app: crate::model::ids::AppId::parse("/web").unwrap(), version: Timestamp(1) },
             Program::Shell("true".into()),
         )
     }
@@ -546,7 +546,7 @@ fn with_store(tasks: &[(&str, &str)]) -> AgentState {
 
 fn assign_with_paths(agent: &mut AgentState, generation: u64, tasks: &[(&str, &str)]) {
     let wanted = |(id, paths): &(&str, &str)| {
-        let paths: Vec<String> = paths.chars().map(|hash| crate::store_paths::tests::path(hash, "x")).collect();
+        let paths: Vec<String> = paths.chars().map(|hash| crate::model::store_paths::tests::path(hash, "x")).collect();
         let spec = TaskSpec { program: Program::Shell(paths.join(" ")), ..spec() };
         TaskAssignment { id: TaskId::new(*id), spec: spec.into(), kill: None, committed_seq: 0, backoff: None, ports: vec![] }
     };
@@ -738,7 +738,8 @@ fn a_pull_with_a_secret_follows_the_contents_and_serves_no_task_without_it() {
 #[test]
 fn the_archive_of_an_image_is_fetched_first_and_kept() {
     let mut spec = contents_tests::in_image(contents_tests::spec(&[], &[]));
-    let (archive, inside) = (crate::store_paths::tests::path('a', "web.tar.gz"), crate::store_paths::tests::path('b', "web"));
+    let (archive, inside) =
+        (crate::model::store_paths::tests::path('a', "web.tar.gz"), crate::model::store_paths::tests::path('b', "web"));
     let image = spec.image.as_mut().unwrap();
     (image.source.reference, image.arguments) = (archive.clone(), vec![inside]);
     let source = image.source.clone();
@@ -758,7 +759,7 @@ fn the_archive_of_an_image_is_fetched_first_and_kept() {
 #[test]
 fn downloads_come_last_need_the_grants_of_their_task_and_stop_with_it() {
     let mut spec = contents_tests::spec(&[], &[]);
-    spec.options.downloads = vec![crate::download::Download::new("http://me:s3cret@files/s3cret")];
+    spec.options.downloads = vec![crate::model::download::Download::new("http://me:s3cret@files/s3cret")];
     let (image, not_granted) = (contents_tests::in_image(spec.clone()), TaskSpec { user: Some("www".into()), ..spec.clone() });
     let source = image.image.as_ref().unwrap().source.clone();
     let mut agent = with_contents(vec![("a", image), ("b", spec.clone()), ("c", spec.clone()), ("d", not_granted)]);
@@ -781,7 +782,8 @@ fn downloads_come_last_need_the_grants_of_their_task_and_stop_with_it() {
 #[test]
 fn a_start_waits_for_the_cluster_network_and_reports_that() {
     let mut spec = contents_tests::spec(&[], &[]);
-    spec.options.network = Some(crate::network::ClusterNetwork { address: Some([10, 208, 0, 3].into()), ..Default::default() });
+    spec.options.network =
+        Some(crate::model::network::ClusterNetwork { address: Some([10, 208, 0, 3].into()), ..Default::default() });
     let mut agent = with_contents(vec![("a", spec.clone()), ("b", spec)]);
     assert_eq!(after(&mut agent, Input::Tick, 0), ["network for a", "network for b"]);
     let joined = |task: &str, outcome| Input::Completed(Completion::NetworkJoined { task: TaskId::new(task), outcome });
@@ -800,8 +802,8 @@ fn a_start_waits_for_the_cluster_network_and_reports_that() {
 fn the_terminal_status_of_a_run_waits_for_its_usage_and_its_slice_goes_with_it() {
     let facts = NodeFacts { enforces: ["memory".to_owned()].into(), ..NodeFacts::example() };
     let mut agent = AgentState::new(Ledger::default(), facts, "boot".into(), None, at(0));
-    let (id, job) = (TaskId::new("a"), crate::ids::JobName::parse("backup").unwrap());
-    let spec = TaskSpec { workload: Workload::Run { run: crate::ids::RunId::of(&job, 1), job, attempt: 0 }, ..spec() };
+    let (id, job) = (TaskId::new("a"), crate::model::ids::JobName::parse("backup").unwrap());
+    let spec = TaskSpec { workload: Workload::Run { run: crate::model::ids::RunId::of(&job, 1), job, attempt: 0 }, ..spec() };
     let task = TaskAssignment { id: id.clone(), spec: spec.into(), kill: None, committed_seq: 0, backoff: None, ports: vec![] };
     let step = |agent: &mut AgentState, input: Input| {
         agent.handle(input, at(0)).unwrap();
@@ -815,7 +817,7 @@ fn the_terminal_status_of_a_run_waits_for_its_usage_and_its_slice_goes_with_it()
     let effects = step(&mut agent, Input::Completed(Completion::Connected { manager_started_at: 1, units: vec![exited] }));
     assert_eq!(effects, [Effect::ReadUsage { task: id.clone(), unit: unit_name(&id) }]);
     assert_eq!(status(&agent).state, TaskState::Running);
-    let usage = crate::task::Usage { memory_peak_bytes: Some(7), ..Default::default() };
+    let usage = crate::model::task::Usage { memory_peak_bytes: Some(7), ..Default::default() };
     step(&mut agent, Input::Completed(Completion::UsageRead { unit: unit_name(&id), usage }));
     assert_eq!((status(&agent).state, status(&agent).usage), (TaskState::Finished, Some(usage)));
 
@@ -835,7 +837,7 @@ fn the_terminal_status_of_a_run_waits_for_its_usage_and_its_slice_goes_with_it()
 #[test]
 fn a_device_with_which_a_start_has_failed_is_granted_last() {
     let exclusive = ["/dev/g0", "/dev/g1"].map(|path| vec![path.to_owned()]).into();
-    let devices = [("gpus".to_owned(), crate::device::NodeDevice { shared: Vec::new(), exclusive })].into();
+    let devices = [("gpus".to_owned(), crate::model::device::NodeDevice { shared: Vec::new(), exclusive })].into();
     let mut agent =
         AgentState::new(Ledger::default(), NodeFacts { devices, ..NodeFacts::example() }, "boot".into(), None, at(0));
     agent.handle(Input::Completed(Completion::Connected { manager_started_at: 1, units: vec![] }), at(0)).unwrap();

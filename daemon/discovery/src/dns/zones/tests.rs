@@ -1,6 +1,6 @@
 use super::*;
-use drover_core::ids::AgentId;
-use drover_core::services::ServicePort;
+use drover_core::decide::services::ServicePort;
+use drover_core::model::ids::AgentId;
 
 fn port(name: Option<&str>, tcp: bool, udp: bool) -> ServicePort {
     ServicePort { port: 10_000, name: name.map(str::to_owned), tcp, udp, has_http_check: false, labels: BTreeMap::new() }
@@ -205,7 +205,7 @@ fn a_client_gets_the_addresses_that_it_can_reach() {
     };
     let task = |app: &str, id: &str| TaskId::of_app(&AppId::parse(app).unwrap(), id).to_string();
     let services = serde_json::json!({
-        "network": drover_core::network::NetworkSettings::default(),
+        "network": drover_core::model::network::NetworkSettings::default(),
         "nodes": {"a": {"name": "n1", "address": "10.0.1.1"}},
         "addresses": {task("/shop/db", "i1"): {"address": "10.208.0.3", "scope": "/shop/db"}},
         "apps": {

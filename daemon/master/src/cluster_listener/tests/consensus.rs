@@ -7,10 +7,10 @@ use drover_consensus::{
     Consensus, Member, MemberRole, MembershipError, ProposeError, RaiseError, ReadIndexError, Settings, StartError, StoreError,
     SupportedVersion,
 };
-use drover_core::ids::TaskId;
-use drover_core::join_token::NodeRole;
+use drover_core::model::ids::TaskId;
+use drover_core::model::join_token::NodeRole;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterVersion, Command, Rejection, STATE_VERSION};
-use drover_core::time::Timestamp;
 use drover_pki::Role;
 use drover_pki::join::{JoinOptions, join};
 

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use drover_consensus::{ProposeError, Settings};
-use drover_core::ids::{Role, TaskId};
-use drover_core::join_token::NodeRole;
+use drover_core::model::ids::{Role, TaskId};
+use drover_core::model::join_token::NodeRole;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{Command, Rejection};
-use drover_core::time::Timestamp;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};

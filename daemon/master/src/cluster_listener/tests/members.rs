@@ -1,9 +1,9 @@
 //! Changes of the membership, and recovery after the loss of masters.
 
 use drover_consensus::{Member, MemberRole, Settings};
-use drover_core::join_token::NodeRole;
+use drover_core::model::join_token::NodeRole;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{Command, STATE_VERSION};
-use drover_core::time::Timestamp;
 use drover_pki::Role;
 use drover_pki::backup::{self, Backup};
 use drover_pki::join::{JoinError, JoinOptions, join};

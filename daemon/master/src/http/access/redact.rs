@@ -6,7 +6,7 @@
 use crate::http::caller::Caller;
 use crate::http::response::empty;
 use drover_api::secret::{HIDDEN, reveal};
-use drover_core::health::replace_output;
+use drover_core::model::health::replace_output;
 use drover_pki::client::{self, Body};
 use http_body_util::BodyExt;
 use hyper::header::CONTENT_TYPE;

@@ -25,7 +25,7 @@ use crate::http::response::{empty, json};
 use data_encoding::HEXLOWER;
 use drover_api::drover::{ApiVersion, LinkRequest, LinkToken, LinkUse, SessionLink, SignIn, SignedIn, ValidationError};
 use drover_api::routes::{Call, Drover, Id, Mesos, Open, RedeemLink};
-use drover_core::principal::Grant;
+use drover_core::model::principal::Grant;
 use drover_pki::client::Body;
 use drover_pki::{API_TOKEN_PREFIX, random_hex, sha256_hex};
 use http_body_util::{BodyExt, Limited};
@@ -115,7 +115,7 @@ async fn redeem(api: &Arc<Api>, link: String) -> Result<String, Response<Body>> 
     // The link itself is the credential.
     let caller = Caller { name: String::new(), grant: Grant::Viewer, auth_method: AuthMethod::Anonymous };
     let (head, ()) = Request::post(RedeemLink::at().as_str()).body(()).expect("a constant path makes a request").into_parts();
-    let body = drover_core::json::to_vec(&LinkUse { link: link.clone() });
+    let body = drover_core::model::json::to_vec(&LinkUse { link: link.clone() });
     let Some(response) =
         api.forwarder.forward(&caller, RedeemLink::ID.route(), &head, &body.into(), Dialect::Drover, false).await
     else {

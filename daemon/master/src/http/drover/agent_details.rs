@@ -7,9 +7,9 @@ use crate::http::caller::Caller;
 use crate::http::problem::ProblemResponse;
 use drover_api::agent::{NodeQuery, NodeReply};
 use drover_api::drover::{Amounts, ApiVersion, TaskDetail, Time, UsageHistory};
-use drover_core::ids::{AgentId, TaskId};
+use drover_core::model::ids::{AgentId, TaskId};
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::ClusterState;
-use drover_core::time::{Millis, Timestamp};
 use std::sync::Arc;
 
 /// The values of the parameter `range`.
@@ -87,8 +87,8 @@ fn parse(state: &ClusterState, parameters: &[(String, String)]) -> Result<UsageR
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::agent::unreserved;
-    use drover_core::resources::{Ports, Scalars};
+    use drover_core::model::agent::unreserved;
+    use drover_core::model::resources::{Ports, Scalars};
     use drover_core::state::Command;
     use hyper::StatusCode;
     use serde_json::json;

@@ -3,12 +3,12 @@
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, DefinedFile, DefinedFiles};
 use drover_api::files::encode;
-use drover_core::access::{Object, Verb, check};
-use drover_core::file::{FileContent, TaskFile};
-use drover_core::ids::AppId;
-use drover_core::principal::Grant;
+use drover_core::model::file::{FileContent, TaskFile};
+use drover_core::model::ids::AppId;
+use drover_core::model::principal::Grant;
+use drover_core::model::time::Timestamp;
+use drover_core::requests::access::{Object, Verb, check};
 use drover_core::state::ClusterState;
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 
 pub(super) fn show(state: &ClusterState, grant: &Grant, query: &[(String, String)]) -> Result<DefinedFiles, ProblemResponse> {

@@ -4,11 +4,11 @@ use super::views::JobStates;
 use crate::http::problem::ProblemResponse;
 use drover_api::chronos::run_on;
 use drover_api::drover::{ApiVersion, GraphEdge, GraphJob, JobGraph};
-use drover_core::graph_layout::lay_out;
-use drover_core::ids::JobName;
-use drover_core::job_change::parents_of;
+use drover_core::model::ids::JobName;
+use drover_core::model::time::Timestamp;
+use drover_core::requests::graph_layout::lay_out;
+use drover_core::requests::job_change::parents_of;
 use drover_core::state::{ClusterState, JobEntry};
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 

@@ -5,7 +5,7 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{HISTORY_LIMIT_MAX, JobHistory, ValidationError};
-use drover_core::time::Timestamp;
+use drover_core::model::time::Timestamp;
 use drover_history::{ALL_TIMES, ChangeFilter, Cursor, Outcome, RunFilter};
 use std::ops::Range;
 
@@ -93,7 +93,7 @@ impl Parameters<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::time::Millis;
+    use drover_core::model::time::Millis;
 
     fn read(query: &str) -> Result<RunFilter, Vec<String>> {
         let query: Vec<(String, String)> = form_urlencoded::parse(query.as_bytes()).into_owned().collect();

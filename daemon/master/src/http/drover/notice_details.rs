@@ -3,7 +3,7 @@
 use super::{logs, why};
 use crate::delivery::{Details, LOG_LINES};
 use crate::http::api::Api;
-use drover_core::notice::{Cause, Notice, Subject};
+use drover_core::model::notice::{Cause, Notice, Subject};
 use std::time::Duration;
 use tokio::time::timeout;
 

@@ -8,11 +8,12 @@ use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, NotifierDetail, NotifierItem, NotifierTest, Notifiers, WaitingNotice};
 use drover_api::notifier::NotifierDefinition;
-use drover_core::ids::NotifierName;
-use drover_core::notice::{Cause, Notice, Subject};
-use drover_core::notifier::{Channel, Notifier};
+use drover_core::decide::outbox;
+use drover_core::model::ids::NotifierName;
+use drover_core::model::notice::{Cause, Notice, Subject};
+use drover_core::model::notifier::{Channel, Notifier};
+use drover_core::requests::notifier_change;
 use drover_core::state::{ClusterState, Command};
-use drover_core::{notifier_change, outbox};
 use itertools::Itertools;
 
 /// Number of waiting notices that are shown.
@@ -31,7 +32,7 @@ pub(super) fn show(api: &Api, name: &str) -> Result<NotifierDetail, ProblemRespo
         Ok(NotifierDetail {
             api_version: ApiVersion,
             notifier: item(api, state, notifier),
-            definition: drover_core::json::to_value(&NotifierDefinition::from(notifier)),
+            definition: drover_core::model::json::to_value(&NotifierDefinition::from(notifier)),
             notices: waiting[waiting.len().saturating_sub(NOTICES_SHOWN)..].iter().map(shown).collect_vec(),
         })
     })

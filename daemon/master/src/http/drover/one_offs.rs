@@ -7,10 +7,10 @@ use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{ApiVersion, OneOffQueued, ValidationError};
 use drover_api::read_one_off;
 use drover_consensus::ProposeError;
-use drover_core::feature::Feature;
-use drover_core::ids::{AppId, TaskId};
+use drover_core::model::feature::Feature;
+use drover_core::model::ids::{AppId, TaskId};
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 
 pub(super) async fn handle(api: &Api, caller: &Caller, path: &str, body: &[u8]) -> Result<OneOffQueued, ProblemResponse> {

@@ -9,10 +9,10 @@ use crate::http::problem::{ProblemResponse, parse};
 use bytes::Bytes;
 use drover_api::drover::{self as api, ApiVersion, Stopped, ValidationError, code};
 use drover_consensus::{ProposeError, RaiseError};
-use drover_core::feature::Feature;
-use drover_core::ids::{AgentId, FrameworkId, JobName, TaskId};
+use drover_core::model::feature::Feature;
+use drover_core::model::ids::{AgentId, FrameworkId, JobName, TaskId};
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command, Rejection};
-use drover_core::time::Timestamp;
 use hyper::StatusCode;
 use itertools::Itertools;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ pub(super) fn start_run(state: &ClusterState, name: &str, body: &[u8], now: Time
     let request: api::RunRequest = if body.is_empty() { api::RunRequest::default() } else { parse(body)? };
     let unknown = || ProblemResponse::not_found(format!("job {name}"));
     let job = JobName::parse(name).map_err(|_| unknown())?;
-    drover_core::runs::manual_run(state, &job, request.arguments, now).ok_or_else(unknown)
+    drover_core::decide::runs::manual_run(state, &job, request.arguments, now).ok_or_else(unknown)
 }
 
 pub(super) async fn remove_node(

@@ -8,14 +8,14 @@ use crate::http::problem::{ProblemResponse, parse};
 use bytes::Bytes;
 use drover_api::drover::{self as api, ApiVersion, ValidationError};
 use drover_consensus::ProposeError;
-use drover_core::access;
-use drover_core::feature::Feature;
-use drover_core::ids::JobName;
-use drover_core::repair::{RepairChange, RepairKind, RepairSlot, Step};
-use drover_core::repair_plan::{self, PlanError, Request, Results};
-use drover_core::runs::{self, SkipError};
+use drover_core::decide::runs::{self, SkipError};
+use drover_core::model::feature::Feature;
+use drover_core::model::ids::JobName;
+use drover_core::model::repair::{RepairChange, RepairKind, RepairSlot, Step};
+use drover_core::model::time::{Millis, Timestamp};
+use drover_core::requests::access;
+use drover_core::requests::repair_plan::{self, PlanError, Request, Results};
 use drover_core::state::{ClusterState, Command, Rejection};
-use drover_core::time::{Millis, Timestamp};
 use drover_history::{ALL_TIMES, Outcome, Reader};
 use hyper::StatusCode;
 use itertools::Itertools;
@@ -293,14 +293,14 @@ fn refusal(request: &Request, error: &PlanError, zone: &TimeZone) -> ProblemResp
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::job::{Job, Trigger};
-    use drover_core::job_change::{DefinitionRules, plan_put};
-    use drover_core::task::Program;
+    use drover_core::model::job::{Job, Trigger};
+    use drover_core::model::task::Program;
+    use drover_core::requests::job_change::{DefinitionRules, plan_put};
     use jiff::tz::TimeZoneDatabase;
 
     fn state_with_daily_job() -> (ClusterState, Timestamp) {
         let now = Timestamp::parse("2026-12-27T12:00:00Z").unwrap();
-        let schedule = drover_core::schedule::parse("30 2 * * *", "Europe/Berlin", now).unwrap();
+        let schedule = drover_core::model::schedule::parse("30 2 * * *", "Europe/Berlin", now).unwrap();
         let job = Job::new(JobName::parse("etl").unwrap(), Trigger::Schedule(schedule), Program::Shell("true".into()));
         let mut state = ClusterState::at_newest_version();
         let command = plan_put(&state, job, DefinitionRules::chronos(10), now).unwrap();

@@ -8,10 +8,10 @@ use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{RoleRequest, RolesRequest, ValidationError};
-use drover_core::ids::Role;
-use drover_core::role_change::{self, CHANGES_MAX, RoleChange, RoleChangeError};
+use drover_core::model::ids::Role;
+use drover_core::model::time::Timestamp;
+use drover_core::requests::role_change::{self, CHANGES_MAX, RoleChange, RoleChangeError};
 use drover_core::state::{ClusterState, Command};
-use drover_core::time::Timestamp;
 use std::collections::BTreeMap;
 
 pub(super) async fn change(api: &Api, caller: &Caller, body: &[u8]) -> Result<(), ProblemResponse> {

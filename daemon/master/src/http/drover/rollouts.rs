@@ -6,12 +6,12 @@ use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{ApiVersion, RolloutAction, RolloutChanged, RolloutRequest};
 use drover_consensus::ProposeError;
-use drover_core::feature::Feature;
-use drover_core::ids::AppId;
-use drover_core::rollout::{RolloutPhase, RolloutStep};
-use drover_core::rollout_steps;
+use drover_core::decide::rollout_steps;
+use drover_core::model::feature::Feature;
+use drover_core::model::ids::AppId;
+use drover_core::model::rollout::{RolloutPhase, RolloutStep};
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
-use drover_core::time::Timestamp;
 
 pub(super) async fn handle(api: &Api, caller: &Caller, path: &str, body: &[u8]) -> Result<RolloutChanged, ProblemResponse> {
     let (command, response) = api.read(|state| plan(state, path, body, clock::now()))?;

@@ -18,10 +18,10 @@ use crate::http::routing::PathParameters;
 use bytes::Bytes;
 use drover_api::routes::{self as r, Call, Drover};
 use drover_consensus::computing;
-use drover_core::ids::FrameworkId;
-use drover_core::principal::Grant;
+use drover_core::model::ids::FrameworkId;
+use drover_core::model::principal::Grant;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
-use drover_core::time::Timestamp;
 use drover_pki::client::Body;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
@@ -282,6 +282,6 @@ pub(in crate::http) fn decide_on(
     };
     match result {
         Ok(commands) => (StatusCode::OK, Vec::new(), commands),
-        Err(ProblemResponse { status, problem }) => (status, drover_core::json::to_vec(&problem), Vec::new()),
+        Err(ProblemResponse { status, problem }) => (status, drover_core::model::json::to_vec(&problem), Vec::new()),
     }
 }

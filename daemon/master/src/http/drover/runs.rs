@@ -3,10 +3,10 @@
 
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, Run, Slot, Time, Timeline};
-use drover_core::ids::JobName;
-use drover_core::job::{self, Job};
+use drover_core::model::ids::JobName;
+use drover_core::model::job::{self, Job};
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, JobEntry};
-use drover_core::time::{Millis, Timestamp};
 use drover_history::{ALL_TIMES, Outcome, Reader, Row};
 use itertools::Itertools;
 use std::cell::Cell;
@@ -374,9 +374,9 @@ fn count_before(job: &Job, first: Timestamp, end: Timestamp) -> u64 {
 mod tests {
     use super::*;
     use crate::http::drover::tests::{NOW, cluster, schedule};
-    use drover_core::ids::RunId;
-    use drover_core::job::{Cause, RunState};
-    use drover_core::task::TaskState;
+    use drover_core::model::ids::RunId;
+    use drover_core::model::job::{Cause, RunState};
+    use drover_core::model::task::TaskState;
 
     const HOUR: Millis = Millis::from_secs(3600);
 
@@ -394,7 +394,7 @@ mod tests {
         let run = job::Run::new(&job, RunId::of(&job, start.0), start, Cause::Slot, start);
         let state = match ended {
             Some(_) => RunState::Done { state: TaskState::Finished, at: end },
-            None => RunState::Active { task: drover_core::ids::TaskId::new("t") },
+            None => RunState::Active { task: drover_core::model::ids::TaskId::new("t") },
         };
         job::Run { state, started_at: Some(start), ..run }
     }

@@ -3,13 +3,13 @@
 use crate::http::problem::ProblemResponse;
 use drover_api::chronos::several_schedules;
 use drover_api::drover::{self as api, ApiVersion, Upcoming, ValidationError};
-use drover_core::ids::JobName;
-use drover_core::job::{Job, Trigger};
-use drover_core::job_change::parents_of;
-use drover_core::job_policies::RunOn;
-use drover_core::schedule::{self, Part, Schedule};
+use drover_core::model::ids::JobName;
+use drover_core::model::job::{Job, Trigger};
+use drover_core::model::job_policies::RunOn;
+use drover_core::model::schedule::{self, Part, Schedule};
+use drover_core::model::time::Timestamp;
+use drover_core::requests::job_change::parents_of;
 use drover_core::state::{ClusterState, JobEntry};
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 use std::iter::successors;
 
@@ -98,7 +98,7 @@ fn first(slots: impl Iterator<Item = Timestamp>, left: Option<u32>, count: usize
 mod tests {
     use super::*;
     use drover_api::chronos::{Kind, read_job};
-    use drover_core::job_change::{DefinitionRules, plan_put};
+    use drover_core::requests::job_change::{DefinitionRules, plan_put};
 
     /// 2024-05-01T12:00:00Z, a Wednesday.
     const NOW: Timestamp = Timestamp(1_714_564_800_000);

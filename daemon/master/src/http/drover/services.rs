@@ -9,8 +9,8 @@ use crate::services::{ServiceWatcher, Update};
 use drover_api::drover::{
     ApiVersion, Edge, EdgeList, NDJSON, ServiceLine, ServiceList, ServiceMark, TargetFilter, TargetGroup, targets,
 };
-use drover_core::ids::AgentId;
-use drover_core::services::{EdgeReport, Tracker};
+use drover_core::decide::services::{EdgeReport, Tracker};
+use drover_core::model::ids::AgentId;
 use drover_pki::batch::{batched, write_line};
 use drover_pki::client::Body;
 use hyper::header::{CONTENT_TYPE, HeaderValue};

@@ -1,9 +1,9 @@
 //! A small cluster of jobs, for tests.
 
 use drover_api::chronos::{Kind, read_job};
-use drover_core::job_change::{DefinitionRules, plan_put};
+use drover_core::model::time::{Millis, Timestamp};
+use drover_core::requests::job_change::{DefinitionRules, plan_put};
 use drover_core::state::ClusterState;
-use drover_core::time::{Millis, Timestamp};
 use serde_json::{Value, json};
 
 /// 2024-05-01T12:00:00Z, a Wednesday.

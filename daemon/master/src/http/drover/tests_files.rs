@@ -4,10 +4,10 @@ use super::tests::NOW;
 use super::{apply, files, plan};
 use crate::http::fuzzing::{FuzzRequest, respond};
 use drover_api::secret::reveal;
-use drover_core::ids::GroupId;
-use drover_core::principal::Grant;
+use drover_core::model::ids::GroupId;
+use drover_core::model::principal::Grant;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, ClusterVersion};
-use drover_core::time::Timestamp;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

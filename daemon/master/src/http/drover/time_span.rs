@@ -1,6 +1,6 @@
 //! Time spans in requests, such as `90d`.
 
-use drover_core::time::Millis;
+use drover_core::model::time::Millis;
 use jiff::Unit;
 use jiff::civil::{Date, date};
 

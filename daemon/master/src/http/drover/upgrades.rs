@@ -8,14 +8,16 @@ use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{
     self as d, ApiVersion, REBOOTS, UpgradeCancellation, UpgradeRequest, UpgradeStatus, ValidationError, code,
 };
-use drover_core::agent::Agent;
-use drover_core::feature::Feature;
-use drover_core::ids::AgentId;
 use drover_core::leader::upgrades::{self, Voter};
-use drover_core::node_upgrade::{PARALLEL_MAX, Reboot, Upgrade, UpgradeChange, UpgradeSettings, UpgradeStep, UpgradedNode};
+use drover_core::model::agent::Agent;
+use drover_core::model::feature::Feature;
+use drover_core::model::ids::AgentId;
+use drover_core::model::node_upgrade::{
+    PARALLEL_MAX, Reboot, Upgrade, UpgradeChange, UpgradeSettings, UpgradeStep, UpgradedNode,
+};
+use drover_core::model::store_paths::is_whole_path;
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, Command};
-use drover_core::store_paths::is_whole_path;
-use drover_core::time::{Millis, Timestamp};
 use hyper::StatusCode;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};

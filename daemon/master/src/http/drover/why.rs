@@ -14,24 +14,24 @@ use crate::http::problem::ProblemResponse;
 use drover_api::drover::{
     ApiVersion, NodeReason, NodeReasons, RolloutStatus, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause,
 };
-use drover_core::app::{App, Failures};
-use drover_core::every_node;
-use drover_core::health::Verdict;
-use drover_core::ids::{AgentId, AppId, JobName, TaskId};
-use drover_core::job::{Cause, Job, Run, RunState};
-use drover_core::job_change::parents_of;
-use drover_core::job_policies::RunOn;
+use drover_core::decide::every_node;
+use drover_core::decide::matcher::NoMatchReason;
+use drover_core::decide::runs::{self, Wait};
+use drover_core::decide::scaling;
+use drover_core::decide::settling;
 use drover_core::leader::{self, LaunchKey, LaunchQueue, recent_failures};
-use drover_core::matcher::NoMatchReason;
-use drover_core::quota::QuotaReason;
-use drover_core::resources::Scalars;
-use drover_core::run_spec;
-use drover_core::runs::{self, Wait};
-use drover_core::scaling;
-use drover_core::settling;
+use drover_core::model::app::{App, Failures};
+use drover_core::model::health::Verdict;
+use drover_core::model::ids::{AgentId, AppId, JobName, TaskId};
+use drover_core::model::job::{Cause, Job, Run, RunState};
+use drover_core::model::job_policies::RunOn;
+use drover_core::model::quota::QuotaReason;
+use drover_core::model::resources::Scalars;
+use drover_core::model::run_spec;
+use drover_core::model::task::{Task, Workload};
+use drover_core::model::time::{Millis, Timestamp};
+use drover_core::requests::job_change::parents_of;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
-use drover_core::task::{Task, Workload};
-use drover_core::time::{Millis, Timestamp};
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
@@ -150,7 +150,7 @@ fn one_off_wait(state: &ClusterState, queue: &LaunchQueue, record: &AppRecord, n
     let task = &record.one_offs.iter().find(|one| record.may_launch(one))?.task;
     match ExplainedLaunch::find(state, queue, LaunchKey::OneOff(record.app.id.clone(), task.clone()), now) {
         Some(launch) => Some(format!("{task} waits for a node: {}", launch.explanation())),
-        None => drover_core::one_off_steps::dependency_down(state, &record.app, now)
+        None => drover_core::decide::one_off_steps::dependency_down(state, &record.app, now)
             .map(|app| format!("it waits for {app} to be up")),
     }
 }
@@ -404,7 +404,7 @@ fn unhealthy(state: &ClusterState, app: &App) -> Option<String> {
 }
 
 /// What a task needs: `cpus 0.5, mem 128M, 1 ports`.
-fn requirements(scalars: &Scalars, ports: usize, constraints: &[drover_core::app::Constraint]) -> String {
+fn requirements(scalars: &Scalars, ports: usize, constraints: &[drover_core::model::app::Constraint]) -> String {
     let mut requirements =
         vec![format!("cpus {}", scalars.cpus_milli as f64 / 1000.0), format!("mem {}M", scalars.mem_bytes >> 20)];
     if scalars.disk_bytes > 0 {
@@ -413,7 +413,7 @@ fn requirements(scalars: &Scalars, ports: usize, constraints: &[drover_core::app
     if scalars.gpus > 0 {
         requirements.push(format!("gpus {}", scalars.gpus));
     }
-    requirements.extend(drover_core::device::named_in(scalars).map(|(name, count)| format!("device {name} {count}")));
+    requirements.extend(drover_core::model::device::named_in(scalars).map(|(name, count)| format!("device {name} {count}")));
     if ports > 0 {
         requirements.push(format!("{ports} ports"));
     }
@@ -536,7 +536,7 @@ fn to_node_reason(reason: &NoMatchReason) -> NodeReason {
 mod tests {
     use super::super::tests::{NOW, cluster, fail};
     use super::*;
-    use drover_core::runs::manual_run;
+    use drover_core::decide::runs::manual_run;
 
     #[test]
     fn a_disabled_job_may_have_a_run_in_progress() {
@@ -562,8 +562,8 @@ mod tests {
 
     #[test]
     fn policies_and_repairs_are_explained() {
-        use drover_core::job::{SkipReason, Skipped};
-        use drover_core::repair::{Repair, RepairEnd, RepairKind, RepairSlot, RepairTag};
+        use drover_core::model::job::{SkipReason, Skipped};
+        use drover_core::model::repair::{Repair, RepairEnd, RepairKind, RepairSlot, RepairTag};
         let mut state = cluster(&[("dump", ""), ("alarm", "dump"), ("off", ""), ("late", "")]);
         let [dump, late] = ["dump", "late"].map(|name| JobName::parse(name).unwrap());
         state.jobs.get_mut("alarm").unwrap().job.policies.run_on = RunOn::Failure;

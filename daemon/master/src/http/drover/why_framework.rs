@@ -6,11 +6,11 @@ use crate::http::api::Api;
 use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, FrameworkState, FrameworkWhy, NodesWithoutOffer, Time};
-use drover_core::framework::Framework;
-use drover_core::ids::{AgentId, FrameworkId, Role};
 use drover_core::leader::frameworks::{AgentsWithoutOffer, NoOfferReason};
+use drover_core::model::framework::Framework;
+use drover_core::model::ids::{AgentId, FrameworkId, Role};
+use drover_core::model::time::Now;
 use drover_core::state::ClusterState;
-use drover_core::time::Now;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -165,8 +165,8 @@ fn remedy(reason: &NoOfferReason) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::framework::{Disconnection, FrameworkInfo};
-    use drover_core::time::Timestamp;
+    use drover_core::model::framework::{Disconnection, FrameworkInfo};
+    use drover_core::model::time::Timestamp;
     use std::time::Duration;
 
     fn framework() -> Framework {

@@ -6,10 +6,10 @@ use crate::http::api::{Api, without_port};
 use crate::http::decision::Decision;
 use crate::http::response::ApiResponse;
 use drover_api::v2::Error;
-use drover_core::ids::DeploymentId;
 use drover_core::leader::LaunchQueue;
+use drover_core::model::ids::DeploymentId;
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
-use drover_core::time::Timestamp;
 
 /// Everything that a decision may depend on, besides the request itself.
 pub(super) struct RequestContext<'a> {

@@ -3,9 +3,9 @@
 use super::request::unknown_app;
 use crate::config::Limits;
 use drover_api::v2::{Error, ValidationErrors};
-use drover_core::change::{self, ChangeError, Excess, Plan, Request};
-use drover_core::group_change;
-use drover_core::ids::AppId;
+use drover_core::decide::change::{self, ChangeError, Excess, Plan, Request};
+use drover_core::model::ids::AppId;
+use drover_core::requests::group_change;
 use drover_core::state::ClusterState;
 
 /// Plans a change of apps. `path_of` returns the path of an app in the request's document, for errors.

@@ -3,7 +3,7 @@
 use super::context::ServerInfo;
 use crate::http::response::ApiResponse;
 use drover_api::v2::{DeploymentResult, Error};
-use drover_core::change::Plan;
+use drover_core::decide::change::Plan;
 use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, EXPIRES, HeaderName, PRAGMA};
 use serde::Serialize;

@@ -12,17 +12,17 @@ use crate::http::decision::Decision;
 use crate::http::dialect::Dialect;
 use crate::http::routing;
 use drover_api::routes::Id;
-use drover_core::agent::{AgentInfo, unreserved};
-use drover_core::app::{App, Failures};
-use drover_core::change::{self, Edit};
-use drover_core::framework::Launch;
-use drover_core::ids::{AgentId, AppId, DeploymentId, OwnerName, TaskId};
+use drover_core::decide::change::{self, Edit};
 use drover_core::leader::{LaunchQueue, Scheduler};
-use drover_core::ownership::Ownership;
-use drover_core::resources::{Allocation, Pool, Ports, Scalars};
+use drover_core::model::agent::{AgentInfo, unreserved};
+use drover_core::model::app::{App, Failures};
+use drover_core::model::framework::Launch;
+use drover_core::model::ids::{AgentId, AppId, DeploymentId, OwnerName, TaskId};
+use drover_core::model::ownership::Ownership;
+use drover_core::model::resources::{Allocation, Pool, Ports, Scalars};
+use drover_core::model::task::{Reason, TaskState, TaskStatus};
+use drover_core::model::time::{Millis, Now, Timestamp};
 use drover_core::state::{ClusterState, Command, OwnerChange};
-use drover_core::task::{Reason, TaskState, TaskStatus};
-use drover_core::time::{Millis, Now, Timestamp};
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
 use hyper::header::HeaderMap;
@@ -69,7 +69,7 @@ impl Cluster {
             attributes: BTreeMap::from([("zone".into(), "z1".into())]),
             systemd: 257,
             version: "0.1.0".into(),
-            tasks_max: drover_core::agent::TASKS_MAX,
+            tasks_max: drover_core::model::agent::TASKS_MAX,
             runs_checks: true,
             ..AgentInfo::new(AgentId::new("agent-1"), "n1".into())
         };
@@ -160,7 +160,7 @@ impl Cluster {
         let app = self.state.apps[app].app.clone();
         let task = TaskId::of_app(&app.id, unique);
         let ports = if app.ports.is_empty() { vec![] } else { vec![port] };
-        let spec = drover_core::app_spec::task_spec(&app, &task, &ports, "n1");
+        let spec = drover_core::model::app_spec::task_spec(&app, &task, &ports, "n1");
         let allocation = Allocation { scalars: [(Pool::unreserved(), app.resources)].into_iter().collect(), ports };
         let agent = AgentId::new("agent-1");
         let launch = Launch { task: task.clone(), agent: agent.clone(), allocation, spec: spec.into() };

@@ -1,7 +1,7 @@
 //! Tasks with images.
 
 use super::*;
-use drover_core::container::{HostVolume, Network, PortMapping};
+use drover_core::model::container::{HostVolume, Network, PortMapping};
 
 fn docker(fields: &Value) -> Value {
     let mut container = json!({ "type": "DOCKER", "docker": fields });

@@ -7,7 +7,7 @@ use crate::mesos::messages::{Attribute, DomainInfo, Id, Nanoseconds, Resource};
 use crate::mesos::operator::agent::{AgentRow, Capability, DrainInfo, capabilities};
 use crate::mesos::operator::cluster::MESOS_VERSION;
 use crate::mesos::operator::resources::list;
-use drover_core::agent;
+use drover_core::model::agent;
 use itertools::Itertools;
 use serde::Serialize;
 

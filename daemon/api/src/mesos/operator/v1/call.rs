@@ -4,8 +4,8 @@ use super::call_fields::{AgentResources, AgentVolumes, CallType, DrainAgent, Dur
 use crate::mesos::messages::{Id, Resource};
 use crate::mesos::operator::quota::{QuotaConfig, QuotaRequest, WeightInfo};
 use crate::mesos::{Encoding, decode, json};
-use drover_core::ids::{AgentId, FrameworkId};
-use drover_core::time::Millis;
+use drover_core::model::ids::{AgentId, FrameworkId};
+use drover_core::model::time::Millis;
 use itertools::Itertools;
 
 /// A call.

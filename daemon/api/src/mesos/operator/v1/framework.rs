@@ -5,8 +5,8 @@ use crate::mesos::convert;
 use crate::mesos::messages::{FrameworkInfo, Label, Labels, Nanoseconds, Offer, Resource};
 use crate::mesos::operator::framework::FrameworkRow;
 use crate::mesos::operator::resources::list_total;
-use drover_core::framework::{self, Capability};
-use drover_core::ids::{FrameworkId, Role};
+use drover_core::model::framework::{self, Capability};
+use drover_core::model::ids::{FrameworkId, Role};
 use itertools::Itertools;
 use serde::Serialize;
 

@@ -5,7 +5,7 @@
 
 use crate::mesos::Encoding;
 use crate::mesos::messages::Nanoseconds;
-use drover_core::time::Timestamp;
+use drover_core::model::time::Timestamp;
 use itertools::Itertools;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use serde::ser::SerializeMap;

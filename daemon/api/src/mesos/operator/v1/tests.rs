@@ -3,9 +3,9 @@
 use super::*;
 use crate::mesos::Encoding;
 use crate::mesos::operator::tests::{NOW, apply, check, cluster, cluster_with_executor, offer, server};
-use drover_core::ids::{AgentId, FrameworkId};
+use drover_core::model::ids::{AgentId, FrameworkId};
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::Command;
-use drover_core::time::{Millis, Timestamp};
 use serde_json::{Value, json, to_value};
 
 #[test]

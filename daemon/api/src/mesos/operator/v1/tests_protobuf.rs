@@ -6,12 +6,12 @@ use crate::agent::FileEntry;
 use crate::mesos::Encoding::{Json, Protobuf};
 use crate::mesos::operator::tests::{NOW, apply, cluster_with_executor, offer, server};
 use data_encoding::HEXLOWER;
-use drover_core::ids::{AgentId, FrameworkId};
-use drover_core::quota::{Limit, Quota};
-use drover_core::resources::Scalars;
+use drover_core::model::ids::{AgentId, FrameworkId};
+use drover_core::model::quota::{Limit, Quota};
+use drover_core::model::resources::Scalars;
+use drover_core::model::task::Reason;
+use drover_core::model::time::Millis;
 use drover_core::state::RoleRecord;
-use drover_core::task::Reason;
-use drover_core::time::Millis;
 use serde_json::json;
 
 fn lines(json: &[u8], protobuf: &[u8]) -> String {
@@ -35,10 +35,10 @@ fn full_cluster() -> ClusterState {
     apply(&mut state, json!({ "CordonAgent": { "agent": "a1", "cordon": cordon, "at": NOW } }));
     let guarantee = Scalars { cpus_milli: 1500, ..Scalars::default() };
     let quota = Some(Quota { guarantee, limit: Limit { gpus: Some(0), ..Limit::default() } });
-    state.roles.insert(drover_core::ids::Role::new("eng"), RoleRecord { weight_milli: 1000, quota });
+    state.roles.insert(drover_core::model::ids::Role::new("eng"), RoleRecord { weight_milli: 1000, quota });
     let mut task = state.tasks["stage.7"].clone();
     (task.state, task.reason, task.message) =
-        (drover_core::task::TaskState::Unreachable, Reason::AgentUnreachable, "why".into());
+        (drover_core::model::task::TaskState::Unreachable, Reason::AgentUnreachable, "why".into());
     std::sync::Arc::make_mut(&mut task.spec).user = Some("www".into());
     state.tasks.insert(task.id.clone(), task);
     state

@@ -1,12 +1,12 @@
 //! Custom resources in offers, tasks, reservations, shares and quotas.
 
 use super::*;
-use crate::framework::ReservationRequest;
 use crate::leader::session::{Session, SessionEffect, SessionInput};
-use crate::quota::{Limit, Quota, QuotaResource};
-use crate::reservation::{NamedResources, ReservationAction, ReservationChange, ReservationInfo};
-use crate::resources::Pool;
-use crate::role_change::{self, RoleChange};
+use crate::model::framework::ReservationRequest;
+use crate::model::quota::{Limit, Quota, QuotaResource};
+use crate::model::reservation::{NamedResources, ReservationAction, ReservationChange, ReservationInfo};
+use crate::model::resources::Pool;
+use crate::requests::role_change::{self, RoleChange};
 use crate::state::ClusterVersion;
 use serde_json::{Value, json};
 

@@ -1,11 +1,11 @@
 //! Tasks with images.
 
 use super::*;
-use crate::container::{ContainerOptions, Network, PortMapping};
-use crate::framework::GroupInfo;
-use crate::health::{AddressKind, Endpoint, HealthCheck, PortRef, Probe};
-use crate::image::{ImageSource, TaskImage};
 use crate::leader::frameworks::LaunchError;
+use crate::model::container::{ContainerOptions, Network, PortMapping};
+use crate::model::framework::GroupInfo;
+use crate::model::health::{AddressKind, Endpoint, HealthCheck, PortRef, Probe};
+use crate::model::image::{ImageSource, TaskImage};
 use crate::state::ClusterVersion;
 
 /// A task on a bridge, with a check of the port 80 of its container.
@@ -68,13 +68,14 @@ fn the_account_of_the_framework_does_not_apply_in_an_image() {
     let permissions = Permissions { users: ["alice".to_owned()].into(), ..Permissions::default() };
     let agent = AgentInfo::clone(&Cluster::new(&[("a", 4, 8)]).state.agents[&AgentId::new("a")].info);
     let agent = AgentInfo { permissions: Some(permissions), ..agent };
-    let user = |info| crate::framework_spec::task_spec(&info, &FrameworkId::new("f"), &Role::any(), "alice", &agent).user;
+    let user =
+        |info| crate::model::framework_spec::task_spec(&info, &FrameworkId::new("f"), &Role::any(), "alice", &agent).user;
     assert_eq!((user(task("t", "a", 1000, 1)).as_deref(), user(on_bridge())), (Some("alice"), None));
 }
 
 #[test]
 fn an_executor_in_an_image_needs_an_agent_that_gives_it_its_address() {
-    use crate::unit::{ContainerPlan, ImageFacts, NodeFacts, plan};
+    use crate::node::unit::{ContainerPlan, ImageFacts, NodeFacts, plan};
     let mut task = task_in_executor("t", "x");
     let image = TaskImage { options: ContainerOptions::default(), ..*on_bridge().image.unwrap() };
     task.executor.as_mut().unwrap().process.image = Some(Box::new(image));

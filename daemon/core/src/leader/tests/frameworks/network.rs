@@ -1,8 +1,8 @@
 //! Tasks on the cluster network.
 
 use super::*;
-use crate::framework::GroupInfo;
-use crate::network::{ClusterNetwork, NodeNetwork};
+use crate::model::framework::GroupInfo;
+use crate::model::network::{ClusterNetwork, NodeNetwork};
 
 fn on_network(name: &str) -> TaskInfo {
     let mut info = task(name, "a", 10, 0);

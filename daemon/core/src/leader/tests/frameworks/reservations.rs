@@ -1,11 +1,11 @@
 //! What frameworks reserve, and which tasks get it.
 
 use super::*;
-use crate::framework::{Launch, ReservationRequest};
 use crate::leader::frameworks::CHANGES_MAX;
-use crate::reservation::{NamedResources, NamedVolume, ReservationAction, ReservationInfo};
-use crate::resources::Pool;
-use crate::task::TaskSpec;
+use crate::model::framework::{Launch, ReservationRequest};
+use crate::model::reservation::{NamedResources, NamedVolume, ReservationAction, ReservationInfo};
+use crate::model::resources::Pool;
+use crate::model::task::TaskSpec;
 
 /// An agent with 4 CPUs, 8 GiB of memory and 20 GiB of disk space, and a framework `f` of the role `eng`.
 fn cluster() -> Cluster {

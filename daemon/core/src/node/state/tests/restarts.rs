@@ -1,8 +1,8 @@
 //! Restarts without masters, and resizes of running units.
 
 use super::*;
-use crate::app::Backoff;
-use crate::sandbox::PropertyValue;
+use crate::model::app::Backoff;
+use crate::model::sandbox::PropertyValue;
 use std::sync::Arc;
 
 /// An agent with one task, and a systemd that does what it is asked.
@@ -69,7 +69,7 @@ impl Node {
     }
 
     fn restart_agent(&mut self, boot: &str) {
-        let read = crate::unit::read_ledger(&crate::unit::ledger_text(&self.agent.ledger().compacted())).unwrap();
+        let read = crate::node::unit::read_ledger(&crate::node::unit::ledger_text(&self.agent.ledger().compacted())).unwrap();
         self.agent = AgentState::new(read.ledger, NodeFacts::example(), boot.into(), Some(Duration::ZERO), self.clock());
         self.connect();
     }

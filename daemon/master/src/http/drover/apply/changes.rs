@@ -5,15 +5,15 @@ use drover_api::chronos::{self, Version};
 use drover_api::drover::{ApiVersion, Applied, Change, OwnerChange};
 use drover_api::notifier::NotifierDefinition;
 use drover_api::v2::app::App;
-use drover_core::change::Plan;
-use drover_core::declaration::Declaration;
-use drover_core::definition_change;
-use drover_core::ids::{AppId, JobName, NotifierName};
-use drover_core::job::Job;
-use drover_core::notifier::Notifier;
-use drover_core::ownership::Ownership;
+use drover_core::decide::change::Plan;
+use drover_core::model::ids::{AppId, JobName, NotifierName};
+use drover_core::model::job::Job;
+use drover_core::model::notifier::Notifier;
+use drover_core::model::ownership::Ownership;
+use drover_core::model::task::Program;
+use drover_core::requests::declaration::Declaration;
+use drover_core::requests::definition_change;
 use drover_core::state::{ClusterState, Command, JobEntry};
-use drover_core::task::Program;
 use itertools::Itertools;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -131,5 +131,5 @@ pub(in crate::http::drover) fn without_unchanged(mut applied: Applied) -> Applie
 }
 
 fn to_json(definition: &impl Serialize) -> Value {
-    drover_core::json::to_value(&definition)
+    drover_core::model::json::to_value(&definition)
 }

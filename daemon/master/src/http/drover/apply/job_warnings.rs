@@ -1,8 +1,8 @@
 //! Warnings about the policies of the jobs that a request changes.
 
-use drover_core::ids::JobName;
-use drover_core::job::Job;
-use drover_core::job_policies::PoolId;
+use drover_core::model::ids::JobName;
+use drover_core::model::job::Job;
+use drover_core::model::job_policies::PoolId;
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::BTreeMap;

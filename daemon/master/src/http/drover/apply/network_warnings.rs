@@ -1,9 +1,9 @@
 //! The warning about an entry of `reachableFrom` that names nothing. A client that it was meant for would only time out.
 
-use drover_core::job::Job;
-use drover_core::network::Scope;
+use drover_core::model::job::Job;
+use drover_core::model::network::Scope;
+use drover_core::model::task_options::TaskOptions;
 use drover_core::state::{ClusterState, Command};
-use drover_core::task_options::TaskOptions;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 

@@ -2,8 +2,8 @@
 //! own result, and the next attempt makes the remaining changes.
 
 use drover_api::drover::{Applied, Change};
+use drover_core::model::time::Timestamp;
 use drover_core::state::Command;
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 

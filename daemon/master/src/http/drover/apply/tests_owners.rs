@@ -1,7 +1,7 @@
 //! Applies files of several owners to one cluster.
 
 use super::tests::{Cluster, app, daily, errors, job};
-use drover_core::deployment::Action;
+use drover_core::model::deployment::Action;
 use drover_core::state::{ClusterState, ClusterVersion, Command};
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -249,7 +249,7 @@ proptest! {
                 continue;
             }
             let after = &cluster.state;
-            let is_owners = |ownership: &Option<drover_core::ownership::Ownership>| {
+            let is_owners = |ownership: &Option<drover_core::model::ownership::Ownership>| {
                 owner.is_some() && ownership.as_ref().map(|ownership| ownership.owner.as_str()) == owner
             };
             for (id, record) in before.apps.iter().filter(|(id, record)| !by_name.contains_key(id.as_str()) && !is_owners(&record.ownership)) {

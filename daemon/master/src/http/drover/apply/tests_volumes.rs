@@ -1,9 +1,9 @@
 //! Applies definitions that mount each other's volumes.
 
 use super::tests::{Cluster, app, errors, job};
-use drover_core::ids::{AgentId, AppId, VolumeId};
-use drover_core::time::Timestamp;
-use drover_core::volume::{Volume, VolumeOwner};
+use drover_core::model::ids::{AgentId, AppId, VolumeId};
+use drover_core::model::time::Timestamp;
+use drover_core::model::volume::{Volume, VolumeOwner};
 use serde_json::{Value, json};
 
 fn own(name: &str) -> Value {

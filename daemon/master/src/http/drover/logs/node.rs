@@ -4,7 +4,7 @@ use crate::agents::{Agents, Piece};
 use bytes::BytesMut;
 use drover_api::agent::{JOURNAL_UNREADABLE, LogLine, LogNote, LogQuery, MasterMessage};
 use drover_consensus::Consensus;
-use drover_core::ids::AgentId;
+use drover_core::model::ids::AgentId;
 use itertools::Itertools;
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,10 +3,10 @@
 use drover_api::drover::FileChange;
 use drover_api::files::as_text;
 use drover_consensus::computing;
-use drover_core::file::{Content, FileContent};
-use drover_core::ids::ContentHash;
+use drover_core::model::file::{Content, FileContent};
+use drover_core::model::ids::ContentHash;
+use drover_core::model::task_options::TaskOptions;
 use drover_core::state::{ClusterState, Command};
-use drover_core::task_options::TaskOptions;
 use itertools::Itertools;
 use similar::udiff::UnifiedHunkHeader;
 use similar::{Algorithm, ChangeTag};

@@ -1,19 +1,19 @@
 //! Describes in sentences how a change affects running instances and jobs.
 
 use crate::http::drover::schedule::in_words;
-use drover_core::app::App;
-use drover_core::definition_change::fits::{Fit, Fits, distance};
-use drover_core::deployment::ActionKind;
-use drover_core::dry_run::{DryRun, Shortage, Unplaced};
-use drover_core::ids::{AppId, Role};
-use drover_core::job::Job;
+use drover_core::decide::scaling::ReplacementLimits;
 use drover_core::leader::{placement_preview, resizes, role_of_app, role_of_jobs};
-use drover_core::resources::Scalars;
-use drover_core::scaling::ReplacementLimits;
+use drover_core::model::app::App;
+use drover_core::model::deployment::ActionKind;
+use drover_core::model::ids::{AppId, Role};
+use drover_core::model::job::Job;
+use drover_core::model::resources::Scalars;
+use drover_core::model::task::Task;
+use drover_core::model::task_options::TaskOptions;
+use drover_core::model::written_paths::WrittenPaths;
+use drover_core::requests::definition_change::fits::{Fit, Fits, distance};
+use drover_core::requests::dry_run::{DryRun, Shortage, Unplaced};
 use drover_core::state::{AppChange, ClusterState, Command};
-use drover_core::task::Task;
-use drover_core::task_options::TaskOptions;
-use drover_core::written_paths::WrittenPaths;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

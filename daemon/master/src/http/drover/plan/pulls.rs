@@ -2,8 +2,8 @@
 //! stays down if that fails.
 
 use drover_api::drover::PlannedPull;
-use drover_core::app::App;
-use drover_core::image::{ImageName, ImageSource};
+use drover_core::model::app::App;
+use drover_core::model::image::{ImageName, ImageSource};
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};

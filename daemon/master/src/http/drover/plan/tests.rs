@@ -2,12 +2,12 @@
 
 use super::super::tests::{NOW, cluster};
 use super::*;
-use drover_core::agent::unreserved;
-use drover_core::ids::{OwnerName, Role};
-use drover_core::ownership::Ownership;
-use drover_core::quota::{Limit, Quota};
-use drover_core::resources::{Ports, Scalars};
-use drover_core::time::{Millis, Timestamp};
+use drover_core::model::agent::unreserved;
+use drover_core::model::ids::{OwnerName, Role};
+use drover_core::model::ownership::Ownership;
+use drover_core::model::quota::{Limit, Quota};
+use drover_core::model::resources::{Ports, Scalars};
+use drover_core::model::time::{Millis, Timestamp};
 use serde_json::{Value, json};
 
 const LATER: Timestamp = Timestamp(NOW.0 + 60_000);
@@ -39,7 +39,7 @@ fn apply_to(state: &mut ClusterState, request: &Value) {
     for command in apply::plan_on(state, request.to_string().as_bytes(), LATER).unwrap().commands {
         assert_eq!(state.apply(&command).result, Ok(()));
     }
-    let clock = drover_core::time::Now { time: LATER, monotonic: std::time::Duration::from_secs(100) };
+    let clock = drover_core::model::time::Now { time: LATER, monotonic: std::time::Duration::from_secs(100) };
     let mut scheduler = drover_core::leader::Scheduler::new(Millis::from_secs(15), Millis::from_secs(1), clock);
     for round in 0..4 {
         let mut ids = 0;
@@ -339,7 +339,7 @@ fn arguments_that_were_part_of_the_command_line_are_a_difference() {
     let request = json!({"jobs": [{"name": "old", "command": "echo", "arguments": ["$HOME"], "schedule": "@daily"}]});
     let mut command = apply::plan_on(&state, request.to_string().as_bytes(), NOW).unwrap().commands.remove(0);
     let Command::PutJob { job, .. } = &mut command else { panic!("{command:?}") };
-    job.program = drover_core::task::Program::Shell("echo $HOME".into());
+    job.program = drover_core::model::task::Program::Shell("echo $HOME".into());
     assert_eq!(state.apply(&command).result, Ok(()));
     let expected = ["update old", r#"  /arguments - ["$HOME"]"#, r#"  /command "echo $HOME" "echo""#];
     assert_eq!(lines(&plan(&state, &request))[..3], expected);
@@ -373,7 +373,7 @@ fn a_plan_places_everything_together() {
         let mut state = with_nodes(&[]);
         if !before.is_empty() {
             let commands = apply::plan_on(&state, request(&before).to_string().as_bytes(), NOW).unwrap().commands;
-            state = drover_core::dry_run::DryRun::of(&state, &commands, NOW).unwrap().state().clone();
+            state = drover_core::requests::dry_run::DryRun::of(&state, &commands, NOW).unwrap().state().clone();
         }
         let plan = plan(&state, &request(&after));
         let effects =

@@ -8,8 +8,8 @@ use crate::http::api::Api;
 use crate::http::listing::ListQuery;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, AppDetail, AppItem, Apps, ValidationError};
-use drover_core::ids::{AppId, GroupId};
-use drover_core::task::Task;
+use drover_core::model::ids::{AppId, GroupId};
+use drover_core::model::task::Task;
 use itertools::Itertools;
 
 /// Maximum number of instances in the response for one app.

@@ -5,11 +5,11 @@ use super::words;
 use crate::clock;
 use crate::http::api::Api;
 use drover_api::drover::{ApiVersion, CertificateItem, CertificateState, Certificates, Severity, SubjectKind, Warning};
-use drover_core::certificate::HOSTS_MAX;
-use drover_core::certificate_orders::{Planner, Wait};
-use drover_core::ids::AppId;
+use drover_core::leader::certificate_orders::{Planner, Wait};
+use drover_core::model::certificate::HOSTS_MAX;
+use drover_core::model::ids::AppId;
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 
 /// `GET /certificates`.

@@ -1,9 +1,9 @@
 //! Why a queued launch waits: the node that comes closest to accepting it, and what that node lacks.
 
 use super::words;
-use drover_core::ids::AgentId;
-use drover_core::matcher::NoMatchReason;
-use drover_core::resources::Scalars;
+use drover_core::decide::matcher::NoMatchReason;
+use drover_core::model::ids::AgentId;
+use drover_core::model::resources::Scalars;
 use drover_core::state::{ClusterState, VolumeWait};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -189,7 +189,7 @@ fn exceeds(reason: &NoMatchReason, total: &Scalars) -> bool {
         NoMatchReason::Memory { wanted, .. } => wanted > total.mem_bytes,
         NoMatchReason::Disk { wanted, .. } => wanted > total.disk_bytes,
         NoMatchReason::Gpus { wanted, .. } => wanted > total.gpus,
-        NoMatchReason::Device { ref name, wanted, .. } => wanted > drover_core::device::count_in(total, name),
+        NoMatchReason::Device { ref name, wanted, .. } => wanted > drover_core::model::device::count_in(total, name),
         _ => false,
     }
 }

@@ -4,11 +4,12 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::Listed;
 use drover_api::drover::{ApiVersion, Framework, FrameworkState, Frameworks, Offer, Offers, Resources};
-use drover_core::ids::FrameworkId;
+use drover_core::leader;
 use drover_core::leader::frameworks::SubscribedFrameworks;
-use drover_core::resources::{Ports, Scalars};
+use drover_core::model::framework;
+use drover_core::model::ids::FrameworkId;
+use drover_core::model::resources::{Ports, Scalars};
 use drover_core::state::ClusterState;
-use drover_core::{framework, leader};
 use itertools::Itertools;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -100,10 +101,10 @@ fn list_offers(state: &ClusterState, offers: &[Arc<leader::offers::Offer>], now:
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::agent::unreserved;
-    use drover_core::ids::{AgentId, OfferId, Role};
+    use drover_core::model::agent::unreserved;
+    use drover_core::model::ids::{AgentId, OfferId, Role};
+    use drover_core::model::time::Timestamp;
     use drover_core::state::Command;
-    use drover_core::time::Timestamp;
     use serde_json::{Value, json};
 
     const NOW: Timestamp = Timestamp(1_704_103_200_000);

@@ -3,12 +3,12 @@
 
 use super::warnings::{Warnings, warning};
 use drover_api::drover::{Severity, SubjectKind, Warning};
-use drover_core::agent::Agent;
-use drover_core::feature::Feature;
 use drover_core::leader::placement_preview;
-use drover_core::permissions::Privilege;
+use drover_core::model::agent::Agent;
+use drover_core::model::feature::Feature;
+use drover_core::model::permissions::Privilege;
+use drover_core::model::template::Template;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
-use drover_core::template::Template;
 use itertools::Itertools;
 
 /// Maximum number of apps, and of jobs, that are compared with all nodes.

@@ -1,10 +1,10 @@
 //! What the policies and repairs of a job have done, in the words that `why`, the list of jobs and the warnings share.
 
-use drover_core::ids::JobName;
-use drover_core::job::{Job, SkipReason, Skipped};
-use drover_core::job_change::parents_of;
-use drover_core::job_policies::{Missed, RunOn};
-use drover_core::repair::{Repair, RepairEnd};
+use drover_core::model::ids::JobName;
+use drover_core::model::job::{Job, SkipReason, Skipped};
+use drover_core::model::job_policies::{Missed, RunOn};
+use drover_core::model::repair::{Repair, RepairEnd};
+use drover_core::requests::job_change::parents_of;
 use drover_core::state::{ClusterState, JobEntry};
 
 /// The command that continues the chain of a failed job. `None` if it is in no chain.

@@ -2,12 +2,12 @@
 
 use super::job_notes;
 use drover_api::drover::JobState;
-use drover_core::ids::JobName;
-use drover_core::job::{Run, RunState};
-use drover_core::job_policies::RunOn;
-use drover_core::runs;
+use drover_core::decide::runs;
+use drover_core::model::ids::JobName;
+use drover_core::model::job::{Run, RunState};
+use drover_core::model::job_policies::RunOn;
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, JobEntry};
-use drover_core::time::{Millis, Timestamp};
 use itertools::Itertools;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -148,9 +148,9 @@ fn awaits(entry: &JobEntry, parent: &JobName, has_failed: bool) -> bool {
 mod tests {
     use super::*;
     use crate::http::drover::tests::{NOW, cluster, fail};
-    use drover_core::ids::{RunId, TaskId};
-    use drover_core::job::{Cause, Job, JobRecord};
-    use drover_core::task::TaskState;
+    use drover_core::model::ids::{RunId, TaskId};
+    use drover_core::model::job::{Cause, Job, JobRecord};
+    use drover_core::model::task::TaskState;
 
     fn run(state: RunState) -> Run {
         let etl = JobName::parse("etl").unwrap();

@@ -4,9 +4,9 @@ use super::job_notes;
 use super::warnings::{Warnings, warning};
 use super::words::sentence;
 use drover_api::drover::{Repair, Severity, SubjectKind, Warning};
-use drover_core::job::RunState;
+use drover_core::model::job::RunState;
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::ClusterState;
-use drover_core::time::{Millis, Timestamp};
 use itertools::Itertools;
 
 /// A run without `maxCompletionTime` leads to a warning if it has waited this long for its callback.

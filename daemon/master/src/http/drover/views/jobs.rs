@@ -9,11 +9,11 @@ use crate::http::listing::{ListQuery, Listed, contains};
 use crate::http::problem::ProblemResponse;
 use drover_api::chronos::{run_on, several_schedules};
 use drover_api::drover::{ApiVersion, Job, JobDetail, Jobs, Repair, Run};
-use drover_core::ids::JobName;
-use drover_core::job::{self, Trigger};
-use drover_core::job_policies::RunOn;
+use drover_core::model::ids::JobName;
+use drover_core::model::job::{self, Trigger};
+use drover_core::model::job_policies::RunOn;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, JobEntry};
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 use std::cmp::Ordering;
 

@@ -3,8 +3,8 @@
 use super::warnings::{Warnings, warning};
 use super::words::sentence;
 use drover_api::drover::{ApiVersion, Network, NetworkNode, Severity, SubjectKind, Warning};
-use drover_core::agent::Agent;
-use drover_core::network::{NetworkSettings, NoAddress, Transport};
+use drover_core::model::agent::Agent;
+use drover_core::model::network::{NetworkSettings, NoAddress, Transport};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::net::SocketAddr;

@@ -5,7 +5,7 @@ use super::words;
 use crate::clock;
 use crate::http::api::Api;
 use drover_api::drover::{Severity, SubjectKind, Warning};
-use drover_core::time::Millis;
+use drover_core::model::time::Millis;
 use itertools::Itertools;
 
 /// A notice leads to a warning at this age if the last attempt has failed.

@@ -3,9 +3,9 @@
 use super::warnings::{Warnings, warning};
 use super::words::sentence;
 use drover_api::drover::{RolloutStatus, Severity, SubjectKind, Warning};
-use drover_core::node_upgrade::UpgradedNode;
+use drover_core::model::node_upgrade::UpgradedNode;
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{AppRecord, ClusterState};
-use drover_core::time::{Millis, Timestamp};
 use itertools::Itertools;
 
 /// How long a failure that has left nothing behind leads to a warning.

@@ -3,12 +3,12 @@
 use crate::http::api::Api;
 use crate::http::listing::count;
 use drover_api::drover::{ApiVersion, Resources, Role as ApiRole, Roles};
-use drover_core::ids::{AppId, FrameworkId, Role};
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{role_of_app, role_of_jobs};
-use drover_core::quota::QuotaResource;
-use drover_core::resources::Scalars;
-use drover_core::role_change::quota;
+use drover_core::model::ids::{AppId, FrameworkId, Role};
+use drover_core::model::quota::QuotaResource;
+use drover_core::model::resources::Scalars;
+use drover_core::requests::role_change::quota;
 use drover_core::state::{ClusterState, weight_milli};
 use itertools::Itertools;
 use std::collections::BTreeMap;

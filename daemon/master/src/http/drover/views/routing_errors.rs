@@ -1,10 +1,10 @@
 //! Why visitors cannot reach an app through the edges.
 
 use drover_api::drover::NotServed;
-use drover_core::app::App;
-use drover_core::ids::AgentId;
-use drover_core::services::labels::{Labels, Origin, Rule};
-use drover_core::services::{EdgeReport, RoutingError, ServiceDefinition};
+use drover_core::decide::services::labels::{Labels, Origin, Rule};
+use drover_core::decide::services::{EdgeReport, RoutingError, ServiceDefinition};
+use drover_core::model::app::App;
+use drover_core::model::ids::AgentId;
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,8 +59,8 @@ fn no_edge_for(rule: &Rule, edges: &[(&AgentId, &EdgeReport)], host: &dyn Fn(&Ag
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::ids::AppId;
-    use drover_core::task::Program;
+    use drover_core::model::ids::AppId;
+    use drover_core::model::task::Program;
 
     #[test]
     fn an_error_is_listed_once_with_the_edges_that_report_it() {
@@ -89,8 +89,12 @@ mod tests {
     #[test]
     fn a_group_that_no_edge_serves_is_an_error() {
         let mut app = App::new(AppId::parse("/web").unwrap(), Program::Shell("true".into()));
-        let port =
-            drover_core::app::PortDefinition { port: 10_000, protocol: "tcp".into(), name: None, labels: BTreeMap::new() };
+        let port = drover_core::model::app::PortDefinition {
+            port: 10_000,
+            protocol: "tcp".into(),
+            name: None,
+            labels: BTreeMap::new(),
+        };
         app.ports = vec![port];
         app.labels.insert("HAPROXY_GROUP".into(), "extrenal".into());
         let serves = |groups: &[&str]| EdgeReport {

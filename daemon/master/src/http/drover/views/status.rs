@@ -13,15 +13,15 @@ use drover_api::drover::{
     AgentCounts, AppCounts, AppProgress, AppState, Capacity, Cell, CordonState, InstanceCounts, JobCounts, JobState, Leader,
     Master, MostFree, NextRun, Room, Status,
 };
-use drover_core::agent::Reachability;
-use drover_core::ids::JobName;
-use drover_core::job::Trigger;
-use drover_core::job_policies::RunOn;
 use drover_core::leader::LaunchQueue;
 use drover_core::leader::edges::Edges;
-use drover_core::resources::Scalars;
+use drover_core::model::agent::Reachability;
+use drover_core::model::ids::JobName;
+use drover_core::model::job::Trigger;
+use drover_core::model::job_policies::RunOn;
+use drover_core::model::resources::Scalars;
+use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, JobEntry};
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};

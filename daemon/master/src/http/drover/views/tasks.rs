@@ -8,14 +8,14 @@ use crate::http::problem::ProblemResponse;
 use drover_api::drover::{
     Amounts, ApiVersion, Task, TaskHealth, TaskState, TaskVolume, Tasks, Use, ValidationError, health_cause,
 };
-use drover_core::health::Verdict;
-use drover_core::ids::{AgentId, AppId, JobName};
-use drover_core::instance::Instance;
-use drover_core::settling::Settling;
+use drover_core::decide::settling::Settling;
+use drover_core::model::health::Verdict;
+use drover_core::model::ids::{AgentId, AppId, JobName};
+use drover_core::model::instance::Instance;
+use drover_core::model::task::{self, Workload};
+use drover_core::model::time::Timestamp;
+use drover_core::model::volume::VolumeRequest;
 use drover_core::state::ClusterState;
-use drover_core::task::{self, Workload};
-use drover_core::time::Timestamp;
-use drover_core::volume::VolumeRequest;
 use itertools::Itertools;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -241,7 +241,7 @@ fn task_to_api(state: &ClusterState, task: &task::Task, up: bool) -> Task {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::task::TaskState as CoreState;
+    use drover_core::model::task::TaskState as CoreState;
 
     #[test]
     fn every_state_is_listed() {

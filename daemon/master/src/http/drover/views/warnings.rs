@@ -7,18 +7,18 @@ use super::job_notes;
 use super::job_states::awaited;
 use super::words::{self, sentence};
 use drover_api::drover::{AppState, JobState, Master, NotServed, Severity, Subject, SubjectKind, Warning, health_cause};
-use drover_core::agent::{Agent, Reachability};
-use drover_core::deployment::ActionKind;
-use drover_core::health::Verdict;
-use drover_core::ids::{AppId, JobName};
-use drover_core::job::{Run, RunState};
+use drover_core::decide::runs::{self, Wait};
+use drover_core::decide::scaling;
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch, drains};
-use drover_core::runs::{self, Wait};
-use drover_core::scaling;
+use drover_core::model::agent::{Agent, Reachability};
+use drover_core::model::deployment::ActionKind;
+use drover_core::model::health::Verdict;
+use drover_core::model::ids::{AppId, JobName};
+use drover_core::model::job::{Run, RunState};
+use drover_core::model::task::{Task, TaskState, Workload};
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
-use drover_core::task::{Task, TaskState, Workload};
-use drover_core::time::{Millis, Timestamp};
 use itertools::Itertools;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -361,7 +361,7 @@ fn failing_app(states: &AppStates<'_>, row: &AppRow<'_>) -> Warning {
     let AppRecord { app, failures, .. } = record;
     let id = app.id.as_str();
     let is_restart =
-        |action: &drover_core::deployment::Action| action.kind == ActionKind::RestartApplication && action.app == app.id;
+        |action: &drover_core::model::deployment::Action| action.kind == ActionKind::RestartApplication && action.app == app.id;
     let is_rolling_out =
         states.state.deployments_of(&app.id).flat_map(|deployment| deployment.steps.iter().flatten()).any(is_restart);
     let fails_checks = tasks.failing > 0;

@@ -1,7 +1,7 @@
 //! Formats amounts and durations for messages: `11.2 GiB`, `1 h 4 min`.
 
 pub(crate) use drover_api::units::count;
-use drover_core::time::Millis;
+use drover_core::model::time::Millis;
 
 /// Bytes, with one decimal place below 100.
 pub(crate) fn bytes(bytes: u64) -> String {

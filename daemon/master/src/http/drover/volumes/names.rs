@@ -2,9 +2,9 @@
 
 use crate::http::problem::ProblemResponse;
 use drover_api::check_volume_name;
-use drover_core::ids::{AppId, JobName};
+use drover_core::model::ids::{AppId, JobName};
+use drover_core::model::volume::{Volume, VolumeOwner};
 use drover_core::state::ClusterState;
-use drover_core::volume::{Volume, VolumeOwner};
 use hyper::StatusCode;
 use itertools::Itertools;
 

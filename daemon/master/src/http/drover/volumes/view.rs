@@ -3,9 +3,9 @@
 use crate::http::api::Api;
 use crate::http::listing::{Listed, contains};
 use drover_api::drover::{self as api, VolumeState, VolumeTransfer};
+use drover_core::model::volume::{Volume, VolumeOwner};
+use drover_core::model::volume_transfer::{Phase, Transfer};
 use drover_core::state::ClusterState;
-use drover_core::volume::{Volume, VolumeOwner};
-use drover_core::volume_transfer::{Phase, Transfer};
 use itertools::Itertools;
 use std::cmp::Ordering;
 

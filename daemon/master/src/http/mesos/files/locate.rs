@@ -8,12 +8,12 @@
 
 use drover_api::agent::{FileQuery, NodeQuery, names_in};
 use drover_api::mesos::operator::task_id;
-use drover_core::access::{Object, Verb, check};
-use drover_core::agent::Agent;
-use drover_core::ids::{AgentId, FrameworkId, TaskId};
-use drover_core::principal::Grant;
+use drover_core::model::agent::Agent;
+use drover_core::model::ids::{AgentId, FrameworkId, TaskId};
+use drover_core::model::principal::Grant;
+use drover_core::model::task::{Task, Workload};
+use drover_core::requests::access::{Object, Verb, check};
 use drover_core::state::ClusterState;
-use drover_core::task::{Task, Workload};
 use hyper::StatusCode;
 use itertools::Itertools;
 

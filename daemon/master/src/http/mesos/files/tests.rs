@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::http::request::decode_pairs;
-use drover_core::ids::GroupId;
-use drover_core::principal::Grant;
+use drover_core::model::ids::GroupId;
+use drover_core::model::principal::Grant;
 use drover_core::state::ClusterState;
 use http_body_util::BodyExt;
 use serde_json::json;
@@ -47,7 +47,7 @@ fn cluster() -> ClusterState {
         ("ct:1:0:backup:", json!({ "run": { "job": "backup", "run": "backup@1", "attempt": 0 } })),
     ] {
         let mut task = state.tasks["t.1"].clone();
-        task.id = drover_core::ids::TaskId::new(id);
+        task.id = drover_core::model::ids::TaskId::new(id);
         Arc::make_mut(&mut task.spec).workload = serde_json::from_value(workload).unwrap();
         state.tasks.insert(task.id.clone(), task);
     }
@@ -84,7 +84,7 @@ fn only_those_who_may_write_the_app_job_or_framework_read_its_files() {
     let deployer = |path: &str, role: Option<&str>| Grant::Deployer {
         path: GroupId::parse(path).unwrap(),
         exec: false,
-        resource_roles: role.map(drover_core::ids::Role::new).into_iter().collect(),
+        resource_roles: role.map(drover_core::model::ids::Role::new).into_iter().collect(),
     };
     let grants = [
         ('v', Grant::Viewer),

@@ -3,11 +3,11 @@
 use crate::metrics::STATUSES;
 use drover_api::drover;
 use drover_api::mesos::operator::Cluster;
-use drover_core::agent::Reachability;
-use drover_core::resources::Scalars;
+use drover_core::model::agent::Reachability;
+use drover_core::model::resources::Scalars;
+use drover_core::model::task::TaskState;
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
-use drover_core::task::TaskState;
-use drover_core::time::Timestamp;
 use drover_telemetry::{Format, Instrument, Samples};
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 use crate::clock;
 use crate::http::api::{Api, without_port};
 use drover_api::mesos::operator::{Master, ServerInfo};
-use drover_core::time::{Millis, Timestamp};
+use drover_core::model::time::{Millis, Timestamp};
 use std::net::IpAddr;
 use std::sync::OnceLock;
 

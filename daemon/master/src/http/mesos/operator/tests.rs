@@ -2,10 +2,10 @@
 
 use super::*;
 use drover_api::mesos::operator::Master;
-use drover_core::agent::Cordon;
-use drover_core::ids::AgentId;
+use drover_core::model::agent::Cordon;
+use drover_core::model::ids::AgentId;
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::Command;
-use drover_core::time::{Millis, Timestamp};
 use serde_json::{Value, json};
 
 const NOW: Timestamp = Timestamp(1_704_103_200_000);

@@ -2,11 +2,11 @@
 
 use drover_api::mesos::convert;
 use drover_api::mesos::messages::{Reason, Source, TaskStatus};
-use drover_core::framework::Framework;
-use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId};
 use drover_core::leader::frameworks::NamedTask;
+use drover_core::model::framework::Framework;
+use drover_core::model::ids::{AgentId, FrameworkId, FrameworkTaskId};
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
-use drover_core::time::Timestamp;
 use itertools::Itertools;
 
 /// All tasks of a framework that have not terminated, or whose last update it has not acknowledged.
@@ -44,8 +44,8 @@ pub(super) fn status(state: &ClusterState, framework: &Framework, requested: &Na
 mod tests {
     use super::*;
     use drover_api::mesos::messages::TaskState;
-    use drover_core::agent::unreserved;
-    use drover_core::resources::{Ports, Scalars};
+    use drover_core::model::agent::unreserved;
+    use drover_core::model::resources::{Ports, Scalars};
     use drover_core::state::Command;
     use serde_json::{Value, json};
 

@@ -6,8 +6,8 @@ use crate::http::mesos_protocol::{ENCODINGS, STREAM_ID, accepted_encoding, conte
 use drover_api::mesos::Encoding;
 use drover_api::mesos::messages::call::{Call, Type};
 use drover_api::mesos::scheduler::{decode_call, validate};
-use drover_core::framework::Framework;
-use drover_core::ids::FrameworkId;
+use drover_core::model::framework::Framework;
+use drover_core::model::ids::FrameworkId;
 use drover_core::state::ClusterState;
 use drover_pki::client::Body;
 use hyper::header::HeaderMap;
@@ -101,8 +101,8 @@ pub(super) fn find_framework<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use drover_core::model::time::Timestamp;
     use drover_core::state::Command;
-    use drover_core::time::Timestamp;
     use hyper::header::{HeaderName, HeaderValue};
     use serde_json::{Value, json};
     use std::collections::BTreeSet;

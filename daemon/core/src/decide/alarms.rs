@@ -1,0 +1,170 @@
+//! Decides about the [notices](crate::model::notice) that depend on time: an app stays down, or a run is late. Called by the leader for the
+//! apps and jobs that have changed or whose timer is due. A decision depends only on the replicated state and `now`.
+//!
+//! ```text
+//! no alarm ── problem ──▶ alarm ── it is due, and the problem is there ──▶ notified: `down` or `late`
+//!    ▲                      │                                                  │
+//!    └──────────────────────┴────── no problem for `notifyAfter` ──────────────┘ `up` or `on_time`
+//! ```
+//! A short recovery does not end an alarm, so an app that flaps causes one notice.
+
+use crate::decide::runs::{Wait, wait_of};
+use crate::model::ids::{AppId, JobName};
+use crate::model::job::{Run, RunState, SkipReason};
+use crate::model::notice::{Alarm, Cause, Notice, Subject};
+use crate::model::notifier::{DOWN_AFTER_DEFAULT, LATE_AFTER_DEFAULT};
+use crate::model::time::{Millis, Timestamp, clock_was_set_back};
+use crate::state::{AppRecord, ClusterState, Command, JobEntry};
+use std::collections::BTreeSet;
+
+/// A failure that is this much older than an alarm still counts as its cause. Its time is from the clock of its node.
+const FAILURE_AGE_MAX: Millis = Millis::from_secs(60);
+
+/// The decision about some apps and jobs.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct AlarmDecision {
+    /// Commands to propose.
+    pub commands: Vec<Command>,
+    /// When to decide about an app again even if it has not changed.
+    pub app_wakes: Vec<(Timestamp, AppId)>,
+    /// The same for jobs.
+    pub job_wakes: Vec<(Timestamp, JobName)>,
+}
+
+/// What happens to the alarm of one app or job.
+enum Step {
+    /// Nothing, until this time at least.
+    Wait(Option<Timestamp>),
+    /// It is replaced or removed, perhaps with a notice.
+    Set(Option<Alarm>, Option<Box<Notice>>),
+}
+
+/// Decides about the alarms of these apps and jobs. Ignores those that do not exist.
+pub fn decide(state: &ClusterState, apps: &BTreeSet<AppId>, jobs: &BTreeSet<JobName>, now: Timestamp) -> AlarmDecision {
+    let mut decision = AlarmDecision::default();
+    if state.notifiers.is_empty() && state.alarms.is_empty() {
+        return decision;
+    }
+    let mut take = |subject: Subject, step: &dyn Fn(Option<Alarm>) -> Step| {
+        let from = state.alarm(&subject);
+        match step(from) {
+            Step::Wait(until) => return until,
+            Step::Set(to, notice) => decision.commands.push(Command::SetAlarm { subject, from, to, notice, at: now }),
+        }
+        None
+    };
+    for (id, record) in apps.iter().filter_map(|id| state.apps.get_key_value(id)) {
+        let wake = take(Subject::App(id.clone()), &|alarm| of_app(state, record, alarm, now));
+        decision.app_wakes.extend(wake.map(|at| (at, id.clone())));
+    }
+    for (name, entry) in jobs.iter().filter_map(|name| state.jobs.get_key_value(name)) {
+        let wake = take(Subject::Job(name.clone()), &|alarm| of_job(state, entry, alarm, now));
+        decision.job_wakes.extend(wake.map(|at| (at, name.clone())));
+    }
+    decision
+}
+
+fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, now: Timestamp) -> Step {
+    let app = &record.app;
+    if app.notify.notifiers.is_empty() || app.instances == 0 {
+        return unwatched(alarm);
+    }
+    let after = app.notify.after.unwrap_or(DOWN_AFTER_DEFAULT);
+    let notice = |cause| Notice::new(Subject::App(app.id.clone()), cause, now);
+    if state.instances_of_app(&app.id).any(|instance| instance.is_running() && instance.passes_checks()) {
+        // A start is no outage that the next one continues.
+        let has_only_started = record.rollout.is_some() && record.last_failure.is_none();
+        if has_only_started && alarm.is_some_and(|alarm| !alarm.is_notified) {
+            return Step::Set(None, None);
+        }
+        return calm(alarm, after, || notice(Cause::Up), now);
+    }
+    let Some(before) = alarm else { return Step::Set(Some(Alarm { since: now, is_notified: false, calm_since: None }), None) };
+    let alarm = Alarm { calm_since: None, ..before };
+    // A new version gets the whole time to come up.
+    let due = (!alarm.is_notified).then(|| end_of(alarm.since.max(app.last_config_change_at), after, now));
+    if due.is_none_or(|due| due > now) {
+        return if alarm == before { Step::Wait(due) } else { Step::Set(Some(alarm), None) };
+    }
+    let mut notice = Notice { since: Some(alarm.since), failures: record.failures.count.into(), ..notice(Cause::Down) };
+    if let Some(failure) = record.last_failure.as_ref().filter(|failure| failure.at + FAILURE_AGE_MAX >= alarm.since) {
+        let (task, agent, host) = (Some(failure.task.clone()), Some(failure.agent.clone()), Some(failure.host.clone()));
+        notice = Notice { task, agent, host, ..notice.because(&failure.message) };
+    }
+    Step::Set(Some(Alarm { is_notified: true, ..alarm }), Some(Box::new(notice)))
+}
+
+fn of_job(state: &ClusterState, entry: &JobEntry, alarm: Option<Alarm>, now: Timestamp) -> Step {
+    let job = &entry.job;
+    if job.disabled || !state.has_addressees(job) {
+        return unwatched(alarm);
+    }
+    let after = job.notify.after.unwrap_or(LATE_AFTER_DEFAULT);
+    let notice = |cause| Notice::new(Subject::Job(job.name.clone()), cause, now);
+    let runs = state.runs_of_job(&job.name).filter_map(|run| Some((awaited_since(state, run)?, Some(run))));
+    let slot = skipped_for_overlap(state, entry).or(entry.record.next);
+    let oldest = runs.chain(slot.map(|slot| (job.due_at(slot), None))).min_by_key(|(since, _)| *since);
+    // The first slot of a new definition may be in the past.
+    let due = oldest.map(|(since, _)| (since + after).max(end_of(job.changed_at, after, now)));
+    let Some((since, run)) = oldest.filter(|_| due <= Some(now)) else {
+        return match calm(alarm, after, || notice(Cause::OnTime), now) {
+            Step::Wait(until) => Step::Wait(until.into_iter().chain(due).min()),
+            set @ Step::Set(..) => set,
+        };
+    };
+    match alarm {
+        Some(Alarm { calm_since: None, .. }) => Step::Wait(None),
+        Some(alarm) => Step::Set(Some(Alarm { calm_since: None, ..alarm }), None),
+        None => {
+            let is_other = |other: &Run| run.is_none_or(|run| run.id != other.id && run.node == other.node);
+            let wait = run.and_then(|run| wait_of(state, run));
+            let policy = wait.filter(|wait| matches!(wait, Wait::Pool { .. } | Wait::Nodes)).map(|wait| wait.to_string());
+            let why = match run.map(|run| &run.state) {
+                Some(RunState::Active { .. }) => "its task was launched, but has not started",
+                _ if !job.concurrent && state.runs_of_job(&job.name).any(is_other) => "another run has not finished",
+                Some(_) => "its run waits for a node",
+                None => "its slot was missed",
+            };
+            let late = notice(Cause::Late).because(policy.as_deref().unwrap_or(why));
+            let notice = Notice { since: Some(since), run: run.map(|run| run.id.clone()), ..late };
+            Step::Set(Some(Alarm { since, is_notified: true, calm_since: None }), Some(Box::new(notice)))
+        }
+    }
+}
+
+/// The first slot that was skipped because of a run that has still not finished. Otherwise nobody would hear of a run that hangs.
+fn skipped_for_overlap(state: &ClusterState, entry: &JobEntry) -> Option<Timestamp> {
+    let skipped = entry.record.last_skipped.as_ref().filter(|skipped| skipped.reason == SkipReason::Overlap)?;
+    let busy_since = state.runs_of_job(&entry.job.name).map(|run| run.queued_at).min()?;
+    entry.job.slot_after(busy_since).filter(|slot| *slot <= skipped.last)
+}
+
+/// When the current attempt of a run should have started, if it has not.
+fn awaited_since(state: &ClusterState, run: &Run) -> Option<Timestamp> {
+    let of_retry = match &run.state {
+        RunState::Queued { not_before } => *not_before,
+        RunState::Active { task } => state.tasks.get(task).filter(|task| task.started_at.is_none())?.staged_at,
+        RunState::AttemptEnded { .. } | RunState::Done { .. } => return None,
+    };
+    Some(if run.attempt == 0 { run.due() } else { of_retry })
+}
+
+/// The step for an app or a job that need not run, or whose notices nothing gets.
+fn unwatched(alarm: Option<Alarm>) -> Step {
+    if alarm.is_some() { Step::Set(None, None) } else { Step::Wait(None) }
+}
+
+/// The step while there is no problem.
+fn calm(alarm: Option<Alarm>, after: Millis, notice: impl Fn() -> Notice, now: Timestamp) -> Step {
+    let Some(alarm) = alarm else { return Step::Wait(None) };
+    match alarm.calm_since.map(|since| end_of(since, after, now)) {
+        None => Step::Set(Some(Alarm { calm_since: Some(now), ..alarm }), None),
+        Some(end) if end > now => Step::Wait(Some(end)),
+        Some(_) => Step::Set(None, alarm.is_notified.then(|| Box::new(Notice { since: Some(alarm.since), ..notice() }))),
+    }
+}
+
+/// The end of a time span. It is now if the clock has been set back since the start.
+fn end_of(start: Timestamp, span: Millis, now: Timestamp) -> Timestamp {
+    if clock_was_set_back(start, now) { now } else { start + span }
+}

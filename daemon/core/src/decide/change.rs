@@ -1,0 +1,556 @@
+//! Plans a requested change of apps as one command: versions, service ports and the steps of a deployment. Called by the
+//! leader's HTTP handlers. A command that was planned on an outdated state is rejected by `apply`, and the handler plans again.
+
+use crate::decide::every_node::is_deployed;
+use crate::decide::services::{RoutingError, kept_service_ports, labels};
+use crate::decide::settling::is_current;
+use crate::model::app::App;
+use crate::model::deployment::{Action, ActionKind, Deployment};
+use crate::model::feature::Feature;
+use crate::model::ids::{AppId, DeploymentId, GroupId, TaskId};
+use crate::model::instance::Instance;
+use crate::model::secret::SecretError;
+use crate::model::time::{Millis, Timestamp};
+use crate::state::{AppChange, AppRecord, ClusterState, Command};
+use itertools::Itertools;
+use overlay::Overlay;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+mod claims;
+mod limits;
+mod overlay;
+#[cfg(test)]
+mod tests;
+
+pub use limits::{Limits, plan_within};
+
+/// The service ports that are assigned to apps with port 0 (Marathon's `local_port_min` to `local_port_max`).
+pub const SERVICE_PORTS: RangeInclusive<u16> = 10_000..=20_000;
+
+/// The requested change of one app.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Edit {
+    /// Create or update it. Each port 0 is replaced by a free one, and secrets get their current version. The version information
+    /// in the definition is replaced; if it is that of an earlier version, this is a rollback, which keeps the current notifiers.
+    Put(Box<App>),
+    /// Replace its instances although its definition does not change.
+    Restart,
+    /// Revert a restart: instances that have not been replaced yet stay. The time of the last configuration change is set back
+    /// to this.
+    UndoRestart(Timestamp),
+    /// Remove it.
+    Remove,
+}
+
+/// A change of any number of apps, in one deployment.
+#[derive(Debug, Clone)]
+pub struct Request {
+    /// The changes by app.
+    pub edits: BTreeMap<AppId, Edit>,
+    /// Cancel conflicting deployments.
+    pub force: bool,
+    /// Instances to kill first when scaling down.
+    pub kill_first: BTreeSet<TaskId>,
+    /// The id of the new deployment.
+    pub deployment: DeploymentId,
+    /// The current time.
+    pub now: Timestamp,
+}
+
+/// A planned change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Plan {
+    /// The apps that actually change, in the order of their ids.
+    pub changes: Vec<AppChange>,
+    /// The deployment. It has no steps if nothing changes or if other deployments make the whole change.
+    pub deployment: Deployment,
+    /// The deployments in progress that scale apps of this change.
+    pub joined: BTreeSet<DeploymentId>,
+    /// Cancel conflicting deployments.
+    pub force: bool,
+    /// When it was planned.
+    pub at: Timestamp,
+}
+
+/// Why a change is not possible.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ChangeError {
+    /// The app does not exist.
+    #[error("App '{0}' does not exist")]
+    Unknown(AppId),
+    /// Other deployments have locked some of the apps.
+    #[error("App is locked by one or more deployments.")]
+    Locked(Vec<DeploymentId>),
+    /// The dependencies of this app contain a cycle.
+    #[error("Dependency graph has cyclic dependencies.")]
+    Cycle(AppId),
+    /// A path would be both an app and a group.
+    #[error("Groups and Applications may not have the same identifier: '{taken}' is an app and the group of '{below}'.")]
+    AppAndGroup {
+        /// The new app.
+        app: AppId,
+        /// The path that would be both.
+        taken: AppId,
+        /// An app below it.
+        below: AppId,
+    },
+    /// The path of a new app is that of a group without apps.
+    #[error("Groups and Applications may not have the same identifier: '{0}' is a group. Delete the group first.")]
+    EmptyGroup(AppId),
+    /// Every service port is in use.
+    #[error("no service port is left between {} and {}", SERVICE_PORTS.start(), SERVICE_PORTS.end())]
+    NoServicePort(AppId),
+    /// Apps request host names or ports of other apps. The errors by app.
+    #[error("Apps request host names or ports of other apps.")]
+    Taken(BTreeMap<AppId, Vec<RoutingError>>),
+    /// Apps name secrets that they cannot have.
+    #[error("Apps name secrets that do not exist, or that cannot be variables.")]
+    Secrets(Vec<(AppId, SecretError)>),
+    /// The cluster would have too many apps.
+    #[error("This cluster may have {max} apps at most, and would have {count}. Raise [master.limits] apps, or remove some.")]
+    TooManyApps {
+        /// The limit.
+        max: usize,
+        /// Their number after the change.
+        count: usize,
+    },
+    /// The apps would have too many instances together.
+    #[error(
+        "This cluster may have {max} instances of all apps together, and would have {count}. Raise [master.limits] \
+         instances_total, or remove some."
+    )]
+    TooManyInstances {
+        /// The limit.
+        max: usize,
+        /// Their number after the change.
+        count: usize,
+    },
+    /// Values of these apps are above their limits.
+    #[error("Apps exceed [master.limits].")]
+    AboveLimits(Vec<(AppId, Excess)>),
+}
+
+/// A value of an app that is too large, with its limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Excess {
+    /// The number of instances.
+    #[error("must be at most {0}: [master.limits] instances")]
+    Instances(usize),
+    /// The time between SIGTERM and SIGKILL.
+    #[error("must be at most {}: [master.limits] kill_grace", .0.0 / 1000)]
+    KillGrace(Millis),
+}
+
+impl Plan {
+    /// The command that makes the change.
+    pub fn command(&self) -> Command {
+        Command::ChangeApps {
+            changes: self.changes.clone(),
+            deployment: Box::new(self.deployment.clone()),
+            force: self.force,
+            at: self.at,
+        }
+    }
+
+    /// The deployment whose end completes the change: the new one, or one in progress that makes the change.
+    pub fn awaited_deployment(&self) -> &DeploymentId {
+        let joined = self.joined.first().filter(|_| self.deployment.steps.is_empty());
+        joined.unwrap_or(&self.deployment.id)
+    }
+
+    /// The new definition of an app, if the plan changes it and does not remove it.
+    pub fn app(&self, id: &AppId) -> Option<&App> {
+        let index = self.changes.binary_search_by(|change| change.id.cmp(id)).ok()?;
+        self.changes[index].to.as_ref()
+    }
+
+    /// Adds the remaining actions of the deployments that this plan cancels, for apps that it does not change. These apps keep
+    /// their position in the order of dependencies. Otherwise all of them would be scaled at the same time, like those of any
+    /// cancelled deployment.
+    pub fn take_over_steps(&mut self, state: &ClusterState) {
+        let cancelled = self.changes.iter().flat_map(|change| state.deployments_of(&change.id));
+        let cancelled: BTreeMap<_, _> = cancelled.map(|cancelled| (&cancelled.id, cancelled)).collect();
+        self.continue_actions(state, &mut cancelled.into_values().flat_map(Deployment::remaining_actions));
+    }
+
+    /// Checks that the dependencies of the apps below these groups have no cycle after the change.
+    pub(crate) fn check_order(
+        &self,
+        state: &ClusterState,
+        groups: &mut dyn Iterator<Item = &GroupId>,
+    ) -> Result<(), ChangeError> {
+        let after = self.after();
+        let apps = Overlay { state, after: &after };
+        let below: Vec<&AppId> = groups.flat_map(|group| apps.below(group.as_str())).map(|app| &app.id).collect_vec();
+        layers(&apps, below.iter().copied()).map(drop)
+    }
+
+    fn after(&self) -> BTreeMap<AppId, Option<App>> {
+        self.changes.iter().map(|change| (change.id.clone(), change.to.clone())).collect()
+    }
+
+    /// Adds these actions, for apps that the plan does not change.
+    pub(crate) fn continue_actions(&mut self, state: &ClusterState, actions: &mut dyn Iterator<Item = &Action>) {
+        let after = self.after();
+        let unchanged = actions.filter(|action| !after.contains_key(&action.app));
+        let remaining: BTreeMap<&AppId, ActionKind> = unchanged.map(|action| (&action.app, action.kind)).collect();
+        // A cycle of dependencies has no order.
+        if !remaining.is_empty()
+            && let Ok(steps) = steps(&Overlay { state, after: &after }, &remaining)
+        {
+            self.deployment.steps = steps.into();
+        }
+    }
+}
+
+/// Plans a change.
+///
+/// Scaling down is possible even if another deployment has locked the app: that deployment then uses the new number of
+/// instances. So is scaling up, if the app's instances only wait for their settling time: clients see that all of them run. A
+/// deployment that waits for nothing else is completed by any other change. Otherwise a change of a locked app is an error.
+///
+/// # Errors
+/// The first problem found.
+pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError> {
+    let version = next_version(state, request.now);
+    let mut after: BTreeMap<AppId, Option<App>> = BTreeMap::new();
+    let mut ports = ServicePorts::new(state, &request.edits);
+    let mut bad_secrets = Vec::new();
+    let mut rolled_back = BTreeSet::new();
+    for (id, edit) in request.edits {
+        let current = state.apps.get(&id).map(|record| &record.app);
+        let to = match (edit, current) {
+            (Edit::Put(mut app), _) => {
+                if app.version != Timestamp::default() && current.is_none_or(|current| app.version < current.version) {
+                    match current {
+                        Some(current) => app.notify.clone_from(&current.notify),
+                        None => app.notify.notifiers.retain(|name| state.notifiers.contains_key(name)),
+                    }
+                    let is_staged = |app: &App| !crate::is_default(&app.rollout) || app.before_deploy.is_some();
+                    rolled_back.extend(
+                        (current.into_iter().chain([&*app]).any(is_staged) || !app.notify.notifiers.is_empty())
+                            .then(|| id.clone()),
+                    );
+                }
+                limit_user(state, &mut app, current);
+                bad_secrets.extend(state.fill_in_secrets(&mut app.options).into_iter().map(|error| (id.clone(), error)));
+                if app.every_node {
+                    app.instances = u32::try_from(state.nodes_for(&app).count()).unwrap_or(u32::MAX);
+                }
+                // The same definition tries a failed rollout again.
+                let failed = state.apps.get(&id).filter(|record| record.has_failed_rollout());
+                let retry = || failed.map(|record| Some(App { version, ..record.app.clone() }));
+                changed(ports.assign(*app, current)?, current, version).or_else(retry)
+            }
+            (Edit::Restart, Some(current)) => Some(Some(App { version, last_config_change_at: version, ..current.clone() })),
+            (Edit::UndoRestart(since), Some(current)) => {
+                Some(Some(App { version, last_config_change_at: since, ..current.clone() }))
+            }
+            (Edit::Remove, Some(_)) => Some(None),
+            (Edit::Restart | Edit::UndoRestart(_) | Edit::Remove, None) => return Err(ChangeError::Unknown(id)),
+        };
+        if let Some(to) = to {
+            after.insert(id, to);
+        }
+    }
+    if !bad_secrets.is_empty() {
+        return Err(ChangeError::Secrets(bad_secrets));
+    }
+    let apps = Overlay { state, after: &after };
+    check_paths(&apps)?;
+    let taken = claims::errors(&apps);
+    if !taken.is_empty() {
+        return Err(ChangeError::Taken(taken));
+    }
+    let mut steps = steps(&apps, &BTreeMap::new())?;
+    // A request with kill_first instances needs a deployment of its own, because only a deployment can name them.
+    let may_join = !request.force && request.kill_first.is_empty();
+    let is_scaled = |id: &AppId, to: &Option<App>| match (state.apps.get(id), to) {
+        (Some(record @ AppRecord { app, .. }), Some(to)) => {
+            let is_awaited = |action: &Action| action.app == *id && action.kind != ActionKind::StartApplication;
+            let may_grow = || {
+                state.deployments_of(id).flat_map(Deployment::current_actions).any(is_awaited) && only_settles(state, record)
+            };
+            (to.instances < app.instances || to.instances > app.instances && may_grow()) && app.same_config(to)
+        }
+        _ => false,
+    };
+    let joins = after.iter().filter(|(id, to)| may_join && is_scaled(id, to));
+    let mut joined_by: BTreeMap<&AppId, &DeploymentId> =
+        joins.flat_map(|(id, _)| state.deployments_of(id).map(move |other| (id, &other.id))).collect();
+    let others =
+        after.keys().filter(|id| !request.force && !joined_by.contains_key(*id)).flat_map(|id| state.deployments_of(id));
+    let conflicts: BTreeMap<_, _> = others.map(|other| (&other.id, other)).collect();
+    let locks = conflicts.values().filter(|other| !can_complete(state, other)).map(|other| other.id.clone()).collect_vec();
+    if !locks.is_empty() {
+        return Err(ChangeError::Locked(locks));
+    }
+    joined_by.retain(|_, other| !conflicts.contains_key(*other));
+    steps.iter_mut().for_each(|step| step.retain(|action| !joined_by.contains_key(&action.app)));
+    steps.retain(|step| !step.is_empty());
+    let joined = joined_by.into_values().cloned().collect::<BTreeSet<_>>();
+    let deployment = Deployment {
+        id: request.deployment,
+        version,
+        started_at: request.now,
+        steps: steps.into(),
+        current: 0,
+        originals: after
+            .keys()
+            .map(|id| (id.clone(), state.apps.get(id).map(|record| record.app.clone())))
+            .collect::<BTreeMap<_, _>>()
+            .into(),
+        kill_first: request.kill_first,
+        completes: conflicts.values().map(|other| other.id.clone()).collect(),
+        failure: None,
+    };
+    let changes = after.into_iter().map(|(id, to)| {
+        let before = state.apps.get(&id).map(|record| &record.app);
+        let notifies_rollback =
+            rolled_back.contains(&id) && before.zip(to.as_ref()).is_some_and(|(from, to)| !from.same_config(to));
+        AppChange { id, based_on: before.map(|app| app.version), to, ownership: None, notifies_rollback }
+    });
+    Ok(Plan { changes: changes.collect(), deployment, joined, force: request.force, at: request.now })
+}
+
+/// The version of a change that is planned now.
+pub(crate) fn next_version(state: &ClusterState, now: Timestamp) -> Timestamp {
+    now.max(state.definitions_changed_at + Millis(1))
+}
+
+/// The edits that revert a deployment. Apps that have changed again since then are left out.
+pub fn edits_to_revert(state: &ClusterState, deployment: &Deployment) -> BTreeMap<AppId, Edit> {
+    let mut edits = BTreeMap::new();
+    for (id, original) in deployment.originals.iter() {
+        let current = state.apps.get(id).map(|record| &record.app);
+        if current.is_some_and(|app| app.version != deployment.version) {
+            continue;
+        }
+        match (original, current) {
+            (Some(original), Some(current)) if is_restart(original, current) => {
+                edits.insert(id.clone(), Edit::UndoRestart(original.last_config_change_at));
+            }
+            (Some(original), _) => {
+                edits.insert(id.clone(), Edit::Put(Box::new(original.clone())));
+            }
+            (None, Some(_)) => {
+                edits.insert(id.clone(), Edit::Remove);
+            }
+            (None, None) => {}
+        }
+    }
+    edits
+}
+
+/// Before [`Feature::OptionalUsers`], an optional user means what it does for the other masters of such a cluster: those of version 12
+/// drop it unless the app has one already, and older ones require it.
+fn limit_user(state: &ClusterState, app: &mut App, current: Option<&App>) {
+    if app.options.is_user_optional && !state.has(Feature::OptionalUsers) {
+        app.options.is_user_optional = false;
+        if state.has(Feature::DroppedUsers) && current.and_then(App::docker_user).is_none() {
+            app.user = None;
+        }
+    }
+}
+
+/// Whether a deployment waits for nothing but the settling time of instances. In Marathon it would be over.
+fn can_complete(state: &ClusterState, deployment: &Deployment) -> bool {
+    let apps = || deployment.remaining_actions().map(|action| &action.app);
+    state.has(Feature::EarlyCompletion)
+        && apps().any(|id| state.instance_count_of_app(id) > 0)
+        && apps().all(|id| state.apps.get(id).is_some_and(|record| only_settles(state, record)))
+}
+
+/// Whether all new instances of an app run and pass their checks. Old ones may still run until the settling time is over.
+fn only_settles(state: &ClusterState, record: &AppRecord) -> bool {
+    let app = &record.app;
+    let works = |instance: Instance<'_>| instance.is_running() && instance.passes_checks();
+    let reachable = || state.instances_of_app(&app.id).filter(|instance| instance.unreachable_since().is_none());
+    let new = || reachable().filter(|&instance| is_current(app, instance));
+    if record.held().is_some() || reachable().any(Instance::is_being_killed) {
+        false
+    } else if app.every_node {
+        is_deployed(state, app, &|_, instance| works(instance))
+    } else {
+        new().count() == app.instances as usize && new().all(works)
+    }
+}
+
+fn is_restart(from: &App, to: &App) -> bool {
+    from.last_config_change_at != to.last_config_change_at && from.same_config(to)
+}
+
+/// The new definition with its version information, or `None` if nothing changes.
+#[expect(clippy::option_option, reason = "the inner one is the new definition, as in the command")]
+fn changed(requested: App, current: Option<&App>, version: Timestamp) -> Option<Option<App>> {
+    let mut app = App { version, last_scaling_at: version, last_config_change_at: version, ..requested };
+    if let Some(current) = current.filter(|current| current.same_config(&app)) {
+        if current.instances == app.instances {
+            return None;
+        }
+        app.last_config_change_at = current.last_config_change_at;
+    }
+    Some(Some(app))
+}
+
+/// Assigns service ports.
+struct ServicePorts<'a> {
+    state: &'a ClusterState,
+    /// Ports that the request contains by number, so that none of them is assigned to another app of the request.
+    requested: BTreeSet<u16>,
+    /// Whether each port is free, and the range that is still to be searched. Computed when the first port is needed, because
+    /// most changes need none.
+    free: Option<(Vec<bool>, RangeInclusive<u16>)>,
+}
+
+impl<'a> ServicePorts<'a> {
+    fn new(state: &'a ClusterState, edits: &BTreeMap<AppId, Edit>) -> Self {
+        let apps = edits.values().filter_map(|edit| if let Edit::Put(app) = edit { Some(app.as_ref()) } else { None });
+        Self { state, requested: apps.flat_map(ports_of).collect(), free: None }
+    }
+
+    /// Replaces each port 0: by the service port that the same port has now, else by the lowest free one.
+    fn assign(&mut self, mut app: App, current: Option<&App>) -> Result<App, ChangeError> {
+        let mut own: BTreeSet<u16> = app.ports.iter().map(|port| port.port).filter(|port| *port != 0).collect();
+        let kept = current.map(|current| kept_service_ports(current, &app)).unwrap_or_default();
+        for index in 0..app.ports.len() {
+            if app.ports[index].port != 0 {
+                continue;
+            }
+            let before = kept.get(index).copied().flatten();
+            let port = match before.filter(|port| *port != 0 && !own.contains(port)) {
+                Some(port) => port,
+                None => self.next().ok_or_else(|| ChangeError::NoServicePort(app.id.clone()))?,
+            };
+            own.insert(port);
+            app.ports[index].port = port;
+        }
+        Ok(app)
+    }
+
+    fn next(&mut self) -> Option<u16> {
+        let (is_free, rest) = self.free.get_or_insert_with(|| {
+            let mut is_free = vec![true; usize::from(u16::MAX) + 1];
+            let apps = self.state.apps.values().map(|record| &record.app);
+            apps.flat_map(ports_of).chain(self.requested.iter().copied()).for_each(|port| is_free[usize::from(port)] = false);
+            (is_free, SERVICE_PORTS)
+        });
+        rest.find(|port| is_free[usize::from(*port)])
+    }
+}
+
+/// The service ports of an app, and the ports on which edges listen for it.
+fn ports_of(app: &App) -> impl Iterator<Item = u16> {
+    app.ports.iter().map(|port| port.port).chain(labels::ports_named(&app.labels))
+}
+
+/// Checks that no path is both an app and a group.
+fn check_paths(apps: &Overlay<'_>) -> Result<(), ChangeError> {
+    for (id, to) in apps.after {
+        if to.is_none() || apps.state.apps.contains_key(id) {
+            continue;
+        }
+        if let Some(below) = apps.below(id.as_str()).next() {
+            return Err(ChangeError::AppAndGroup { app: id.clone(), taken: id.clone(), below: below.id.clone() });
+        }
+        if apps.state.groups_within(id.as_str()).next().is_some() {
+            return Err(ChangeError::EmptyGroup(id.clone()));
+        }
+        let mut group = id.group();
+        while group != group.parent() {
+            if let Some(above) = apps.get(group.as_str()) {
+                return Err(ChangeError::AppAndGroup { app: id.clone(), taken: above.id.clone(), below: id.clone() });
+            }
+            group = group.parent();
+        }
+    }
+    Ok(())
+}
+
+/// The steps: all removals, then all new apps, then one step for each layer of dependencies. `remaining` contains unfinished
+/// actions for apps that do not change.
+fn steps(apps: &Overlay<'_>, remaining: &BTreeMap<&AppId, ActionKind>) -> Result<Vec<Vec<Action>>, ChangeError> {
+    let changed = apps.after.iter().filter(|(_, to)| to.is_some()).map(|(id, _)| id);
+    let layers = layers(apps, changed.chain(remaining.keys().copied()))?;
+    let action = |kind, app: &AppId| Action { kind, app: app.clone() };
+    let mut stops = Vec::new();
+    let mut starts = Vec::new();
+    let mut by_layer: BTreeMap<usize, Vec<Action>> = BTreeMap::new();
+    for (id, to) in apps.after {
+        let Some(to) = to else {
+            stops.push(action(ActionKind::StopApplication, id));
+            continue;
+        };
+        let kind = match apps.state.apps.get(id).map(|record| &record.app) {
+            None => {
+                starts.push(action(ActionKind::StartApplication, id));
+                ActionKind::ScaleApplication
+            }
+            Some(from) if from.last_config_change_at != to.last_config_change_at && to.instances > 0 => {
+                ActionKind::RestartApplication
+            }
+            Some(_) => ActionKind::ScaleApplication,
+        };
+        by_layer.entry(layers.get(id.as_str()).copied().unwrap_or(0)).or_default().push(action(kind, id));
+    }
+    for (id, kind) in remaining {
+        match kind {
+            ActionKind::StopApplication => stops.push(action(*kind, id)),
+            _ => by_layer.entry(layers.get(id.as_str()).copied().unwrap_or(0)).or_default().push(action(*kind, id)),
+        }
+    }
+    let steps = [stops, starts].into_iter().chain(by_layer.into_values());
+    Ok(steps.filter(|step| !step.is_empty()).collect_vec())
+}
+
+/// The layer of each app in the graph of dependencies: 0 if it depends on nothing, else one more than the highest layer that it
+/// depends on. The layer of a group is the highest of its apps. Uses an explicit stack instead of recursion, because users
+/// determine the length of a chain.
+fn layers<'a>(
+    apps: &Overlay<'a>,
+    ids: impl Iterator<Item = &'a AppId> + Clone,
+) -> Result<BTreeMap<&'a str, usize>, ChangeError> {
+    struct Frame<'a> {
+        path: &'a str,
+        is_app: bool,
+        dependencies: Vec<&'a str>,
+        layer: Option<usize>,
+    }
+    let frame = |path: &'a str| match apps.get(path) {
+        Some(app) => {
+            let dependencies = apps.state.dependencies_of(app).collect_vec();
+            Frame { path, is_app: true, dependencies, layer: Some(0) }
+        }
+        None => {
+            Frame { path, is_app: false, dependencies: apps.below(path).map(|app| app.id.as_str()).collect_vec(), layer: None }
+        }
+    };
+    // `None` for a path that is neither an app nor a group with apps. Such a dependency has no effect.
+    let mut done: BTreeMap<&str, Option<usize>> = BTreeMap::new();
+    for id in ids.clone() {
+        if done.contains_key(id.as_str()) {
+            continue;
+        }
+        let mut on_path = [id.as_str()].into_iter().collect::<BTreeSet<_>>();
+        let mut stack = vec![frame(id.as_str())];
+        while let Some(top) = stack.last_mut() {
+            let Some(next) = top.dependencies.last().copied() else {
+                let finished = stack.pop().expect("the stack is not empty");
+                on_path.remove(finished.path);
+                done.insert(finished.path, finished.layer);
+                continue;
+            };
+            if let Some(layer) = done.get(next) {
+                let above = usize::from(top.is_app);
+                top.layer = top.layer.max(layer.map(|layer| layer + above));
+                top.dependencies.pop();
+            } else if on_path.insert(next) {
+                stack.push(frame(next));
+            } else {
+                return Err(ChangeError::Cycle(id.clone()));
+            }
+        }
+    }
+    Ok(ids.map(|id| (id.as_str(), done[id.as_str()].unwrap_or(0))).collect::<BTreeMap<_, _>>())
+}

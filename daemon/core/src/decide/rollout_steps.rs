@@ -1,0 +1,300 @@
+//! Decides the steps of [rollouts](crate::model::rollout): when canaries are promoted, when a rollout has failed, and what is restored
+//! then. Called by the leader. [`crate::decide::scaling`] launches and kills the instances.
+//!
+//! The times of a rollout are replicated, so a new leader continues them. It only concludes that one has passed after the agents
+//! could report to it, and after a step of its clock it lets the whole time pass again.
+
+use crate::decide::change::{self, Edit};
+use crate::decide::scaling::has_come_up;
+use crate::decide::settling::{Settling, is_current};
+use crate::model::app::App;
+use crate::model::deployment::Deployment;
+use crate::model::health::{Verdict, replace_output};
+use crate::model::ids::{AppId, DeploymentId, TaskId};
+use crate::model::instance::Instance;
+use crate::model::one_off::{OneOff, OneOffKind, OneOffState};
+use crate::model::rollout::{Held, Rollout, RolloutFailure, RolloutPhase, RolloutStep};
+use crate::model::time::{Millis, Timestamp, clock_was_set_back};
+use crate::state::{AppRecord, ClusterState, Command};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A rollout fails when its canaries have failed this often.
+pub const CANARY_FAILURES_MAX: u32 = 3;
+
+/// The start of the reason of an app that has only failed because it depends on another one. Clients look for it.
+pub const NOT_UPDATED: &str = "not updated, because";
+
+/// Longest reason of a failure, in bytes.
+const REASON_BYTES_MAX: usize = 1000;
+
+/// What the leader knows about the time.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Clock {
+    pub(crate) now: Timestamp,
+    /// When the agents have had the time to report to this leader.
+    pub(crate) informed_at: Timestamp,
+    /// When the clock was last set, by its present reading.
+    pub(crate) set_at: Option<Timestamp>,
+}
+
+/// The decision about the rollouts of some apps.
+#[derive(Debug, Default)]
+pub(crate) struct Rollouts {
+    pub(crate) commands: Vec<Command>,
+    /// When to decide about an app again even if its state has not changed.
+    pub(crate) wakes: Vec<(Timestamp, AppId)>,
+}
+
+enum Next {
+    Step(RolloutStep),
+    Fail(String),
+    /// Its `beforeDeploy` has failed.
+    Unprepared(String, TaskId),
+    Wait(Option<Timestamp>),
+}
+
+/// Decides about these apps. `new_id` returns unique text for the id of a deployment.
+pub(crate) fn decide(
+    state: &ClusterState,
+    records: &[&AppRecord],
+    clock: Clock,
+    new_id: &mut dyn FnMut() -> String,
+) -> Rollouts {
+    let mut decided = Rollouts::default();
+    for &record in records {
+        let Some(rollout) = &record.rollout else { continue };
+        let app = &record.app;
+        match next(state, record, rollout, clock) {
+            Next::Step(step) => decided.commands.push(command(record, step, clock.now)),
+            Next::Wait(until) => decided.wakes.extend(until.map(|at| (at, app.id.clone()))),
+            Next::Unprepared(reason, task) => {
+                // If that replaces no instance, the definition is restored. Otherwise each scaling would run the command again.
+                let stays = |it: Instance<'_>| it.version() <= rollout.healthy || is_current(app, it);
+                let restore = app.rollout.rollback || state.instances_of_app(&app.id).all(stays);
+                decided.commands.push(fail(
+                    state,
+                    record,
+                    &reason,
+                    Some(task),
+                    restore,
+                    DeploymentId::new(new_id()),
+                    clock.now,
+                ));
+            }
+            Next::Fail(mut reason) => {
+                let last = record.last_failure.as_ref().filter(|last| last.version >= app.last_config_change_at);
+                let mut starting = state.instances_of_app(&app.id).filter(|it| is_current(app, *it) && !it.has_started());
+                if let Some(last) = last {
+                    reason = format!("{reason}; last failure on {}: {}", last.host, last.message);
+                } else if let Some((instance, cause)) = state.instances_of_app(&app.id).find_map(|it| failed_check(app, it)) {
+                    reason = format!("{reason}; the instance on {} fails a check: {cause}", instance.task().host);
+                } else if let Some(instance) = starting.next() {
+                    reason = format!("{reason}; the instance on {} has not started", instance.task().host);
+                } else if state.present_instances(record).new < record.held().map_or(app.instances, |held| held.new) {
+                    reason = format!("{reason}; no node could run one more");
+                }
+                let (task, next) = (last.map(|last| last.task.clone()), DeploymentId::new(new_id()));
+                decided.commands.push(fail(state, record, &reason, task, app.rollout.rollback, next, clock.now));
+            }
+        }
+    }
+    decided
+}
+
+/// The command for a step of an app's rollout.
+pub fn command(record: &AppRecord, step: RolloutStep, at: Timestamp) -> Command {
+    Command::ChangeRollout { app: record.app.id.clone(), version: record.app.version, step, at }
+}
+
+/// The command that fails the rollout of an app, and its deployment. The apps of the deployment that depend on it are not updated.
+/// With `restore`, all these return to their last healthy versions. That, and the remaining steps of the other apps, are the
+/// deployment `next`. `task`: the one whose log shows the cause.
+pub fn fail(
+    state: &ClusterState,
+    record: &AppRecord,
+    reason: &str,
+    task: Option<TaskId>,
+    restore: bool,
+    next: DeploymentId,
+    now: Timestamp,
+) -> Command {
+    let deployment = state.deployments_of(&record.app.id).next();
+    let dependents = deployment.map(|deployment| dependents(state, deployment, &record.app.id)).unwrap_or_default();
+    let stopped: Vec<&AppRecord> = [record].into_iter().chain(dependents).collect_vec();
+    // An app with no version to return to only waits for a `beforeDeploy` as long as that counts as failed.
+    let is_awaited = record.app.instances == 0 && stopped.iter().any(|one| version_to_restore(one).is_none());
+    let plan = |restore: bool| {
+        let returning = stopped.iter().skip(usize::from(is_awaited));
+        let restored = returning.filter(|_| restore).filter_map(|one| Some((one.app.id.clone(), restoring(state, one)?)));
+        let edits = restored.collect::<BTreeMap<_, _>>();
+        let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment: next.clone(), now };
+        let mut plan = change::plan(state, request).map_err(|error| error.to_string())?;
+        plan.changes.iter_mut().for_each(|change| change.notifies_rollback = true);
+        let remaining = deployment.into_iter().flat_map(Deployment::remaining_actions);
+        plan.continue_actions(state, &mut remaining.filter(|action| stopped.iter().all(|one| one.app.id != action.app)));
+        state.check_size_limit(&[plan.command()]).map_err(|error| error.to_string())?;
+        Ok::<_, String>(plan)
+    };
+    let (plan, reason) = match plan(restore && (record.preparation().is_some() || restoring(state, record).is_some())) {
+        Ok(plan) => (Some(plan), reason.to_owned()),
+        Err(error) => (plan(false).ok(), format!("{reason}; it cannot be rolled back: {error}")),
+    };
+    let reason = reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].replace(char::is_control, " ");
+    let mut commands = Vec::new();
+    for one in &stopped {
+        let is_cause = one.app.id == record.app.id;
+        let is_restored = plan.as_ref().is_some_and(|plan| plan.app(&one.app.id).is_some());
+        let failure = RolloutFailure {
+            version: one.app.version,
+            deployment: deployment.map(|deployment| deployment.id.clone()),
+            at: now,
+            reason: if is_cause { reason.clone() } else { format!("{NOT_UPDATED} {} has failed", record.app.id) },
+            task: task.clone().filter(|_| is_cause),
+            restored: version_to_restore(one).filter(|_| is_restored).map(|app| app.version),
+        };
+        commands.push(command(one, RolloutStep::FailRollout { failure: Box::new(failure), kept: kept(state, one, now) }, now));
+    }
+    commands.extend(plan.filter(|plan| !plan.deployment.steps.is_empty()).map(|plan| plan.command()));
+    Command::Atomic(commands)
+}
+
+/// When the rollout fails without further progress, or its canaries are promoted. A leader may wait a little longer.
+pub fn due_at(record: &AppRecord) -> Option<Timestamp> {
+    let rollout = record.rollout.as_deref()?;
+    Some(rollout.since + running_time(record, rollout)?)
+}
+
+/// The time of the policy that runs now.
+fn running_time(record: &AppRecord, rollout: &Rollout) -> Option<Millis> {
+    match rollout.phase {
+        _ if is_idle(rollout) => None,
+        // A `beforeDeploy` has its own timeout.
+        _ if record.one_offs.iter().any(|one| one.kind == OneOffKind::BeforeDeploy && one.state == OneOffState::Running) => {
+            None
+        }
+        RolloutPhase::Canary | RolloutPhase::Replacing => record.app.rollout.deadline,
+        RolloutPhase::CanaryUp => record.app.rollout.promote,
+        RolloutPhase::Failed => None,
+    }
+}
+
+fn is_idle(rollout: &Rollout) -> bool {
+    rollout.paused.is_some() || rollout.waits
+}
+
+fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Clock) -> Next {
+    let (app, policy, now) = (&record.app, record.app.rollout, clock.now);
+    if state.deployments_of(&app.id).next().is_none() && has_come_up(state, &app.id, now) {
+        return Next::Step(RolloutStep::Finish);
+    }
+    let preparation = record.preparation().filter(|_| rollout.phase != RolloutPhase::Failed);
+    if let Some(OneOff { task, state: OneOffState::Ended { message, .. }, .. }) = preparation {
+        return Next::Unprepared(format!("beforeDeploy has failed: {message}"), task.clone());
+    }
+    if crate::is_default(&policy) || rollout.phase == RolloutPhase::Failed || is_idle(rollout) {
+        return Next::Wait(None);
+    }
+    let has_canaries = rollout.phase.has_canaries();
+    let wanted = if has_canaries { record.canaries() } else { app.instances };
+    // A single failed probe restarts the time until the promotion. It is no reason to fail a canary that waits for days.
+    let is_strict = has_canaries && policy.promote.is_some();
+    let up = count_new(state, record, &|settling, it| {
+        if is_strict { settling.is_up(it, now) } else { settling.has_come_up(it, now) }
+    });
+    match rollout.phase {
+        RolloutPhase::Canary if up >= wanted => return Next::Step(RolloutStep::CanariesUp),
+        RolloutPhase::CanaryUp if up < wanted => return Next::Step(RolloutStep::CanaryDown),
+        RolloutPhase::Canary if rollout.breaks.max(record.failures.count / wanted.max(1)) >= CANARY_FAILURES_MAX => {
+            return Next::Fail(format!("a canary has failed {CANARY_FAILURES_MAX} times"));
+        }
+        _ => {}
+    }
+    let Some(time) = running_time(record, rollout) else { return Next::Wait(None) };
+    // Its deployment completes the step, which ends the rollout.
+    if has_come_up(state, &app.id, now) {
+        return Next::Wait(None);
+    }
+    let is_canary_up = rollout.phase == RolloutPhase::CanaryUp;
+    if (up > rollout.up && !is_canary_up) || clock_was_set_back(rollout.since, now) {
+        return Next::Step(RolloutStep::Progress(up.max(rollout.up)));
+    }
+    // Only old instances are left to terminate, and their kill has its own timeout.
+    if !has_canaries && up >= wanted && preparation.is_none() {
+        return Next::Wait(None);
+    }
+    let due = (rollout.since.max(clock.set_at.unwrap_or_default()) + time).max(clock.informed_at);
+    match is_canary_up {
+        _ if now < due => Next::Wait(Some(due)),
+        true => Next::Step(RolloutStep::Promote),
+        false if let Some(one) = preparation => {
+            Next::Unprepared(format!("beforeDeploy has not started within {} s", time.0.div_ceil(1000)), one.task.clone())
+        }
+        false => Next::Fail(format!("no progress for {} s: {up} of {wanted} new instances are up", time.0.div_ceil(1000))),
+    }
+}
+
+/// A new instance that fails a check, and the cause. Everybody may read it, so it has no output of the check.
+fn failed_check<'a>(app: &App, instance: Instance<'a>) -> Option<(Instance<'a>, String)> {
+    let health = &instance.task().health;
+    let mut failing = health.checks.iter().chain(health.readiness.as_deref()).filter(|check| check.verdict != Verdict::Healthy);
+    let cause = failing.find_map(|check| check.last_failure_cause.as_deref()).filter(|_| is_current(app, instance))?;
+    Some((instance, replace_output(cause, "").unwrap_or_else(|| cause.to_owned())))
+}
+
+fn count_new(state: &ClusterState, record: &AppRecord, counts: &dyn Fn(Settling, Instance<'_>) -> bool) -> u32 {
+    let (app, settling) = (&record.app, Settling::of(state, &record.app));
+    let counted = state.instances_of_app(&app.id).filter(|&it| is_current(app, it) && counts(settling, it));
+    u32::try_from(counted.count()).unwrap_or(u32::MAX)
+}
+
+/// The instances that stay after a failure: the old ones that are left, and new ones for those that have been replaced.
+fn kept(state: &ClusterState, record: &AppRecord, now: Timestamp) -> Held {
+    match record.rollout.as_deref() {
+        Some(rollout) if rollout.phase.has_canaries() || rollout.waits || record.preparation().is_some() => rollout.kept,
+        // There is no better version to keep, so it continues.
+        Some(rollout) if rollout.is_rollback => Held { new: record.app.instances, old: 0 },
+        _ => {
+            let up = count_new(state, record, &|settling, it| settling.has_come_up(it, now));
+            let count = record.healthy_version().map_or(0, |healthy| healthy.instances).min(record.app.instances);
+            match state.present_instances(record).old.min(count) {
+                0 => Held { new: record.app.instances, old: 0 },
+                old => Held { new: up.max(count - old), old },
+            }
+        }
+    }
+}
+
+/// The last healthy version. An app without instances has none, so there it is the last one whose `beforeDeploy` has succeeded.
+fn version_to_restore(record: &AppRecord) -> Option<&App> {
+    let prepared = || record.versions.values().rev().find(|app| !record.unprepared.contains(&app.version));
+    let is_only_command = record.app.instances == 0 && record.preparation().is_some();
+    record.healthy_version().or_else(|| is_only_command.then(prepared)?.filter(|app| app.instances == 0))
+}
+
+/// The edit that returns an app to its last healthy version.
+fn restoring(state: &ClusterState, record: &AppRecord) -> Option<Edit> {
+    let is_rollback = record.rollout.as_ref()?.is_rollback;
+    let (app, healthy) = (&record.app, version_to_restore(record).filter(|_| !is_rollback)?);
+    // A rollback brings no replaced value of a secret back.
+    let mut restored = healthy.clone();
+    state.fill_in_secrets(&mut restored.options);
+    if restored.options != healthy.options && restored.same_config(app) {
+        return None;
+    }
+    let is_restart = healthy.same_config(app) && healthy.last_config_change_at != app.last_config_change_at;
+    Some(if is_restart { Edit::UndoRestart(healthy.last_config_change_at) } else { Edit::Put(Box::new(restored)) })
+}
+
+/// The apps of later steps that depend on an app, also through groups and other apps.
+fn dependents<'a>(state: &'a ClusterState, deployment: &Deployment, app: &AppId) -> Vec<&'a AppRecord> {
+    let waiting = deployment.waiting_apps();
+    let mut found: BTreeSet<&str> = BTreeSet::new();
+    let mut unvisited = vec![app.as_str()];
+    while let Some(path) = unvisited.pop().filter(|_| !waiting.is_empty()) {
+        let direct = state.apps.values().filter(|record| state.depends_on(&record.app, path));
+        unvisited.extend(direct.map(|record| record.app.id.as_str()).filter(|id| found.insert(id)));
+    }
+    let stopped = waiting.into_iter().filter(|id| *id != app && found.contains(id.as_str()));
+    stopped.filter_map(|id| state.apps.get(id)).filter(|record| record.rollout.is_some()).collect_vec()
+}

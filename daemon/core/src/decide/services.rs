@@ -1,0 +1,475 @@
+//! Service discovery: the address of each app's instances, and the nodes. This is the only source for edges (HAProxy),
+//! DNS, the [cluster network](crate::model::network) and everything else that routes traffic to tasks.
+//!
+//! ```text
+//! ClusterState ──Tracker──▶ Services and each ServiceChange ──the agent's session──▶ Services on an edge ──▶ HAProxy, DNS
+//! ```
+//!
+//! The leader derives the services from apps, tasks, their health and the addresses that agents report. Edges have a
+//! copy and receive the changes. An edge that has lost the leader continues with its copy.
+//!
+//! Agents and clients of earlier releases ignore what concerns the cluster network. They see each instance at its node's address,
+//! with its published ports.
+
+use crate::model::certificate::CertificateReport;
+use crate::model::ids::{AgentId, AppId, TaskId};
+use crate::model::network::{NetworkSettings, Scope, Subnet};
+use crate::model::route::Route;
+use crate::model::table::Table;
+use itertools::Itertools;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+pub mod labels;
+mod ports;
+mod resolv_conf;
+mod routes;
+mod routing_error;
+mod tracker;
+
+pub(crate) use ports::kept_service_ports;
+pub use ports::{host_ports, renamed_port};
+pub use resolv_conf::resolv_conf;
+pub use routes::{certified_hosts, route_errors};
+pub use routing_error::RoutingError;
+pub use tracker::{ChangedObjects, Tracker};
+
+/// All services of the cluster. Clones share unchanged parts, so cloning and comparing them is cheap.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Services {
+    /// The apps that have a service port or a route; all apps once the cluster network is in use. Edges also get
+    /// [others](Tracker::for_edges), with an empty definition.
+    pub apps: BTreeMap<AppId, Arc<Service>>,
+    /// All nodes that have reported an address.
+    #[serde(default)]
+    pub nodes: Arc<BTreeMap<AgentId, ServiceNode>>,
+    /// Address of the leading master. Each node determines it itself; masters do not send it.
+    #[serde(default)]
+    pub leader: Option<IpAddr>,
+    /// The settings of the cluster network, once it is in use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<NetworkSettings>,
+    /// The subnet of the node that has this copy. `None`: it is not on the cluster network, and cannot reach the addresses there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subnet: Option<Subnet>,
+    /// All tasks on the cluster network, of apps, jobs and frameworks, from their launch until they have terminated.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub addresses: Table<TaskId, TaskAddress>,
+    /// The thumbprint of the cluster's ACME account, with which edges respond to challenges. Only edges get it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thumbprint: Option<String>,
+    /// The host names for which the cluster orders certificates, with the version of the certificate; 0 until there is one. Only
+    /// edges get them.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub certificates: Table<String, u64>,
+}
+
+/// A task on the cluster network.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TaskAddress {
+    /// Its address.
+    pub address: Ipv4Addr,
+    /// What it belongs to.
+    pub scope: Scope,
+    /// Who [may reach](Scope::may_reach) it besides its zone, according to the present definition of its app or job.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reachable_from: Vec<Scope>,
+}
+
+/// A node of the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceNode {
+    /// Its host name.
+    pub name: String,
+    /// Address at which others reach it.
+    pub address: IpAddr,
+    /// Whether it is an edge, whose HAProxy routes traffic to apps.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_edge: bool,
+    /// Whether its HAProxy is down.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_down: bool,
+    /// Set once it is on the cluster network: it has a subnet, and a key if the transport needs one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer: Option<NetworkPeer>,
+}
+
+/// What other nodes need to reach the tasks of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NetworkPeer {
+    /// Its subnet.
+    pub subnet: Subnet,
+    /// Its WireGuard key in base64. Always set with that transport.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub public_key: Option<String>,
+    /// Where its WireGuard is reached, if not at the node's address and the network's port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<SocketAddr>,
+}
+
+/// The service of an app.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Service {
+    /// The part from the app's definition.
+    pub definition: ServiceDefinition,
+    /// All instances that have an address, whatever their state.
+    pub instances: BTreeMap<TaskId, ServiceInstance>,
+}
+
+/// The part of an app's definition that concerns its service.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceDefinition {
+    /// The app's labels. Those starting with `HAPROXY_` are marathon-lb's.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// Its ports, in the order of the app's definition.
+    pub ports: Vec<ServicePort>,
+    /// Its routes, in the order of the app's definition.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<ServiceRoute>,
+}
+
+/// A route of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceRoute {
+    /// The route, as in the app's definition.
+    pub route: Route,
+    /// The port to which it leads.
+    pub target: Target,
+}
+
+/// A port of an instance; see [`ServiceInstance::socket`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Target {
+    /// The declared port with this index.
+    Declared(usize),
+    /// The port with this number in the instance's network.
+    Number(u16),
+}
+
+/// A port of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServicePort {
+    /// The service port: unique in the cluster and the same for all instances. Edges listen on it.
+    pub port: u16,
+    /// Its name, unique within the app.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// Whether it is for TCP.
+    pub tcp: bool,
+    /// Whether it is for UDP.
+    pub udp: bool,
+    /// Whether an HTTP health check uses this port. Edges then treat it as HTTP unless a label overrides that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_http_check: bool,
+    /// The port's labels.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+}
+
+/// An instance of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceInstance {
+    /// The address of its node.
+    pub address: IpAddr,
+    /// Its host ports, in the order of [`ServiceDefinition::ports`]. 0 if it does not have the port, because it runs
+    /// another version. [Edges](Tracker::for_edges) also get the remaining host ports of a draining instance, at the end.
+    pub ports: Vec<u16>,
+    /// Whether it receives traffic.
+    pub state: InstanceState,
+    /// Set if it is not in its node's network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own: Option<OwnNetwork>,
+    /// Its [number](crate::model::instance::Instance::number).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number: Option<u32>,
+}
+
+/// The network of an instance that has its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnNetwork {
+    /// Its address, if it is on the cluster network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<Ipv4Addr>,
+    /// For each of [`ServiceInstance::ports`], the port to which it leads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ports: Vec<u16>,
+}
+
+/// Whether an instance receives traffic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum InstanceState {
+    /// It is running, healthy and ready.
+    Ready,
+    /// It is about to be stopped. It gets no new connections; existing ones may finish.
+    #[serde(rename = "leaving")]
+    Draining,
+    /// It is starting, or a check fails. It gets no traffic. This also stands for states that a later release adds.
+    #[serde(other)]
+    NotReady,
+}
+
+/// A change of [`Services`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum ServiceChange {
+    /// An app was added or changed. Its instances are kept.
+    Define {
+        /// The app.
+        app: AppId,
+        /// The new definition.
+        definition: ServiceDefinition,
+    },
+    /// An app was removed with all its instances.
+    Remove {
+        /// The app.
+        app: AppId,
+    },
+    /// An instance was added or changed.
+    SetInstance {
+        /// Its app.
+        app: AppId,
+        /// Its task.
+        task: TaskId,
+        /// Its new state.
+        instance: ServiceInstance,
+    },
+    /// An instance was removed.
+    RemoveInstance {
+        /// Its app.
+        app: AppId,
+        /// Its task.
+        task: TaskId,
+    },
+    /// A node was added or changed.
+    SetNode {
+        /// The node's agent.
+        agent: AgentId,
+        /// Its new state.
+        node: ServiceNode,
+    },
+    /// A node was removed.
+    RemoveNode {
+        /// The node's agent.
+        agent: AgentId,
+    },
+    /// The settings of the cluster network have changed.
+    SetNetwork {
+        /// See [`Services::network`].
+        settings: Option<NetworkSettings>,
+    },
+    /// The subnet of the receiver has changed. No other node gets this.
+    SetSubnet {
+        /// See [`Services::subnet`].
+        subnet: Option<Subnet>,
+    },
+    /// A task on the cluster network was launched, has changed or has terminated.
+    SetAddress {
+        /// The task.
+        task: TaskId,
+        /// `None`: it has terminated.
+        address: Option<TaskAddress>,
+    },
+    /// The ACME account has changed.
+    SetThumbprint {
+        /// See [`Services::thumbprint`].
+        thumbprint: Option<String>,
+    },
+    /// A host name was added, has another certificate or was removed.
+    SetCertificate {
+        /// The host name.
+        host: String,
+        /// See [`Services::certificates`]. `None`: it was removed.
+        version: Option<u64>,
+    },
+    /// A change that a later release has added. It is ignored.
+    #[serde(other)]
+    Unknown,
+}
+
+/// A revision of the services.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ServicesRevision {
+    /// Increases with each change, also across changes of the leader. 0: read from disk, not yet confirmed by a leader.
+    pub number: u64,
+    /// The services.
+    pub services: Arc<Services>,
+}
+
+impl ServicesRevision {
+    /// Whether the services come from a leader. Otherwise they were read from disk and may be outdated.
+    pub fn is_confirmed(&self) -> bool {
+        self.number > 0
+    }
+}
+
+/// What an edge reports to the leader.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EdgeReport {
+    /// Its HAProxy uses the instances of this revision or of a later one. New apps may still wait for a reload.
+    pub revision: u64,
+    /// Instances that are [draining](InstanceState::Draining) and have no more connections on this edge.
+    #[serde(default, rename = "idle", skip_serializing_if = "BTreeSet::is_empty")]
+    pub drained: BTreeSet<TaskId>,
+    /// Errors of apps that this edge does not serve or not as configured; at most [`APPS_WITH_ERRORS_MAX`].
+    #[serde(default, rename = "faults", skip_serializing_if = "BTreeMap::is_empty")]
+    pub routing_errors: BTreeMap<AppId, Vec<RoutingError>>,
+    /// The groups of apps (`HAPROXY_GROUP`) that it serves. `None`: all, or the edge does not report it.
+    #[serde(default, rename = "groups", skip_serializing_if = "Option::is_none")]
+    pub haproxy_groups: Option<BTreeSet<String>>,
+    /// Whether its HAProxy is down, so that it has no connections.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_down: bool,
+    /// Why it is stuck: a reload has failed, or it has not applied the newest services for long.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The challenges to which it responds, and the certificates of its operator. `None`: it is of a release without ACME.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificates: Option<CertificateReport>,
+}
+
+/// Maximum number of apps whose errors an edge reports, in the order of their ids.
+pub const APPS_WITH_ERRORS_MAX: usize = 100;
+
+impl Services {
+    /// Returns the changes that lead to `next`, in an order in which they can be applied.
+    pub fn changes_to(&self, next: &Self) -> Vec<ServiceChange> {
+        let apps: BTreeSet<&AppId> = self.apps.keys().chain(next.apps.keys()).collect();
+        let apps = apps.into_iter().flat_map(|app| Service::changes(app, self.apps.get(app), next.apps.get(app)));
+        let nodes: BTreeSet<&AgentId> = self.nodes.keys().chain(next.nodes.keys()).collect();
+        let nodes = nodes.into_iter().filter_map(|id| ServiceNode::change(id, self.nodes.get(id), next.nodes.get(id)));
+        let mut changes: Vec<ServiceChange> = apps.chain(nodes).collect_vec();
+        changes.extend((self.network != next.network).then_some(ServiceChange::SetNetwork { settings: next.network }));
+        changes.extend((self.subnet != next.subnet).then_some(ServiceChange::SetSubnet { subnet: next.subnet }));
+        for (task, _, address) in next.addresses.changes_since(&self.addresses) {
+            changes.push(ServiceChange::SetAddress { task: task.clone(), address: address.cloned() });
+        }
+        if self.thumbprint != next.thumbprint {
+            changes.push(ServiceChange::SetThumbprint { thumbprint: next.thumbprint.clone() });
+        }
+        for (host, _, version) in next.certificates.changes_since(&self.certificates) {
+            changes.push(ServiceChange::SetCertificate { host: host.clone(), version: version.copied() });
+        }
+        changes
+    }
+
+    /// Applies a change. Has no effect if its app or instance does not exist.
+    pub fn apply(&mut self, change: ServiceChange) {
+        match change {
+            ServiceChange::Define { app, definition } => {
+                Arc::make_mut(self.apps.entry(app).or_default()).definition = definition;
+            }
+            ServiceChange::Remove { app } => drop(self.apps.remove(&app)),
+            ServiceChange::SetInstance { app, task, instance } => {
+                if let Some(service) = self.apps.get_mut(&app) {
+                    Arc::make_mut(service).instances.insert(task, instance);
+                }
+            }
+            ServiceChange::RemoveInstance { app, task } => {
+                if let Some(service) = self.apps.get_mut(&app) {
+                    Arc::make_mut(service).instances.remove(&task);
+                }
+            }
+            ServiceChange::SetNode { agent, node } => drop(Arc::make_mut(&mut self.nodes).insert(agent, node)),
+            ServiceChange::RemoveNode { agent } => drop(Arc::make_mut(&mut self.nodes).remove(&agent)),
+            ServiceChange::SetNetwork { settings } => self.network = settings,
+            ServiceChange::SetSubnet { subnet } => self.subnet = subnet,
+            ServiceChange::SetAddress { task, address: Some(address) } => drop(self.addresses.insert(task, address)),
+            ServiceChange::SetAddress { task, address: None } => drop(self.addresses.remove(&task)),
+            ServiceChange::SetThumbprint { thumbprint } => self.thumbprint = thumbprint,
+            ServiceChange::SetCertificate { host, version: Some(version) } => drop(self.certificates.insert(host, version)),
+            ServiceChange::SetCertificate { host, version: None } => drop(self.certificates.remove(&host)),
+            ServiceChange::Unknown => {}
+        }
+    }
+}
+
+impl ServiceChange {
+    /// The app whose service it changes.
+    pub fn app(&self) -> Option<&AppId> {
+        match self {
+            Self::Define { app, .. }
+            | Self::Remove { app }
+            | Self::SetInstance { app, .. }
+            | Self::RemoveInstance { app, .. } => Some(app),
+            _ => None,
+        }
+    }
+}
+
+impl ServiceInstance {
+    /// An instance in its node's network.
+    pub fn new(address: IpAddr, ports: Vec<u16>, state: InstanceState) -> Self {
+        Self { address, ports, state, own: None, number: None }
+    }
+
+    /// Its address on the cluster network, if it is on that.
+    pub fn cluster_address(&self) -> Option<Ipv4Addr> {
+        self.own.as_ref()?.address
+    }
+
+    /// Where a client reaches one of its ports. A client that `is_on_network` ([`Services::subnet`]) uses the address on the cluster
+    /// network, and others use the published port. `None`: the instance lacks the port, or has not published it.
+    pub fn socket(&self, target: Target, is_on_network: bool) -> Option<SocketAddr> {
+        let direct = self.cluster_address().filter(|_| is_on_network).map(IpAddr::from);
+        let port = match (target, &self.own) {
+            (Target::Declared(index), Some(own)) if direct.is_some() => *own.ports.get(index)?,
+            (Target::Declared(index), _) => *self.ports.get(index)?,
+            (Target::Number(number), Some(own)) if direct.is_none() => {
+                *self.ports.get(own.ports.iter().position(|port| *port == number)?)?
+            }
+            (Target::Number(number), _) => number,
+        };
+        (port != 0).then(|| SocketAddr::new(direct.unwrap_or(self.address), port))
+    }
+}
+
+impl ServiceNode {
+    /// Returns the change from one state of a node to the next.
+    fn change(agent: &AgentId, before: Option<&Self>, after: Option<&Self>) -> Option<ServiceChange> {
+        let agent = agent.clone();
+        (before != after).then(|| match after {
+            Some(node) => ServiceChange::SetNode { agent, node: node.clone() },
+            None => ServiceChange::RemoveNode { agent },
+        })
+    }
+}
+
+impl Service {
+    /// Returns the changes from one state of an app's service to the next, in an order in which they can be applied.
+    fn changes(app: &AppId, before: Option<&Arc<Self>>, after: Option<&Arc<Self>>) -> Vec<ServiceChange> {
+        if before == after {
+            return Vec::new();
+        }
+        let Some(after) = after else {
+            return before.map(|_| ServiceChange::Remove { app: app.clone() }).into_iter().collect();
+        };
+        let mut changes = Vec::new();
+        if before.is_none_or(|before| before.definition != after.definition) {
+            changes.push(ServiceChange::Define { app: app.clone(), definition: after.definition.clone() });
+        }
+        let instances = before.map(|before| &before.instances);
+        let gone = instances.into_iter().flatten().filter(|(task, _)| !after.instances.contains_key(*task));
+        changes.extend(gone.map(|(task, _)| ServiceChange::RemoveInstance { app: app.clone(), task: task.clone() }));
+        let is_new = |task: &TaskId, instance| instances.and_then(|instances| instances.get(task)) != Some(instance);
+        let changed = after.instances.iter().filter(|(task, instance)| is_new(task, instance));
+        changes.extend(changed.map(|(task, instance)| ServiceChange::SetInstance {
+            app: app.clone(),
+            task: task.clone(),
+            instance: instance.clone(),
+        }));
+        changes
+    }
+}

@@ -1,0 +1,362 @@
+//! Derives the services from the cluster's state, and updates them by examining only what has changed.
+
+use super::ports::{host_ports, in_present_order};
+use super::routes::target;
+use super::{
+    InstanceState, NetworkPeer, OwnNetwork, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode,
+    ServicePort, ServiceRoute, Services, TaskAddress,
+};
+use crate::decide::settling::Settling;
+use crate::model::agent::Agent;
+use crate::model::app::{App, PortDefinition};
+use crate::model::certificate::HostRecord;
+use crate::model::container::Network;
+use crate::model::event::{Event, EventKind};
+use crate::model::health::Probe;
+use crate::model::ids::{AgentId, AppId, JobName, TaskId};
+use crate::model::network::{Subnet, Transport};
+use crate::model::route::Route;
+use crate::model::table::Table;
+use crate::model::task::{Task, TaskState, Workload};
+use crate::model::time::Timestamp;
+use crate::state::{AppRecord, ClusterState};
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// The services as of the last update.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Tracker {
+    services: Services,
+    /// Apps with an instance that becomes ready at this time without any event.
+    ready_at: Table<AppId, Timestamp>,
+    /// The subnets of agents at the last update.
+    subnets: Table<AgentId, Subnet>,
+    /// The host names with certificates at the last update, for edges.
+    hosts: Table<String, HostRecord>,
+    /// See [`Tracker::set_down_edges`].
+    down_edges: BTreeSet<AgentId>,
+    /// See [`Tracker::for_edges`].
+    is_for_edges: bool,
+}
+
+/// The objects that events may have changed.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ChangedObjects {
+    apps: BTreeSet<AppId>,
+    agents: BTreeSet<AgentId>,
+    /// Apps and jobs whose definitions have changed, and with them who may reach their tasks.
+    definitions: (BTreeSet<AppId>, BTreeSet<JobName>),
+    /// Tasks on the cluster network.
+    tasks: BTreeSet<TaskId>,
+}
+
+impl Tracker {
+    /// Derives all services.
+    pub fn new(state: &ClusterState, now: Timestamp) -> Self {
+        Self::default().with_all(state, now)
+    }
+
+    /// Derives all services, and adds the host ports that are about to be closed although no service port leads to them any
+    /// more: those of a deleted app, and those that a new version has removed. Requests may still be in progress there, and
+    /// edges report when they have finished. Also adds the certificates.
+    pub fn for_edges(state: &ClusterState, now: Timestamp) -> Self {
+        Self { is_for_edges: true, ..Self::default() }.with_all(state, now)
+    }
+
+    fn with_all(mut self, state: &ClusterState, now: Timestamp) -> Self {
+        let mut all = ChangedObjects::default();
+        all.add_all(state);
+        self.update(state, all, now);
+        self
+    }
+
+    /// The present services.
+    pub fn services(&self) -> &Services {
+        &self.services
+    }
+
+    /// When to call [`Tracker::update`] even without an event.
+    pub fn next_at(&self) -> Option<Timestamp> {
+        self.ready_at.values().min().copied()
+    }
+
+    /// Sets the edges whose HAProxy is down. Edges report that to the leader and it is not replicated. Adds the edges
+    /// for which this is new to `changed`.
+    pub fn set_down_edges(&mut self, down: BTreeSet<AgentId>, changed: &mut ChangedObjects) {
+        changed.agents.extend(self.down_edges.symmetric_difference(&down).cloned());
+        self.down_edges = down;
+    }
+
+    /// Updates the services of the apps and agents in `changed`, and of apps whose instances have become ready since the last
+    /// call. Returns the changes.
+    ///
+    /// A new node is added when it has joined the cluster network, so that it costs the other nodes one change.
+    pub fn update(&mut self, state: &ClusterState, mut changed: ChangedObjects, now: Timestamp) -> Vec<ServiceChange> {
+        let mut changes = Vec::new();
+        let settings = state.network_settings().copied();
+        let has_new_settings = self.services.network != settings;
+        if has_new_settings {
+            changed.add_all(state);
+            self.record(ServiceChange::SetNetwork { settings }, &mut changes);
+        }
+        let ChangedObjects { mut apps, mut agents, definitions, mut tasks } = changed;
+        apps.extend(self.ready_at.iter().filter(|(_, at)| **at <= now).map(|(app, _)| app.clone()));
+        let has_service = |app: &App| settings.is_some() || !app.ports.is_empty() || !app.routes.is_empty();
+        for app in apps {
+            self.ready_at.remove(&app);
+            let mut service = state.apps.get(&app).filter(|record| has_service(&record.app)).map(|record| {
+                let (service, ready_at) = service_of(state, record, now);
+                if let Some(at) = ready_at {
+                    self.ready_at.insert(app.clone(), at);
+                }
+                service
+            });
+            if self.is_for_edges {
+                add_closing_ports(state, &app, &mut service);
+            }
+            let service = service.map(Arc::new);
+            changes.extend(Service::changes(&app, self.services.apps.get(&app), service.as_ref()));
+            match service {
+                Some(service) => drop(self.services.apps.insert(app, service)),
+                None => drop(self.services.apps.remove(&app)),
+            }
+        }
+        agents.extend(state.subnets.changes_since(&self.subnets).map(|(agent, ..)| agent.clone()));
+        if state.is_range_full() && !agents.is_empty() {
+            // Another node may have got the last subnet.
+            agents.extend(state.agents.keys().filter(|id| !self.services.nodes.contains_key(*id)).cloned());
+        }
+        self.subnets = state.subnets.clone();
+        for id in agents {
+            let (agent, before) = (state.agents.get(&id), self.services.nodes.get(&id));
+            if !has_new_settings && before.is_none() && agent.is_some_and(|agent| is_joining(state, agent)) {
+                continue;
+            }
+            let node = agent.and_then(|agent| node_of(state, agent, self.down_edges.contains(&id)));
+            if let Some(change) = ServiceNode::change(&id, before, node.as_ref()) {
+                self.record(change, &mut changes);
+            }
+        }
+        if settings.is_some() {
+            tasks.extend(definitions.0.iter().flat_map(|app| state.tasks_of_app(app)).map(|task| task.id.clone()));
+            tasks.extend(definitions.1.iter().flat_map(|job| state.tasks_of_job(job)).map(|task| task.id.clone()));
+        }
+        for task in tasks {
+            let address = state.tasks.get(&task).and_then(|task| address_of(state, task));
+            if self.services.addresses.get(&task) != address.as_ref() {
+                self.record(ServiceChange::SetAddress { task, address }, &mut changes);
+            }
+        }
+        if self.is_for_edges {
+            self.update_certificates(state, &mut changes);
+        }
+        changes
+    }
+
+    fn update_certificates(&mut self, state: &ClusterState, changes: &mut Vec<ServiceChange>) {
+        let thumbprint = state.certificates.thumbprint();
+        if self.services.thumbprint.as_deref() != thumbprint {
+            self.record(ServiceChange::SetThumbprint { thumbprint: thumbprint.map(str::to_owned) }, changes);
+        }
+        let before = std::mem::replace(&mut self.hosts, state.certificates.hosts.clone());
+        for (host, _, record) in state.certificates.hosts.changes_since(&before) {
+            let version = record.and_then(HostRecord::version_for_edges);
+            if self.services.certificates.get(host).copied() != version {
+                self.record(ServiceChange::SetCertificate { host: host.clone(), version }, changes);
+            }
+        }
+    }
+
+    fn record(&mut self, change: ServiceChange, changes: &mut Vec<ServiceChange>) {
+        self.services.apply(change.clone());
+        changes.push(change);
+    }
+}
+
+impl ChangedObjects {
+    fn add_all(&mut self, state: &ClusterState) {
+        self.apps.extend(state.apps.keys().chain(state.apps_with_tasks()).cloned());
+        self.agents.extend(state.agents.keys().cloned());
+        self.tasks
+            .extend(state.tasks.values().filter(|task| task.spec.cluster_address().is_some()).map(|task| task.id.clone()));
+    }
+
+    fn add_definition(&mut self, app: &AppId) {
+        self.apps.insert(app.clone());
+        self.definitions.0.insert(app.clone());
+    }
+
+    /// Adds what an event may have changed. When an agent becomes unreachable, stops or gets another address, each of
+    /// its tasks has an event too.
+    pub fn add(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::AppChanged(app) => self.add_definition(&app.id),
+            EventKind::AppRemoved(app) => self.add_definition(app),
+            EventKind::JobChanged(job) | EventKind::JobRemoved(job) => drop(self.definitions.1.insert(job.clone())),
+            EventKind::TaskChanged(task) | EventKind::HealthChanged { task, .. } => {
+                if let Workload::App { app, .. } = &task.spec.workload {
+                    self.apps.insert(app.clone());
+                }
+                self.tasks.extend(task.spec.cluster_address().map(|_| task.id.clone()));
+            }
+            EventKind::AgentChanged { agent, .. } => drop(self.agents.insert(agent.clone())),
+            EventKind::NetworkChanged { node, .. } => self.agents.extend(node.iter().map(|(agent, _)| agent.clone())),
+            EventKind::DeploymentStarted(_)
+            | EventKind::DeploymentStepSucceeded(_)
+            | EventKind::DeploymentSucceeded(_)
+            | EventKind::DeploymentFailed(_)
+            | EventKind::RolloutChanged { .. }
+            | EventKind::OneOffQueued { .. }
+            | EventKind::AgentCordoned { .. }
+            | EventKind::UpgradeChanged { .. }
+            | EventKind::VolumeChanged { .. }
+            | EventKind::OwnerChanged { .. }
+            | EventKind::FrameworkSubscribed(_)
+            | EventKind::FrameworkDisconnected(_)
+            | EventKind::FrameworkRemoved(_)
+            | EventKind::RunChanged(_)
+            | EventKind::SlotsSkipped(_)
+            | EventKind::SecretChanged { .. }
+            | EventKind::ExecOpened { .. }
+            | EventKind::CertificateChanged { .. }
+            | EventKind::NotifierChanged { .. }
+            | EventKind::MasterRemoved(_)
+            | EventKind::VersionRaised(_) => {}
+        }
+    }
+}
+
+/// Returns a node's entry, if the node has reported an address. An unreachable node keeps its name but does not count
+/// as an edge.
+fn node_of(state: &ClusterState, agent: &Agent, is_down: bool) -> Option<ServiceNode> {
+    let is_edge = agent.info.is_edge && agent.tasks_count_as_running();
+    let (name, peer) = (agent.info.host.clone(), peer_of(state, agent));
+    Some(ServiceNode { name, address: agent.info.address?, is_edge, is_down: is_edge && is_down, peer })
+}
+
+fn peer_of(state: &ClusterState, agent: &Agent) -> Option<NetworkPeer> {
+    let reported = agent.info.network.as_ref()?;
+    let is_complete = reported.public_key.is_some() || state.network_settings()?.transport != Transport::Wireguard;
+    let subnet = state.subnet_of(&agent.info.id).filter(|_| is_complete)?;
+    Some(NetworkPeer { subnet, public_key: reported.public_key.clone(), endpoint: reported.endpoint })
+}
+
+/// Whether a node is about to become a peer: nothing prevents it from getting a subnet and reporting its key.
+fn is_joining(state: &ClusterState, agent: &Agent) -> bool {
+    let Some((settings, reported)) = state.network_settings().zip(agent.info.network.as_ref()) else { return false };
+    let gets_subnet = state.subnet_of(&agent.info.id).is_some() || state.subnets.len() < settings.subnet_count() as usize;
+    gets_subnet && reported.problem.is_none() && agent.is_up() && peer_of(state, agent).is_none()
+}
+
+/// Returns the entry of a task that is on the cluster network.
+fn address_of(state: &ClusterState, task: &Task) -> Option<TaskAddress> {
+    let launched = task.spec.options.network.as_ref()?;
+    let options = match &task.spec.workload {
+        Workload::App { app, .. } => state.apps.get(app).map(|record| &record.app.options),
+        Workload::Run { job, .. } => state.jobs.get(job).map(|record| &*record.job.options),
+        Workload::Framework { .. } => Some(&*task.spec.options),
+    };
+    // Without a definition, what it was launched with may have been withdrawn since.
+    let reachable_from =
+        options.map(|options| options.network.as_ref().unwrap_or(launched).reachable_from.clone()).unwrap_or_default();
+    Some(TaskAddress { address: launched.address?, scope: task.spec.network_scope(), reachable_from })
+}
+
+/// Returns the entry of an instance that has these host ports.
+fn instance_of(task: &Task, address: IpAddr, ports: Vec<u16>, state: InstanceState) -> ServiceInstance {
+    let of_container =
+        task.spec.image.as_ref().map(|image| &image.options.network).filter(|network| **network != Network::Host);
+    let mappings = task.spec.options.network.as_ref().map(|network| &network.mappings[..]);
+    let own = mappings.or(of_container.map(Network::mappings)).map(|mappings| {
+        let inner = |port: &u16| mappings.iter().find(|mapping| *port != 0 && mapping.host_port == *port);
+        let ports = ports.iter().map(|port| inner(port).map_or(0, |mapping| mapping.container_port)).collect();
+        OwnNetwork { address: task.spec.cluster_address(), ports }
+    });
+    ServiceInstance { address, ports, state, own, number: task.spec.instance_number() }
+}
+
+/// Returns the service of an app, and when an instance becomes ready without any event.
+fn service_of(state: &ClusterState, record: &AppRecord, now: Timestamp) -> (Service, Option<Timestamp>) {
+    let app = &record.app;
+    let settling = Settling::for_traffic(app);
+    let mut service = Service { definition: ServiceDefinition::of(app), instances: BTreeMap::new() };
+    let (mut ready_at, mut unreachable) = (None, Vec::new());
+    for instance in state.instances_of_app(&app.id).filter(|instance| instance.has_started()) {
+        let task = instance.task();
+        let Some(address) = task.address else { continue };
+        let is_down = || state.agents.get(&task.agent).is_some_and(|agent| agent.is_down());
+        if let Some(at) = settling.settling_until(instance, now) {
+            ready_at = Some(ready_at.map_or(at, |earlier: Timestamp| earlier.min(at)));
+        }
+        let state = match instance.state() {
+            _ if instance.is_being_killed() => InstanceState::Draining,
+            TaskState::Killing => InstanceState::Draining,
+            TaskState::Running if settling.is_up(instance, now) => InstanceState::Ready,
+            TaskState::Unreachable if instance.passes_checks() && !is_down() => {
+                unreachable.push(instance.id().clone());
+                InstanceState::NotReady
+            }
+            _ => InstanceState::NotReady,
+        };
+        let mut entry = instance_of(task, address, host_ports(record, task), state);
+        // No host port leads to a port that is not published.
+        if let Some((own, network)) = entry.own.as_mut().zip(task.spec.options.network.as_ref()) {
+            own.ports = in_present_order(record, task, network.mappings.iter().map(|mapping| mapping.container_port).collect());
+        }
+        service.instances.insert(instance.id().clone(), entry);
+    }
+    // If masters cannot reach any instance, they themselves are more likely to be disconnected. Traffic then goes to
+    // the instances that were healthy last.
+    if !service.instances.values().any(|instance| instance.state == InstanceState::Ready) {
+        for task in unreachable {
+            service.instances.entry(task).and_modify(|instance| instance.state = InstanceState::Ready);
+        }
+    }
+    (service, ready_at)
+}
+
+/// Gives each draining instance all its host ports. If the app has no service, all its instances are draining.
+fn add_closing_ports(state: &ClusterState, app: &AppId, service: &mut Option<Service>) {
+    let has_service = service.is_some();
+    // A route of a deleted app may have led to an instance without host ports.
+    let had_traffic = |task: &&Task| !task.allocation.ports.is_empty() || !state.apps.contains_key(app);
+    for task in state.tasks_of_app(app).filter(|task| task.started_at.is_some()).filter(had_traffic) {
+        let Some(address) = task.address.filter(|_| !has_service || task.kill.is_some()) else { continue };
+        let instances = &mut service.get_or_insert_default().instances;
+        let mut ports = instances.remove(&task.id).map_or_else(Vec::new, |instance| instance.ports);
+        let known: BTreeSet<u16> = ports.iter().copied().collect();
+        ports.extend(task.allocation.ports.iter().filter(|port| !known.contains(port)));
+        instances.insert(task.id.clone(), instance_of(task, address, ports, InstanceState::Draining));
+    }
+}
+
+impl ServiceDefinition {
+    /// Extracts the service from an app's definition.
+    pub fn of(app: &App) -> Self {
+        let asked: BTreeSet<usize> = app
+            .checks
+            .health
+            .iter()
+            .filter_map(|check| match &check.probe {
+                Probe::Http { request, .. } if !request.is_tls => app.checked_port(request.endpoint),
+                Probe::Http { .. } | Probe::Tcp(_) | Probe::Command(_) => None,
+            })
+            .collect();
+        let port = |(index, port): (usize, &PortDefinition)| {
+            let has_protocol = |wanted| port.protocol.split(',').any(|protocol| protocol.trim() == wanted);
+            ServicePort {
+                port: port.port,
+                name: port.name.clone(),
+                tcp: has_protocol("tcp"),
+                udp: has_protocol("udp"),
+                has_http_check: asked.contains(&index),
+                labels: port.labels.clone(),
+            }
+        };
+        let route = |route: &Route| Some(ServiceRoute { route: route.clone(), target: target(app, route).ok()? });
+        let routes = app.routes.iter().filter_map(route).collect_vec();
+        Self { labels: app.labels.clone(), ports: app.ports.iter().enumerate().map(port).collect(), routes }
+    }
+}

@@ -1,0 +1,94 @@
+//! Decides when an instance counts as up. Without a health check, the only sign that a program works is that it keeps running.
+//! An instance is therefore up when it has been running for its settling time. Then the deployment continues: it kills
+//! instances of older versions and starts the apps that depend on this one.
+//!
+//! With checks, an instance is up while it passes them. An instance with `Type=notify` is not `TASK_RUNNING` before it has
+//! notified systemd that it is ready. In both cases the default settling time is zero.
+
+use crate::model::app::App;
+use crate::model::health::Verdict;
+use crate::model::instance::Instance;
+use crate::model::sandbox;
+use crate::model::time::{Millis, Timestamp, clock_was_set_back};
+use crate::state::ClusterState;
+
+/// Default settling time while instances of another version are replaced. Longer, because working instances are killed
+/// afterwards.
+pub const REPLACING: Millis = Millis::from_secs(5);
+
+/// Default settling time otherwise.
+pub const FIRST: Millis = Millis::from_secs(1);
+
+/// The current settling time of an app's instances.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Settling(pub(crate) Millis);
+
+impl Settling {
+    /// The settling time of the app's definition, or the default.
+    pub fn of(state: &ClusterState, app: &App) -> Self {
+        let replaces = || {
+            // Instances of an older version can also remain after a cancelled deployment.
+            state.deployments_of(&app.id).any(|deployment| deployment.restarts(&app.id))
+                || state.instances_of_app(&app.id).any(|instance| is_outdated(state, app, instance))
+        };
+        let default = || match () {
+            () if reports_readiness(app) => Millis(0),
+            () if replaces() => REPLACING,
+            () => FIRST,
+        };
+        Self(app.settling.unwrap_or_else(default))
+    }
+
+    /// The maximum of [`Settling::of`], independent of deployments. It only depends on the definition, so it is cheap.
+    pub fn longest(app: &App) -> Self {
+        Self(app.settling.unwrap_or(REPLACING))
+    }
+
+    /// The time until edges send traffic to an instance. It is never longer than the settling time for deployments, so
+    /// instances are not killed before their replacements get traffic. It does not depend on deployments either, so no
+    /// instance loses its traffic when one starts.
+    pub fn for_traffic(app: &App) -> Self {
+        Self(if reports_readiness(app) { Millis(0) } else { app.settling.unwrap_or(FIRST).min(FIRST) })
+    }
+
+    /// Whether the instance is running, has been for long enough, and passes its checks.
+    pub fn is_up(self, instance: Instance<'_>, now: Timestamp) -> bool {
+        instance.is_running() && instance.passes_checks() && self.settling_until(instance, now).is_none()
+    }
+
+    /// Whether the instance has been up and has not failed too many checks since. Deployments wait for this instead of
+    /// [`Settling::is_up`]: among hundreds of instances there is always one whose last check failed.
+    pub fn has_come_up(self, instance: Instance<'_>, now: Timestamp) -> bool {
+        let has_passed = matches!(instance.verdict(), Verdict::Healthy | Verdict::Failing) && instance.has_been_healthy();
+        instance.is_running() && has_passed && instance.is_ready() && self.settling_until(instance, now).is_none()
+    }
+
+    /// The end of an instance's settling time; `None` if it has passed or the instance is not running.
+    pub fn settling_until(self, instance: Instance<'_>, now: Timestamp) -> Option<Timestamp> {
+        // An instance without this time is from before version 2 and has been running for long enough.
+        let since = instance.running_since().filter(|since| instance.is_running() && !clock_was_set_back(*since, now))?;
+        Some(since + self.0).filter(|at| *at > now)
+    }
+}
+
+/// Whether instances have checks or notify systemd when they are ready.
+fn reports_readiness(app: &App) -> bool {
+    !app.checks.is_empty() || sandbox::notifies_ready(&app.properties)
+}
+
+/// Whether `instance` runs the app's current configuration.
+pub fn is_current(app: &App, instance: Instance<'_>) -> bool {
+    instance.version().is_some_and(|version| version >= app.last_config_change_at)
+}
+
+/// Whether `instance` is to be replaced by another instance: it does not run the app's current configuration, or it leaves its node.
+pub fn is_outdated(state: &ClusterState, app: &App, instance: Instance<'_>) -> bool {
+    !is_current(app, instance) || state.is_leaving(instance.task())
+}
+
+/// Number of instances with the app's current configuration that are up.
+pub fn count_up(state: &ClusterState, app: &App, now: Timestamp) -> u32 {
+    let settling = Settling::of(state, app);
+    let up = state.instances_of_app(&app.id).filter(|&instance| is_current(app, instance) && settling.is_up(instance, now));
+    u32::try_from(up.count()).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,108 @@
+//! Decisions about moves of volumes: which ones move together, when the tasks are stopped, and when a transfer cannot succeed any more.
+
+use crate::model::ids::VolumeId;
+use crate::model::resources::Scalars;
+use crate::model::volume::{Volume, VolumeOwner};
+use crate::model::volume_transfer::Phase;
+use crate::state::ClusterState;
+use itertools::Itertools;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The tasks are stopped after this number of passes, however much they write.
+const PASSES_MAX: usize = 5;
+
+/// A pass that sends less is followed by the last one.
+const REST_BYTES: u64 = 16 << 20;
+
+/// The volumes that must be on one node with those of an instance, including these: a task mounts them together, or mounts one of them
+/// together with another such volume. They may be on several nodes after the loss of one.
+pub fn companions<'a>(state: &'a ClusterState, owner: &VolumeOwner, instance: u32) -> Vec<&'a Volume> {
+    let apps = state.apps.iter().filter(|(_, record)| !record.app.options.volumes.is_empty());
+    let jobs = state.jobs.values().map(|entry| &entry.job).filter(|job| !job.options.volumes.is_empty());
+    let users = apps.map(|(id, _)| VolumeOwner::App(id.clone())).chain(jobs.map(VolumeOwner::of_job));
+    // All instances of a user mount the same volumes of others.
+    let mut links: Vec<Vec<&Volume>> = Vec::new();
+    let mut added: Vec<&Volume> = state.volumes_of_instance(owner, instance).collect_vec();
+    for user in users {
+        let borrowed = state.requests_of(&user).iter().filter_map(|request| state.borrowed_volume(&user, request));
+        let borrowed: Vec<&Volume> = borrowed.collect_vec();
+        if user == *owner {
+            added.extend(&borrowed);
+        }
+        if !borrowed.is_empty() {
+            links.push(borrowed.into_iter().chain(state.volumes_of(&user)).collect_vec());
+        }
+    }
+    let mut found: BTreeMap<&VolumeId, &Volume> = BTreeMap::new();
+    while let Some(volume) = added.pop() {
+        if found.insert(&volume.id, volume).is_none() {
+            added.extend(state.volumes_of_instance(&volume.owner, volume.instance));
+            added.extend(links.extract_if(.., |link| link.iter().any(|other| other.id == volume.id)).flatten());
+        }
+    }
+    let mut found: Vec<&Volume> = found.into_values().collect_vec();
+    found.sort_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
+    found
+}
+
+/// What these volumes and one task of each of their instances take of a node. `used`: the bytes in a volume, as far as they are known.
+pub fn room(state: &ClusterState, volumes: &[&Volume], used: &dyn Fn(&Volume) -> u64) -> Scalars {
+    let of_task = |(owner, _): (&VolumeOwner, u32)| match owner {
+        VolumeOwner::App(id) => Some(state.apps.get(id)?.app.template().room()),
+        VolumeOwner::Job { name, .. } => {
+            state.options_of(owner).and(state.jobs.get(name)).map(|entry| entry.job.template().room())
+        }
+    };
+    // The room of a task includes the size in its definition.
+    let beyond_definition = |volume: &&Volume| {
+        let request = state.requests_of(&volume.owner).iter().find(|request| request.is_own() && request.name == volume.name);
+        match request {
+            Some(request) => used(volume).saturating_sub(request.size.unwrap_or(0)),
+            None => used(volume).max(volume.size.unwrap_or(0)),
+        }
+    };
+    let disk_bytes = volumes.iter().map(beyond_definition).fold(0, u64::saturating_add);
+    let instances: BTreeSet<(&VolumeOwner, u32)> = volumes.iter().map(|volume| (&volume.owner, volume.instance)).collect();
+    instances.into_iter().filter_map(of_task).fold(Scalars { disk_bytes, ..Scalars::default() }, |sum, task| sum.plus(&task))
+}
+
+/// Whether another pass while the tasks run would shorten the last one. `sent`: the bytes that each pass so far has sent.
+pub fn is_worth_another_pass(sent: &[u64]) -> bool {
+    match sent {
+        [] => true,
+        [.., last] if *last < REST_BYTES || sent.len() >= PASSES_MAX => false,
+        [.., before, last] => *last < before / 2,
+        [_] => true,
+    }
+}
+
+/// Why the transfer of a volume must be aborted. An agent that only restarts is waited for. An import does not need the old node.
+pub fn obstacle(state: &ClusterState, volume: &Volume) -> Option<String> {
+    let transfer = volume.phase.transfer()?;
+    let source = (!matches!(volume.phase, Phase::Importing(_))).then_some((&volume.agent, &volume.host));
+    source.into_iter().chain([(&transfer.to, &transfer.host)]).find_map(|(agent, host)| match state.agents.get(agent) {
+        None => Some(format!("{host} was removed")),
+        Some(agent) => (!agent.tasks_count_as_running()).then(|| format!("{host} became unreachable")),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passes_are_repeated_while_they_get_much_shorter() {
+        for (mebibytes, expected) in [
+            (&[][..], true),
+            (&[10], false),
+            (&[2000], true),
+            (&[2000, 100], true),
+            (&[2000, 100, 1], false),
+            (&[2000, 1500], false),
+            (&[90_000, 20_000, 5000, 1000, 200], false),
+        ] {
+            let sent: Vec<u64> = mebibytes.iter().map(|amount: &u64| amount << 20).collect();
+            assert_eq!(is_worth_another_pass(&sent), expected, "{mebibytes:?}");
+        }
+    }
+}

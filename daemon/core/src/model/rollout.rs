@@ -1,0 +1,138 @@
+//! Rollouts: how the instances of one app get to its newest definition. A [deployment](crate::model::deployment) orders the rollouts of
+//! several apps. [`crate::decide::rollout_steps`] decides about their steps.
+//!
+//! ```text
+//! a change ─▶ Canary ── promote ─▶ Replacing ── all instances are up ─▶ no rollout
+//!               └──────────┬──────────┘
+//!                        Failed ── any change, or a rollback ─▶ the next rollout
+//! ```
+//! A rollout belongs to its app, so it continues when its deployment is cancelled or replaced.
+
+use crate::model::ids::{DeploymentId, TaskId};
+use crate::model::time::{Millis, Timestamp};
+use serde::{Deserialize, Serialize};
+
+/// The member `rollout` of a definition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RolloutPolicy {
+    /// The rollout fails after this time without progress.
+    pub deadline: Option<Millis>,
+    /// Number of instances of a new version that run in addition to the old ones until they are promoted.
+    pub canary: u32,
+    /// The canaries are promoted when they have been up for this time; `None`: on request.
+    pub promote: Option<Millis>,
+    /// Whether a failed rollout restores the last healthy definition.
+    pub rollback: bool,
+}
+
+/// A rollout that has not succeeded yet.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rollout {
+    /// The last version of which all instances came up.
+    pub healthy: Option<Timestamp>,
+    /// How far it is.
+    pub phase: RolloutPhase,
+    /// The instances that stay before the replacement starts, or after it has failed.
+    pub kept: Held,
+    /// The instances that stay while it is paused.
+    pub paused: Option<Held>,
+    /// Whether it waits for an earlier step that may take any time.
+    pub waits: bool,
+    /// Whether it returns to an earlier version.
+    pub is_rollback: bool,
+    /// The time of the last progress. In [`RolloutPhase::CanaryUp`], since when the canaries have been up.
+    pub since: Timestamp,
+    /// The highest number of new instances that were up together. Only counted with a deadline.
+    pub up: u32,
+    /// How often the canaries were up and then failed.
+    pub breaks: u32,
+    /// Consecutive failures of old instances, for the back-off of their replacements.
+    pub old_failures: u32,
+    /// Time of the last of these.
+    pub old_failed_at: Timestamp,
+}
+
+/// How far a rollout is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RolloutPhase {
+    /// Not all canaries are up.
+    Canary,
+    /// The canaries are up, and wait for their promotion.
+    CanaryUp,
+    /// Instances are launched and replaced by the upgrade strategy.
+    Replacing,
+    /// No further instance is replaced.
+    Failed,
+}
+
+/// The numbers of instances that an app keeps while its rollout does not replace any.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Held {
+    /// Instances of the current configuration.
+    pub new: u32,
+    /// Instances of earlier ones. Missing ones are launched with the last healthy version.
+    pub old: u32,
+}
+
+/// The outcome of a failed rollout. It stays until the app is changed again, except by its rollback and by later scalings and restarts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RolloutFailure {
+    /// The version that has failed.
+    pub version: Timestamp,
+    /// The deployment that has failed with it.
+    pub deployment: Option<DeploymentId>,
+    /// When it has failed.
+    pub at: Timestamp,
+    /// The reason, as one line.
+    pub reason: String,
+    /// The task whose log shows the cause.
+    pub task: Option<TaskId>,
+    /// The version whose definition was restored.
+    pub restored: Option<Timestamp>,
+}
+
+/// A step of a rollout.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RolloutStep {
+    /// This number of new instances are up. The times of the rollout start again.
+    Progress(u32),
+    /// All canaries are up.
+    CanariesUp,
+    /// One of them no longer is.
+    CanaryDown,
+    /// The canaries are accepted, and the replacement starts.
+    Promote,
+    /// No instance is added or replaced.
+    Pause,
+    /// The pause is over.
+    Resume,
+    /// The old instances that were launched while it was held have the configuration of the new version, and stay.
+    KeepEqual,
+    /// It has failed, and so has its deployment.
+    FailRollout {
+        /// The outcome.
+        failure: Box<RolloutFailure>,
+        /// The instances that stay.
+        kept: Held,
+    },
+    /// All instances have come up, after its deployment has failed or was cancelled.
+    Finish,
+}
+
+impl RolloutPhase {
+    /// Whether the canaries have not been promoted yet.
+    pub fn has_canaries(self) -> bool {
+        matches!(self, Self::Canary | Self::CanaryUp)
+    }
+}
+
+impl RolloutFailure {
+    /// The reason, and what has become of the app.
+    pub fn summary(&self) -> String {
+        match self.restored {
+            Some(version) => format!("{}; rolled back to version {version}", self.reason),
+            None => self.reason.clone(),
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! What a task runs, whether an app, a job or a framework has defined it, or it has been launched. Each rule for all tasks is one function
+//! of [`Template`]: what the task needs of the cluster and of its node, and the description that its agent gets.
+//!
+//! A template only borrows. The definitions keep their own fields, because the order and the size of their JSON are replicated.
+
+use crate::model::ability::Ability;
+use crate::model::app::{App, Constraint};
+use crate::model::container::{ContainerOptions, Network};
+use crate::model::device;
+use crate::model::feature::{Feature, Newest};
+use crate::model::framework::TaskInfo;
+use crate::model::health::Checks;
+use crate::model::image::{Container, ImageSource, TaskImage};
+use crate::model::job::Job;
+use crate::model::permissions::Privilege;
+use crate::model::resources::Scalars;
+use crate::model::sandbox;
+use crate::model::task::{KILL_GRACE_DEFAULT, Program, TaskSpec, Workload};
+use crate::model::task_options::TaskOptions;
+use crate::model::time::Millis;
+use crate::model::variables::Variables;
+use itertools::Itertools;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+#[cfg(test)]
+mod tests;
+
+/// The part of a definition that every kind of task has, except the environment, to which each kind adds in its own way.
+#[derive(Debug, Clone, Copy)]
+pub struct Template<'a> {
+    /// The id of the app or the name of the job. `None`: a task of a framework.
+    pub name: Option<&'a str>,
+    /// The program.
+    pub program: &'a Program,
+    /// The user account; `None`: a dynamic user.
+    pub user: Option<&'a str>,
+    /// The image that it runs in.
+    pub image: Option<Image<'a>>,
+    /// The resources of one task.
+    pub resources: &'a Scalars,
+    /// Requested unit properties.
+    pub properties: &'a BTreeMap<String, String>,
+    /// Health and readiness checks.
+    pub checks: &'a Checks,
+    /// Whether the `STATUS=` text that its program may send to systemd counts as health. Only the definition of an app needs support for that.
+    pub reports_status: bool,
+    /// Rules about its node.
+    pub constraints: &'a [Constraint],
+    /// Time between SIGTERM and SIGKILL.
+    pub kill_grace: Millis,
+    /// A task that runs longer is killed.
+    pub run_time_max: Option<Millis>,
+    /// All newer fields.
+    pub options: &'a TaskOptions,
+}
+
+/// The image of a template.
+#[derive(Debug, Clone, Copy)]
+pub enum Image<'a> {
+    /// The program and the user of the template are those in the image.
+    Around {
+        /// The image with its options.
+        container: &'a Container,
+        /// Whether the program is a shell command, with or without arguments.
+        is_shell: bool,
+    },
+    /// It has its own program and user, and the template has none.
+    Complete(&'a TaskImage),
+}
+
+impl<'a> Image<'a> {
+    /// Where it comes from.
+    pub fn source(self) -> &'a ImageSource {
+        match self {
+            Self::Around { container, .. } => &container.source,
+            Self::Complete(image) => &image.source,
+        }
+    }
+}
+
+static NO_PROPERTIES: BTreeMap<String, String> = BTreeMap::new();
+static NO_CHECKS: Checks = Checks { health: Vec::new(), readiness: None };
+
+impl App {
+    /// What its instances run.
+    pub fn template(&self) -> Template<'_> {
+        let is_shell = matches!(self.program, Program::Shell(_));
+        Template {
+            name: Some(self.id.as_str()),
+            program: &self.program,
+            user: self.user.as_deref(),
+            image: self.container.as_deref().map(|container| Image::Around { container, is_shell }),
+            resources: &self.resources,
+            properties: &self.properties,
+            checks: &self.checks,
+            reports_status: sandbox::may_notify(&self.properties),
+            constraints: &self.constraints,
+            kill_grace: self.kill_grace.unwrap_or(KILL_GRACE_DEFAULT),
+            run_time_max: None,
+            options: &self.options,
+        }
+    }
+}
+
+impl Job {
+    /// What its runs run.
+    pub fn template(&self) -> Template<'_> {
+        Template {
+            name: Some(self.name.as_str()),
+            program: &self.program,
+            user: self.user.as_deref(),
+            image: self.container.as_deref().map(|container| Image::Around { container, is_shell: self.is_shell() }),
+            resources: &self.resources,
+            properties: &self.properties,
+            checks: &NO_CHECKS,
+            reports_status: false,
+            constraints: &self.constraints,
+            kill_grace: self.kill_grace.unwrap_or(KILL_GRACE_DEFAULT),
+            run_time_max: self.run_time_max,
+            options: &self.options,
+        }
+    }
+}
+
+impl TaskInfo {
+    /// What it runs.
+    pub fn template(&self) -> Template<'_> {
+        Template {
+            name: None,
+            program: &self.program,
+            user: self.user.as_deref(),
+            image: self.image.as_deref().map(Image::Complete),
+            resources: &self.resources,
+            properties: &NO_PROPERTIES,
+            checks: &self.checks,
+            reports_status: false,
+            constraints: &[],
+            kill_grace: self.kill_grace,
+            run_time_max: self.run_time_max,
+            options: &self.options,
+        }
+    }
+}
+
+impl TaskSpec {
+    /// What it runs.
+    pub fn template(&self) -> Template<'_> {
+        Template {
+            name: (!matches!(self.workload, Workload::Framework { .. })).then(|| self.workload.name()),
+            program: &self.program,
+            user: self.user.as_deref(),
+            image: self.image.as_deref().map(Image::Complete),
+            resources: &self.resources,
+            properties: &self.properties,
+            checks: &self.checks,
+            reports_status: false,
+            constraints: &[],
+            kill_grace: self.kill_grace,
+            run_time_max: self.run_time_max,
+            options: &self.options,
+        }
+    }
+}
+
+impl<'a> Template<'a> {
+    /// The images of all its programs.
+    pub fn images(&self) -> impl Iterator<Item = &'a ImageSource> + use<'a> {
+        let of_sidecars = self.options.all_sidecars().filter_map(|one| Some(&one.container.as_ref()?.source));
+        self.image.map(|image| image.source()).into_iter().chain(of_sidecars)
+    }
+
+    /// The options of its container, if it has an image.
+    pub fn container_options(&self) -> Option<&'a ContainerOptions> {
+        self.image.map(|image| match image {
+            Image::Around { container, .. } => &container.options,
+            Image::Complete(image) => &image.options,
+        })
+    }
+
+    /// The name under which the [permissions](crate::model::permissions) of a node are looked up. Whoever may write one group chooses the names of
+    /// its jobs, and a framework the ids of its tasks. So these must not count alone: one could be the name of another job.
+    pub fn scope(&self) -> Cow<'a, str> {
+        match (self.name, &self.options.group) {
+            (None, _) => "a framework".into(),
+            (Some(name), None) => name.into(),
+            (Some(name), Some(group)) => format!("{group}/{name}").into(),
+        }
+    }
+
+    /// What its node must grant. With an image, the user is one of the image and needs no grant.
+    pub fn privileges(&self) -> Vec<Privilege> {
+        let scope = self.scope();
+        let mut needed = match self.container_options() {
+            Some(options) => options.privileges(&scope),
+            None => sandbox::privileges(&scope, self.user, self.properties),
+        };
+        for one in self.options.all_sidecars() {
+            let more = match &one.container {
+                Some(container) => container.options.privileges(&scope),
+                None if one.has_image(self.image.is_some()) => continue,
+                None => {
+                    let of_app = self.user.filter(|_| self.image.is_none());
+                    sandbox::privileges(&scope, one.user.as_deref().or(of_app), &one.properties)
+                }
+            };
+            let new: Vec<Privilege> = more.into_iter().filter(|privilege| !needed.contains(privilege)).collect_vec();
+            needed.extend(new);
+        }
+        // A framework gets its directories through its role.
+        let of_node = self.options.all_host_volumes().filter(|_| self.name.is_some());
+        needed.extend(of_node.filter_map(|volume| volume.privilege(&scope)));
+        let devices = device::wanted(&self.options.devices, self.resources);
+        needed.extend(devices.map(|(name, _)| Privilege::Device { name: name.to_owned(), workload: scope.to_string() }));
+        needed
+    }
+
+    /// What its agent must support.
+    pub fn abilities(&self) -> Vec<Ability> {
+        self.needs().map(|(_, ability)| ability).collect_vec()
+    }
+
+    /// The newest feature that the cluster must have.
+    pub fn feature(&self) -> Feature {
+        let mut newest = Newest::default();
+        self.needs().for_each(|(feature, _)| newest.add(feature));
+        newest.add_if(self.image.is_some() && self.name.is_none(), Feature::FrameworkImages);
+        newest.add_if(!self.resources.custom.is_empty(), Feature::CustomResources);
+        newest.add_if(self.options.is_user_optional, Feature::OptionalUsers);
+        newest.0
+    }
+
+    fn needs(&self) -> impl Iterator<Item = (Feature, Ability)> {
+        let container = |has: fn(&ContainerOptions) -> bool| self.container_options().is_some_and(has);
+        let parts = [
+            (!self.checks.is_empty() || self.reports_status, Feature::HealthChecks, Ability::HealthChecks),
+            (self.images().next().is_some(), Feature::Images, Ability::Images),
+            (self.images().any(|source| source.archive().is_some()), Feature::ImageArchives, Ability::ImageArchives),
+            (container(|options| !options.is_default()), Feature::ContainerOptions, Ability::ContainerOptions),
+            (container(|options| matches!(options.network, Network::Bridge(_))), Feature::ContainerOptions, Ability::Bridge),
+            (
+                container(|options| options.parameters.iter().any(|one| matches!(&*one.key, "init" | "pid"))),
+                Feature::Init,
+                Ability::Init,
+            ),
+        ];
+        let used = parts.into_iter().filter(|(is_used, ..)| *is_used).map(|(_, feature, ability)| (feature, ability));
+        used.chain(self.options.needs())
+    }
+
+    /// The description of one task.
+    pub fn spec(&self, workload: Workload, env: Variables) -> TaskSpec {
+        let (mut program, mut user) = (self.program.clone(), self.user.map(str::to_owned));
+        let image = self.image.map(|image| match image {
+            Image::Complete(image) => image.clone(),
+            Image::Around { container: Container { source, options, .. }, is_shell } => TaskImage {
+                source: source.clone(),
+                arguments: std::mem::replace(&mut program, Program::Argv(Vec::new())).into_arguments(),
+                replaces_entrypoint: is_shell,
+                user: user.take(),
+                options: options.clone(),
+            },
+        });
+        TaskSpec {
+            user,
+            env,
+            resources: self.resources.clone(),
+            kill_grace: self.kill_grace,
+            run_time_max: self.run_time_max,
+            properties: self.properties.clone(),
+            checks: self.checks.clone().into(),
+            image: image.map(Box::new),
+            options: self.options.clone().into(),
+            ..TaskSpec::new(workload, program)
+        }
+    }
+}

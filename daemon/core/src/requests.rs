@@ -1,0 +1,14 @@
+//! What the HTTP handlers compute for a client: whether it may make a change, the commands for it, and previews.
+//! Changes of apps are planned in [`crate::decide::change`], because the leader also rolls apps back by itself.
+
+pub mod access;
+pub mod declaration;
+pub mod definition_change;
+pub mod dry_run;
+pub mod graph_layout;
+pub mod group_change;
+pub mod job_change;
+pub mod notifier_change;
+pub mod repair_plan;
+pub mod role_change;
+pub mod secret_change;
