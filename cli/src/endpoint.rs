@@ -8,8 +8,8 @@
 //! Each master has its own connection pool. The URIs of all sockets have the same host, so a shared pool would confuse their
 //! connections.
 
-use crate::defaults::API_PORT;
 use crate::exit::{Exit, Failure};
+use crate::setup::defaults::API_PORT;
 use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 use hyper::rt::{Read, Write};

@@ -1,79 +1,30 @@
 //! `drover`, the client. It uses only the public HTTP API, except for commands about this machine: `cluster init` and `node join` write its
 //! identity and start its daemons, and `doctor` checks it.
 //!
-//! There is one module per command. They share [`context`] (client and output), [`wait`] (until a change is deployed), [`names`] (what users
+//! There is one module per command, most of them in [`definitions`], [`workloads`], [`operate`] and [`setup`].
+//! They share [`context`] (client and output), [`wait`] (until a change is deployed), [`names`] (what users
 //! type), [`client`], [`endpoint`] and [`stream`] (HTTP), [`screen`] and [`text`] (output), and [`exit`] (exit codes).
 
-mod access;
-mod apply;
-mod apply_request;
-mod apps;
-mod attached;
-mod changes;
 mod client;
-mod cluster;
-mod cluster_secrets;
-mod cluster_wait;
-mod container;
 mod context;
-mod convert;
-mod copy_to;
-mod defaults;
-mod doctor;
-mod documents;
+mod definitions;
 mod endpoint;
 mod events;
-mod exec;
 mod exit;
-mod files;
 mod follow;
-mod frameworks;
 mod generate;
-mod graph;
-mod groups;
-mod images;
-mod init;
-mod jobs;
-mod join;
-mod logs;
-mod machine;
-mod masters;
 mod names;
-mod network;
-mod nix_program;
-mod nodes;
-mod notifiers;
-mod offers;
+mod operate;
 mod other_systems;
-mod plan;
-mod project_guard;
-mod proxy;
-mod record;
-mod recover;
-mod resources;
 mod retry;
-mod roles;
-mod schedule;
-mod schema;
 mod screen;
-mod secrets;
-mod service;
-mod services;
-mod sources;
-mod spelling;
+mod setup;
 mod status;
 mod stream;
-mod tasks;
-mod termination;
 mod text;
-mod token;
-mod top;
-mod ui;
-mod validate;
-mod volumes;
 mod wait;
 mod warning;
-mod why;
+mod workloads;
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use client::Client;
@@ -127,95 +78,95 @@ enum Command {
     Status(status::StatusArgs),
     /// Apps: programs that are kept running
     #[command(subcommand, visible_alias = "app")]
-    Apps(apps::AppsCommand),
+    Apps(workloads::apps::AppsCommand),
     /// Groups: apps that are deployed, scaled and rolled back together
     #[command(subcommand, visible_alias = "group")]
-    Groups(groups::GroupsCommand),
+    Groups(workloads::groups::GroupsCommand),
     /// Jobs: programs that run on a schedule or after other jobs
     #[command(subcommand, visible_alias = "job")]
-    Jobs(jobs::JobsCommand),
+    Jobs(workloads::jobs::JobsCommand),
     /// Tasks: the running instances and runs, one systemd unit each
     #[command(subcommand, visible_alias = "task")]
-    Tasks(tasks::TasksCommand),
+    Tasks(workloads::tasks::TasksCommand),
     /// Show the tasks or nodes that use most CPU and memory
-    Top(top::TopArgs),
+    Top(workloads::top::TopArgs),
     /// Show the logs of apps, jobs, runs, tasks and nodes, from all machines in one stream
     #[command(visible_alias = "log")]
-    Logs(logs::LogsArgs),
+    Logs(workloads::logs::LogsArgs),
     /// Run a command or a shell in a running task
-    Exec(exec::ExecArgs),
+    Exec(workloads::exec::ExecArgs),
     /// Copy a file or a directory from or into a running task
-    Cp(exec::cp::CpArgs),
+    Cp(workloads::exec::cp::CpArgs),
     /// Make a port of a running task reachable on this machine
-    Forward(exec::forward::ForwardArgs),
+    Forward(workloads::exec::forward::ForwardArgs),
     /// Files in the directories of tasks
     #[command(subcommand, visible_alias = "file")]
-    Files(files::FilesCommand),
+    Files(workloads::files::FilesCommand),
     /// Secrets: values that the masters store encrypted, and give only to tasks
     #[command(subcommand, visible_alias = "secret")]
-    Secrets(secrets::SecretsCommand),
+    Secrets(workloads::secrets::SecretsCommand),
     /// Notifiers: the webhooks, mail servers and jobs to which the leader reports problems
     #[command(subcommand, visible_alias = "notifier")]
-    Notifiers(notifiers::NotifiersCommand),
+    Notifiers(operate::notifiers::NotifiersCommand),
     /// Show why an app, job or task is not running, or why a framework gets no offers, with the reasons of each node
-    Why(why::WhyArgs),
+    Why(workloads::why::WhyArgs),
     /// Show what applying files would change, and the effect on running tasks
-    Plan(plan::PlanArgs),
+    Plan(definitions::plan::PlanArgs),
     /// Check files without a cluster
-    Validate(validate::ValidateArgs),
+    Validate(definitions::validate::ValidateArgs),
     /// Print the definitions for the files of another system
     #[command(subcommand)]
-    Convert(convert::ConvertCommand),
+    Convert(definitions::convert::ConvertCommand),
     /// Print a JSON Schema of the files, for editors
-    #[command(after_help = schema::AFTER_HELP)]
+    #[command(after_help = definitions::schema::AFTER_HELP)]
     Schema,
     /// Apply app and job definitions from files and wait until they are deployed
-    Apply(apply::ApplyArgs),
+    Apply(definitions::apply::ApplyArgs),
     /// Frameworks: programs that launch tasks themselves, with offered resources
     #[command(visible_alias = "framework")]
-    Frameworks(frameworks::FrameworksArgs),
+    Frameworks(operate::frameworks::FrameworksArgs),
     /// Roles: how apps, jobs and frameworks share the cluster, with weights and quotas
     #[command(visible_aliases = ["role", "quota"])]
-    Roles(roles::RolesArgs),
+    Roles(operate::roles::RolesArgs),
     /// Show the resources that are offered to frameworks
-    #[command(visible_alias = "offer", after_help = offers::AFTER_HELP)]
+    #[command(visible_alias = "offer", after_help = operate::offers::AFTER_HELP)]
     Offers,
     /// Show the service ports of apps and their endpoints
     #[command(visible_alias = "service")]
-    Services(services::ServicesArgs),
+    Services(workloads::services::ServicesArgs),
     /// The cluster network: the subnets of the nodes, and a test from node to node
-    Network(network::NetworkArgs),
+    Network(operate::network::NetworkArgs),
     /// Edges: nodes whose HAProxy routes requests to apps
     #[command(subcommand)]
-    Proxy(proxy::ProxyCommand),
+    Proxy(operate::proxy::ProxyCommand),
     /// Show the events of the cluster
     #[command(visible_alias = "event")]
     Events(events::EventsArgs),
     /// Nodes: the machines that run tasks
     #[command(subcommand, visible_alias = "node")]
-    Nodes(nodes::NodesCommand),
+    Nodes(operate::nodes::NodesCommand),
     /// Images: the OCI images that nodes have pulled
     #[command(subcommand, visible_alias = "image")]
-    Images(images::ImagesCommand),
+    Images(operate::images::ImagesCommand),
     /// Volumes: the data of apps and jobs
     #[command(subcommand, visible_alias = "volume")]
-    Volumes(volumes::VolumesCommand),
+    Volumes(workloads::volumes::VolumesCommand),
     /// Masters: the members of the Raft cluster
     #[command(subcommand, visible_alias = "master")]
-    Masters(masters::MastersCommand),
+    Masters(operate::masters::MastersCommand),
     /// Join tokens for new machines
     #[command(subcommand, visible_alias = "tokens")]
-    Token(token::TokenCommand),
+    Token(operate::token::TokenCommand),
     /// API tokens for clients on other machines
     #[command(subcommand)]
-    Access(access::AccessCommand),
+    Access(operate::access::AccessCommand),
     /// Print a link that opens the web interface and signs you in
-    Ui(ui::UiArgs),
+    Ui(operate::ui::UiArgs),
     /// Create, back up, restore or upgrade a cluster
     #[command(subcommand)]
-    Cluster(cluster::ClusterCommand),
+    Cluster(operate::cluster::ClusterCommand),
     /// Check whether this machine works as a node, with a remedy for each problem
-    Doctor(doctor::DoctorArgs),
+    Doctor(setup::doctor::DoctorArgs),
     /// List the exit codes
     #[command(after_help = exit::TABLE)]
     ExitCodes,
@@ -232,8 +183,8 @@ impl Command {
     fn needs_masters(&self) -> bool {
         !matches!(
             self,
-            Self::Cluster(cluster::ClusterCommand::Init(_) | cluster::ClusterCommand::Secrets { .. })
-                | Self::Nodes(nodes::NodesCommand::Join(_))
+            Self::Cluster(operate::cluster::ClusterCommand::Init(_) | operate::cluster::ClusterCommand::Secrets { .. })
+                | Self::Nodes(operate::nodes::NodesCommand::Join(_))
                 | Self::Validate(_)
                 | Self::Convert(_)
                 | Self::Schema
@@ -262,7 +213,7 @@ fn main() -> ExitCode {
 }
 
 async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
-    if screen.format == Format::Dot && !matches!(cli.command, Some(Command::Jobs(jobs::JobsCommand::Graph { .. }))) {
+    if screen.format == Format::Dot && !matches!(cli.command, Some(Command::Jobs(workloads::jobs::JobsCommand::Graph { .. }))) {
         return Err(Failure::new(Exit::Usage, "-o dot is only for graphs").remedy("drover jobs graph -o dot"));
     }
     let nowhere = client::Access::default();
@@ -272,40 +223,40 @@ async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
     match cli.command {
         None => status::overview(context).await,
         Some(Command::Status(args)) => status::run(context, args).await,
-        Some(Command::Apps(command)) => apps::run(context, command).await,
-        Some(Command::Groups(command)) => groups::run(context, command).await,
-        Some(Command::Jobs(command)) => jobs::run(context, command).await,
-        Some(Command::Tasks(command)) => tasks::run(context, command).await,
-        Some(Command::Top(args)) => top::run(context, args).await,
-        Some(Command::Logs(args)) => logs::run(context, args).await,
-        Some(Command::Exec(args)) => exec::run(context, args).await,
-        Some(Command::Cp(args)) => exec::cp::run(context, args).await,
-        Some(Command::Forward(args)) => exec::forward::run(context, args).await,
-        Some(Command::Files(command)) => files::run(context, command).await,
-        Some(Command::Secrets(command)) => secrets::run(context, command).await,
-        Some(Command::Notifiers(command)) => notifiers::run(context, command).await,
-        Some(Command::Why(args)) => why::run(context, args).await,
-        Some(Command::Plan(args)) => plan::run(context, args).await,
-        Some(Command::Validate(args)) => validate::run(context, args).await,
-        Some(Command::Convert(command)) => convert::run(context, &command),
-        Some(Command::Schema) => schema::run(context),
-        Some(Command::Apply(args)) => apply::run(context, args).await,
-        Some(Command::Frameworks(args)) => frameworks::run(context, args).await,
-        Some(Command::Roles(args)) => roles::run(context, args).await,
-        Some(Command::Offers) => offers::run(context).await,
-        Some(Command::Services(args)) => services::run(context, args).await,
-        Some(Command::Network(args)) => network::run(context, args).await,
-        Some(Command::Proxy(command)) => proxy::run(context, command).await,
+        Some(Command::Apps(command)) => workloads::apps::run(context, command).await,
+        Some(Command::Groups(command)) => workloads::groups::run(context, command).await,
+        Some(Command::Jobs(command)) => workloads::jobs::run(context, command).await,
+        Some(Command::Tasks(command)) => workloads::tasks::run(context, command).await,
+        Some(Command::Top(args)) => workloads::top::run(context, args).await,
+        Some(Command::Logs(args)) => workloads::logs::run(context, args).await,
+        Some(Command::Exec(args)) => workloads::exec::run(context, args).await,
+        Some(Command::Cp(args)) => workloads::exec::cp::run(context, args).await,
+        Some(Command::Forward(args)) => workloads::exec::forward::run(context, args).await,
+        Some(Command::Files(command)) => workloads::files::run(context, command).await,
+        Some(Command::Secrets(command)) => workloads::secrets::run(context, command).await,
+        Some(Command::Notifiers(command)) => operate::notifiers::run(context, command).await,
+        Some(Command::Why(args)) => workloads::why::run(context, args).await,
+        Some(Command::Plan(args)) => definitions::plan::run(context, args).await,
+        Some(Command::Validate(args)) => definitions::validate::run(context, args).await,
+        Some(Command::Convert(command)) => definitions::convert::run(context, &command),
+        Some(Command::Schema) => definitions::schema::run(context),
+        Some(Command::Apply(args)) => definitions::apply::run(context, args).await,
+        Some(Command::Frameworks(args)) => operate::frameworks::run(context, args).await,
+        Some(Command::Roles(args)) => operate::roles::run(context, args).await,
+        Some(Command::Offers) => operate::offers::run(context).await,
+        Some(Command::Services(args)) => workloads::services::run(context, args).await,
+        Some(Command::Network(args)) => operate::network::run(context, args).await,
+        Some(Command::Proxy(command)) => operate::proxy::run(context, command).await,
         Some(Command::Events(args)) => events::run(context, args).await,
-        Some(Command::Nodes(command)) => nodes::run(context, command).await,
-        Some(Command::Images(command)) => images::run(context, command).await,
-        Some(Command::Volumes(command)) => volumes::run(context, command).await,
-        Some(Command::Masters(command)) => masters::run(context, command).await,
-        Some(Command::Token(command)) => token::run(context, command).await,
-        Some(Command::Access(command)) => access::run(context, command).await,
-        Some(Command::Ui(args)) => ui::run(context, &args).await,
-        Some(Command::Cluster(command)) => cluster::run(context, command).await,
-        Some(Command::Doctor(args)) => doctor::run(context, &args).await,
+        Some(Command::Nodes(command)) => operate::nodes::run(context, command).await,
+        Some(Command::Images(command)) => operate::images::run(context, command).await,
+        Some(Command::Volumes(command)) => workloads::volumes::run(context, command).await,
+        Some(Command::Masters(command)) => operate::masters::run(context, command).await,
+        Some(Command::Token(command)) => operate::token::run(context, command).await,
+        Some(Command::Access(command)) => operate::access::run(context, command).await,
+        Some(Command::Ui(args)) => operate::ui::run(context, &args).await,
+        Some(Command::Cluster(command)) => operate::cluster::run(context, command).await,
+        Some(Command::Doctor(args)) => setup::doctor::run(context, &args).await,
         Some(Command::Completion(args)) => generate::completion(context, &args, Cli::command()),
         Some(Command::ManPages(args)) => generate::man_pages(context, &args, Cli::command()),
         Some(Command::ExitCodes) => {

@@ -3,8 +3,10 @@
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::{self, Target};
+use crate::operate::{frameworks, nodes};
 use crate::screen::{StatusDot, Style};
-use crate::{apps, frameworks, jobs, logs, nodes, tasks, text, warning};
+use crate::workloads::{apps, jobs, logs, tasks};
+use crate::{text, warning};
 use drover_api::drover::{Master, MasterRole, Status};
 use drover_api::routes;
 use jiff::Timestamp;

@@ -1,8 +1,8 @@
 //! Converts failed connections and the error responses of all three APIs to [`Failure`].
 
-use crate::defaults::DATA_DIR;
 use crate::endpoint::Endpoint;
 use crate::exit::{Exit, Failure};
+use crate::setup::defaults::DATA_DIR;
 use crate::stream::LineTooLong;
 use drover_api::drover::{Problem, code};
 use hyper::body::Incoming;

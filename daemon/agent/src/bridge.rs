@@ -6,7 +6,7 @@
 //!  a connection whose unit has stopped ─▶ droverd-bridge-collect.service: `droverd image disconnect`
 //! ```
 
-use crate::programs;
+use crate::prepare::programs;
 use drover_core::node::unit::{PropertyValue, container_directory, exec};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};

@@ -1,9 +1,9 @@
 //! The agent's configuration, filled in by `droverd`. The defaults are defined here.
 
-use crate::downloads::DownloadsConfig;
-use crate::images::ImagesConfig;
+use crate::machine::upgrade::UpgradeConfig;
 use crate::network::NetworkConfig;
-use crate::upgrade::UpgradeConfig;
+use crate::prepare::downloads::DownloadsConfig;
+use crate::prepare::images::ImagesConfig;
 use drover_core::model::agent::TASKS_MAX;
 use drover_core::model::device::NodeDevice;
 use drover_core::model::ids::Role;

@@ -1,6 +1,6 @@
 //! The executors that are subscribed at this agent: passes their calls to the agent's state, and sends them events.
 
-use crate::executor_listener::{ExecutorRequest, Name, Reply, UnreadRecord};
+use crate::listeners::executor_listener::{ExecutorRequest, Name, Reply, UnreadRecord};
 use drover_api::agent::{AgentMessage, ExecutorMessage};
 use drover_api::mesos::Encoding;
 use drover_api::mesos::executor::Request;

@@ -41,77 +41,52 @@
 //! * A log stream (`logs`) is a blocking reader and a sender, at most 64. All of them share one connection to the
 //!   leader (`streams`).
 
-mod address;
-mod api_listener;
 mod bridge;
 mod certificates;
 mod clock;
 mod companion;
 mod config;
-mod contents;
-mod devices;
-mod downloads;
 mod driver;
-mod exec;
-mod executable;
-mod executor_listener;
 mod executors;
-mod facts;
-mod files;
-mod findings;
-mod images;
-mod journal_health;
+mod inspect;
 mod last_contact;
 mod ledger;
-mod listening;
-mod logs;
+mod listeners;
+mod machine;
 mod masters;
 mod metrics;
-mod metrics_listener;
 mod network;
 mod operations;
-mod ports;
+mod prepare;
 mod prober;
-mod programs;
-mod queries;
-mod restart;
-mod run_usage;
 mod services;
 mod services_file;
 mod session;
 mod simulated;
-mod slices;
-mod socket_owner;
-mod store;
 mod streams;
-mod task_credentials;
-mod transfers;
-mod upgrade;
-mod usage;
-mod volumes;
 
-pub use api_listener::API_SOCKET;
 pub use bridge::{BridgeConfig, BridgeSettings, CONNECTIONS, NodeBridge, of_stopped_containers};
 pub use certificates::certificates_directory;
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides};
-pub use downloads::DownloadsConfig;
 pub use drover_core::model::sandbox::Manager;
-pub use executable::Execution;
-pub use executor_listener::EXECUTOR_SOCKET;
-pub use images::{DIGEST_FILE, IMAGES_FILE, ImagesConfig, NodeImages, PROGRESS_FILE};
-pub use logs::{to_line, to_query};
+pub use inspect::logs::{to_line, to_query};
+pub use listeners::api_listener::API_SOCKET;
+pub use listeners::executor_listener::EXECUTOR_SOCKET;
+pub use machine::ports::listening_tcp_ports;
+pub use machine::upgrade::UpgradeConfig;
 pub use metrics::AGENT as METRICS;
 pub use network::NetworkConfig;
-pub use ports::listening_tcp_ports;
+pub use prepare::downloads::DownloadsConfig;
+pub use prepare::executable::Execution;
+pub use prepare::images::{DIGEST_FILE, IMAGES_FILE, ImagesConfig, NodeImages, PROGRESS_FILE};
+pub use prepare::transfers::TransferJob;
+pub use prepare::volumes::{TreeEntry, VOLUME_SUFFIXES, VolumeOrder, VolumeUser, walk_tree};
 #[doc(hidden)]
 pub use prober::check_tasks;
 pub use services::Discovery;
 pub use services_file::ServicesReader;
 #[doc(hidden)]
 pub use simulated::{SimulationTotals, simulate};
-pub use transfers::TransferJob;
-pub use upgrade::UpgradeConfig;
-pub use volumes::{TreeEntry, VOLUME_SUFFIXES, VolumeOrder, VolumeUser, walk_tree};
 
 use anyhow::Context;
 use driver::Driver;
@@ -158,14 +133,14 @@ pub fn run(
         let credentials = Credentials::load(&config.data_dir, Role::Agent).context("this node is not an agent of a cluster")?;
         let id = AgentId::new(credentials.identity.id.clone());
         let ledger = LedgerFile::open(&config.data_dir.join("agent"), &id)?;
-        let metrics_socket = metrics_listener::open(&config.metrics_listen).await?;
-        let api_socket = api_listener::open(config.api_listen, api_socket).await?;
+        let metrics_socket = listeners::metrics_listener::open(&config.metrics_listen).await?;
+        let api_socket = listeners::api_listener::open(config.api_listen, api_socket).await?;
         let api = match (&api_socket, config.api_listen) {
             (Some(socket), _) => Some(socket.local_addr()?),
             (None, ApiListen::AtMaster(address)) => Some(address),
             (None, _) => None,
         };
-        let executor_socket = executor_listener::open(executor_socket).await;
+        let executor_socket = listeners::executor_listener::open(executor_socket).await;
         let executor_api = executor_socket.as_ref().and_then(|socket| socket.local_addr().ok());
         let is_edge = discovery.as_ref().is_some_and(|discovery| discovery.applied.is_some());
         let other_metrics = discovery.as_ref().map_or(&[][..], |discovery| discovery.metrics);
@@ -174,9 +149,9 @@ pub fn run(
         let (service_copy, services) =
             discovery.map(|discovery| services::open(discovery, &config.data_dir.join("agent"))).unzip();
         let Some(systemd) = find_systemd(config.manager, &shutdown).await else { return Ok(()) };
-        let (store, nix_store) = store::find(config.manager).unzip();
+        let (store, nix_store) = prepare::store::find(config.manager).unzip();
         let runtime_dir = last_contact::directory(config.data_dir.join("agent"));
-        let resources = facts::resources(&config);
+        let resources = machine::facts::resources(&config);
         let mut facts = NodeFacts {
             name: Some(config.name.clone()),
             // Set once systemd is connected. Nothing is decided before that.
@@ -185,24 +160,24 @@ pub fn run(
             is_nixos: Path::new("/etc/NIXOS").exists(),
             manager: config.manager,
             task_slice: config.task_slice.clone(),
-            state_root: facts::state_root(config.manager, systemd)?,
+            state_root: machine::facts::state_root(config.manager, systemd)?,
             runtime: to_text(&runtime_dir)?,
-            contents: to_text(&contents::directory(&runtime_dir, config.manager, &id))?,
+            contents: to_text(&prepare::contents::directory(&runtime_dir, config.manager, &id))?,
             data_dir: to_text(&config.data_dir)?,
-            enforces: cgroup::enforced_controllers(facts::manager_cgroup(config.manager).as_deref()),
-            memory: NodeMemory { offered_bytes: resources.total().mem_bytes, total_bytes: facts::machine_memory() },
+            enforces: cgroup::enforced_controllers(machine::facts::manager_cgroup(config.manager).as_deref()),
+            memory: NodeMemory { offered_bytes: resources.total().mem_bytes, total_bytes: machine::facts::machine_memory() },
             devices: config.devices.clone(),
             failed_devices: Vec::new(),
             permissions: config.permissions.clone(),
             nix_store,
-            cat: programs::find("cat", None).ok().map(|path| path.to_string_lossy().into_owned()),
+            cat: prepare::programs::find("cat", None).ok().map(|path| path.to_string_lossy().into_owned()),
             images: None,
             api: api.map(|address| address.to_string()),
             executor_api: executor_api.map(|address| address.to_string()),
         };
         runtime::prepare(&facts).context("cannot prepare the directory that hides systemd's sockets from tasks")?;
-        facts.enforces.extend(volumes::has_project_quotas(&facts.state_root).then(|| "disk".to_owned()));
-        let images = images::Images::open(config.images.as_ref(), &mut facts);
+        facts.enforces.extend(prepare::volumes::has_project_quotas(&facts.state_root).then(|| "disk".to_owned()));
+        let images = prepare::images::Images::open(config.images.as_ref(), &mut facts);
         // Cancelled after the driver has stopped, because the driver still informs the leader of the shutdown.
         let stop_helpers = CancellationToken::new();
         let helpers_guard = stop_helpers.clone().drop_guard();
@@ -210,11 +185,11 @@ pub fn run(
         let masters = config.masters.iter().chain(&credentials.identity.peers).cloned().collect_vec();
         let of_edge = nodes.clone().filter(|_| is_edge);
         let network = network::Network::start(&config.network, id.clone(), &facts, nodes.clone());
-        let address = address::follow(config.address, masters, learned.subscribe(), nodes, stop_helpers.clone()).await;
+        let address = machine::address::follow(config.address, masters, learned.subscribe(), nodes, stop_helpers.clone()).await;
         let mut info = AgentInfo {
             id,
             host: config.name.clone(),
-            boot_id: facts::boot_id().context("cannot read the boot id of the kernel")?,
+            boot_id: machine::facts::boot_id().context("cannot read the boot id of the kernel")?,
             resources,
             attributes: config.attributes.clone(),
             systemd,
@@ -246,7 +221,7 @@ pub fn run(
         info!(agent_id = %info.id, host = info.host, address = %*address.borrow(), systemd, enforces = ?info.enforces, known, "agent started");
         metrics::TASKS_MAX.set([], i64::from(config.limits.tasks));
         if let Some(listener) = metrics_socket {
-            tokio::spawn(metrics_listener::run(listener, other_metrics, stop_helpers.clone()));
+            tokio::spawn(listeners::metrics_listener::run(listener, other_metrics, stop_helpers.clone()));
         }
         let last_contact = LastContact::open(&runtime_dir, &info.boot_id, last_contact::since_boot())
             .context("cannot save the time of last contact with a master")?;
@@ -256,14 +231,14 @@ pub fn run(
             service_copy.map(|copy| tokio::spawn(copy.run(session.to_leader.clone(), session.leader_address.clone())));
         certificates::start(&config.data_dir, of_edge, session.streams.clone(), stop_helpers.clone());
         if let Some(listener) = api_socket {
-            tokio::spawn(api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
+            tokio::spawn(listeners::api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
         }
         let mut driver =
             Driver::new(ledger, last_contact, (facts, store, images, network), session, (address, permissions), ready, &config);
         if let Some(listener) = executor_socket {
             let (to_driver, requests) = mpsc::channel(64);
             driver.serve_executors(requests);
-            tokio::spawn(executor_listener::run(listener, mesos_state.into(), to_driver, stop_helpers.clone()));
+            tokio::spawn(listeners::executor_listener::run(listener, mesos_state.into(), to_driver, stop_helpers.clone()));
         }
         let result = driver.run(shutdown).instrument(span).await;
         drop(helpers_guard);
@@ -287,7 +262,7 @@ async fn find_systemd(manager: Manager, shutdown: &CancellationToken) -> Option<
             systemd.version().await
         };
         match version.await {
-            Ok(version) => return Some(facts::leading_number(&version)),
+            Ok(version) => return Some(machine::facts::leading_number(&version)),
             Err(error) => warn!("cannot reach systemd yet, trying again: {}", error_chain(&error)),
         }
         tokio::select! {

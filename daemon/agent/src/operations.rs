@@ -1,15 +1,16 @@
 //! Executes the effects of [`drover_core::node`]: calls to systemd and queries of the journal. Each runs in its own
 //! Tokio task and reports its result as one [`OperationResult`]. Errors are logged here.
 
-use crate::contents::Contents;
-use crate::devices::Devices;
-use crate::downloads::Downloads;
-use crate::images::Images;
+use crate::inspect::run_usage::RunUsage;
+use crate::metrics;
 use crate::network::{Network, bypass_nscd};
-use crate::run_usage::RunUsage;
-use crate::store::Store;
-use crate::volumes::Volumes;
-use crate::{executable, metrics, restart, task_credentials};
+use crate::prepare::contents::Contents;
+use crate::prepare::devices::Devices;
+use crate::prepare::downloads::Downloads;
+use crate::prepare::images::Images;
+use crate::prepare::store::Store;
+use crate::prepare::volumes::Volumes;
+use crate::prepare::{executable, restart, task_credentials};
 use drover_core::model::ids::TaskId;
 use drover_core::model::reservation::VolumeKey;
 use drover_core::model::resources::Scalars;

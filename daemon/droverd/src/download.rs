@@ -1,5 +1,5 @@
 //! `droverd download`: the program of the units that put the downloads of a task into its directory. Only the agent starts them
-//! (`drover_agent::downloads`).
+//! (`drover_agent::prepare::downloads`).
 
 use crate::image::publish;
 use drover_images::{DownloadOrder, clear_unfinished_downloads};

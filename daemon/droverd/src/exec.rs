@@ -1,4 +1,4 @@
-//! `droverd exec`: the program of the unit of one stream into a task (`drover_agent::exec`). Its standard input is a socket with the frames
+//! `droverd exec`: the program of the unit of one stream into a task (`drover_agent::inspect::exec`). Its standard input is a socket with the frames
 //! of [`drover_api::exec`] in both directions.
 //!
 //! Without an image, systemd has given it the task's user and sandbox. With an image, `droverd image exec` does the same work from outside

@@ -1,5 +1,5 @@
 //! `droverd image`: the programs of the units that pull, run, check and remove images. Only the agent starts them
-//! (`drover_agent::images`).
+//! (`drover_agent::prepare::images`).
 
 mod bridge;
 mod check;

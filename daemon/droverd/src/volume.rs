@@ -1,5 +1,5 @@
 //! `droverd volume`: the program of the units that prepare and delete the volumes of apps and jobs. Only the agent starts them
-//! (`drover_agent::volumes`).
+//! (`drover_agent::prepare::volumes`).
 
 mod leftovers;
 pub(crate) mod owners;

@@ -2,7 +2,7 @@
 
 use super::config::NetworkConfig;
 use super::daemons::{Daemon, identity, service};
-use crate::programs;
+use crate::prepare::programs;
 use drover_core::node::unit::PropertyValue;
 use drover_network::{PROGRAMS, TUNNEL_LINK};
 use std::path::{Path, PathBuf};

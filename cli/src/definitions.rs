@@ -1,0 +1,16 @@
+//! Commands that read files with definitions, and check, convert, plan or apply them.
+
+pub(crate) mod apply;
+pub(crate) mod apply_request;
+pub(crate) mod changes;
+pub(crate) mod convert;
+pub(crate) mod copy_to;
+pub(crate) mod documents;
+pub(crate) mod nix_program;
+pub(crate) mod plan;
+pub(crate) mod project_guard;
+pub(crate) mod record;
+pub(crate) mod schema;
+pub(crate) mod sources;
+pub(crate) mod spelling;
+pub(crate) mod validate;

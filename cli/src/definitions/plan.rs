@@ -1,0 +1,151 @@
+//! `drover plan`: shows what `drover apply` would do with the same files.
+
+use crate::context::CommandContext;
+use crate::definitions::apply_request::{OwnerArgs, request_of, send};
+use crate::definitions::changes::{field_line, paint, without_variables};
+use crate::definitions::documents::{self, Documents};
+use crate::definitions::sources::SourceArgs;
+use crate::definitions::{project_guard, spelling};
+use crate::exit::{Exit, Failure};
+use crate::screen::{Color, Style};
+use crate::text;
+use crate::warning::warn;
+use drover_api::drover::{ChangeKind, FileChange, Plan, SubjectKind};
+use drover_api::routes;
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Shows each app and job of the files with the fields and contents that would change, the instances that would be replaced, and the nodes on which
+they fit; with --owner also the apps and jobs that would be deleted. Changes nothing.
+
+Exit code: 0 if nothing would change, 1 if something would, 2 or more after an error.
+
+Examples:
+  drover plan -f shop/
+  drover plan --owner shop -f shop/
+  drover plan -f compose.yaml
+  drover plan --owner prod .#prod
+  drover plan -f web.toml -o json | jq '.changes[].effect'")]
+pub(crate) struct PlanArgs {
+    #[command(flatten)]
+    sources: SourceArgs,
+    #[command(flatten)]
+    owner: OwnerArgs,
+    /// As if applied with --force, which cancels conflicting deployments
+    #[arg(long)]
+    force: bool,
+}
+
+/// `drover plan -f …`.
+pub(crate) async fn run(context: &CommandContext, args: PlanArgs) -> Result<Exit, Failure> {
+    let shown = async {
+        let (documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
+        let plan = request(context, &documents, errors, args.force, &args.owner.clone().or_of(&documents)).await?;
+        show(context, &plan, &documents)?;
+        let is_same = plan.secrets.is_empty() && plan.changes.iter().all(|change| change.change == ChangeKind::None);
+        Ok(if is_same { Exit::Ok } else { Exit::Changes })
+    };
+    // 1 means that something would change.
+    shown.await.map_err(|failure: Failure| match failure.exit {
+        Exit::Failed => Failure { exit: Exit::Usage, ..failure },
+        _ => failure,
+    })
+}
+
+/// Requests a plan from the masters. If some files are invalid, the masters still check the other definitions, so that all errors are
+/// reported together.
+pub(crate) async fn request(
+    context: &CommandContext,
+    documents: &Documents,
+    mut errors: Vec<String>,
+    force: bool,
+    owner: &OwnerArgs,
+) -> Result<Plan, Failure> {
+    if errors.is_empty() {
+        let plan = send(context, routes::Plan::at(), documents, &request_of(documents, force, owner)).await?;
+        project_guard::check(context, documents, &plan, owner.is_implied).await?;
+        return owner.protected(documents).check(&plan).map(|()| plan);
+    }
+    // Without the owner: the definitions are incomplete, and the plan would delete the missing ones.
+    let no_owner = OwnerArgs::default();
+    let is_empty = documents.apps.is_empty() && documents.jobs.is_empty() && documents.notifiers.is_empty();
+    // If no master responds, the errors in the files are reported nevertheless.
+    if !is_empty
+        && let Err(failure) = send(context, routes::Plan::at(), documents, &request_of(documents, force, &no_owner)).await
+        && failure.exit == Exit::Usage
+    {
+        errors.extend(failure.because);
+    }
+    Err(documents::invalid_files(errors))
+}
+
+/// Shows a plan. Its text has the names of fields that `documents` use, and its JSON those of the API.
+pub(crate) fn show(context: &CommandContext, plan: &Plan, documents: &Documents) -> Result<(), Failure> {
+    let screen = &context.screen;
+    warn(&context.screen, &plan.warnings);
+    let value = serde_json::to_value(plan).expect("it is plain data");
+    let changing = plan.changes.iter().filter(|change| change.change != ChangeKind::None);
+    let names: Vec<&str> = changing.map(|change| change.name.as_str()).collect();
+    screen.object(&value, &names.join("\n"), || render(plan, documents, screen.out))?;
+    screen.hint("nothing was changed: this is a plan");
+    Ok(())
+}
+
+fn render(plan: &Plan, documents: &Documents, style: Style) -> String {
+    let (mut out, definitions) = (String::new(), documents.by_name());
+    for name in &plan.secrets {
+        out.push_str(&format!("{} secret {name}\n", paint(style, ChangeKind::Update, "set")));
+    }
+    for change in &plan.changes {
+        let (kind, file) = match change.kind {
+            SubjectKind::Notifier => ("notifier", None),
+            kind => (if kind == SubjectKind::Job { "job" } else { "app" }, definitions.get(change.name.as_str()).copied()),
+        };
+        let word = match change.change {
+            ChangeKind::None => "unchanged",
+            other => other.label(),
+        };
+        out.push_str(&format!("{} {kind} {}\n", paint(style, change.change, word), change.name));
+        let fields = spelling::as_in(file, change.fields.clone());
+        let fields = fields.into_iter().map(|field| field_line(&without_variables(field), style.arrow()));
+        let files = change.files.iter().flat_map(|file| file_lines(file, style));
+        fields.chain(files).chain(change.effect.iter().cloned()).for_each(|line| out.push_str(&format!("    {line}\n")));
+    }
+    out
+}
+
+/// The sizes of a content, and its difference. Control characters are escaped also in a pipe: they may be all that changes.
+fn file_lines(file: &FileChange, style: Style) -> Vec<String> {
+    let size = |bytes: Option<u64>| bytes.map_or_else(|| "(none)".to_owned(), |bytes| text::count(bytes, "byte"));
+    let binary = if file.diff.is_none() && file.bytes_after.is_some() { ", binary" } else { "" };
+    let head = format!("{}: {}{}{}{binary}", file.path, size(file.bytes_before), style.arrow(), size(file.bytes_after));
+    let mut lines = vec![style.paint(Color::Bold, &head)];
+    for line in file.diff.iter().flat_map(|diff| diff.split_terminator('\n')) {
+        let mut shown = String::new();
+        line.chars()
+            .for_each(|letter| if letter == '\t' { shown.push(letter) } else { text::push_escaped(&mut shown, letter) });
+        lines.push(match line.chars().next() {
+            Some('+') => style.paint(Color::Green, &shown),
+            Some('-') => style.paint(Color::Red, &shown),
+            Some('@') => style.paint(Color::Grey, &shown),
+            _ => shown,
+        });
+    }
+    lines.extend(file.is_cut.then(|| "(more is not shown: the difference, or the whole plan, is too long)".to_owned()));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::screen::tests::PLAIN;
+
+    #[test]
+    fn a_difference_is_only_text() {
+        let diff = Some("@@ -1 +1 @@\n-\ta\n+\x1b[2Ja\r\n".to_owned());
+        let change = FileChange { path: "a".into(), bytes_before: Some(3), bytes_after: Some(7), diff, is_cut: false };
+        assert_eq!(file_lines(&change, PLAIN), ["a: 3 bytes→7 bytes", "@@ -1 +1 @@", "-\ta", r"+\x1b[2Ja\r"]);
+        let binary = FileChange { bytes_before: None, diff: None, ..change };
+        assert_eq!(file_lines(&binary, PLAIN), ["a: (none)→7 bytes, binary"]);
+    }
+}

@@ -1,0 +1,10 @@
+//! Commands that make this machine a part of a cluster, check it, or recover a cluster on it.
+
+pub(crate) mod cluster_secrets;
+pub(crate) mod defaults;
+pub(crate) mod doctor;
+pub(crate) mod init;
+pub(crate) mod join;
+pub(crate) mod machine;
+pub(crate) mod recover;
+pub(crate) mod service;

@@ -1,0 +1,201 @@
+//! `drover node join`: adds this machine to a cluster with a join token.
+
+use crate::context::CommandContext;
+use crate::exit::{Exit, Failure};
+use crate::operate::token::RoleChoice;
+use crate::retry::{AttemptError, combine, retry};
+use crate::setup::cluster_secrets;
+use crate::setup::defaults::{API_PORT, CLUSTER_PORT};
+use crate::setup::machine::{Identities, MachineArgs, directory_failure, own_address, print_next, with_port};
+use drover_pki::client::ClientError;
+use drover_pki::join::{self, JoinError, JoinOptions};
+use drover_pki::token::MalformedToken;
+use drover_pki::{Identity, JoinToken, Role};
+use hyper::StatusCode;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Arguments of `drover node join`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct JoinArgs {
+    /// The token, as printed by `drover token create`
+    #[arg(
+        long,
+        env = "DROVER_TOKEN",
+        hide_env_values = true,
+        required_unless_present = "token_file",
+        conflicts_with = "token_file"
+    )]
+    token: Option<String>,
+    /// A file with the token; more secure, because all users of this machine can read command lines
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// The cluster address of a master. Can be repeated: any that responds is used
+    #[arg(long, value_name = "HOST:PORT", required = true)]
+    master: Vec<String>,
+    /// The role of this machine
+    #[arg(long, value_enum, default_value = "agent")]
+    role: RoleChoice,
+    /// With --role master: also run tasks on this machine
+    #[arg(long)]
+    agent: bool,
+    /// Keep trying, without a time limit, while the token's file is missing or empty, or no master can admit this machine yet
+    #[arg(long)]
+    wait: bool,
+    #[command(flatten)]
+    machine: MachineArgs,
+}
+
+/// `drover node join`.
+pub(crate) async fn join(context: &CommandContext, args: JoinArgs) -> Result<Exit, Failure> {
+    let role = match args.role {
+        RoleChoice::Agent => Role::Agent,
+        RoleChoice::Master => Role::Master,
+    };
+    let with_agent = args.agent && role == Role::Master;
+    let machine = &args.machine;
+    let before = match with_agent {
+        true => machine.identities()?,
+        // The directory of the other role may not be readable.
+        false => Identities::only(machine.existing(role)?),
+    };
+    let existing = before.of(role);
+    let name = machine.name(existing.or(before.agent.as_ref()))?;
+    let advertise = match role {
+        Role::Agent => None,
+        Role::Master => Some(machine.advertised(&name, existing)?),
+    };
+    let masters = args.master.iter().map(|master| with_port(master)).collect::<Result<Vec<_>, _>>()?;
+    let options = JoinOptions { data_dir: &machine.data_dir, role, name: &name, advertise: advertise.as_deref() };
+    let attempt = async || {
+        let token = match args.read_token(role) {
+            // The file may be deleted when the machine has joined.
+            Err(AttemptError::Temporary(_)) if existing.is_some() => None,
+            token => Some(token?),
+        };
+        request(token.as_ref(), &masters, options, with_agent).await
+    };
+    let identity = retry(&context.screen, (!args.wait).then_some(Duration::ZERO), attempt).await?;
+    machine.complete(context, &identity, with_agent, &before).await?;
+    if !machine.no_start {
+        print_next(
+            context,
+            &format!("drover {role}s list   # on a master", role = if role == Role::Agent { "node" } else { "master" }),
+        );
+    }
+    Ok(Exit::Ok)
+}
+
+impl JoinArgs {
+    fn read_token(&self, role: Role) -> Result<JoinToken, AttemptError> {
+        match (&self.token, &self.token_file) {
+            (Some(text), _) => {
+                Ok(text.parse().map_err(|error: MalformedToken| Failure::new(Exit::Usage, error.to_string()))?)
+            }
+            (None, Some(file)) => cluster_secrets::read_token(file, role),
+            (None, None) => unreachable!("clap requires one of the two"),
+        }
+    }
+}
+
+/// Asks one master after the other for an identity, unless this machine has it. `with_agent`: it will be an agent too.
+pub(crate) async fn request(
+    token: Option<&JoinToken>,
+    masters: &[String],
+    options: JoinOptions<'_>,
+    with_agent: bool,
+) -> Result<Identity, AttemptError> {
+    let role = options.role;
+    let resume = |options| join::resume(token, options).map_err(|error| join_failure(&error, &masters[0], role));
+    if with_agent {
+        // An agent of another cluster is an error before the token is used.
+        resume(JoinOptions { role: Role::Agent, advertise: None, ..options })?;
+    }
+    if let Some(identity) = resume(options)? {
+        return Ok(identity);
+    }
+    let token = token.ok_or_else(|| Failure::new(Exit::Failed, "the identity of this machine was removed meanwhile"))?;
+    let (mut failures, mut is_temporary) = (Vec::new(), false);
+    for master in masters {
+        let error = match join::join(token, master, options).await {
+            Ok(identity) => return Ok(identity),
+            Err(error) => error,
+        };
+        let failure = join_failure(&error, master, options.role);
+        is_temporary |= error.is_temporary();
+        match error {
+            JoinError::Client(_) => failures.push(failure),
+            // The response of a master says more than a failed connection to another one.
+            _ if error.is_temporary() => failures.insert(0, failure),
+            _ => return Err(failure.into()),
+        }
+    }
+    Err(if is_temporary { AttemptError::Temporary(failures) } else { combine(failures).into() })
+}
+
+/// The remedy for a wrong clock.
+pub(crate) const SET_CLOCK: &str = "timedatectl set-ntp true   # and compare `date` here and on a master";
+
+/// Added to errors before the token is sent.
+const NOTHING_USED: &str = "nothing was written, and the token was not used";
+
+fn join_failure(error: &JoinError, master: &str, role: Role) -> Failure {
+    let not_admitted = "the cluster did not admit this machine";
+    match error {
+        JoinError::Directory(error) => directory_failure(error),
+        JoinError::Name(error) => Failure::new(Exit::Usage, error.to_string()),
+        JoinError::Clock(why) => Failure::new(Exit::Failed, "this machine did not join: the clocks disagree")
+            .because(why)
+            .because(NOTHING_USED)
+            .remedy(format!("{SET_CLOCK}; then run the command again")),
+        JoinError::Client(ClientError::Handshake { .. }) => {
+            Failure::new(Exit::NotPermitted, format!("{master} is not a master of the token's cluster"))
+                .caused_by(error)
+                .because(NOTHING_USED)
+                .remedy("drover token create   # on a master of the cluster to join; then use its address with --master")
+        }
+        JoinError::Client(cause) => {
+            let failure =
+                Failure::new(Exit::Unavailable, format!("the request to the master at {master} failed")).caused_by(cause);
+            let failure = match cause {
+                ClientError::BadAddress(_) | ClientError::NoAddress { .. } | ClientError::Unreachable { .. } => {
+                    failure.because(NOTHING_USED)
+                }
+                _ => failure,
+            };
+            failure.remedy(reach_remedy(cause, master))
+        }
+        JoinError::Rejected { status: StatusCode::SERVICE_UNAVAILABLE, why, .. } => {
+            Failure::new(Exit::NotPermitted, not_admitted).because(why).remedy(
+                "try again in a few seconds; if a majority of the masters is lost permanently: drover cluster recover   # on a remaining one",
+            )
+        }
+        JoinError::Rejected { why, remedy: Some(remedy), .. } => {
+            let address = own_address(master).unwrap_or_else(|| "ADDRESS".to_owned());
+            Failure::new(Exit::NotPermitted, not_admitted).because(why).remedy(remedy.replace("ADDRESS", &address))
+        }
+        JoinError::Rejected { why, remedy: None, .. } => Failure::new(Exit::NotPermitted, not_admitted)
+            .because(why)
+            .remedy(format!("drover token create --role {role}   # on a master")),
+        other => Failure::new(Exit::Failed, "this machine could not join").caused_by(other),
+    }
+}
+
+/// The remedy for a master that cannot be reached.
+pub(crate) fn reach_remedy(error: &ClientError, address: &str) -> String {
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+    match error {
+        ClientError::BadAddress(_) | ClientError::NoAddress { .. } => {
+            format!("getent hosts {host}   # the name has to be in DNS or in /etc/hosts here; or use an address")
+        }
+        _ if port == API_PORT.to_string() => {
+            format!(
+                "run the command again with {host}:{CLUSTER_PORT}   # the port for other nodes; {port} is the port of the API"
+            )
+        }
+        ClientError::Handshake { .. } => {
+            "drover masters list   # on a master of the cluster: the addresses of its masters".to_owned()
+        }
+        _ => format!("systemctl status droverd-master   # on {host}; and its port {port} has to be open to this machine"),
+    }
+}

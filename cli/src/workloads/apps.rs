@@ -1,0 +1,564 @@
+//! `drover apps`: reads and changes apps through Marathon's API, `/v2`.
+
+mod rebalance;
+mod rollout;
+mod run;
+mod view;
+
+use crate::client::calls::Reply;
+use crate::client::own_code;
+use crate::context::CommandContext;
+use crate::definitions::apply::{ApplyOptions, Request, apply_documents};
+use crate::definitions::changes::{field_line, without_variables};
+use crate::definitions::documents;
+use crate::exit::{Exit, Failure};
+use crate::names;
+use crate::screen::{Format, Listing, StatusDot, Table};
+use crate::text;
+use crate::wait::{self, Change, WaitArgs, Watch, finish};
+use crate::warning::warn;
+use drover_api::drover::{AppItem, AppState, ApplyRequest, RolloutAction, changed_fields};
+use drover_api::routes;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+pub(crate) use view::parse_time;
+use view::{page, table, task_health, warnings_and_rollout};
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum AppsCommand {
+    /// List all apps with their state
+    #[command(
+        visible_alias = "ls",
+        after_help = "\
+Examples:
+  drover apps list
+  drover apps list -o json | jq '.apps[].id'"
+    )]
+    List,
+    /// Show one app with its instances
+    #[command(after_help = "\
+Examples:
+  drover apps show /shop/web
+  drover apps show web -o json")]
+    Show {
+        /// Its id, or the start of it
+        app: String,
+    },
+    /// Create or update apps from a file, and wait until they are deployed
+    #[command(after_help = "\
+Examples:
+  drover apps deploy -f web.toml
+  drover apps deploy -f web.json --timeout 30s")]
+    Deploy {
+        /// A JSON, TOML or YAML file, or - for standard input; may be repeated
+        #[arg(short, long = "file", value_name = "FILE", required = true)]
+        file: Vec<PathBuf>,
+        #[command(flatten)]
+        options: ApplyOptions,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Change the number of instances
+    #[command(after_help = "\
+Examples:
+  drover apps scale /shop/web=6
+  drover apps scale web=+2 api=50%")]
+    Scale {
+        /// APP=N, APP=+N, APP=-N or APP=P%
+        #[arg(value_name = "APP=N", required = true)]
+        targets: Vec<String>,
+        /// Cancel conflicting deployments
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Replace all instances, as the app's upgrade strategy allows
+    #[command(after_help = "\
+Examples:
+  drover apps restart /shop/web
+  drover apps restart web --no-block")]
+    Restart {
+        /// Its id
+        app: String,
+        /// Cancel conflicting deployments
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Run a command once, in a fresh task with the definition of an app; exits with its code
+    #[command(after_help = "\
+Examples:
+  drover apps run /shop/web -- shop reindex
+  drover apps run /shop/web --no-block -- sleep 1h")]
+    Run(run::RunArgs),
+    /// Accept the canaries of an app, and replace its other instances
+    #[command(after_help = "\
+Examples:
+  drover apps promote /shop/web
+  drover apps promote /shop/web -o json")]
+    Promote {
+        /// The id of the app
+        app: String,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Pause the rollout of an app: no further instance is added or replaced
+    #[command(after_help = "\
+Examples:
+  drover apps pause /shop/web
+  drover apps pause /shop/web -o json")]
+    Pause {
+        /// The id of the app
+        app: String,
+    },
+    /// Continue a paused rollout
+    #[command(after_help = "\
+Examples:
+  drover apps resume /shop/web
+  drover apps resume /shop/web -o json")]
+    Resume {
+        /// The id of the app
+        app: String,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Move instances to other nodes, so that apps are spread evenly
+    #[command(after_help = "\
+Examples:
+  drover apps rebalance --dry-run     the plan for all apps
+  drover apps rebalance /shop/web")]
+    Rebalance(rebalance::RebalanceArgs),
+    /// Scale an app to 0 and keep its definition
+    #[command(after_help = "\
+Examples:
+  drover apps stop /shop/web
+  drover apps stop /shop/            all apps in the group
+  drover apps scale /shop/web=4      start it again")]
+    Stop {
+        /// Its id, or a group with a slash at the end
+        app: String,
+        /// Cancel conflicting deployments
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Kill all instances and delete the app
+    #[command(
+        visible_alias = "rm",
+        after_help = "\
+Examples:
+  drover apps delete /shop/web
+  drover apps delete /shop/web --yes     without confirmation
+  drover apps delete /shop/              all apps in the group"
+    )]
+    Delete {
+        /// Its id, or a group with a slash at the end
+        app: String,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// List the versions of an app, newest first
+    #[command(after_help = "\
+Examples:
+  drover apps history /shop/web
+  drover apps history web -o json")]
+    History {
+        /// Its id, or the start of it
+        app: String,
+    },
+    /// Restore an older configuration with the current number of instances
+    #[command(after_help = "\
+Examples:
+  drover apps rollback /shop/web                              the previous one
+  drover apps rollback web 2026-11-22T10:00:00.000Z           a certain one")]
+    Rollback {
+        /// Its id
+        app: String,
+        /// A version from `apps history` [default: the newest with another configuration]
+        version: Option<String>,
+        /// Cancel conflicting deployments
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+}
+
+/// `drover apps …`.
+pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Result<Exit, Failure> {
+    match command {
+        AppsCommand::List => list(context).await,
+        AppsCommand::Show { app } => {
+            let id = names::app(context, &app).await?;
+            show(context, &id).await.map(|_| Exit::Ok)
+        }
+        AppsCommand::Deploy { file, options, wait } => {
+            let (documents, errors) = documents::read(&file, false, false);
+            documents.print_notices(&context.screen);
+            if let Some((job, _)) = documents.jobs.first() {
+                return Err(Failure::new(Exit::Usage, format!("{job} is a job, not an app")).remedy("drover apply -f FILE"));
+            }
+            apply_documents(context, &documents, errors, &mut Request { options, ..Request::default() }, &wait).await
+        }
+        AppsCommand::Scale { targets, force, wait } => scale(context, &targets, force, &wait).await,
+        AppsCommand::Restart { app, force, wait } => {
+            let id = names::exact_app(&context.client, &app).await?;
+            let request = context.client.call(routes::RestartApp::at(&id).with("force", force));
+            change(context, request, vec![id], false, &wait).await
+        }
+        AppsCommand::Promote { app, wait } => rollout::proceed(context, &app, RolloutAction::Promote, &wait).await,
+        AppsCommand::Run(args) => run::run(context, args).await,
+        AppsCommand::Pause { app } => rollout::pause(context, &app).await,
+        AppsCommand::Resume { app, wait } => rollout::proceed(context, &app, RolloutAction::Resume, &wait).await,
+        AppsCommand::Rebalance(args) => rebalance::run(context, args).await,
+        AppsCommand::Stop { app, force, wait } => {
+            if let Some(group) = names::group_of(&app)? {
+                // A request for such an app would only repeat a `beforeDeploy` that has failed.
+                let is_command = |app: &&Value| app["instances"] == 0 && app["beforeDeploy"].is_object();
+                let ids: Vec<String> =
+                    names::apps_in(context, &group).await?.iter().filter(|app| !is_command(app)).map(id_of).collect();
+                let body: Value = ids.iter().map(|id| json!({"id": id, "instances": 0})).collect();
+                let request = context.client.send(routes::PatchApps::at().with("force", force), &body);
+                return change(context, request, ids, false, &wait).await;
+            }
+            let id = names::exact_app(&context.client, &app).await?;
+            let target = routes::PutApp::at(&id).with("force", force);
+            change(context, context.client.send(target, &json!({"instances": 0})), vec![id], false, &wait).await
+        }
+        AppsCommand::Delete { app, yes, wait } => delete(context, &app, yes, &wait).await,
+        AppsCommand::History { app } => history(context, &app).await,
+        AppsCommand::Rollback { app, version, force, wait } => rollback(context, &app, version, force, &wait).await,
+    }
+}
+
+/// Sends a change, and waits until it is deployed.
+async fn change<T>(
+    context: &CommandContext,
+    request: impl Future<Output = Result<Reply<T>, Failure>>,
+    apps: Vec<String>,
+    removes: bool,
+    wait: &WaitArgs,
+) -> Result<Exit, Failure> {
+    let watch = Watch::open(context, wait).await;
+    let reply = request.await?;
+    warn(&context.screen, &reply.warnings());
+    let text = |key: &str| reply.json[key].as_str().map(str::to_owned);
+    let deployment = reply.header("marathon-deployment-id").map(str::to_owned).or_else(|| text("deploymentId"));
+    let (apps, removed) = if removes { (Vec::new(), apps) } else { (apps, Vec::new()) };
+    let change = Change { deployment, version: text("version"), apps, removed, ..Change::default() };
+    finish(context, watch, change, wait).await
+}
+
+/// Whether an app is not scaled to 0, and all its instances are up, of any version.
+fn is_active(app: &Value) -> bool {
+    let wanted = app["instances"].as_u64().unwrap_or(0);
+    let up =
+        app["tasks"].as_array().into_iter().flatten().filter(|task| wait::is_task_up(task) && task_health(task) != "failing");
+    wanted > 0 && up.count() as u64 >= wanted
+}
+
+async fn list(context: &CommandContext) -> Result<Exit, Failure> {
+    let mut apps = context.client.call(routes::GetApps::at().with("embed", "apps.settling")).await?.items("apps").to_vec();
+    apps.sort_by(|a, b| a["id"].as_str().cmp(&b["id"].as_str()));
+    let screen = &context.screen;
+    let states = if screen.is_for_programs() { BTreeMap::new() } else { states(context).await };
+    let listing = Listing {
+        kind: "apps",
+        names: apps.iter().map(id_of).collect(),
+        table: table(&apps, &states, screen.format == Format::Wide, screen.now()),
+        items: &apps,
+        empty: "No apps. Create one: drover apps deploy -f FILE",
+    };
+    screen.list(&listing)?;
+    Ok(Exit::Ok)
+}
+
+/// The state of each app, as the masters see it. Those of the first release do not return it.
+async fn states(context: &CommandContext) -> BTreeMap<String, AppItem> {
+    let response = context.client.read(routes::ListApps::at()).await;
+    response
+        .map(|response| response.apps.into_iter().map(|app| (app.id.clone(), app)).collect::<BTreeMap<_, _>>())
+        .unwrap_or_default()
+}
+
+/// Shows one app. Returns whether it [is active](is_active).
+pub(crate) async fn show(context: &CommandContext, id: &str) -> Result<bool, Failure> {
+    let app = context.client.call(wait::app_target(id)).await?.json["app"].clone();
+    let screen = &context.screen;
+    // Masters of the first release do not have this route.
+    let detail = context.client.read(routes::ShowApp::at(id)).await.ok();
+    let owner = detail.as_ref().and_then(|detail| detail.app.owner.as_deref());
+    let mut value = json!({"apiVersion": "drover/v1", "app": app});
+    if let Some(owner) = owner {
+        value["owner"] = json!(owner);
+    }
+    let volumes = crate::workloads::volumes::of(context, "app", id).await?;
+    if !volumes.is_empty() {
+        value["volumes"] = json!(volumes);
+    }
+    screen.object(&value, id, || {
+        let is_failing = detail.as_ref().is_some_and(|detail| detail.app.state == AppState::Failing);
+        let page = page(&app, owner, is_failing, screen.out, &screen.zone, screen.now());
+        let page = page + &crate::workloads::volumes::view::section(&volumes, screen.out, screen.now());
+        page + &detail.as_ref().map(|detail| warnings_and_rollout(detail, screen.out, screen.now())).unwrap_or_default()
+    })?;
+    Ok(is_active(&app))
+}
+
+async fn scale(context: &CommandContext, targets: &[String], force: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
+    // A relative amount was computed from the current number. If that has changed, compute it again.
+    for _ in 1..SCALE_ATTEMPTS {
+        match scale_once(context, targets, force, wait).await {
+            Err(failure) if failure.code.as_deref() == Some(own_code::CHANGED) => {}
+            done => return done,
+        }
+    }
+    scale_once(context, targets, force, wait).await
+}
+
+/// Attempts if other clients scale the same apps at the same time.
+const SCALE_ATTEMPTS: usize = 10;
+
+async fn scale_once(context: &CommandContext, targets: &[String], force: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
+    let is_relative = |amount: &str| amount.starts_with(['+', '-']) || amount.ends_with('%');
+    let mut bodies = Vec::new();
+    let mut versions = Vec::new();
+    let mut must_match = false;
+    for target in targets {
+        let (name, amount) = target.rsplit_once('=').ok_or_else(|| {
+            Failure::new(Exit::Usage, format!("{target:?} has no number of instances"))
+                .remedy(format!("drover apps scale {target}=2"))
+        })?;
+        let id = names::exact_app(&context.client, name).await?;
+        let response = context.client.call(routes::GetApp::at(&id)).await?.json;
+        let current = response["app"]["instances"].as_u64().unwrap_or(0);
+        let instances = scaled(current, amount)
+            .map_err(|why| Failure::new(Exit::Usage, why).remedy(format!("drover apps scale {name}=2")))?;
+        context.screen.notice(&format!("{id}: {current}{}{instances}", context.screen.err.arrow()));
+        versions.extend(response["app"]["version"].as_str().map(|version| format!("\"{version}\"")));
+        must_match |= is_relative(amount);
+        bodies.push((id, instances));
+    }
+    let (client, if_match) = (&context.client, must_match.then(|| versions.join(", ")));
+    let request = async {
+        if let [(id, instances)] = bodies.as_slice() {
+            let target = routes::PutApp::at(id).with("force", force);
+            return client.send_if(target, &json!({"instances": instances}), if_match.as_deref()).await;
+        }
+        let body: Value = bodies.iter().map(|(id, instances)| json!({"id": id, "instances": instances})).collect();
+        client.send_if(routes::PutApps::at().with("force", force), &body, if_match.as_deref()).await
+    };
+    change(context, request, bodies.iter().map(|(id, _)| id.clone()).collect(), false, wait).await
+}
+
+/// The new number of instances for `6`, `+2`, `-1` or `50%`, rounded up.
+fn scaled(current: u64, amount: &str) -> Result<u64, String> {
+    let bad = || format!("{amount:?} is not a number of instances: write 6, +2, -1 or 50%");
+    let number = |text: &str| text.parse::<u64>().map_err(|_| bad());
+    let instances = if let Some(more) = amount.strip_prefix('+') {
+        current.checked_add(number(more)?).ok_or_else(bad)?
+    } else if let Some(fewer) = amount.strip_prefix('-') {
+        let fewer = number(fewer)?;
+        current.checked_sub(fewer).ok_or_else(|| format!("cannot remove {fewer} of {current}"))?
+    } else if let Some(percent) = amount.strip_suffix('%') {
+        current.checked_mul(number(percent)?).ok_or_else(bad)?.div_ceil(100)
+    } else {
+        number(amount)?
+    };
+    if instances > u64::from(u32::MAX) { Err(bad()) } else { Ok(instances) }
+}
+
+fn id_of(app: &Value) -> String {
+    app["id"].as_str().unwrap_or_default().to_owned()
+}
+
+/// Apps that are listed at most before a group is deleted.
+const LISTED_MAX: usize = 20;
+
+pub(crate) async fn delete_group(context: &CommandContext, group: &str, yes: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
+    let apps = names::apps_in(context, group).await?;
+    let ids: Vec<String> = apps.iter().map(id_of).collect();
+    let instances: u64 = apps.iter().filter_map(|app| app["tasksRunning"].as_u64()).sum();
+    context.screen.notice(&text::listed(ids.iter().map(String::as_str).take(LISTED_MAX), ids.len()));
+    let what = format!("This kills {} of {}", text::count(instances, "instance"), text::count(ids.len() as u64, "app"));
+    context.confirm(&format!("{what} in {group} and deletes them"), yes)?;
+    // Fails if an app in the group was changed or created since.
+    let version = apps.iter().filter_map(|app| app["version"].as_str()).max().map(|version| format!("\"{version}\""));
+    let request = context.client.send_if(routes::DeleteGroup::at(group).with("force", true), &(), version.as_deref());
+    change(context, request, ids, true, wait).await
+}
+
+async fn delete(context: &CommandContext, name: &str, yes: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
+    if let Some(group) = names::group_of(name)? {
+        return delete_group(context, &group, yes, wait).await;
+    }
+    let id = names::exact_app(&context.client, name).await?;
+    let response = context.client.call(routes::GetApp::at(&id)).await?.json;
+    let instances = response["app"]["tasksRunning"].as_u64().unwrap_or(0);
+    context.confirm(&format!("This kills {} of {id} and deletes the app", text::count(instances, "instance")), yes)?;
+    change(context, context.client.call(routes::DeleteApp::at(&id)), vec![id], true, wait).await
+}
+
+async fn versions(context: &CommandContext, id: &str) -> Result<Vec<String>, Failure> {
+    let mut listed = context.client.read(routes::GetVersions::at(id)).await?.versions;
+    listed.sort_by(|a, b| b.cmp(a));
+    Ok(listed)
+}
+
+async fn version(context: &CommandContext, id: &str, version: &str) -> Result<Value, Failure> {
+    Ok(context.client.call(routes::GetVersion::at(id, version).with("embed", "unit")).await?.json)
+}
+
+async fn history(context: &CommandContext, name: &str) -> Result<Exit, Failure> {
+    let id = names::app(context, name).await?;
+    let listed = versions(context, &id).await?;
+    let mut definitions = Vec::new();
+    for one in &listed {
+        definitions.push(version(context, &id, one).await?);
+    }
+    let app = context.client.find(wait::app_target(&id)).await?;
+    let failed = app.and_then(|app| wait::AppProgress::from_app(&app.json["app"]).rollout).map(|(_, version)| version);
+    let screen = &context.screen;
+    let mut table = Table::new(&["VERSION", "CHANGED", "INST", "CHANGES"]);
+    for (at, (text_of, definition)) in listed.iter().zip(&definitions).enumerate() {
+        let changes = definitions.get(at + 1).map(|older| changed_fields(older, definition));
+        let changes = match changes {
+            None => "first kept".to_owned(),
+            Some(changes) if changes.is_empty() && names_secrets(definition) => {
+                "restart, or a new value of a secret".to_owned()
+            }
+            Some(changes) if changes.is_empty() => "restart".to_owned(),
+            Some(changes) => changes.iter().map(|change| field_line(change, screen.out.arrow())).collect::<Vec<_>>().join("  "),
+        };
+        let changed = parse_time(text_of).map(|at| text::relative(at, screen.now())).unwrap_or_default();
+        let (dot, changes) = match at {
+            _ if failed.as_ref() == Some(text_of) => (StatusDot::Bad, format!("failed: {changes}")),
+            0 => (StatusDot::Good, changes),
+            _ => (StatusDot::Off, changes),
+        };
+        table
+            .row(Some(dot), vec![text_of.clone(), changed, definition["instances"].as_u64().unwrap_or(0).to_string(), changes]);
+    }
+    screen.list(&Listing { kind: "versions", names: listed, table, items: &definitions, empty: "There are no versions." })?;
+    Ok(Exit::Ok)
+}
+
+async fn rollback(
+    context: &CommandContext,
+    name: &str,
+    wanted: Option<String>,
+    force: bool,
+    wait: &WaitArgs,
+) -> Result<Exit, Failure> {
+    let id = names::exact_app(&context.client, name).await?;
+    // The version before the current one is the one that has failed.
+    if wanted.is_none()
+        && let Some(app) = context.client.find(wait::app_target(&id)).await?
+        && let Some((status, _)) =
+            wait::AppProgress::from_app(&app.json["app"]).rollout.filter(|(it, _)| it.state == "rolled-back")
+    {
+        context.screen.notice(&format!("{id} has been rolled back already: {}", status.summary));
+        context.screen.hint(&format!("to go back further, name a version from: drover apps history {id}"));
+        return finish(context, Watch::open(context, wait).await, Change { apps: vec![id], ..Change::default() }, wait).await;
+    }
+    let listed = versions(context, &id).await?;
+    let Some(newest) = listed.first() else {
+        return Err(Failure::new(Exit::NotFound, format!("there are no versions of {id}")));
+    };
+    let current = version(context, &id, newest).await?;
+    let mut target = None;
+    for candidate in listed.iter().skip(1) {
+        if wanted.as_ref().is_some_and(|wanted| !candidate.starts_with(wanted.as_str())) {
+            continue;
+        }
+        let mut changes = changed_fields(&current, &version(context, &id, candidate).await?);
+        // Skip versions that differ only in the number of instances.
+        changes.retain(|change| change.path != "/instances");
+        if wanted.is_some() || !changes.is_empty() {
+            target = Some((candidate.clone(), changes));
+            break;
+        }
+    }
+    let Some((to, changes)) = target else {
+        let what = wanted.map_or_else(
+            || format!("{id} has no older version whose configuration differs"),
+            |wanted| format!("{id} has no older version {wanted}"),
+        );
+        return Err(Failure::new(Exit::NotFound, what).remedy(format!("drover apps history {id}")));
+    };
+    // A new value of a secret is no difference of the definitions, so the search has skipped it.
+    let has_secrets = names_secrets(&current);
+    if let Some(successor) =
+        listed.iter().take_while(|version| **version != to).last().filter(|_| wanted.is_none() && has_secrets)
+    {
+        reject_if_secret_is_newer(context, &id, successor, &to).await?;
+    }
+    let arrow = context.screen.err.arrow();
+    let changes: Vec<String> = changes.into_iter().map(|change| field_line(&without_variables(change), arrow)).collect();
+    context.screen.notice(&format!("{id}: restoring {to}  {}", changes.join("  ")));
+    let force = force || has_own_deployment(context, &id).await?;
+    let watch = Watch::open(context, wait).await;
+    let apps = vec![json!({"id": id, "version": to})];
+    let request = ApplyRequest { apps, force, ..ApplyRequest::default() };
+    let applied = context.client.send(routes::Apply::at(), &request).await?.decode()?;
+    warn(&context.screen, &applied.warnings);
+    let change = Change { deployment: applied.deployment, version: applied.version, apps: vec![id], ..Change::default() };
+    finish(context, watch, change, wait).await
+}
+
+fn names_secrets(definition: &Value) -> bool {
+    definition["secrets"].is_object()
+        || definition["files"].as_array().into_iter().flatten().any(|file| file["secret"].is_string())
+}
+
+/// Fails if the last change of an app is not its definition of `defined_at`, but the value of a secret. `older`: the version before that.
+async fn reject_if_secret_is_newer(context: &CommandContext, id: &str, defined_at: &str, older: &str) -> Result<(), Failure> {
+    let Ok(defined_at) = defined_at.parse::<jiff::Timestamp>() else { return Ok(()) };
+    let secrets = context.client.read(routes::ListSecrets::at()).await?.secrets;
+    let mut own = secrets.iter().filter(|secret| secret.apps.iter().any(|app| app == id));
+    let Some(secret) = own.find(|secret| secret.changed_at.millis() > defined_at.as_millisecond()) else { return Ok(()) };
+    Err(Failure::new(Exit::Failed, format!("the last change of {id} is a new value of the secret {}", secret.name))
+        .because("a rollback brings no replaced value back")
+        .remedy(format!(
+            "drover secrets set {}   # or, for the definition before: drover apps rollback {id} {older}",
+            secret.name
+        ))
+        .code(drover_api::drover::code::CONFLICT))
+}
+
+/// Whether the deployments of an app contain no other apps. A rollback may cancel those.
+async fn has_own_deployment(context: &CommandContext, id: &str) -> Result<bool, Failure> {
+    let deployments = context.client.call(routes::GetDeployments::at()).await?.json;
+    let affected = deployments.as_array().into_iter().flatten().filter_map(|deployment| deployment["affectedApps"].as_array());
+    let conflicting: Vec<&Vec<Value>> = affected.filter(|apps| apps.iter().any(|app| app == id)).collect();
+    Ok(!conflicting.is_empty() && conflicting.iter().all(|apps| apps.len() == 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn amounts_are_parsed() {
+        for (current, amount, expect) in [
+            (4, "6", Some(6)),
+            (4, "+2", Some(6)),
+            (4, "-1", Some(3)),
+            (5, "50%", Some(3)),
+            (4, "0", Some(0)),
+            (1, "-2", None),
+            (4, "x", None),
+            (4, "", None),
+            (4, "5000000000", None),
+        ] {
+            assert_eq!(scaled(current, amount).ok(), expect, "{amount}");
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! The machine itself: its address, resources, ports and slices, and its upgrade.
+
+pub(crate) mod address;
+pub(crate) mod facts;
+pub(crate) mod findings;
+pub(crate) mod ports;
+pub(crate) mod slices;
+pub(crate) mod upgrade;
