@@ -205,7 +205,7 @@ mod tests {
         ledger.apply(&Record::Assigned { generation: 1, full: true, tasks: assigned, removed: vec![], volumes: None });
         let settings = SliceSums::new(&ledger, &units, "x-d.slice").settings();
         let line = |(slice, values): (&String, &SliceSettings)| format!("{} {:?}", &stem(slice)[4..], values.map(|(_, n)| n));
-        assert_eq!(settings.iter().map(line).collect_vec(), expect);
+        assert_eq!(settings.iter().map(line).collect::<Vec<_>>(), expect);
     }
 
     #[test]
