@@ -96,6 +96,9 @@ with subtest("a closed port is named, with its node"):
     works()
 
 with subtest("a path that loses large packets is named, and the suggested MTU works"):
+    # Newer versions of wireguard-go send a batch as one large packet, which only a real link would split.
+    for agent in agents:
+        agent.succeed(f"ip link set {link} gso_max_segs 1")
     drop(second, "udp dport 7072 udp length > 1380")
     reports("doctor", 1, "MTU 1420", f"too large between {second.name} and", "Set mtu = 1320")
     assert not downloads()
