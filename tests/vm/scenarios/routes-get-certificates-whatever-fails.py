@@ -206,7 +206,9 @@ with subtest("the certificate is renewed"):
 
 with subtest("the authority is down when the next renewal is due"):
     filter_packets("chain in { type filter hook input priority 0; tcp dport 14000 reject with tcp reset; }")
-    assert "cannot reach" in wait_state(SHOP, "failing")["lastError"]
+    eventually("the renewal fails", lambda: "cannot reach" in certificate(SHOP).get("lastError", ""))
+    # Newer versions of Pebble advise a time, which may be in the last sixth of the lifetime.
+    assert certificate(SHOP)["state"] in ("failing", "expiring")
     assert SHOP in masters[0].execute("drover status")[1]
     authority.succeed("nft delete table ip test")
     wait_new_certificate()
