@@ -153,4 +153,4 @@ with subtest("systemd accepts each kind of value"):
         LogRateLimitIntervalSec=5s LogRateLimitBurst=100 CPUQuota=150% MemoryHigh=20M TasksMax=100 IOWeight=50 DevicePolicy=closed
         KillSignal=SIGINT SendSIGHUP=yes SuccessExitStatus=75 TimeoutStartSec=30s"""
     expect({"kinds": (unit(**dict(value.split("=") for value in values.split())), "nice; umask; exit 75", "5 0027")})
-    assert end_of("kinds")["result"] == "succeeded", end_of("kinds")
+    assert end_of("kinds")["result"] == "finished", end_of("kinds")
