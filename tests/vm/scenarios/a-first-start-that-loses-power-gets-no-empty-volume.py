@@ -6,7 +6,8 @@ node = agents[0]
 bring_up_cluster()
 
 with subtest("the start fails, and `why` names the way out"):
-    write_file(node, "/run/systemd/system/droverd-prepare-.service.d/hold.conf", "[Service]\nExecStartPre=sleep infinity\n")
+    sleep = node.succeed("command -v sleep").strip()
+    write_file(node, "/run/systemd/system/droverd-prepare-.service.d/hold.conf", f"[Service]\nExecStartPre={sleep} infinity\n")
     node.succeed("systemctl daemon-reload")
     app = sleeper("/db", 1, cmd="echo row > data/rows; exec sleep infinity", volumes=[{"name": "data", "path": "data"}])
     ask("POST", "/v2/apps", app)
