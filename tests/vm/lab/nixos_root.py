@@ -40,7 +40,7 @@ FILES = {
     "etc/nix/nix.conf": "substituters =\n",
     "etc/tmpfiles.d/nixos.conf": f"L+ /run/current-system - - - - {SYSTEM}\n",
     # The module declares the same directories.
-    "etc/tmpfiles.d/10-drover.conf": (Path(__file__).parents[3] / "units/tmpfiles.d/drover.conf").read_text(),
+    "etc/tmpfiles.d/10-drover.conf": (host.REPO / "units/tmpfiles.d/drover.conf").read_text(),
     "etc/systemd/system/lab-network.service.d/path.conf": f"[Service]\nEnvironment=PATH={SYSTEM}/sw/bin\n",
     # Machines with their own kernel have no modules for it.
     "etc/systemd/system/nftables.service.d/lab.conf": "[Unit]\nConditionVirtualization=container\n",

@@ -206,7 +206,7 @@ with subtest("the certificate is renewed"):
 
 with subtest("the authority is down when the next renewal is due"):
     filter_packets("chain in { type filter hook input priority 0; tcp dport 14000 reject with tcp reset; }")
-    eventually("the renewal fails", lambda: "cannot reach" in certificate(SHOP).get("lastError", ""))
+    eventually("the renewal fails", lambda: "cannot reach" in (certificate(SHOP)["lastError"] or ""))
     # Newer versions of Pebble advise a time, which may be in the last sixth of the lifetime.
     assert certificate(SHOP)["state"] in ("failing", "expiring")
     assert SHOP in masters[0].execute("drover status")[1]

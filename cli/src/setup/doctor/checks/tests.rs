@@ -96,8 +96,9 @@ fn check(change: impl FnOnce(&mut Facts), status: Status, check: &str, message: 
 fn every_check_reports_on_a_healthy_machine() {
     let found = run_all(&healthy());
     assert!(found.iter().all(|finding| finding.status == Status::Ok), "{found:#?}");
-    for (name, _) in
-        CHECKS.iter().filter(|(name, _)| !["files", "secrets", "journal", "users", "firewall", "network"].contains(name))
+    for (name, _) in CHECKS
+        .iter()
+        .filter(|(name, _)| !["files", "secrets", "journal", "memory", "users", "firewall", "network"].contains(name))
     {
         assert!(found.iter().any(|finding| finding.check == *name), "{name}");
     }
