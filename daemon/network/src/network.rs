@@ -8,7 +8,7 @@ use crate::firewall::Firewall;
 use crate::forwarding;
 use crate::namespace::{Namespace, has_link, set};
 use crate::plan::{NODE_LINK, Plan, Protocol, ROUTER_NAMESPACE, Transport};
-use crate::programs::{attempt, ip, ip_where_possible, remove_connections};
+use crate::programs::{ip, ip_where_possible, nft, remove_connections, run};
 use crate::rules::{self, ControlGroup, UPLINK};
 use crate::surroundings::{Paths, ROUTE_PROTOCOL, Surroundings, update_paths, wanted_routes};
 use crate::table::Table;
@@ -191,8 +191,11 @@ impl Network {
     /// The rules come first, so that no packet passes without them.
     fn apply_router(&mut self, plan: &Plan, mtu: u16) -> Result<(), Error> {
         if self.router_table.is_none() {
-            // A router of 0.1.0 has this table, which forwards packets past the rules. In any other, the command fails.
-            self.router.enter(&mut || attempt("nft", &["delete", "table", "netdev drover"], "").map(drop))?;
+            // A router of 0.1.0 has this table, which forwards packets past the rules.
+            self.router.enter(&mut || {
+                let exists = run("nft", &["list", "tables"], "")?.lines().any(|line| line == "table netdev drover");
+                if exists { nft("delete table netdev drover\n") } else { Ok(()) }
+            })?;
         }
         self.tasks.remove_unplanned(&self.router, Some(plan))?;
         self.router.enter(&mut || rules::of_router(plan).load(&mut self.router_table).map(drop))?;
