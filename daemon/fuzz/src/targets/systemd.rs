@@ -58,7 +58,8 @@ pub(super) fn journal(bytes: &[u8]) {
         let stamp = fields.iter().find(|(name, _)| *name == "__REALTIME_TIMESTAMP").map_or(&b""[..], |(_, value)| value);
         let at_us = std::str::from_utf8(stamp).ok().and_then(|stamp| stamp.parse().ok()).unwrap_or(1_714_564_800_000_001);
         let Some(entry) = fuzzing::journal_entry(at_us, fields) else { continue };
-        if let Some((_, written)) = fields.iter().find(|(name, _)| *name == "MESSAGE") {
+        // Of several, the last counts.
+        if let Some((_, written)) = fields.iter().rfind(|(name, _)| *name == "MESSAGE") {
             assert_eq!(entry.message, String::from_utf8_lossy(written));
             assert_eq!(entry.bytes.as_deref().unwrap_or(entry.message.as_bytes()), *written);
         }
