@@ -1,12 +1,14 @@
 //! JSON Schemas (2020-12) of definitions in files and in drover's own API, for editors and for the OpenAPI document. They describe
 //! names and types; the reader checks the rest. A test compares their members with those that the reader asks for.
 
-use crate::{chronos, v2};
-use itertools::Itertools;
-use serde_json::{Map, Value, json};
+pub(crate) mod parts;
 
-/// The name of a member, its schema, and its description.
-type Member = (&'static str, Value, &'static str);
+use crate::{chronos, v2};
+use parts::{
+    Member, amount, before_deploy, boolean, device, duration, health_check, list, map, object, readiness_check, required,
+    resource_limits, rollout, size, status_check, task_file, text, unreachable, upgrade, whole, word, words,
+};
+use serde_json::{Value, json};
 
 /// A file of definitions: `{apps, jobs, notifiers}`, one app, one job, or a list of them.
 pub fn file() -> Value {
@@ -40,26 +42,6 @@ pub fn file() -> Value {
 /// An app. The schema has no references.
 #[rustfmt::skip]
 pub fn app() -> Value {
-    let share = || json!({ "type": "number", "minimum": 0, "maximum": 1 });
-    let rollout = object([
-        ("deadline", duration(), "The rollout fails if no further new instance comes up for this time."),
-        ("canary", whole(), "How many instances of a new version run in addition to the old ones until they are promoted."),
-        ("promote", duration(), "Canaries are promoted when they have been up for this time. Default: by drover apps promote."),
-        ("rollback", boolean(), "Whether a failed rollout restores the last healthy version."),
-    ]);
-    let before_deploy = object([
-        ("cmd", text(), "A command line for /bin/sh -c."),
-        ("args", list(word()), "In place of cmd: a program with its arguments, or the arguments of the image's entry point."),
-        ("timeout", duration(), "It fails if it runs longer. Default: 1h."),
-    ]);
-    let upgrade = object([
-        ("minimumHealthCapacity", share(), "The share of instances that must stay up. Default: 1."),
-        ("maximumOverCapacity", share(), "The share of additional instances. Default: 1."),
-    ]);
-    let unreachable = object([
-        ("inactiveAfterSeconds", duration(), "When they are replaced. Default: 0."),
-        ("expungeAfterSeconds", duration(), "When they are expunged. Default: 0."),
-    ]);
     let residency = object([("taskLostBehavior", words("WAIT_FOREVER"), "An instance waits for the node with its volumes.")]);
     let network = object([
         ("mode", words("host container container/bridge"), "The network of the node, the cluster network (the default), or a bridge."),
@@ -89,13 +71,13 @@ pub fn app() -> Value {
         ("backoffFactor", json!({ "type": "number", "minimum": 1 }), "How the delay grows with each failure. Default: 1.15."),
         ("maxLaunchDelaySeconds", duration(), "The longest delay after failures. Default: 5 min."),
         ("killSelection", words("YOUNGEST_FIRST OLDEST_FIRST"), "Which instances are stopped first. Default: YOUNGEST_FIRST."),
-        ("beforeDeploy", before_deploy, "A command that runs once for each new version, before any instance is replaced."),
+        ("beforeDeploy", before_deploy(), "A command that runs once for each new version, before any instance is replaced."),
         ("init", list(sidecar(("timeout", duration(), "It fails if it runs longer. Default: 1h."))), "Programs that run to success before each instance starts, one after the other."),
         ("sidecars", list(sidecar(("mayFinish", boolean(), "Whether the instance continues when it has exited with success."))), "Programs that run beside that of each instance, in its network. They start before it, and stop after it."),
         ("scratch", list(mount()), "Directories that are empty at the start of an instance, and that its init and its sidecars can mount too."),
-        ("rollout", rollout, "Canaries, and when a change has failed."),
-        ("upgradeStrategy", upgrade, "How many instances run during a change of version."),
-        ("unreachableStrategy", json!({ "anyOf": [words("disabled"), unreachable] }), "What happens to instances on an unreachable node."),
+        ("rollout", rollout(), "Canaries, and when a change has failed."),
+        ("upgradeStrategy", upgrade(), "How many instances run during a change of version."),
+        ("unreachableStrategy", unreachable(), "What happens to instances on an unreachable node."),
         ("residency", ignored(residency, &["relaunchEscalationTimeoutSeconds"]), "Accepted for an app with volumes; it changes nothing."),
         ("dependencies", list(word()), "Apps or groups that must be up first, within one deployment."),
         notify(),
@@ -275,33 +257,6 @@ fn route() -> Value {
     required(route, "host")
 }
 
-fn resource_limits() -> Value {
-    let limit = |amount: Value| json!({ "anyOf": [words("unlimited"), amount] });
-    object([
-        ("cpus", limit(amount("^\\s*[0-9.]+m?\\s*$")), "The most CPUs: at least cpus. Default: unlimited."),
-        ("mem", limit(size()), "The memory at which the task is killed: at least mem. Default: mem."),
-    ])
-}
-
-fn device() -> Value {
-    let counted = object([("name", text(), "The name of the device."), ("count", whole(), "How many of them. Default: 1.")]);
-    json!({ "anyOf": [text(), required(counted, "name")] })
-}
-
-#[rustfmt::skip]
-fn task_file() -> Value {
-    let file = object([
-        ("path", text(), "Where the task sees the file. Without an image, a relative path is in the task's directory."),
-        ("text", word(), "The content, as it is."),
-        ("source", text(), "In place of text: a file or directory, relative to this definition. The client reads it."),
-        ("secret", text(), "In place of text: the name of a secret."),
-        ("base64", text(), "In place of text: a binary content."),
-        ("sha256", text(), "In place of text: the hash of a content that this app or job already has, as the API shows it."),
-        ("mode", json!({ "type": ["string", "integer"] }), "Permissions in octal. Default: \"0644\", for a secret \"0400\"."),
-    ]);
-    required(file, "path")
-}
-
 #[rustfmt::skip]
 fn download() -> Value {
     let download = object([
@@ -416,73 +371,6 @@ fn port(number: &'static str) -> [Member; 4] {
     ]
 }
 
-#[rustfmt::skip]
-fn health_check() -> Value {
-    object([
-        ("protocol", words("HTTP HTTPS TCP MESOS_HTTP MESOS_HTTPS MESOS_TCP COMMAND"), "MESOS_ connects to loopback. Default: HTTP."),
-        ("path", text(), "The path of the request. Status codes from 200 to 399 pass."),
-        ("port", whole(), "A port number, in place of portIndex."),
-        ("portIndex", whole(), "The index of one of the app's ports. Default: 0."),
-        ("command", object([("value", text(), "A command line. Exit status 0 passes.")]), "For the protocol COMMAND."),
-        ("gracePeriodSeconds", duration(), "How long failures are ignored after the start, until the first success. Default: 5 min."),
-        ("intervalSeconds", duration(), "The time from the end of one check to the start of the next. Default: 1 min."),
-        ("timeoutSeconds", duration(), "A check that takes longer fails. Default: 20 s."),
-        ("delaySeconds", duration(), "The time before the first check; only for MESOS_ and COMMAND. Default: 0; in /v2, 15 s."),
-        ("maxConsecutiveFailures", whole(), "How many failures in a row are tolerated. Default: 3."),
-        ("ignoreHttp1xx", boolean(), "Whether status codes from 100 to 199 are ignored."),
-        ("ipProtocol", words("IPv4 IPv6"), "Only for MESOS_. Default: IPv4."),
-    ])
-}
-
-#[rustfmt::skip]
-fn status_check() -> Value {
-    let port = || [
-        ("port", whole(), "A port number, in place of portIndex."),
-        ("portIndex", whole(), "The index of one of the app's ports. Default: 0."),
-    ];
-    let request = [("path", text(), "The path of the request."), ("scheme", words("HTTP HTTPS"), "Default: HTTP.")];
-    let command = object([("shell", text(), "A command line for /bin/sh -c.")]);
-    object([
-        ("http", object(port().into_iter().chain(request)), "The result is a status code."),
-        ("tcp", object(port()), "The result is whether a connection succeeds."),
-        ("exec", object([("command", command, "The command.")]), "The result is an exit status."),
-        ("intervalSeconds", duration(), "The time from the end of one probe to the start of the next. Default: 1 min."),
-        ("timeoutSeconds", duration(), "A probe that takes longer has an empty result. Default: 20 s."),
-        ("delaySeconds", duration(), "The time before the first probe. Default: 15 s."),
-    ])
-}
-
-fn readiness_check() -> Value {
-    object([
-        ("name", text(), "Its name in results."),
-        ("protocol", words("HTTP HTTPS"), "Default: HTTP."),
-        ("path", text(), "The path of the request."),
-        ("portName", text(), "The name of one of the app's ports. Default: http-api."),
-        ("intervalSeconds", duration(), "The time between requests. Default: 30 s."),
-        ("timeoutSeconds", duration(), "A request that takes longer fails. Default: 10 s."),
-        ("httpStatusCodesForReady", list(whole()), "The status codes that pass. Default: 200."),
-        ("preserveLastResponse", boolean(), "Whether the API shows the last response."),
-    ])
-}
-
-fn object(members: impl IntoIterator<Item = Member>) -> Value {
-    object_of(&mut members.into_iter())
-}
-
-fn object_of(members: &mut dyn Iterator<Item = Member>) -> Value {
-    let mut properties = Map::new();
-    for (name, mut schema, description) in members {
-        schema["description"] = description.into();
-        properties.insert(name.to_owned(), schema);
-    }
-    json!({ "type": "object", "properties": properties, "additionalProperties": false })
-}
-
-fn required(mut object: Value, name: &str) -> Value {
-    object["required"] = json!([name]);
-    object
-}
-
 fn unsupported(object: Value, names: &[&str]) -> Value {
     with_deprecated(object, names, "Not supported; it must be empty.")
 }
@@ -501,50 +389,6 @@ fn with_deprecated(mut object: Value, names: &[&str], description: &str) -> Valu
     object
 }
 
-fn list(items: Value) -> Value {
-    json!({ "type": "array", "items": items })
-}
-
-fn map(values: Value) -> Value {
-    json!({ "type": "object", "additionalProperties": values })
-}
-
-fn text() -> Value {
-    json!({ "type": "string" })
-}
-
-/// Text that needs no quotes in TOML and YAML.
-fn word() -> Value {
-    json!({ "type": ["string", "number", "boolean"] })
-}
-
-fn words(all: &str) -> Value {
-    json!({ "type": "string", "enum": all.split(' ').collect_vec() })
-}
-
-fn boolean() -> Value {
-    json!({ "type": "boolean" })
-}
-
-fn whole() -> Value {
-    json!({ "type": "integer", "minimum": 0 })
-}
-
-/// A number, or a text with a unit.
-fn amount(pattern: &str) -> Value {
-    json!({ "type": ["number", "string"], "minimum": 0, "pattern": pattern })
-}
-
-/// MiB, or a text such as `512M`.
-fn size() -> Value {
-    amount("^\\s*[0-9.]+\\s*([KMGTPkmgtp][Ii]?)?[Bb]?\\s*$")
-}
-
-/// Seconds, or a text such as `5min`.
-fn duration() -> Value {
-    amount("^\\s*[0-9Pp]")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -552,6 +396,7 @@ mod tests {
     use crate::read::{Dialect, Reading};
     use crate::validation::ValidationErrors;
     use drover_core::model::time::Timestamp;
+    use serde_json::Map;
     use std::collections::BTreeSet;
 
     /// The last of the alternatives, which has the most members.
