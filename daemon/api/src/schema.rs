@@ -1,13 +1,13 @@
 //! JSON Schemas (2020-12) of definitions in files and in drover's own API, for editors and for the OpenAPI document. They describe
-//! names and types; the reader checks the rest. A test compares their members with those that the reader asks for.
+//! names and types; the reader checks the rest. The readers' own tables, `template::options::FIELDS` and
+//! `v2::definition::FIELDS`, give a part of the members. A test compares the others with those that the reader asks for.
 
 pub(crate) mod parts;
 
+use crate::read::Field;
+use crate::template::options;
 use crate::{chronos, v2};
-use parts::{
-    Member, amount, before_deploy, boolean, device, duration, health_check, list, map, object, readiness_check, required,
-    resource_limits, rollout, size, status_check, task_file, text, unreachable, upgrade, whole, word, words,
-};
+use parts::{Member, amount, boolean, duration, list, map, object, required, size, text, whole, word, words};
 use serde_json::{Value, json};
 
 /// A file of definitions: `{apps, jobs, notifiers}`, one app, one job, or a list of them.
@@ -58,34 +58,17 @@ pub fn app() -> Value {
         ("labels", map(word()), "Labels. Those that begin with HAPROXY_ configure how edges serve the app."),
         ("portDefinitions", list(object(port("port"))), "Ports on the node, available as $PORT0 and $PORT_NAME. Default: one; on the cluster network only if it is used."),
         ("ports", list(whole()), "Older form of portDefinitions: only the service ports."),
-        ("requirePorts", boolean(), "Whether the ports on the node are the service ports."),
         ("networks", list(unsupported(network, &["labels"])), "Marathon's spelling of network."),
         ("ipAddress", unsupported(ip_address, &["groups", "labels"]), "Older form of networks with the mode container."),
         ("routes", list(route()), "Host names and paths under which edges serve it. A change replaces no instance."),
-        ("healthChecks", list(health_check()), "An instance gets traffic while it passes all, and is replaced if it fails too often."),
-        ("readinessChecks", list(readiness_check()), "A request that must succeed once before an instance counts as up."),
-        ("check", status_check(), "A probe whose result is only shown, as checkResult of each task."),
-        ("tty", boolean(), "Whether the input and the output of an app with an image are a terminal."),
-        ("settlingSeconds", duration(), "How long an instance must have been running to count as up."),
-        ("backoffSeconds", duration(), "The delay after the first failure. Default: 1 s."),
-        ("backoffFactor", json!({ "type": "number", "minimum": 1 }), "How the delay grows with each failure. Default: 1.15."),
-        ("maxLaunchDelaySeconds", duration(), "The longest delay after failures. Default: 5 min."),
-        ("killSelection", words("YOUNGEST_FIRST OLDEST_FIRST"), "Which instances are stopped first. Default: YOUNGEST_FIRST."),
-        ("beforeDeploy", before_deploy(), "A command that runs once for each new version, before any instance is replaced."),
         ("init", list(sidecar(("timeout", duration(), "It fails if it runs longer. Default: 1h."))), "Programs that run to success before each instance starts, one after the other."),
         ("sidecars", list(sidecar(("mayFinish", boolean(), "Whether the instance continues when it has exited with success."))), "Programs that run beside that of each instance, in its network. They start before it, and stop after it."),
         ("scratch", list(mount()), "Directories that are empty at the start of an instance, and that its init and its sidecars can mount too."),
-        ("rollout", rollout(), "Canaries, and when a change has failed."),
-        ("upgradeStrategy", upgrade(), "How many instances run during a change of version."),
-        ("unreachableStrategy", unreachable(), "What happens to instances on an unreachable node."),
         ("residency", ignored(residency, &["relaunchEscalationTimeoutSeconds"]), "Accepted for an app with volumes; it changes nothing."),
-        ("dependencies", list(word()), "Apps or groups that must be up first, within one deployment."),
         notify(),
         ("notifyAfter", duration(), "How long the app must be down for a notice, and up again for the next. Default: 1 min."),
-        ("role", text(), "The role whose reserved resources the app may use. Default: *."),
-        ("acceptedResourceRoles", list(text()), "Whether it uses the resources of its role, unreserved ones (*), or both."),
     ];
-    let app = unsupported(object(template().into_iter().chain(members)), &v2::fields::UNSUPPORTED);
+    let app = unsupported(object(template().chain(members).chain(members_of(v2::definition::FIELDS))), &v2::fields::UNSUPPORTED);
     let app = ignored(ignored(unsupported(app, &["executor"]), &v2::definition::OBSOLETE), &v2::definition::READ_ONLY);
     required(app, "id")
 }
@@ -138,7 +121,7 @@ pub fn job() -> Value {
         ("runAsUser", text(), "Chronos' spelling of user."),
         ("environmentVariables", list(required(variable, "name")), "Chronos' spelling of env."),
     ];
-    let job = unsupported(object(template().into_iter().chain(members)), &chronos::definition::UNSUPPORTED.map(|(name, _)| name));
+    let job = unsupported(object(template().chain(members)), &chronos::definition::UNSUPPORTED.map(|(name, _)| name));
     required(ignored(job, &chronos::definition::READ_ONLY), "name")
 }
 
@@ -177,32 +160,28 @@ fn setting() -> Value {
 
 /// The members that [`crate::template`] reads for both apps and jobs.
 #[rustfmt::skip]
-fn template() -> [Member; 21] {
+fn template() -> impl Iterator<Item = Member> {
     let operator = words("UNIQUE CLUSTER GROUP_BY MAX_PER LIKE UNLIKE IS EQUALS");
     let constraint = json!({ "type": "array", "prefixItems": [word(), operator, word()], "minItems": 2, "maxItems": 3 });
-    [
+    members_of(options::FIELDS).chain([
         ("cmd", text(), "A command line for /bin/sh -c."),
         ("args", list(word()), "In place of cmd: a program with its arguments, or the arguments of the image's entry point."),
         ("user", text(), "The account on the node, or in the image. Default: a dynamic user, or the user of the image."),
         ("env", map(json!({ "anyOf": [word(), secret()] })), "Environment variables. A value may be { secret = \"/shop/password\" }."),
-        ("files", list(task_file()), "Files that each task gets. A change of their content is a new version."),
         ("fetch", list(download()), "Files that are downloaded into each task's directory before it starts. Archives are unpacked."),
         ("uris", list(text()), "Older form of fetch: only the addresses."),
         ("image", text(), "An OCI image to run in: [REGISTRY/]NAME[:TAG][@DIGEST]."),
         ("network", words("cluster host bridge none"), "Default: cluster with image, otherwise host. What exists in host stays there."),
         ("reachableFrom", list(text()), "Groups, apps and jobs that reach it on the cluster network, besides its top-level group. / means all."),
-        ("cpus", amount("^\\s*[0-9.]+m?\\s*$"), "CPUs for placement, and the share of CPU time under load: 0.5 or \"500m\". Default: 0.1; in /v2, 1."),
-        ("mem", size(), "Memory that is reserved, and its limit without resourceLimits: \"512M\", \"2G\", or a number of MiB. Default: 128 MiB."),
-        ("resourceLimits", resource_limits(), "What a task may use above cpus and mem, while its node has it."),
-        ("gpus", whole(), "The number of GPUs that each task has to itself."),
-        ("devices", list(device()), "Devices of the node, by the names in its [agent.devices]."),
-        ("disk", size(), "Disk space for placement: \"10G\", or a number of MiB."),
-        ("enforceDisk", boolean(), "Whether disk also limits what a task writes outside its volumes, on nodes with project quotas."),
         ("volumes", list(volume()), "Directories that outlive tasks: one for each instance, on the node where it first runs."),
         ("constraints", list(constraint), "Rules about nodes: [hostname or an attribute, an operator, perhaps a value]."),
         ("taskKillGracePeriodSeconds", duration(), "The time between SIGTERM and SIGKILL. Default: 10 s."),
         ("unit", map(word()), "Properties of the systemd unit, by name."),
-    ]
+    ])
+}
+
+fn members_of<Read>(fields: &[Field<Read>]) -> impl Iterator<Item = Member> {
+    fields.iter().map(|(name, schema, description, _)| (*name, schema(), *description))
 }
 
 /// An entry of `init` or of `sidecars`. `own` is the member that only its list has.
@@ -230,7 +209,7 @@ fn sidecar(own: Member) -> Value {
         ("taskKillGracePeriodSeconds", duration(), "The time between SIGTERM and SIGKILL. Default: that of the app."),
         own,
     ];
-    required(object(template().into_iter().filter(|(name, ..)| shared.contains(name)).chain(members)), "name")
+    required(object(template().filter(|(name, ..)| shared.contains(name)).chain(members)), "name")
 }
 
 fn mount() -> Value {

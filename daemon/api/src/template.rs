@@ -16,20 +16,18 @@ pub(crate) mod secrets;
 mod tests;
 pub(crate) mod volumes;
 
-use crate::read::{JsonField, SecretScope};
+use crate::read::{JsonField, SecretScope, set};
 use crate::validation::ValidationErrors;
 use drover_core::model::app::Constraint;
-use drover_core::model::download::Download;
-use drover_core::model::file::TaskFile;
 use drover_core::model::ids::GroupId;
 use drover_core::model::image::Container;
+use drover_core::model::resources::Scalars;
 use drover_core::model::sandbox;
 use drover_core::model::secret::SecretRef;
 use drover_core::model::task::Program;
 use drover_core::model::task_options::TaskOptions;
 use drover_core::model::time::Millis;
 use drover_core::model::volume::VolumeRequest;
-use resources::{CPUS_MAX, MEBIBYTES_MAX, ResourceMembers};
 use std::collections::BTreeMap;
 
 /// Longest time span, in seconds: a century.
@@ -38,7 +36,8 @@ pub(crate) const SECONDS_MAX: f64 = 3_153_600_000.0;
 /// The kernel always accepts 28 times as much, which is more than drover makes of any text.
 const SMALL_BYTES: usize = 4 << 10;
 
-/// The shared members of a definition. `None`: the member is missing or invalid, or asks for the default.
+/// The shared members of a definition, without its resources and most of its options. `None`: the member is missing or invalid, or asks
+/// for the default.
 pub(crate) struct SharedMembers {
     /// That of a job contains `arguments`.
     pub(crate) program: Option<Program>,
@@ -47,32 +46,25 @@ pub(crate) struct SharedMembers {
     pub(crate) user: Option<String>,
     /// `Some(None)`: a container without an image.
     pub(crate) container: Option<Option<Container>>,
-    pub(crate) cpus_milli: Option<u64>,
-    pub(crate) mem_bytes: Option<u64>,
-    pub(crate) disk_bytes: Option<u64>,
-    pub(crate) is_disk_enforced: Option<bool>,
-    pub(crate) resources: ResourceMembers,
     pub(crate) env: Option<BTreeMap<String, String>>,
-    /// It is given with `env`.
-    pub(crate) secret_env: Option<BTreeMap<String, SecretRef>>,
-    /// It is given with `container`.
-    pub(crate) pull_secret: Option<Option<SecretRef>>,
-    pub(crate) files: Option<Vec<TaskFile>>,
-    pub(crate) downloads: Option<Vec<Download>>,
     pub(crate) constraints: Option<Vec<Constraint>>,
     pub(crate) kill_grace: Option<Millis>,
     pub(crate) volumes: Option<Vec<VolumeRequest>>,
     pub(crate) properties: Option<BTreeMap<String, String>>,
-    /// Only drover's own API has them.
-    pub(crate) options: Option<TaskOptions>,
 }
 
 /// Reads `container` in the form of Marathon or Chronos, with the `image` beside it.
 type ReadContainer = for<'a> fn(&JsonField<'a>, Option<JsonField<'a>>, &mut ValidationErrors) -> Option<Container>;
 
 impl SharedMembers {
-    /// `at` is the app or job.
-    pub(crate) fn read(at: &JsonField<'_>, read_container: ReadContainer, errors: &mut ValidationErrors) -> Self {
+    /// `at` is the app or job. What it has of `reserved` and `options` replaces that; the rest of them stays.
+    pub(crate) fn read(
+        at: &JsonField<'_>,
+        reserved: &mut Scalars,
+        options: &mut TaskOptions,
+        read_container: ReadContainer,
+        errors: &mut ValidationErrors,
+    ) -> Self {
         // The options report an invalid group.
         if at.is_job()
             && let Some(group) = at.get_own("group").and_then(|group| GroupId::parse(group.value.as_str()?).ok())
@@ -89,46 +81,31 @@ impl SharedMembers {
             true => program::of_job(at, matches!(container, Some(Some(_))), errors),
             false => (program::of_app(at, errors), Vec::new()),
         };
-        let mebibytes =
-            |name, errors: &mut ValidationErrors| read_amount(&at.get(name)?, f64::from(1 << 20), MEBIBYTES_MAX, errors);
         let kill_grace =
             if at.is_job() { at.get_own("taskKillGracePeriodSeconds") } else { at.get("taskKillGracePeriodSeconds") };
         let pull_secret = given.and_then(|container| secrets::read_pull_config(&container, errors));
+        set(&mut options.pull_secret, container.is_some().then_some(pull_secret));
         let (env, secret_env) = read_environment(at, errors).unzip();
-        Self {
+        set(&mut options.secret_env, secret_env);
+        // Some clients send all members, and leave unused ones empty.
+        let user = spelled(at, "user", "runAsUser", errors).and_then(|user| user.text(errors)).filter(|user| !user.is_empty());
+        options::read(at, reserved, options, errors);
+        set(&mut options.downloads, downloads::read(at, errors));
+        let members = Self {
             program,
             arguments,
-            // Some clients send all members, and leave unused ones empty.
-            user: spelled(at, "user", "runAsUser", errors)
-                .and_then(|user| user.text(errors))
-                .filter(|user| !user.is_empty())
-                .map(str::to_owned),
-            pull_secret: container.is_some().then_some(pull_secret),
+            user: user.map(str::to_owned),
             container,
-            cpus_milli: at.get("cpus").and_then(|cpus| read_cpus(&cpus, errors)),
-            mem_bytes: mebibytes("mem", errors),
-            disk_bytes: mebibytes("disk", errors),
-            is_disk_enforced: at.get("enforceDisk").and_then(|flag| flag.boolean(errors)),
-            resources: ResourceMembers::read(at, errors),
             env,
-            secret_env,
-            files: at.get("files").and_then(|list| files::read(&list, errors)),
-            downloads: downloads::read(at, errors),
             constraints: at.get("constraints").and_then(|list| constraints::read(&list, errors)),
             kill_grace: kill_grace
                 .filter(|value| is_configurable(value, SECONDS_MAX, "kill_grace", errors))
                 .and_then(|value| read_seconds(&value, errors)),
             volumes: volumes::read(at, errors),
             properties: at.get("unit").and_then(|unit| unit.texts(errors)),
-            options: at.is_own().then(|| options::read(at, errors)),
-        }
-    }
-}
-
-/// Rejects a limit without a size. `path` is that of the app or job.
-pub(crate) fn check_disk(options: &TaskOptions, disk_bytes: u64, path: &str, errors: &mut ValidationErrors) {
-    if options.is_disk_enforced && disk_bytes == 0 {
-        errors.push(&format!("{path}/enforceDisk"), "needs a disk above 0");
+        };
+        options.group = options::read_group(at, errors);
+        members
     }
 }
 
@@ -165,20 +142,6 @@ fn spelled<'a>(
     errors: &mut ValidationErrors,
 ) -> Option<JsonField<'a>> {
     if at.is_job() { JsonField::either(at.get_own(name), at.get(in_chronos), in_chronos, errors) } else { at.get(name) }
-}
-
-/// Reads an amount of a resource. In a job, 0 means the default, and no other number is rounded to 0.
-fn read_amount(at: &JsonField<'_>, unit: f64, max: f64, errors: &mut ValidationErrors) -> Option<u64> {
-    let amount = at.scaled(errors, unit, 0.0..=max)?;
-    if at.is_job() { (at.as_number() != Some(0.0)).then_some(amount.max(1)) } else { Some(amount) }
-}
-
-pub(crate) fn read_cpus(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {
-    let milli = read_amount(at, 1000.0, CPUS_MAX, errors)?;
-    if milli == 0 && at.as_number() != Some(0.0) {
-        at.error(errors, "must be 0 or at least 0.001");
-    }
-    Some(milli)
 }
 
 /// The variables with plain values, and those with secrets.

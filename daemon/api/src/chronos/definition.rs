@@ -14,7 +14,6 @@ use drover_core::model::job::{
 };
 use drover_core::model::job_policies::{Policies, SCHEDULES_MAX};
 use drover_core::model::kernel_limits::{self, TooLarge};
-use drover_core::model::resources::Scalars;
 use drover_core::model::run_spec::largest_spec;
 use drover_core::model::schedule::{self, Part, Schedule};
 use drover_core::model::task_options::TaskOptions;
@@ -125,40 +124,14 @@ impl<'a> Reader<'a, '_> {
                 Some(Trigger::Parents(BTreeSet::new()))
             }
         };
-        let SharedMembers {
-            program,
-            arguments,
-            user,
-            container,
-            cpus_milli,
-            mem_bytes,
-            disk_bytes,
-            is_disk_enforced,
-            resources: further_resources,
-            env,
-            secret_env,
-            pull_secret,
-            files,
-            downloads,
-            constraints,
-            kill_grace,
-            volumes,
-            properties,
-            options,
-        } = SharedMembers::read(&self.document, container::read, self.errors);
+        let (mut resources, mut options) = (JOB_RESOURCES_DEFAULT, TaskOptions::default());
+        let SharedMembers { program, arguments, user, container, env, constraints, kill_grace, volumes, properties } =
+            SharedMembers::read(&self.document, &mut resources, &mut options, container::read, self.errors);
         let (mut container, properties) = (container.flatten().map(Box::new), properties.unwrap_or_default());
         self.check_sandbox(&properties, user.as_deref(), container.is_some());
-        let mut options = TaskOptions {
-            volumes: volumes.unwrap_or_default(),
-            secret_env: secret_env.unwrap_or_default(),
-            pull_secret: pull_secret.flatten(),
-            files: files.unwrap_or_default(),
-            downloads: downloads.unwrap_or_default(),
-            is_disk_enforced: is_disk_enforced.unwrap_or_default(),
-            ..options.unwrap_or_default()
-        };
+        options.volumes = volumes.unwrap_or_default();
         network::read(&self.document, before, container.as_deref_mut(), &mut options, &properties, self.errors);
-        crate::template::check_disk(&options, disk_bytes.unwrap_or(JOB_RESOURCES_DEFAULT.disk_bytes), "", self.errors);
+        crate::template::options::check(&options, &resources, "", self.errors);
         crate::template::downloads::check(&options, container.is_some(), "", self.errors);
         crate::template::files::check(&options, container.as_deref(), &properties, "", self.errors);
         // Chronos' API does not set the group, but a client sends back the one that it got.
@@ -171,14 +144,6 @@ impl<'a> Reader<'a, '_> {
         let retry_delay = self.duration("retryDelay").unwrap_or(RETRY_DELAY_DEFAULT);
         let epsilon = self.duration("epsilon").unwrap_or(EPSILON_DEFAULT);
         let lease = self.lease();
-        let default = JOB_RESOURCES_DEFAULT;
-        let mut resources = Scalars {
-            cpus_milli: cpus_milli.unwrap_or(default.cpus_milli),
-            mem_bytes: mem_bytes.unwrap_or(default.mem_bytes),
-            disk_bytes: disk_bytes.unwrap_or(default.disk_bytes),
-            ..default
-        };
-        further_resources.set(&mut resources, &mut options);
         crate::template::resources::check(&options.limits, &resources, &properties, "", self.errors);
         let [disabled, mut concurrent, soft_error, high_priority] =
             ["disabled", "concurrent", "softError", "highPriority"].map(|name| self.boolean(name));

@@ -4,7 +4,8 @@ use super::definition::{Kind, read_job};
 use super::error::{Error, ValidationErrors};
 use super::policies;
 use super::shown::{self, Version};
-use crate::template::{network, volumes};
+use crate::read::{Dialect, Reading};
+use crate::template::{network, options, volumes};
 use drover_core::model::job::{Job, Trigger};
 use drover_core::model::schedule;
 use drover_core::model::time::Timestamp;
@@ -12,7 +13,8 @@ use drover_core::state::JobEntry;
 use serde_json::Value;
 
 /// Completes a job that was `read` from a `document` in Chronos' API with what clients of Chronos do not know. The group, the
-/// notifications and the time to stop stay as they are in `before`, and so do the files, the volumes, the limits and the devices unless the document has those members.
+/// notifications and the time to stop stay as they are in `before`, and so do the GPUs, the volumes and the options in
+/// `template::options::FIELDS` unless the document has those members.
 /// A job stays on the cluster network, unless its container names another one.
 /// The policies stay, except those that the new trigger or `concurrent` contradict.
 /// Secrets stay, except that of a variable which gets a plain value, and that of an image which is removed.
@@ -43,24 +45,13 @@ pub fn keep_own_members(
     };
     let mut options = (*before.job.options).clone();
     options.downloads.clone_from(&job.options.downloads);
-    if !document["files"].is_null() {
-        options.files.clone_from(&job.options.files);
-    }
     if volumes::is_given(document) {
         options.volumes.clone_from(&job.options.volumes);
     }
-    if !document["enforceDisk"].is_null() {
-        options.is_disk_enforced = job.options.is_disk_enforced;
-    }
-    if !document["resourceLimits"].is_null() {
-        options.limits = job.options.limits;
-    }
-    if !document["devices"].is_null() {
-        options.devices.clone_from(&job.options.devices);
-    }
-    if document["gpus"].is_null() {
-        job.resources.gpus = before.job.resources.gpus;
-    }
+    job.resources.gpus = before.job.resources.gpus;
+    // The first reading has found no errors.
+    let reading = Reading::original(Dialect::Chronos);
+    options::read(&reading.root(document, String::new()), &mut job.resources, &mut options, &mut ValidationErrors::default());
     options.secret_env.retain(|name, _| !job.env.contains_key(name));
     options.pull_secret = options.pull_secret.filter(|_| job.container.is_some());
     let mut errors = ValidationErrors::default();
@@ -69,6 +60,7 @@ pub fn keep_own_members(
     }
     network::complete(options.network.as_mut(), None, &job.properties, "", &mut errors);
     volumes::check_job(&job.name, options.group.as_ref(), &options.volumes, job.container.as_deref(), &mut errors);
+    options::check(&options, &job.resources, "", &mut errors);
     crate::template::files::check(&options, job.container.as_deref(), &job.properties, "", &mut errors);
     crate::template::resources::check(&options.limits, &job.resources, &job.properties, "", &mut errors);
     let mut policies = policies::kept(&before.job.policies, &job, document);

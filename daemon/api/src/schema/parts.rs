@@ -116,7 +116,12 @@ pub(crate) fn unreachable() -> Value {
 }
 
 pub(crate) fn object(members: impl IntoIterator<Item = Member>) -> Value {
-    object_of(&mut members.into_iter())
+    let mut properties = Map::new();
+    for (name, mut schema, description) in members {
+        schema["description"] = description.into();
+        properties.insert(name.to_owned(), schema);
+    }
+    json!({ "type": "object", "properties": properties, "additionalProperties": false })
 }
 
 pub(crate) fn required(mut object: Value, name: &str) -> Value {
@@ -166,13 +171,4 @@ pub(crate) fn size() -> Value {
 /// Seconds, or a text such as `5min`.
 pub(crate) fn duration() -> Value {
     amount("^\\s*[0-9Pp]")
-}
-
-fn object_of(members: &mut dyn Iterator<Item = Member>) -> Value {
-    let mut properties = Map::new();
-    for (name, mut schema, description) in members {
-        schema["description"] = description.into();
-        properties.insert(name.to_owned(), schema);
-    }
-    json!({ "type": "object", "properties": properties, "additionalProperties": false })
 }

@@ -1,24 +1,57 @@
-//! Reads and shows the fields that go unchanged from a definition to its tasks. A new one needs a line in `read` and in the view, and a row
-//! in [`crate::schema`].
+//! The table of the fields that apps and jobs share, and their view. A row gives the reader, the schema, and the partial updates of
+//! Marathon's and Chronos' API. A field whose name or meaning depends on other members or on the API is read in [`crate::template`].
 
-use super::files::FileView;
-use super::resources::DeviceView;
+use super::files::{self, FileView};
+use super::resources::{DeviceView, read_cpus, read_devices, read_gpus, read_limits_or_blank, read_mebibytes, read_mem};
 use super::volumes::RequestView;
 use crate::drover::resource_limits::ResourceLimits;
-use crate::read::JsonField;
+use crate::read::{Field, JsonField, set};
+use crate::schema::parts::{self, boolean, list};
 use crate::validation::ValidationErrors;
 use drover_core::model::app::App;
 use drover_core::model::ids::GroupId;
 use drover_core::model::network::Scope;
+use drover_core::model::resources::Scalars;
 use drover_core::model::task_options::TaskOptions;
 use itertools::Itertools;
 use serde::Serialize;
 
-/// `at` is the app or job.
-pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> TaskOptions {
-    // The group of an app is part of its id.
-    let group = if at.is_job() { at.get("group") } else { None };
-    TaskOptions { group: group.and_then(|group| read_group(&group, errors)), ..TaskOptions::default() }
+type Read = fn(&JsonField<'_>, &mut Scalars, &mut TaskOptions, &mut ValidationErrors);
+
+#[rustfmt::skip]
+pub(crate) const FIELDS: &[Field<Read>] = &[
+    ("cpus", || parts::amount("^\\s*[0-9.]+m?\\s*$"), "CPUs for placement, and the share of CPU time under load: 0.5 or \"500m\". Default: 0.1; in /v2, 1.",
+        |at, reserved, _, errors| set(&mut reserved.cpus_milli, read_cpus(at, errors))),
+    ("mem", parts::size, "Memory that is reserved, and its limit without resourceLimits: \"512M\", \"2G\", or a number of MiB. Default: 128 MiB.",
+        |at, reserved, _, errors| set(&mut reserved.mem_bytes, read_mem(at, errors))),
+    ("disk", parts::size, "Disk space for placement: \"10G\", or a number of MiB.",
+        |at, reserved, _, errors| set(&mut reserved.disk_bytes, read_mebibytes(at, errors))),
+    ("enforceDisk", boolean, "Whether disk also limits what a task writes outside its volumes, on nodes with project quotas.",
+        |at, _, options, errors| set(&mut options.is_disk_enforced, at.boolean(errors))),
+    ("resourceLimits", parts::resource_limits, "What a task may use above cpus and mem, while its node has it.",
+        |at, _, options, errors| set(&mut options.limits, read_limits_or_blank(at, errors))),
+    ("gpus", parts::whole, "The number of GPUs that each task has to itself.",
+        |at, reserved, _, errors| set(&mut reserved.gpus, read_gpus(at, errors))),
+    ("devices", || list(parts::device()), "Devices of the node, by the names in its [agent.devices].",
+        |at, _, options, errors| set(&mut options.devices, read_devices(at, errors))),
+    ("files", || list(parts::task_file()), "Files that each task gets. A change of their content is a new version.",
+        |at, _, options, errors| set(&mut options.files, files::read(at, errors))),
+];
+
+/// Replaces the [`FIELDS`] that the app or job `at` has.
+pub(crate) fn read(at: &JsonField<'_>, reserved: &mut Scalars, options: &mut TaskOptions, errors: &mut ValidationErrors) {
+    for (name, _, _, read) in FIELDS {
+        if let Some(member) = at.get(name) {
+            read(&member, reserved, options, errors);
+        }
+    }
+}
+
+/// Checks the fields of the complete app or job at `path` against each other.
+pub(crate) fn check(options: &TaskOptions, reserved: &Scalars, path: &str, errors: &mut ValidationErrors) {
+    if options.is_disk_enforced && reserved.disk_bytes == 0 {
+        errors.push(&format!("{path}/enforceDisk"), "needs a disk above 0");
+    }
 }
 
 /// The fields as they are returned: only those that are set.
@@ -71,7 +104,9 @@ impl<'a> OptionsView<'a> {
     }
 }
 
-fn read_group(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<GroupId> {
+/// `at` is the app or job. The group of an app is part of its id.
+pub(super) fn read_group(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<GroupId> {
+    let at = at.is_job().then(|| at.get_own("group"))??;
     let group = GroupId::parse(at.text(errors)?).map_err(|bad| at.error(errors, bad.0)).ok()?;
     (group != GroupId::root()).then_some(group)
 }

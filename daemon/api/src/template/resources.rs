@@ -1,11 +1,10 @@
-//! Reads and shows what a task may use besides its reserved CPUs, memory and disk: `resourceLimits`, `gpus` and `devices`.
+//! Reads and shows what a task may use: CPUs, memory, disk, `resourceLimits`, `gpus` and `devices`.
 
 use crate::read::JsonField;
 use crate::validation::ValidationErrors;
 use drover_core::model::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS};
 use drover_core::model::resource_limits::{ResourceLimits, UNLIMITED};
 use drover_core::model::resources::Scalars;
-use drover_core::model::task_options::TaskOptions;
 use itertools::Itertools;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -16,40 +15,8 @@ pub(crate) const CPUS_MAX: f64 = 1_000_000.0;
 pub(crate) const MEBIBYTES_MAX: f64 = 1_073_741_824.0;
 const MEBIBYTE: u32 = 1 << 20;
 
-/// The members. `None`: it is missing or invalid.
-pub(crate) struct ResourceMembers {
-    limits: Option<ResourceLimits>,
-    gpus: Option<u32>,
-    devices: Option<BTreeMap<String, u32>>,
-}
-
-impl ResourceMembers {
-    /// `at` is the app or job.
-    pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Self {
-        // Some clients send all members, and leave unused ones empty, of any type. In drover's own, a limit of 0 is a mistake.
-        let is_unused = |limits: &JsonField<'_>| limits.is_blank() && !(limits.value.is_object() && at.is_own());
-        Self {
-            limits: at.get("resourceLimits").and_then(|limits| {
-                if is_unused(&limits) { Some(ResourceLimits::default()) } else { read_limits(&limits, errors) }
-            }),
-            gpus: at
-                .get("gpus")
-                .and_then(|gpus| if gpus.is_blank() { Some(0) } else { gpus.whole(errors, 0..=DEVICE_COUNT_MAX) }),
-            devices: at
-                .get("devices")
-                .and_then(|list| if list.is_blank() { Some(BTreeMap::new()) } else { read_devices(&list, errors) }),
-        }
-    }
-
-    /// Replaces what the document has.
-    pub(crate) fn set(self, resources: &mut Scalars, options: &mut TaskOptions) {
-        resources.gpus = self.gpus.map_or(resources.gpus, u64::from);
-        options.limits = self.limits.unwrap_or(options.limits);
-        if let Some(devices) = self.devices {
-            options.devices = devices;
-        }
-    }
-}
+/// Memory of an app that is defined with 0 MiB, which means "no limit" in Mesos.
+const MEM_BYTES_WITHOUT_LIMIT: u64 = 32 << 20;
 
 /// Checks the limits against the rest of the definition. `path` is that of the app or job.
 pub(crate) fn check(
@@ -86,6 +53,32 @@ impl<'a> DeviceView<'a> {
     }
 }
 
+pub(crate) fn read_cpus(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {
+    let milli = read_amount(at, 1000.0, CPUS_MAX, errors)?;
+    if milli == 0 && at.as_number() != Some(0.0) {
+        at.error(errors, "must be 0 or at least 0.001");
+    }
+    Some(milli)
+}
+
+pub(super) fn read_mebibytes(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {
+    read_amount(at, MEBIBYTE.into(), MEBIBYTES_MAX, errors)
+}
+
+pub(super) fn read_mem(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {
+    read_mebibytes(at, errors).map(|bytes| if bytes == 0 { MEM_BYTES_WITHOUT_LIMIT } else { bytes })
+}
+
+pub(super) fn read_gpus(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {
+    if at.is_blank() { Some(0) } else { at.whole(errors, 0..=DEVICE_COUNT_MAX).map(u64::from) }
+}
+
+/// Some clients send all members, and leave unused ones empty, of any type. In drover's own API, a limit of 0 is a mistake.
+pub(super) fn read_limits_or_blank(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<ResourceLimits> {
+    let is_unused = at.is_blank() && !(at.value.is_object() && at.is_own());
+    if is_unused { Some(ResourceLimits::default()) } else { read_limits(at, errors) }
+}
+
 pub(crate) fn read_limits(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<ResourceLimits> {
     if !at.is_object(errors) {
         return None;
@@ -107,9 +100,10 @@ pub(crate) fn read_limits(at: &JsonField<'_>, errors: &mut ValidationErrors) -> 
     Some(ResourceLimits { cpus_milli, mem_bytes: read("mem", MEBIBYTE.into(), MEBIBYTES_MAX, size) })
 }
 
-fn read_devices(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<BTreeMap<String, u32>> {
+pub(super) fn read_devices(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<BTreeMap<String, u32>> {
     let mut devices = BTreeMap::new();
-    for item in at.list_up_to(DEVICES_MAX, errors)? {
+    let items = if at.is_blank() { Vec::new() } else { at.list_up_to(DEVICES_MAX, errors)? };
+    for item in items {
         let (name, count) = if item.value.is_object() {
             item.reject_unknown();
             (item.get("name"), item.get("count").and_then(|count| count.whole(errors, 1..=DEVICE_COUNT_MAX)))
@@ -130,4 +124,10 @@ fn read_devices(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<BTr
         }
     }
     Some(devices)
+}
+
+/// Reads an amount of a resource. In a job, 0 means the default, and no other number is rounded to 0.
+fn read_amount(at: &JsonField<'_>, unit: f64, max: f64, errors: &mut ValidationErrors) -> Option<u64> {
+    let amount = at.scaled(errors, unit, 0.0..=max)?;
+    if at.is_job() { (at.as_number() != Some(0.0)).then_some(amount.max(1)) } else { Some(amount) }
 }

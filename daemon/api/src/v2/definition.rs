@@ -3,32 +3,29 @@
 
 use super::error::{Error, ValidationErrors};
 use super::network::NetworkMembers;
-use super::secrets::{self, SecretMembers};
-use super::sidecars::{self, SidecarMembers};
-use super::{checks, container, every_node, external, fields, own_defaults, persistent, rollout, routes, status_check};
+use super::{
+    checks, container, every_node, external, fields, own_defaults, persistent, rollout, routes, secrets, sidecars, status_check,
+};
 use crate::members::Search;
 use crate::notifier::read_notify;
-use crate::read::{Dialect, JsonField, Reading};
-use crate::template::{SharedMembers, is_configurable, read_seconds, volumes};
+use crate::read::{Dialect, Field, JsonField, Reading, set};
+use crate::schema::parts::{self, boolean, duration, list};
+use crate::template::{SharedMembers, is_configurable, one_off, read_seconds, volumes};
 use crate::validation::NO_PROGRAM;
 use drover_core::decide::services::ServiceDefinition;
 use drover_core::decide::services::labels::{self, Labels};
-use drover_core::model::app::{App, Backoff, KillSelection, UnreachableStrategy, UpgradeStrategy};
+use drover_core::model::app::{App, UpgradeStrategy};
 use drover_core::model::feature::Feature;
-use drover_core::model::health::{HealthCheck, ReadinessCheck};
-use drover_core::model::ids::{AppId, GroupId, Role};
+use drover_core::model::ids::{AppId, GroupId};
 use drover_core::model::kernel_limits::TooLarge;
-use drover_core::model::notifier::Notify;
-use drover_core::model::one_off::OneOffCommand;
-use drover_core::model::rollout::RolloutPolicy;
-use drover_core::model::route::Route;
+use drover_core::model::secret::SecretRef;
 use drover_core::model::task::Program;
-use drover_core::model::time::{Millis, Timestamp};
+use drover_core::model::time::Timestamp;
 use drover_core::model::volume::{VolumeOwner, VolumeRequest};
 use drover_core::model::{app_spec, kernel_limits, sandbox, store_paths};
 use drover_core::state::ClusterVersion;
 use itertools::Itertools;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Most instances of one app.
@@ -189,8 +186,14 @@ pub(crate) fn read<'a>(
 ) -> Option<AppUpdate> {
     let id = read_id(at, url, errors);
     let existing = id.as_ref().and_then(current);
-    let kept = existing.filter(|_| mode == Mode::Partial);
-    let members = AppMembers::read(at, id.as_ref(), existing, kept, errors);
+    // Without an id the result cannot be used, but the other members are still validated.
+    let any_id = id.clone().unwrap_or_else(|| AppId::parse("/app").expect("/app is a valid id"));
+    let placeholder = id.is_none().then(|| App::new(any_id.clone(), Program::Shell("true".into())));
+    let kept = existing.or(placeholder.as_ref()).filter(|_| mode == Mode::Partial);
+    let new = || App { ports: vec![fields::default_port()], ..App::new(any_id, Program::Argv(Vec::new())) };
+    let mut app = kept.map_or_else(new, App::clone);
+    set(&mut app.instances, existing.filter(|_| mode == Mode::Apply).map(|existing| existing.instances));
+    let members = AppMembers::read(at, id.as_ref(), existing, &mut app, errors);
     at.ignore(&READ_ONLY);
     if let Some(mem) = at.get_own("mem").filter(|mem| mem.as_number() == Some(0.0)) {
         mem.error(errors, "must be greater than 0: a task needs memory");
@@ -209,26 +212,10 @@ pub(crate) fn read<'a>(
     if let Some(pod) = kept.filter(|app| app.pod.is_some()) {
         reject_change_of_pod(at, &pod.id, errors);
     }
-    if members.every_node.unwrap_or(kept.is_some_and(|app| app.every_node)) {
+    if app.every_node {
         every_node::check_instances(at, members.instances, existing, errors);
     }
-    // Without an id the result cannot be used, but the other members are still validated.
-    let placeholder = || App::new(AppId::parse("/app").expect("/app is a valid id"), Program::Shell("true".into()));
-    let Some(id) = id else {
-        let placeholder = placeholder();
-        let current = (mode == Mode::Partial).then_some(&placeholder);
-        members.complete(placeholder.id.clone(), current, None, at, errors);
-        return None;
-    };
-    let app = match mode {
-        Mode::Full => members.complete(id, None, existing, at, errors),
-        Mode::Partial => members.complete(id, existing, existing, at, errors),
-        Mode::Apply => {
-            let instances = members.instances.or(existing.map(|app| app.instances));
-            AppMembers { instances, ..members }.complete(id, None, existing, at, errors)
-        }
-    };
-    app.map(|app| AppUpdate::Definition(Box::new(app)))
+    members.complete(app, kept, existing, at, errors).filter(|_| id.is_some()).map(|app| AppUpdate::Definition(Box::new(app)))
 }
 
 /// An app keeps the text of its pod, which a partial update would make untrue.
@@ -270,41 +257,57 @@ fn read_version(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Tim
     version
 }
 
-/// The members of a document, before they are combined with an app.
+type Read = fn(&JsonField<'_>, &mut App, &mut ValidationErrors);
+
+/// The fields that only apps have, and that are read independently of other members.
+#[rustfmt::skip]
+pub(crate) const FIELDS: &[Field<Read>] = &[
+    ("requirePorts", boolean, "Whether the ports on the node are the service ports.",
+        |at, app, errors| set(&mut app.require_ports, at.boolean(errors))),
+    ("backoffSeconds", duration, "The delay after the first failure. Default: 1 s.",
+        |at, app, errors| set(&mut app.backoff.initial, read_seconds(at, errors))),
+    ("backoffFactor", || json!({ "type": "number", "minimum": 1 }), "How the delay grows with each failure. Default: 1.15.",
+        |at, app, errors| set(&mut app.backoff.factor_milli, at.scaled(errors, 1000.0, 1.0..=1000.0))),
+    ("maxLaunchDelaySeconds", duration, "The longest delay after failures. Default: 5 min.",
+        |at, app, errors| set(&mut app.backoff.max, read_seconds(at, errors))),
+    ("settlingSeconds", duration, "How long an instance must have been running to count as up.",
+        |at, app, errors| app.settling = read_seconds(at, errors).or(app.settling)),
+    ("healthChecks", || list(parts::health_check()), "An instance gets traffic while it passes all, and is replaced if it fails too often.",
+        |at, app, errors| set(&mut app.checks.health, checks::health_checks(at, errors))),
+    ("readinessChecks", || list(parts::readiness_check()), "A request that must succeed once before an instance counts as up.",
+        |at, app, errors| set(&mut app.checks.readiness, checks::readiness_checks(at, errors).map(|check| check.map(Box::new)))),
+    ("check", parts::status_check, "A probe whose result is only shown, as checkResult of each task.",
+        |at, app, errors| app.options.status_check = status_check::read(at, errors)),
+    ("tty", boolean, "Whether the input and the output of an app with an image are a terminal.",
+        |at, app, errors| set(&mut app.options.has_terminal, at.boolean(errors))),
+    ("killSelection", || parts::words("YOUNGEST_FIRST OLDEST_FIRST"), "Which instances are stopped first. Default: YOUNGEST_FIRST.",
+        |at, app, errors| set(&mut app.kill_selection, fields::kill_selection(at, errors))),
+    ("beforeDeploy", parts::before_deploy, "A command that runs once for each new version, before any instance is replaced.",
+        |at, app, errors| app.before_deploy = one_off::read(at, errors).map(Box::new)),
+    ("rollout", parts::rollout, "Canaries, and when a change has failed.",
+        |at, app, errors| set(&mut app.rollout, rollout::read(at, errors))),
+    ("upgradeStrategy", parts::upgrade, "How many instances run during a change of version.",
+        |at, app, errors| set(&mut app.upgrade, fields::upgrade(at, errors))),
+    ("unreachableStrategy", parts::unreachable, "What happens to instances on an unreachable node.",
+        |at, app, errors| set(&mut app.unreachable, fields::unreachable(at, errors))),
+    ("acceptedResourceRoles", || list(parts::text()), "Whether it uses the resources of its role, unreserved ones (*), or both.",
+        |at, app, errors| set(&mut app.accepted_roles, fields::accepted_roles(at, errors))),
+    ("role", parts::text, "The role whose reserved resources the app may use. Default: *.",
+        |at, app, errors| if !at.is_empty_text() { set(&mut app.role, fields::role(at, errors)) }),
+    ("dependencies", || list(parts::word()), "Apps or groups that must be up first, within one deployment.",
+        |at, app, errors| set(&mut app.dependencies, read_dependencies(at, &app.id.group(), errors))),
+];
+
+/// The members of a document that can only be combined with an app when all are read.
 struct AppMembers {
     defines_app: bool,
     has_program: bool,
-    secrets: SecretMembers,
+    secret_volumes: Vec<(String, SecretRef)>,
     shared: SharedMembers,
-    sidecars: SidecarMembers,
     instances: Option<u32>,
-    every_node: Option<bool>,
-    labels: Option<BTreeMap<String, String>>,
     network: NetworkMembers,
-    routes: Option<Vec<Route>>,
     persistent: Option<Vec<VolumeRequest>>,
     has_residency: bool,
-    require_ports: Option<bool>,
-    backoff_initial: Option<Millis>,
-    backoff_factor_milli: Option<u64>,
-    backoff_max: Option<Millis>,
-    settling: Option<Millis>,
-    health: Option<Vec<HealthCheck>>,
-    readiness: Option<Option<ReadinessCheck>>,
-    /// An empty object removes it.
-    status_check: Option<Option<Box<HealthCheck>>>,
-    has_terminal: Option<bool>,
-    kill_selection: Option<KillSelection>,
-    upgrade: Option<UpgradeStrategy>,
-    rollout: Option<RolloutPolicy>,
-    /// An empty object removes it.
-    before_deploy: Option<Option<Box<OneOffCommand>>>,
-    unreachable: Option<UnreachableStrategy>,
-    accepted_roles: Option<BTreeSet<Role>>,
-    role: Option<Role>,
-    dependencies: Option<BTreeSet<String>>,
-    /// `None` in Marathon's API, which keeps what the app has.
-    notify: Option<Notify>,
 }
 
 /// Accepted from old clients. They have had no effect since Marathon 0.7.
@@ -327,186 +330,99 @@ pub(crate) const READ_ONLY: [&str; 13] = [
     "versionInfo",
 ];
 
-/// Memory of an app that is defined with 0 MiB, which means "no limit" in Mesos.
-const MEM_BYTES_WITHOUT_LIMIT: u64 = 32 << 20;
-
 impl AppMembers {
-    /// `kept`: the `existing` app, if its members stay that are left out.
+    /// Reads the other members into `app`, which has the defaults or is a copy of the `existing` one.
     fn read(
         at: &JsonField<'_>,
         id: Option<&AppId>,
         existing: Option<&App>,
-        kept: Option<&App>,
+        app: &mut App,
         errors: &mut ValidationErrors,
     ) -> Self {
         fields::reject_unsupported(at, errors);
         OBSOLETE.into_iter().for_each(|member| drop(at.get(member)));
-        let seconds = |key: &'static str, errors: &mut ValidationErrors| read_seconds(&at.get(key)?, errors);
-        Self {
-            has_program: at.get("cmd").or(at.get("args")).is_some(),
-            // Before the members that name secrets.
-            secrets: SecretMembers::read(at, id, kept, errors),
-            shared: SharedMembers::read(at, container::read, errors),
-            sidecars: SidecarMembers::read(at, errors),
-            instances: at
-                .get("instances")
-                .filter(|value| is_configurable(value, INSTANCES_MAX.into(), "instances", errors))
-                .and_then(|value| value.whole(errors, 0..=INSTANCES_MAX)),
-            every_node: at.get("everyNode").and_then(|value| value.boolean(errors)),
-            labels: at.get("labels").and_then(|labels| labels.texts(errors)),
-            network: NetworkMembers::read(at, id, existing, errors),
-            routes: at.get("routes").and_then(|list| routes::read(&list, errors)),
-            persistent: persistent::read(at, errors),
-            has_residency: persistent::read_residency(at, errors),
-            require_ports: at.get("requirePorts").and_then(|value| value.boolean(errors)),
-            backoff_initial: seconds("backoffSeconds", errors),
-            backoff_factor_milli: at.get("backoffFactor").and_then(|value| value.scaled(errors, 1000.0, 1.0..=1000.0)),
-            backoff_max: seconds("maxLaunchDelaySeconds", errors),
-            settling: seconds("settlingSeconds", errors),
-            health: at.get("healthChecks").and_then(|value| checks::health_checks(&value, errors)),
-            readiness: at.get("readinessChecks").and_then(|value| checks::readiness_checks(&value, errors)),
-            status_check: at.get("check").map(|value| status_check::read(&value, errors)),
-            has_terminal: at.get("tty").and_then(|value| value.boolean(errors)),
-            kill_selection: at.get("killSelection").and_then(|value| fields::kill_selection(&value, errors)),
-            before_deploy: at.get("beforeDeploy").map(|value| crate::template::one_off::read(&value, errors).map(Box::new)),
-            rollout: at.get("rollout").and_then(|value| rollout::read(&value, errors)),
-            upgrade: at.get("upgradeStrategy").and_then(|value| fields::upgrade(&value, errors)),
-            unreachable: at.get("unreachableStrategy").and_then(|value| fields::unreachable(&value, errors)),
-            accepted_roles: at.get("acceptedResourceRoles").and_then(|value| fields::accepted_roles(&value, errors)),
-            role: at.get("role").filter(|role| !role.is_empty_text()).and_then(|value| fields::role(&value, errors)),
-            dependencies: at.get("dependencies").and_then(|value| read_dependencies(&value, id, errors)),
-            notify: at.is_own().then(|| read_notify(at, errors)),
-            // Last, because it depends on the members that were asked for.
-            defines_app: at.has_any("id"),
+        let has_program = at.get("cmd").or(at.get("args")).is_some();
+        // Before the members that name secrets.
+        let secret_volumes = secrets::read(at, app, errors);
+        let shared = SharedMembers::read(at, &mut app.resources, &mut app.options, container::read, errors);
+        sidecars::read(at, &mut app.options, errors);
+        let instances = at.get("instances").filter(|value| is_configurable(value, INSTANCES_MAX.into(), "instances", errors));
+        let instances = instances.and_then(|value| value.whole(errors, 0..=INSTANCES_MAX));
+        if let Some(every_node) = at.get("everyNode").and_then(|value| value.boolean(errors)) {
+            // Before `upgradeStrategy`, which replaces this default.
+            set(&mut app.upgrade, (every_node && !app.every_node).then_some(every_node::UPGRADE_DEFAULT));
+            app.every_node = every_node;
         }
+        set(&mut app.labels, at.get("labels").and_then(|labels| labels.texts(errors)));
+        let network = NetworkMembers::read(at, id, existing, errors);
+        set(&mut app.routes, at.get("routes").and_then(|list| routes::read(&list, errors)));
+        let (persistent, has_residency) = (persistent::read(at, errors), persistent::read_residency(at, errors));
+        for (name, _, _, read) in FIELDS {
+            if let Some(member) = at.get(name) {
+                read(&member, app, errors);
+            }
+        }
+        // Marathon's API keeps what the app has.
+        set(&mut app.notify, if at.is_own() { Some(read_notify(at, errors)) } else { existing.map(|app| app.notify.clone()) });
+        // Last, because it depends on the members that were asked for.
+        let defines_app = at.has_any("id");
+        Self { defines_app, has_program, secret_volumes, shared, instances, network, persistent, has_residency }
     }
 
-    /// Combines the members with `current`, or with the defaults, and validates the result. `before` is the app that it
-    /// replaces.
+    /// Adds the members to `app`, and validates the result. `current` is the app whose members stay if they are left out, and `before`
+    /// the one that it replaces.
     fn complete(
-        mut self,
-        id: AppId,
+        self,
+        mut app: App,
         current: Option<&App>,
         before: Option<&App>,
         at: &JsonField<'_>,
         errors: &mut ValidationErrors,
     ) -> Option<App> {
         let path = at.path.as_str();
-        let SharedMembers {
-            program,
-            arguments: _,
-            user,
-            container,
-            cpus_milli,
-            mem_bytes,
-            disk_bytes,
-            is_disk_enforced,
-            resources,
-            env,
-            secret_env,
-            pull_secret,
-            files,
-            downloads,
-            constraints,
-            kill_grace,
-            volumes,
-            properties,
-            options,
-        } = self.shared;
-        let host_volumes = container.as_ref().map(|new| if new.is_none() { container::paths_of_node(at) } else { Vec::new() });
-        let container = container.map_or_else(|| current.and_then(|app| app.container.clone()), |new| new.map(Box::new));
+        let SharedMembers { program, arguments: _, user, container, env, constraints, kill_grace, volumes, properties } =
+            self.shared;
+        if let Some(new) = container {
+            app.options.host_volumes = if new.is_none() { container::paths_of_node(at) } else { Vec::new() };
+            app.container = new.map(Box::new);
+        }
         let none = Program::Argv(Vec::new());
-        if container.is_none() && program.as_ref() == Some(&none) {
+        if app.container.is_none() && program.as_ref() == Some(&none) {
             errors.push(&format!("{path}/args"), "must not be empty");
         }
-        let program = program.or_else(|| current.map(|app| app.program.clone()));
-        // An image has a program of its own.
-        let program = if container.is_some() { program.or(Some(none)) } else { program.filter(|program| *program != none) };
-        if program.is_none() && !self.has_program {
+        set(&mut app.program, program);
+        // An image has a program of its own. Without any, the result cannot be used, but the other members are still validated.
+        let is_app = app.container.is_some() || app.program != none;
+        if !is_app && !self.has_program {
             errors.push(path, NO_PROGRAM);
         }
-        // Without a program the result cannot be used, but the other members are still validated.
-        let is_app = program.is_some();
-        let program = program.unwrap_or_else(|| Program::Argv(Vec::new()));
-        let mut app = match current {
-            Some(current) => App { program, container, ..current.clone() },
-            None => App { ports: vec![fields::default_port()], container, ..App::new(id, program) },
-        };
-        fn set<T>(field: &mut T, new: Option<T>) {
-            if let Some(new) = new {
-                *field = new;
-            }
-        }
-        if user.is_some() {
-            app.user = user;
-        }
-        if kill_grace.is_some() {
-            app.kill_grace = kill_grace;
-        }
-        if self.settling.is_some() {
-            app.settling = self.settling;
-        }
-        set(&mut app.checks.health, self.health);
-        set(&mut app.checks.readiness, self.readiness.map(|check| check.map(Box::new)));
-        let Backoff { initial, factor_milli, max } = &mut app.backoff;
-        set(initial, self.backoff_initial);
-        set(factor_milli, self.backoff_factor_milli);
-        set(max, self.backoff_max);
+        app.user = user.or(app.user);
+        app.kill_grace = kill_grace.or(app.kill_grace);
         set(&mut app.instances, self.instances);
-        set(&mut app.every_node, self.every_node);
-        if app.every_node && !current.is_some_and(|current| current.every_node) {
-            app.upgrade = every_node::UPGRADE_DEFAULT;
-        }
-        set(&mut app.resources.cpus_milli, cpus_milli);
+        set(&mut app.env, env);
+        set(&mut app.constraints, constraints);
+        set(&mut app.properties, properties);
         if at.is_own() && at.cluster_has(Feature::OwnDefaults) {
             own_defaults::set(&mut app, before, at);
         }
-        set(&mut app.resources.mem_bytes, mem_bytes.map(|bytes| if bytes == 0 { MEM_BYTES_WITHOUT_LIMIT } else { bytes }));
-        set(&mut app.resources.disk_bytes, disk_bytes);
-        set(&mut app.env, env);
-        set(&mut app.labels, self.labels);
-        set(&mut app.routes, self.routes);
-        set(&mut app.require_ports, self.require_ports);
-        set(&mut app.constraints, constraints);
-        set(&mut app.kill_selection, self.kill_selection);
-        set(&mut app.upgrade, self.upgrade);
-        set(&mut app.rollout, self.rollout);
-        set(&mut app.before_deploy, self.before_deploy.clone());
-        set(&mut app.unreachable, self.unreachable);
-        set(&mut app.role, self.role);
-        if let Some(mut roles) = self.accepted_roles {
-            fields::drop_foreign_roles(&mut roles, &app.role, at, errors);
-            app.accepted_roles = roles;
+        if at.get("acceptedResourceRoles").and_then(|roles| roles.list(&mut ValidationErrors::default())).is_some() {
+            fields::drop_foreign_roles(&mut app.accepted_roles, &app.role, at, errors);
         }
-        set(&mut app.dependencies, self.dependencies);
-        set(&mut app.notify, self.notify.or_else(|| before.map(|before| before.notify.clone())));
-        set(&mut app.properties, properties);
-        set(&mut app.options, options);
         app.options.is_user_optional = container::is_user_optional(&app, before, at, errors);
-        set(&mut app.options.host_volumes, host_volumes);
-        set(&mut app.options.is_disk_enforced, is_disk_enforced);
-        set(&mut app.options.status_check, self.status_check);
-        set(&mut app.options.has_terminal, self.has_terminal);
         if app.options.has_terminal && app.container.is_none() {
             errors.push(
                 &format!("{path}/tty"),
                 "needs an image: leave it out, and use `drover exec` for a shell beside the task",
             );
         }
-        resources.set(&mut app.resources, &mut app.options);
         crate::template::resources::check(&app.options.limits, &app.resources, &app.properties, path, errors);
-        crate::template::check_disk(&app.options, app.resources.disk_bytes, path, errors);
+        crate::template::options::check(&app.options, &app.resources, path, errors);
         persistent::set_volumes(&mut app, volumes, self.persistent);
-        self.secrets.set_aliases(&mut app);
-        self.secrets.set_files(&mut app, files);
-        self.sidecars.set(&mut app);
-        set(&mut app.options.downloads, downloads);
+        secrets::add_volumes(&mut app, self.secret_volumes);
         if app.container.is_some() && !at.is_own() {
             crate::template::downloads::drop_registry_credentials(&mut app.options.downloads, at, errors);
         }
         crate::template::downloads::check(&app.options, app.container.is_some(), path, errors);
-        set(&mut app.options.secret_env, secret_env);
-        set(&mut app.options.pull_secret, pull_secret);
         crate::template::files::check(&app.options, app.container.as_deref(), &app.properties, path, errors);
         container::drop_name(&mut app, at, errors, |app, errors| self.network.apply(app, current, at, errors));
         persistent::remove_entries(&mut app);
@@ -616,12 +532,11 @@ fn check_labels(app: &App, before: Option<&App>, at: &JsonField<'_>, errors: &mu
 }
 
 /// Reads the ids of apps or groups, relative to the group of the app.
-fn read_dependencies(at: &JsonField<'_>, id: Option<&AppId>, errors: &mut ValidationErrors) -> Option<BTreeSet<String>> {
-    let base = id.map_or_else(GroupId::root, AppId::group);
+fn read_dependencies(at: &JsonField<'_>, group: &GroupId, errors: &mut ValidationErrors) -> Option<BTreeSet<String>> {
     let mut dependencies = BTreeSet::new();
     for item in at.list(errors)? {
         let Some(text) = item.text(errors) else { continue };
-        match GroupId::resolve(text, &base) {
+        match GroupId::resolve(text, group) {
             Ok(path) => {
                 dependencies.insert(path.to_string());
             }
@@ -634,7 +549,6 @@ fn read_dependencies(at: &JsonField<'_>, id: Option<&AppId>, errors: &mut Valida
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn small_apps_exceed_no_limit_of_the_kernel() {

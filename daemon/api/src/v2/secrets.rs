@@ -11,7 +11,7 @@ use crate::template::secrets::{FILE_MODE, RefView, ValueView, read_aliases, read
 use drover_core::model::app::App;
 use drover_core::model::container::HostVolume;
 use drover_core::model::file::{FileContent, TaskFile};
-use drover_core::model::ids::{AppId, GroupId, SecretName};
+use drover_core::model::ids::SecretName;
 use drover_core::model::image::SANDBOX;
 use drover_core::model::secret::SecretRef;
 use itertools::Itertools;
@@ -20,13 +20,6 @@ use std::collections::BTreeMap;
 
 /// The beginning of the paths of a [`placeholder`].
 const PLACEHOLDER: &str = "/.drover-secret";
-
-/// The members of a document. `None`: it does not have `secrets`, or no `container`.
-pub(super) struct SecretMembers {
-    aliases: Option<BTreeMap<String, SecretName>>,
-    /// By their `containerPath`.
-    volumes: Option<Vec<(String, SecretRef)>>,
-}
 
 /// An entry of `secrets`.
 #[derive(Debug, Clone, Serialize)]
@@ -44,59 +37,31 @@ pub(super) struct SecretVolumeView<'a> {
     secret: &'a str,
 }
 
-impl SecretMembers {
-    /// Reads them from the app `at`, before all other members that name secrets. `current`: the app whose members stay if they are left out.
-    pub(super) fn read(at: &JsonField<'_>, id: Option<&AppId>, current: Option<&App>, errors: &mut ValidationErrors) -> Self {
-        let aliases = at.get("secrets").map(|secrets| read_aliases(&secrets, errors));
-        let known = aliases.clone().or_else(|| current.map(|app| app.secret_notation.aliases.clone()));
-        at.set_secret_scope(SecretScope {
-            group: id.map_or_else(GroupId::root, AppId::group),
-            aliases: known.unwrap_or_default(),
-        });
-        // The reader of the container reports a wrong list.
-        let items = |container: JsonField<'_>, errors: &mut ValidationErrors| -> Vec<(String, SecretRef)> {
-            let items = container.get("volumes").and_then(|list| list.list(&mut ValidationErrors::default()));
-            items.iter().flatten().filter_map(|item| read_volume(item, errors)).collect_vec()
-        };
-        Self { aliases, volumes: at.get("container").map(|container| items(container, errors)) }
+/// Reads `secrets` of the app `at` into `app`, before all other members that name secrets. Returns the secrets of its volumes by their
+/// `containerPath`. They are not among its files until [`add_volumes`], so that `files` replaces only the others.
+pub(super) fn read(at: &JsonField<'_>, app: &mut App, errors: &mut ValidationErrors) -> Vec<(String, SecretRef)> {
+    if let Some(secrets) = at.get("secrets") {
+        set_aliases(app, read_aliases(&secrets, errors));
     }
+    at.set_secret_scope(SecretScope { group: app.id.group(), aliases: app.secret_notation.aliases.clone() });
+    let kept = in_volumes(app).map(|(path, secret)| (path.to_owned(), secret.clone())).collect_vec();
+    let written = std::mem::take(&mut app.secret_notation.volumes);
+    app.options.files.retain(|file| !written.contains_key(&file.path));
+    let Some(container) = at.get("container") else { return kept };
+    // The reader of the container reports a wrong list.
+    let items = container.get("volumes").and_then(|list| list.list(&mut ValidationErrors::default()));
+    items.iter().flatten().filter_map(|item| read_volume(item, errors)).collect_vec()
+}
 
-    /// Changes an app that still has the secrets of its current definition: a name with another source now stands for that.
-    pub(super) fn set_aliases(&mut self, app: &mut App) {
-        let Some(new) = self.aliases.take() else { return };
-        let (options, notation) = (&mut app.options, &mut app.secret_notation);
-        let volumes = options.files.iter_mut().filter(|file| notation.volumes.contains_key(&file.path));
-        let volumes =
-            volumes.filter_map(|file| if let FileContent::Secret(secret) = &mut file.content { Some(secret) } else { None });
-        let of_sidecars = options.init.iter_mut().chain(&mut options.sidecars);
-        let of_sidecars = of_sidecars.flat_map(|one| one.secret_env.values_mut().chain(&mut one.pull_secret));
-        for secret in options.secret_env.values_mut().chain(&mut options.pull_secret).chain(volumes).chain(of_sidecars) {
-            if let Some(source) = new.get(name_in(&notation.aliases, secret)) {
-                secret.name = source.clone();
-            }
-        }
-        notation.aliases = new;
+/// Adds the files of volumes to an app. A relative path of a volume in an image is in its sandbox.
+pub(super) fn add_volumes(app: &mut App, volumes: Vec<(String, SecretRef)>) {
+    for (container_path, secret) in volumes {
+        let is_in_sandbox = app.container.is_some() && !container_path.starts_with('/');
+        let path = if is_in_sandbox { format!("{SANDBOX}/{container_path}") } else { container_path.clone() };
+        app.secret_notation.volumes.insert(path.clone(), container_path);
+        app.options.files.push(TaskFile { path, content: FileContent::Secret(secret), mode: FILE_MODE });
     }
-
-    /// Replaces the files of an app: those of `files` with `own`, and those of volumes. `None`: these stay as they are. A relative path of a
-    /// volume in an image is in its sandbox.
-    pub(super) fn set_files(self, app: &mut App, own: Option<Vec<TaskFile>>) {
-        let written = std::mem::take(&mut app.secret_notation.volumes);
-        let (had_volumes, had_own): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut app.options.files).into_iter().partition(|file| written.contains_key(&file.path));
-        let kept = had_volumes.into_iter().filter_map(|file| match file.content {
-            FileContent::Secret(secret) => Some((written.get(&file.path)?.clone(), secret)),
-            FileContent::Stored(_) => None,
-        });
-        app.options.files = own.unwrap_or(had_own);
-        for (container_path, secret) in self.volumes.unwrap_or_else(|| kept.collect_vec()) {
-            let is_in_sandbox = app.container.is_some() && !container_path.starts_with('/');
-            let path = if is_in_sandbox { format!("{SANDBOX}/{container_path}") } else { container_path.clone() };
-            app.secret_notation.volumes.insert(path.clone(), container_path);
-            app.options.files.push(TaskFile { path, content: FileContent::Secret(secret), mode: FILE_MODE });
-        }
-        app.options.files.sort_by(|a, b| a.path.cmp(&b.path));
-    }
+    app.options.files.sort_by(|a, b| a.path.cmp(&b.path));
 }
 
 /// If an entry of `container.volumes` is a secret: a valid path of the node that keeps its position until [`remove_entries`].
@@ -137,6 +102,22 @@ pub(super) fn sources(app: &App) -> BTreeMap<&str, SourceView<'_>> {
 /// The secrets in `container.volumes` of an app.
 pub(super) fn volumes(app: &App) -> impl Iterator<Item = SecretVolumeView<'_>> {
     in_volumes(app).map(|(container_path, secret)| SecretVolumeView { container_path, secret: reference(app, secret).secret })
+}
+
+/// Changes an app that still has the secrets of its current definition: a name with another source now stands for that.
+fn set_aliases(app: &mut App, new: BTreeMap<String, SecretName>) {
+    let (options, notation) = (&mut app.options, &mut app.secret_notation);
+    let volumes = options.files.iter_mut().filter(|file| notation.volumes.contains_key(&file.path));
+    let volumes =
+        volumes.filter_map(|file| if let FileContent::Secret(secret) = &mut file.content { Some(secret) } else { None });
+    let of_sidecars = options.init.iter_mut().chain(&mut options.sidecars);
+    let of_sidecars = of_sidecars.flat_map(|one| one.secret_env.values_mut().chain(&mut one.pull_secret));
+    for secret in options.secret_env.values_mut().chain(&mut options.pull_secret).chain(volumes).chain(of_sidecars) {
+        if let Some(source) = new.get(name_in(&notation.aliases, secret)) {
+            secret.name = source.clone();
+        }
+    }
+    notation.aliases = new;
 }
 
 fn in_volumes(app: &App) -> impl Iterator<Item = (&str, &SecretRef)> {

@@ -4,7 +4,7 @@ use super::container::{self, ContainerView};
 use super::error::ValidationErrors;
 use super::{Decimal, secrets};
 use crate::drover::resource_limits::ResourceLimits;
-use crate::read::{Dialect, JsonField};
+use crate::read::{Dialect, JsonField, set};
 use crate::secret::Secret;
 use crate::template::downloads::{self, DownloadView};
 use crate::template::resources::{self, MEBIBYTES_MAX};
@@ -19,6 +19,7 @@ use drover_core::model::kernel_limits::{self, TooLarge};
 use drover_core::model::permissions::{is_within, overlaps};
 use drover_core::model::sidecar::{ENTRIES_MAX, Mount, SCRATCH, Sidecar, StepKind};
 use drover_core::model::task::{Program, TaskSpec};
+use drover_core::model::task_options::TaskOptions;
 use drover_core::model::{app_spec, sandbox};
 use drover_core::node::unit::{check_file_path, check_volume_path};
 use itertools::Itertools;
@@ -33,35 +34,13 @@ const MEM_BYTES_DEFAULT: u64 = 64 << 20;
 /// Longest name, in bytes.
 const NAME_BYTES_MAX: usize = 63;
 
-/// The members of a document. `None`: it is missing.
-pub(super) struct SidecarMembers {
-    init: Option<Vec<Sidecar>>,
-    sidecars: Option<Vec<Sidecar>>,
-    scratch: Option<Vec<Mount>>,
-}
-
-impl SidecarMembers {
-    /// `at` is the app. Items with errors are kept, so that the errors of the others have their positions.
-    pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Self {
-        let [init, sidecars] = [("init", true), ("sidecars", false)].map(|(name, is_init)| {
-            let items = at.get(name)?.list_up_to(ENTRIES_MAX, errors)?;
-            Some(items.iter().map(|item| read_sidecar(item, is_init, errors)).collect())
-        });
-        Self { init, sidecars, scratch: at.get("scratch").and_then(|list| read_mounts(&list, errors)) }
+/// Replaces those that the app `at` has. Items with errors are kept, so that the errors of the others have their positions.
+pub(super) fn read(at: &JsonField<'_>, options: &mut TaskOptions, errors: &mut ValidationErrors) {
+    for (name, is_init, list) in [("init", true, &mut options.init), ("sidecars", false, &mut options.sidecars)] {
+        let items = at.get(name).and_then(|list| list.list_up_to(ENTRIES_MAX, errors));
+        set(list, items.map(|items| items.iter().map(|item| read_sidecar(item, is_init, errors)).collect()));
     }
-
-    /// Replaces what the document has.
-    pub(super) fn set(self, app: &mut App) {
-        let options = &mut app.options;
-        for (list, new) in [(&mut options.init, self.init), (&mut options.sidecars, self.sidecars)] {
-            if let Some(new) = new {
-                *list = new;
-            }
-        }
-        if let Some(new) = self.scratch {
-            options.scratch = new;
-        }
-    }
+    set(&mut options.scratch, at.get("scratch").and_then(|list| read_mounts(&list, errors)));
 }
 
 /// Checks them against the rest of the complete app at `path`.
@@ -240,7 +219,7 @@ fn read_sidecar(at: &JsonField<'_>, is_init: bool, errors: &mut ValidationErrors
         (None, _) => None,
     };
     let (env, secret_env) = at.get("env").and_then(|env| template::read_env(&env, errors)).unwrap_or_default();
-    let cpus_milli = at.get("cpus").and_then(|cpus| template::read_cpus(&cpus, errors));
+    let cpus_milli = at.get("cpus").and_then(|cpus| resources::read_cpus(&cpus, errors));
     let mem_bytes = at.get("mem").and_then(|mem| mem.scaled(errors, f64::from(1 << 20), 0.0..=MEBIBYTES_MAX));
     let or_default =
         |amount: Option<u64>, default| amount.filter(|amount| *amount > 0).unwrap_or(if is_init { 0 } else { default });
