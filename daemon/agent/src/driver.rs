@@ -693,20 +693,15 @@ mod tests {
     use crate::session::{HelloContent, LeaderExpiry, tests::info};
     use crate::streams::StreamOpener;
     use drover_core::model::health::Probe;
-    use drover_core::node::unit::{ObservedUnit, UnitPatch};
+    use drover_core::node::unit::{ObservedUnit, UnitChange};
 
     #[test]
     fn newer_changes_of_a_unit_are_handled_after_older_ones() {
-        let changes = |active| {
-            let patch = UnitPatch { active: Some(active), ..UnitPatch::default() };
-            UnitChanges { units: [("a".to_owned(), patch)].into(), ..UnitChanges::default() }
-        };
-        let mut unit = ObservedUnit::default();
-        for input in in_order(DriverInput::Units(changes(ActiveState::Active)), Some(changes(ActiveState::Failed))) {
-            let DriverInput::Units(mut changes) = input else { panic!("{input:?}") };
-            changes.units.remove("a").unwrap().apply_to(&mut unit);
-        }
-        assert_eq!(unit.active, ActiveState::Failed);
+        let change = |active| UnitChange::of(ObservedUnit { active, invocation: Some("i1".into()), ..ObservedUnit::default() });
+        let changes = |active| UnitChanges { units: [("a".to_owned(), change(active))].into(), ..UnitChanges::default() };
+        let last = in_order(DriverInput::Units(changes(ActiveState::Active)), Some(changes(ActiveState::Failed))).last();
+        let Some(DriverInput::Units(last)) = last else { panic!("{last:?}") };
+        assert_eq!(last.units["a"], change(ActiveState::Failed));
     }
 
     /// A driver with one task in its ledger, and the channels from and to the leader.

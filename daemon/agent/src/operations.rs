@@ -42,7 +42,8 @@ const JOURNAL_QUERIES_MAX: usize = 4;
 /// How long systemd may take to report whether the machine is shutting down.
 const STATE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Maximum number of units that are queried concurrently after connecting to systemd.
+/// Maximum number of units that are queried concurrently. All are queried after connecting to systemd and after a daemon-reload,
+/// and other calls must not wait for that.
 const OBSERVATIONS_MAX: usize = 16;
 
 /// How long to wait until journald has written systemd's messages.
@@ -82,6 +83,7 @@ pub(crate) struct Operations {
     results: mpsc::Sender<OperationResult>,
     starts: Arc<Semaphore>,
     calls: Arc<Semaphore>,
+    observations: Arc<Semaphore>,
     journal_queries: Arc<Semaphore>,
     facts: NodeFacts,
     log_field_files: Arc<Mutex<LogFieldFiles>>,
@@ -119,6 +121,7 @@ impl Operations {
                 results,
                 starts,
                 calls,
+                observations: Arc::new(Semaphore::new(OBSERVATIONS_MAX)),
                 journal_queries,
                 facts: facts.clone(),
                 log_field_files,
@@ -295,7 +298,7 @@ impl Operations {
 
     fn observe(&self, unit: String) {
         let systemd = self.systemd();
-        self.run(Some(&self.calls), async move {
+        self.run(Some(&self.observations), async move {
             let outcome = observed(&systemd, &unit).await;
             OperationResult::Completed(Completion::Observed { unit, outcome })
         });
@@ -326,8 +329,7 @@ impl Operations {
         });
     }
 
-    /// Queries systemd again, then the journal. During a daemon-reload PID 1 announces every unit as removed and then
-    /// as new, seconds apart if there are hundreds. It replies to this call only after the reload.
+    /// Queries systemd again, then the journal. systemd may have executed a start since, whose reply was lost.
     fn query_journal(&self, task: TaskId, unit: String, invocation: Option<String>) {
         let (manager, systemd) = (self.facts.manager, self.systemd());
         self.run(Some(&self.journal_queries), async move {
@@ -335,14 +337,14 @@ impl Operations {
                 Ok(seen) if !seen.as_ref().is_some_and(|seen| seen.is_start(invocation.as_deref())) => {}
                 outcome => return OperationResult::Completed(Completion::Observed { unit, outcome }),
             }
-            let name = unit.clone();
-            let read = move || journal::unit_result(&name, invocation.as_deref(), manager, JOURNAL_TIMEOUT);
+            let (name, id) = (unit.clone(), invocation.clone());
+            let read = move || journal::unit_result(&name, id.as_deref(), manager, JOURNAL_TIMEOUT);
             let found = tokio::task::spawn_blocking(read).await.unwrap_or_else(|panic| Err(panic.into()));
             let result = found
                 .inspect_err(|error| warn!(task_id = %task, %error, "cannot query the journal about {task}: {error}"))
                 .ok();
             metrics::JOURNAL_QUERIES.inc([if result.is_some() { "answered" } else { "failed" }]);
-            OperationResult::Completed(Completion::JournalQueried { task, unit, result })
+            OperationResult::Completed(Completion::JournalQueried { task, unit, invocation, result })
         });
     }
 

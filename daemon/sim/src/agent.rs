@@ -15,7 +15,7 @@ use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::network::NodeNetwork;
 use drover_core::model::resources::{Ports, Scalars};
 use drover_core::model::time::Millis;
-use drover_core::node::unit::{Ledger, Record, UnitPatch, ledger_text};
+use drover_core::node::unit::{Ledger, Record, UnitChange, ledger_text};
 use drover_core::node::{AgentState, Effect, Keepalive, MasterDetector, ProbeSchedule};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -88,7 +88,7 @@ pub(crate) struct Proc {
     /// Whether `state` has received the completion of its `Effect::Connect`.
     has_bus: bool,
     /// Signals that `state` has not received yet, by unit.
-    changes: BTreeMap<String, UnitPatch>,
+    changes: BTreeMap<String, UnitChange>,
     must_relist: bool,
     is_signal_scheduled: bool,
     wake_at: Option<Ms>,

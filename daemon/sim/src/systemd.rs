@@ -6,7 +6,7 @@ use drover_core::model::ids::TaskId;
 use drover_core::model::task::Usage;
 use drover_core::model::time::Timestamp;
 use drover_core::node::unit::{
-    ActiveState, FIELD_TASK, JournalResult, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitPatch, UnitPlan,
+    ActiveState, FIELD_TASK, JournalResult, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitChange, UnitPlan,
 };
 use drover_core::node::{CallError, Completion, Effect, StartOutcome};
 use std::collections::BTreeMap;
@@ -91,7 +91,7 @@ pub(crate) enum Action {
 #[derive(Debug, Default)]
 pub(crate) struct Output {
     pub(crate) replies: Vec<(CallId, Completion)>,
-    pub(crate) signals: Vec<(String, UnitPatch)>,
+    pub(crate) signals: Vec<(String, UnitChange)>,
     pub(crate) scheduled: Vec<Scheduled>,
     /// The task whose unit was started.
     pub(crate) started: Option<TaskId>,
@@ -431,18 +431,12 @@ impl Systemd {
 
     fn unload(&mut self, name: &str, output: &mut Output) {
         let unit = self.units.remove(name).expect("the unit exists");
-        let patch = UnitPatch {
-            active: Some(ActiveState::Inactive),
-            sub: Some("dead".into()),
-            has_job: Some(false),
-            is_loaded: Some(false),
-            ..patch_of(&unit.observed)
-        };
-        output.signals.push((name.to_owned(), patch));
+        let last = ObservedUnit { active: ActiveState::Inactive, sub: "dead".into(), has_job: false, ..unit.observed };
+        output.signals.extend([UnitChange::of(last), UnitChange::UNKNOWN].map(|change| (name.to_owned(), change)));
     }
 
     fn signal_change(&self, name: &str, output: &mut Output) {
-        output.signals.push((name.to_owned(), patch_of(&self.units[name].observed)));
+        output.signals.push((name.to_owned(), UnitChange::of(self.units[name].observed.clone())));
     }
 
     fn nth_up(&self, nth: usize) -> Option<String> {
@@ -503,23 +497,6 @@ fn memory_max(properties: &[(String, PropertyValue)]) -> u64 {
     match properties.iter().find(|(name, _)| name == "MemoryMax") {
         Some((_, PropertyValue::U64(bytes))) => *bytes,
         _ => 0,
-    }
-}
-
-fn patch_of(observed: &ObservedUnit) -> UnitPatch {
-    UnitPatch {
-        active: Some(observed.active),
-        sub: Some(observed.sub.clone()),
-        result: Some(observed.result.clone()),
-        exec_main_code: Some(observed.exec_main_code),
-        exec_main_status: Some(observed.exec_main_status),
-        main_started_at: observed.main_started_at,
-        main_exited_at: observed.main_exited_at,
-        was_active: Some(observed.was_active),
-        has_job: Some(observed.has_job),
-        invocation: Some(observed.invocation.clone()),
-        is_loaded: Some(true),
-        status_text: Some(observed.status_text.clone()),
     }
 }
 

@@ -1,17 +1,13 @@
 //! Calls to a systemd manager over D-Bus.
 
-use crate::changes::{Shared, UnitChangeReceiver, UnitSignal, patch_of, read_signals};
+use crate::changes::{Shared, UnitChangeReceiver, UnitSignal, observed, read_signals};
 use crate::cheaper_sandbox;
-use crate::names::{SYSTEMD, UNITS_NAMESPACE, path_of};
+use crate::names::{SYSTEMD, UNIT, UNITS_NAMESPACE, path_of};
 use crate::runtime;
 use crate::value::{self, Properties, to_variant, variants};
-use drover_core::model::ids::TaskId;
 use drover_core::model::sandbox::Manager;
 use drover_core::model::task::Usage;
-use drover_core::node::unit::{
-    ActiveState, FIELD_DEVICES, FIELD_TASK, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitPlan,
-};
-use futures_util::future::BoxFuture;
+use drover_core::node::unit::{ActiveState, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitPlan};
 use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::os::fd::BorrowedFd;
@@ -26,7 +22,6 @@ use zbus::{Connection, DBusError, DynamicType, MessageStream, OwnedObjectPath, O
 
 const MANAGER_PATH: &str = "/org/freedesktop/systemd1";
 const MANAGER: &str = "org.freedesktop.systemd1.Manager";
-const UNIT: &str = "org.freedesktop.systemd1.Unit";
 const SERVICE: &str = "org.freedesktop.systemd1.Service";
 const PROPERTIES: &str = "org.freedesktop.DBus.Properties";
 const BUS: &str = "org.freedesktop.DBus";
@@ -194,13 +189,7 @@ impl Systemd {
     ///
     /// # Errors
     /// The bus or systemd is unreachable.
-    #[inline(never)]
-    pub fn connect(manager: Manager) -> BoxFuture<'static, Result<(Self, UnitChangeReceiver), Error>> {
-        // Without the box, each crate that calls it would compile the handshake of zbus.
-        Box::pin(Self::connect_and_subscribe(manager))
-    }
-
-    async fn connect_and_subscribe(manager: Manager) -> Result<(Self, UnitChangeReceiver), Error> {
+    pub async fn connect(manager: Manager) -> Result<(Self, UnitChangeReceiver), Error> {
         let (bus, builder) = match manager {
             Manager::System => ("system", Builder::system()),
             Manager::User => ("session", Builder::session()),
@@ -224,7 +213,6 @@ impl Systemd {
                 "type='signal',sender='{SYSTEMD}',interface='{PROPERTIES}',member='PropertiesChanged',path_namespace='{UNITS_NAMESPACE}'"
             ),
             format!("type='signal',sender='{SYSTEMD}',interface='{MANAGER}',member='JobRemoved'"),
-            format!("type='signal',sender='{SYSTEMD}',interface='{MANAGER}',member='UnitNew'"),
             format!("type='signal',sender='{SYSTEMD}',interface='{MANAGER}',member='UnitRemoved'"),
             format!("type='signal',sender='{SYSTEMD}',interface='{MANAGER}',member='Reloading'"),
             format!("type='signal',sender='{BUS}',interface='{BUS}',member='NameOwnerChanged',arg0='{SYSTEMD}'"),
@@ -370,8 +358,8 @@ impl Systemd {
         };
         let mut state = ObservedUnit { name: unit.to_owned(), ..ObservedUnit::default() };
         let apply = |signal: UnitSignal, state: &mut ObservedUnit| {
-            if let UnitSignal::Changed(patch) = signal {
-                patch.apply_to(state);
+            if let UnitSignal::Changed(newer) = signal {
+                *state = *newer;
             }
         };
         let result = job_result(&job, call, &mut signals, |signal| apply(signal, &mut state)).await?;
@@ -476,7 +464,7 @@ impl Systemd {
     /// # Errors
     /// As for every call.
     pub async fn observe(&self, unit: &str) -> Result<Option<ObservedUnit>, Error> {
-        Ok(self.properties(unit).await?.map(|(general, service)| observed(unit, &general, &service)))
+        Ok(self.properties(unit).await?.map(|properties| observed(unit, &properties)))
     }
 
     /// Waits while a unit of the agent (`droverd-…`) is loaded and busy. Returns its state afterwards.
@@ -498,46 +486,37 @@ impl Systemd {
     /// # Errors
     /// As for every call.
     pub async fn describe(&self, unit: &str) -> Result<Option<UnitDetails>, Error> {
-        let Some((general, service)) = self.properties(unit).await? else { return Ok(None) };
-        let text = |properties, name| value::text(properties, name).unwrap_or_default().to_owned();
+        let Some(properties) = self.properties(unit).await? else { return Ok(None) };
+        let text = |name| value::text(&properties, name).unwrap_or_default().to_owned();
         Ok(Some(UnitDetails {
-            active_state: text(&general, "ActiveState"),
-            sub_state: text(&general, "SubState"),
-            main_pid: value::u32(&service, "MainPID").filter(|pid| *pid != 0),
-            user: Some(text(&service, "User")).filter(|user| !user.is_empty()),
+            active_state: text("ActiveState"),
+            sub_state: text("SubState"),
+            main_pid: value::u32(&properties, "MainPID").filter(|pid| *pid != 0),
+            user: Some(text("User")).filter(|user| !user.is_empty()),
             // A leading `!` means that the directory may be missing.
-            working_directory: Some(text(&service, "WorkingDirectory").trim_start_matches('!').to_owned())
+            working_directory: Some(text("WorkingDirectory").trim_start_matches('!').to_owned())
                 .filter(|directory| !directory.is_empty()),
-            control_group: text(&service, "ControlGroup"),
-            tasks_current: counter(&service, "TasksCurrent"),
+            control_group: text("ControlGroup"),
+            tasks_current: counter(&properties, "TasksCurrent"),
         }))
     }
 
-    /// The properties of the interfaces `Unit` and `Service`; `None` if the unit is not loaded.
-    async fn properties(&self, unit: &str) -> Result<Option<(Properties, Properties)>, Error> {
-        let path = path_of(unit);
-        let general = match self.get_all("GetAll Unit", &path, UNIT).await {
-            Ok(general) => general,
-            Err(error) if error.is_no_such_unit() => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        // A request for an unknown unit makes systemd load it, with the state `not-found`.
-        if value::text(&general, "LoadState") == Some("not-found") {
-            return Ok(None);
-        }
-        let service = match self.get_all("GetAll Service", &path, SERVICE).await {
-            Ok(service) => service,
-            Err(error) if error.is_no_such_unit() => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        // Either the unit is not drover's, or it was unloaded between the two calls.
-        if drover_core::node::unit::is_unit_of_a_task(unit) && value::journal_field(&service, FIELD_TASK).is_none() {
-            let state = self.get("Get LoadState", &path, UNIT, "LoadState").await?;
-            if String::try_from(state).is_ok_and(|state| state == "not-found") {
-                return Ok(None);
+    /// The properties of all interfaces; `None` if the unit is not loaded. They are in one reply, and so about one invocation.
+    async fn properties(&self, unit: &str) -> Result<Option<Properties>, Error> {
+        let read = async {
+            // A request for the properties of an unknown unit makes systemd load it, with the state `not-found`, and signal its
+            // removal. GetUnit does neither.
+            if drover_core::node::unit::is_unit_of_a_task(unit) {
+                self.call_manager("GetUnit", &(unit,)).await?;
             }
+            self.get_all("GetAll", &path_of(unit), "").await
+        };
+        match read.await {
+            Ok(properties) if value::text(&properties, "LoadState") == Some("not-found") => Ok(None),
+            Ok(properties) => Ok(Some(properties)),
+            Err(error) if error.is_no_such_unit() => Ok(None),
+            Err(error) => Err(error),
         }
-        Ok(Some((general, service)))
     }
 
     /// The user that a unit runs as; for a dynamic user, the name that systemd has allocated.
@@ -770,25 +749,6 @@ pub(crate) fn listed(reply: &Message) -> zbus::Result<Vec<ListedUnit>> {
     let listed =
         rows.into_iter().filter(|row| row.2 != "not-found").map(|row| ListedUnit { name: row.0, active: row.3, sub: row.4 });
     Ok(listed.collect())
-}
-
-/// Converts the properties of both interfaces to the state of a unit.
-pub(crate) fn observed(unit: &str, general: &Properties, service: &Properties) -> ObservedUnit {
-    let mut observed = ObservedUnit {
-        name: unit.to_owned(),
-        is_loaded: true,
-        task: value::journal_field(service, FIELD_TASK).map(TaskId::new),
-        devices: value::journal_field(service, FIELD_DEVICES)
-            .iter()
-            .flat_map(|paths| paths.split(','))
-            .map(str::to_owned)
-            .collect(),
-        slice: value::text(service, "Slice").unwrap_or_default().to_owned(),
-        ..ObservedUnit::default()
-    };
-    patch_of(general).apply_to(&mut observed);
-    patch_of(service).apply_to(&mut observed);
-    observed
 }
 
 /// A counter of systemd; `None` if systemd does not maintain it.

@@ -1,11 +1,12 @@
 //! Receives systemd's signals immediately, and merges them by unit until the agent reads them.
 //!
-//! A thousand starts cause sixteen thousand signals. Merged, they are at most a thousand patches with the newest state of each
+//! A thousand starts cause sixteen thousand signals. Merged, they are at most a thousand changes with the newest state of each
 //! unit.
 
-use crate::names::{SYSTEMD, may_be_own_unit, may_be_task_unit, unit_of};
+use crate::names::{SYSTEMD, UNIT, may_be_own_unit, may_be_task_unit, unit_of};
 use crate::value::{self, Properties};
-use drover_core::node::unit::{ActiveState, UnitPatch};
+use drover_core::model::ids::TaskId;
+use drover_core::node::unit::{ActiveState, FIELD_DEVICES, FIELD_TASK, ObservedUnit, UnitChange};
 use futures_util::{Stream, StreamExt};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -15,21 +16,28 @@ use zbus::message::Message;
 /// Most units whose changes are stored, more than any node runs. Beyond that, all units must be listed again.
 pub const UNITS_CHANGED_MAX: usize = 65_536;
 
-/// Converts the changed properties of either interface of a unit.
-pub(crate) fn patch_of(properties: &Properties) -> UnitPatch {
-    UnitPatch {
-        active: value::text(properties, "ActiveState").map(ActiveState::parse),
-        sub: value::text(properties, "SubState").map(str::to_owned),
-        result: value::text(properties, "Result").map(str::to_owned),
-        exec_main_code: value::i32(properties, "ExecMainCode"),
-        exec_main_status: value::i32(properties, "ExecMainStatus"),
+/// Converts the properties of a unit's interfaces, from a reply or from a pair of signals, to its state.
+pub(crate) fn observed(unit: &str, properties: &Properties) -> ObservedUnit {
+    let text = |name| value::text(properties, name).unwrap_or_default().to_owned();
+    let devices = value::journal_field(properties, FIELD_DEVICES);
+    ObservedUnit {
+        name: unit.to_owned(),
+        is_loaded: true,
+        active: value::text(properties, "ActiveState").map(ActiveState::parse).unwrap_or_default(),
+        sub: text("SubState"),
+        result: text("Result"),
+        exec_main_code: value::i32(properties, "ExecMainCode").unwrap_or_default(),
+        exec_main_status: value::i32(properties, "ExecMainStatus").unwrap_or_default(),
         main_started_at: value::time(properties, "ExecMainStartTimestamp"),
         main_exited_at: value::time(properties, "ExecMainExitTimestamp"),
-        was_active: value::u64(properties, "ActiveEnterTimestampMonotonic").map(|at| at > 0),
-        has_job: value::has_job(properties),
-        invocation: value::invocation(properties),
-        is_loaded: None,
-        status_text: value::text(properties, "StatusText").map(str::to_owned),
+        was_active: value::u64(properties, "ActiveEnterTimestampMonotonic").is_some_and(|at| at > 0),
+        has_job: value::has_job(properties).unwrap_or_default(),
+        invocation: value::invocation(properties).flatten(),
+        task: value::journal_field(properties, FIELD_TASK).map(TaskId::new),
+        devices: devices.iter().flat_map(|paths| paths.split(',')).map(str::to_owned).collect(),
+        slice: text("Slice"),
+        status_text: text("StatusText"),
+        ..ObservedUnit::default()
     }
 }
 
@@ -37,7 +45,7 @@ pub(crate) fn patch_of(properties: &Properties) -> UnitPatch {
 #[derive(Debug, Default)]
 pub struct UnitChanges {
     /// Changes by unit.
-    pub units: BTreeMap<String, UnitPatch>,
+    pub units: BTreeMap<String, UnitChange>,
     /// Whether all units must be listed again, because signals were lost or systemd has reloaded its configuration.
     pub must_relist: bool,
     /// Whether the connection is closed. There will be no further changes.
@@ -84,7 +92,7 @@ pub(crate) enum UnitSignal {
     /// The job with this object path has finished.
     JobRemoved { path: String, result: String },
     /// The unit has changed. Only for the agent's own units (`droverd-…`); changes of tasks are merged instead.
-    Changed(Box<UnitPatch>),
+    Changed(Box<ObservedUnit>),
 }
 
 /// State that `read_signals` writes and others read.
@@ -123,7 +131,7 @@ impl Shared {
         self.arrived.notify_one();
     }
 
-    fn patch(&self, unit: String, patch: UnitPatch) {
+    fn add(&self, unit: String, change: UnitChange) {
         let mut overflows = false;
         self.update(|changes| {
             overflows = changes.units.len() >= UNITS_CHANGED_MAX && !changes.units.contains_key(&unit);
@@ -131,7 +139,7 @@ impl Shared {
                 changes.units.clear();
                 changes.must_relist = true;
             } else {
-                changes.units.entry(unit).or_default().merge(patch);
+                changes.units.entry(unit).or_default().merge(change);
             }
         });
         if overflows {
@@ -156,46 +164,29 @@ impl Shared {
 }
 
 /// Reads signals until the connection closes.
-///
-/// Any request about a unit that does not exist causes `UnitNew` and, as the next message, `UnitRemoved`. Both are ignored.
-/// Otherwise the agent would believe in that unit for a moment, and its query of it would cause the same signals again.
 pub(crate) async fn read_signals(mut stream: impl Stream<Item = zbus::Result<Message>> + Unpin, shared: Arc<Shared>) {
-    let handle = |message: &Message| {
-        if let Err(error) = handle_signal(message, &shared) {
-            tracing::debug!(%error, "cannot read a signal, listing everything again");
-            shared.update(|changes| changes.must_relist = true);
-        }
-    };
-    let mut new_unit: Option<(String, Message)> = None;
+    let mut first_of_pair = None;
     while let Some(message) = stream.next().await {
         let Ok(message) = message.inspect_err(|error| tracing::debug!(%error, "the bus connection failed")) else { continue };
-        match new_unit.take() {
-            Some((unit, _)) if announced_unit(&message, "UnitRemoved").as_ref() == Some(&unit) => continue,
-            Some((_, announcement)) => handle(&announcement),
-            None => {}
-        }
-        match announced_unit(&message, "UnitNew") {
-            Some(unit) => new_unit = Some((unit, message)),
-            None => handle(&message),
+        if let Err(error) = handle_signal(&message, &mut first_of_pair, &shared) {
+            tracing::debug!(%error, "cannot read a signal, listing everything again");
+            shared.update(|changes| changes.must_relist = true);
         }
     }
     shared.disconnect();
 }
 
-/// The unit of a signal `UnitNew` or `UnitRemoved`; `None` if the message is not a valid `member`.
-fn announced_unit(message: &Message, member: &str) -> Option<String> {
-    message.header().member().filter(|name| name.as_str() == member)?;
-    message.body().deserialize().ok().map(|(unit, _): (String, zbus::OwnedObjectPath)| unit)
-}
-
 /// The changes that one signal reports. If the signal is invalid, all units must be listed again.
 pub(crate) fn changes_in(message: &Message) -> zbus::Result<UnitChanges> {
     let (shared, mut changes) = Shared::new();
-    handle_signal(message, &shared)?;
+    handle_signal(message, &mut None, &shared)?;
     Ok(changes.take().unwrap_or_default())
 }
 
-fn handle_signal(message: &Message, shared: &Shared) -> zbus::Result<()> {
+/// For each change of a unit, systemd sends `PropertiesChanged` for the interface of its type and then for `Unit`, each with all
+/// properties that are ever signalled (`send_changed_signal` in its dbus-unit.c). Only the second has the invocation, so the first
+/// waits in `first_of_pair`.
+fn handle_signal(message: &Message, first_of_pair: &mut Option<(String, Properties)>, shared: &Shared) -> zbus::Result<()> {
     let header = message.header();
     let (Some(interface), Some(member)) = (header.interface(), header.member()) else { return Ok(()) };
     match (interface.as_str(), member.as_str()) {
@@ -204,12 +195,20 @@ fn handle_signal(message: &Message, shared: &Shared) -> zbus::Result<()> {
             let is_of_task = may_be_task_unit(path);
             let Some(unit) = (is_of_task || may_be_own_unit(path)).then_some(path).and_then(unit_of) else { return Ok(()) };
             let body = message.body();
-            let (_, properties, _): (String, Properties, Vec<String>) = body.deserialize()?;
-            let patch = patch_of(&properties);
+            let (changed_interface, mut properties, _): (String, Properties, Vec<String>) = body.deserialize()?;
+            if changed_interface != UNIT {
+                *first_of_pair = Some((unit, properties));
+                return Ok(());
+            }
+            let first = first_of_pair.take().filter(|(first_unit, _)| *first_unit == unit);
+            properties.extend(first.into_iter().flat_map(|(_, properties)| properties));
+            let state = observed(&unit, &properties);
             if !is_of_task {
-                shared.forward(&unit, &UnitSignal::Changed(Box::new(patch)));
-            } else if patch != UnitPatch::default() {
-                shared.patch(unit, patch);
+                shared.forward(&unit, &UnitSignal::Changed(Box::new(state)));
+            } else if ["ActiveState", "Result"].iter().all(|name| properties.contains_key(*name)) {
+                shared.add(unit, UnitChange::of(state));
+            } else {
+                shared.add(unit, UnitChange::UNKNOWN);
             }
         }
         ("org.freedesktop.systemd1.Manager", "JobRemoved") => {
@@ -217,12 +216,11 @@ fn handle_signal(message: &Message, shared: &Shared) -> zbus::Result<()> {
             let (_, job, unit, result): (u32, zbus::OwnedObjectPath, String, String) = body.deserialize()?;
             shared.forward(&unit, &UnitSignal::JobRemoved { path: job.as_str().to_owned(), result });
         }
-        ("org.freedesktop.systemd1.Manager", "UnitNew" | "UnitRemoved") => {
+        ("org.freedesktop.systemd1.Manager", "UnitRemoved") => {
             let body = message.body();
             let (unit, _): (String, zbus::OwnedObjectPath) = body.deserialize()?;
             if drover_core::node::unit::is_unit_of_a_task(&unit) {
-                let is_loaded = Some(member.as_str() == "UnitNew");
-                shared.patch(unit, UnitPatch { is_loaded, ..UnitPatch::default() });
+                shared.add(unit, UnitChange::UNKNOWN);
             }
         }
         ("org.freedesktop.systemd1.Manager", "Reloading") => {
@@ -247,32 +245,14 @@ fn handle_signal(message: &Message, shared: &Shared) -> zbus::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::node::unit::ObservedUnit;
-
-    fn active(state: ActiveState) -> UnitPatch {
-        UnitPatch { active: Some(state), ..UnitPatch::default() }
-    }
-
-    #[tokio::test]
-    async fn changes_of_a_unit_are_merged() {
-        let (shared, mut changes) = Shared::new();
-        shared.patch("a".into(), active(ActiveState::Activating));
-        shared.patch("b".into(), active(ActiveState::Active));
-        shared.patch("a".into(), UnitPatch { sub: Some("failed".into()), ..active(ActiveState::Failed) });
-        let changes = changes.next().await;
-        assert_eq!(changes.units.len(), 2);
-        let mut unit = ObservedUnit::default();
-        assert!(changes.units["a"].clone().apply_to(&mut unit));
-        assert_eq!((unit.active, unit.sub.as_str()), (ActiveState::Failed, "failed"));
-        assert!(!changes.units["a"].clone().apply_to(&mut unit), "the same change again has no effect");
-    }
+    use zbus::Variant;
 
     #[tokio::test]
     async fn too_many_changes_cause_a_listing_and_close_the_job_channels() {
         let (shared, mut changes) = Shared::new();
         let mut jobs = shared.subscribe_to_unit("unit 1");
         for n in 0..=UNITS_CHANGED_MAX {
-            shared.patch(format!("unit {n}"), active(ActiveState::Active));
+            shared.add(format!("unit {n}"), UnitChange::UNKNOWN);
         }
         let changes = changes.next().await;
         assert!(changes.must_relist && changes.units.is_empty());
@@ -280,29 +260,39 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_unit_that_is_only_loaded_for_a_request_is_ignored() {
+    async fn only_a_pair_of_signals_with_an_invocation_reports_a_state() {
         let (a, b) = ("drover-a.service", "drover-b.service");
-        let (new, removed) = ("UnitNew", "UnitRemoved");
-        for (signals, expected) in [
-            (vec![(new, a), (removed, a)], vec![]),
-            (vec![(new, a), (removed, b)], vec![(a, true), (b, false)]),
-            (vec![(new, a), (new, b), (removed, b)], vec![(a, true)]),
-            (vec![(removed, a), (new, a), (removed, a)], vec![(a, false)]),
-            // systemd has not yet sent the second signal.
-            (vec![(new, a)], vec![]),
+        let changed = |unit: &str, interface: &str, properties: Vec<(&str, Variant<'_>)>| {
+            let (path, properties) = (crate::names::path_of(unit), properties.into_iter().collect::<HashMap<_, _>>());
+            let signal = Message::signal(path.as_str(), "org.freedesktop.DBus.Properties", "PropertiesChanged");
+            signal.build(&(interface, properties, Vec::<&str>::new())).unwrap()
+        };
+        let service =
+            |unit, result: &str| changed(unit, "org.freedesktop.systemd1.Service", vec![("Result", Variant::from(result))]);
+        let general = |unit, id: Vec<u8>| {
+            changed(unit, UNIT, vec![("ActiveState", Variant::from("failed")), ("InvocationID", Variant::from(id))])
+        };
+        let removed = Message::signal("/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager", "UnitRemoved")
+            .build(&(a, zbus::ObjectPath::from_static_str_unchecked("/a")))
+            .unwrap();
+        let failed = UnitChange::of(ObservedUnit {
+            name: a.into(),
+            is_loaded: true,
+            active: ActiveState::Failed,
+            result: "signal".into(),
+            invocation: Some("01".into()),
+            ..ObservedUnit::default()
+        });
+        for (name, signals, expected) in [
+            ("a pair", vec![service(a, "signal"), general(a, vec![1])], failed.clone()),
+            ("half of the next pair", vec![service(a, "signal"), general(a, vec![1]), service(a, "success")], failed),
+            ("no invocation", vec![service(a, "signal"), general(a, vec![])], UnitChange::UNKNOWN),
+            ("halves of two units", vec![service(b, "signal"), general(a, vec![1])], UnitChange::UNKNOWN),
+            ("a removal", vec![removed], UnitChange::UNKNOWN),
         ] {
-            let messages = signals.iter().map(|&(member, unit)| {
-                let path = crate::names::path_of(unit);
-                let body = (unit, zbus::ObjectPath::try_from(path.as_str()).unwrap());
-                Ok(Message::signal("/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager", member)
-                    .build(&body)
-                    .unwrap())
-            });
             let (shared, mut changes) = Shared::new();
-            read_signals(futures_util::stream::iter(messages), shared).await;
-            let units = changes.next().await.units;
-            let found: Vec<_> = units.iter().map(|(unit, patch)| (unit.as_str(), patch.is_loaded.unwrap())).collect();
-            assert_eq!(found, expected, "{signals:?}");
+            read_signals(futures_util::stream::iter(signals.into_iter().map(Ok)), shared).await;
+            assert_eq!(changes.next().await.units, BTreeMap::from([(a.to_owned(), expected)]), "{name}");
         }
     }
 

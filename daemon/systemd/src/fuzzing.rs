@@ -1,7 +1,7 @@
 //! Entry points for the fuzzer (`drover-fuzz`): parse messages of systemd and journald from bytes, as this crate does, without
 //! a bus and a journal.
 
-use crate::changes::{UnitChanges, changes_in};
+use crate::changes::{UnitChanges, changes_in, observed};
 use crate::journal::{self, Entry};
 use crate::value::Properties;
 use crate::{bus, names};
@@ -36,7 +36,7 @@ pub fn message(interface: &str, member: &str, path: &str, signature: &str, body:
         "ListUnits" => bus::listed(&message).map(Parsed::Listed),
         "GetAll" => message.body().deserialize::<Properties>().map(|properties| {
             let unit = names::unit_of(path).unwrap_or_default();
-            Parsed::Observed(Box::new(bus::observed(&unit, &properties, &properties)))
+            Parsed::Observed(Box::new(observed(&unit, &properties)))
         }),
         _ => changes_in(&message).map(Parsed::Signal),
     };

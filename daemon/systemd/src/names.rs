@@ -4,6 +4,9 @@
 /// systemd's name on the bus.
 pub(crate) const SYSTEMD: &str = "org.freedesktop.systemd1";
 
+/// The interface of all units.
+pub(crate) const UNIT: &str = "org.freedesktop.systemd1.Unit";
+
 const UNITS: &str = "/org/freedesktop/systemd1/unit/";
 
 /// Path of all units, for match rules.

@@ -9,7 +9,7 @@ use crate::model::reservation::VolumeKey;
 use crate::model::secret::SecretRef;
 use crate::model::store_paths::StorePath;
 use crate::model::task::{ExecutorUpdate, TaskState, Usage};
-use crate::node::unit::{JournalResult, ListedUnit, ObservedUnit, StartError, UnitPatch};
+use crate::node::unit::{JournalResult, ListedUnit, ObservedUnit, StartError, UnitChange};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub enum Input {
     /// Changes of units, merged from systemd's signals.
     UnitsChanged {
         /// Changes by unit.
-        units: BTreeMap<String, UnitPatch>,
+        units: BTreeMap<String, UnitChange>,
         /// Whether signals were lost and all units must be listed again.
         must_relist: bool,
     },
@@ -156,6 +156,8 @@ pub enum Completion {
         task: TaskId,
         /// Its unit.
         unit: String,
+        /// The invocation that the query was about, if it was known.
+        invocation: Option<String>,
         /// The result; `None` if the query failed.
         result: Option<JournalResult>,
     },

@@ -196,7 +196,7 @@ impl AgentState {
             }
             Input::UnitsChanged { units, must_relist } => {
                 // A new `STATUS=` text alone is handled at the next tick.
-                if self.units.apply(units, &mut self.pending_effects) {
+                if self.units.apply(units) {
                     self.reconcile_soon();
                 }
                 if must_relist {
@@ -221,6 +221,7 @@ impl AgentState {
             }
             Input::Tick => self.tick(now.time),
         }
+        self.units.query_outdated(&mut self.pending_effects);
         Ok(())
     }
 
@@ -419,17 +420,16 @@ impl AgentState {
                     self.units.back_off(unit);
                 }
             }
-            Completion::Observed { unit, outcome } => {
-                self.units.record_observation(unit, outcome, &mut self.pending_effects);
-            }
+            Completion::Observed { unit, outcome } => self.units.record_observation(unit, outcome),
             Completion::UsageRead { unit, usage } => self.units.record_usage(&unit, usage),
             Completion::Listed { units } => {
                 self.stop_abandoned_slices(units.as_deref().unwrap_or_default());
                 self.units.compare(units, &mut self.pending_effects);
             }
-            Completion::JournalQueried { task, unit, result } => {
-                self.units.end_journal_query(&unit);
+            Completion::JournalQueried { task, unit, invocation, result } => {
+                self.units.end_operation(&unit);
                 match result {
+                    _ if self.ledger.tasks.get(&task).is_none_or(|task| task.phase.invocation() != invocation.as_deref()) => {}
                     Some(result) => drop(self.journal_results.insert(task, result)),
                     None => {
                         let tries = self.failed_queries.entry(task.clone()).or_default();
@@ -491,8 +491,9 @@ impl AgentState {
                 }
             }
             // The query shows which task the unit belongs to.
-            StartOutcome::Exists => {}
+            StartOutcome::Exists => self.units.doubt_start(&unit),
             StartOutcome::Rejected(error) => {
+                self.units.doubt_start(&unit);
                 self.units.mark_unloaded(&unit);
                 self.rejected_starts.insert(task, error);
                 return;
@@ -500,7 +501,7 @@ impl AgentState {
             // The query shows whether the unit was created.
             StartOutcome::Unknown => {
                 self.unconfirmed_starts.insert(task);
-                self.units.remove_planned(&unit);
+                self.units.doubt_start(&unit);
                 self.units.back_off(unit.clone());
             }
         }
@@ -594,11 +595,12 @@ impl AgentState {
                 self.starting += 1;
                 self.pending_effects.push(Effect::Start { task, plan, reason });
             }
-            UnitAction::Adopt { task, invocation } => self.append(Record::Started { task, manager_run, invocation }),
+            UnitAction::Adopt { task, invocation } => {
+                self.journal_results.remove(&task);
+                self.append(Record::Started { task, manager_run, invocation });
+            }
             UnitAction::Stop { task, unit, reason } => {
-                if !self.units.begin_stop(&unit, &mut self.pending_effects) {
-                    return;
-                }
+                self.units.begin_stop(&unit);
                 let spec = task.as_ref().and_then(|task| self.ledger.tasks.get(task)).map(|task| &task.spec);
                 let kill_after = spec.filter(|spec| sandbox::may_notify(&spec.properties));
                 let kill_after = kill_after.map(|spec| spec.kill_grace.to_duration().saturating_add(STOP_EXTENSION_MAX));
@@ -627,9 +629,8 @@ impl AgentState {
                 self.append(Record::Status(status));
             }
             UnitAction::Unload { unit, has_failed, reason } => {
-                if self.units.begin_stop(&unit, &mut self.pending_effects) {
-                    self.pending_effects.push(Effect::Unload { unit, has_failed, reason });
-                }
+                self.units.begin_stop(&unit);
+                self.pending_effects.push(Effect::Unload { unit, has_failed, reason });
             }
             UnitAction::QueryJournal { task, unit, invocation, reason } => {
                 self.units.begin_journal_query(&unit);

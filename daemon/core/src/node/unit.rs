@@ -65,7 +65,7 @@ pub use name::{
     volume_directory,
 };
 pub use network::{NAMES, NAMES_FILES, NETWORK_TARGET, RESOLV_CONF, mounted_resolv_conf, names_directory};
-pub use observed::{ActiveState, JournalResult, LEFTOVER_PROCESSES_GRACE, ListedUnit, ObservedUnit, UnitPatch};
+pub use observed::{ActiveState, JournalResult, LEFTOVER_PROCESSES_GRACE, ListedUnit, ObservedUnit, UnitChange};
 pub use plan::{
     SKELETON, SLICE_UNITS_MAX, SYSTEMD_KEEPS_USAGE, UnitPlan, UnitsPerSlice, counting_slice, plan, plan_with_devices,
 };

@@ -1,5 +1,9 @@
 //! The node's units as last observed, and which of them have an operation in progress.
 //!
+//! A signal only updates the invocation that is already known, or the first start of a unit. Any other signal makes the
+//! unit outdated, and so does a stop. An outdated unit is queried before the next action on it is decided. Only systemd's
+//! replies show that a unit is unloaded.
+//!
 //! Methods that need an operation append its effect to `effects`.
 
 use super::effect::Effect;
@@ -7,7 +11,7 @@ use super::input::CallError;
 use crate::model::ids::TaskId;
 use crate::model::task::Usage;
 use crate::model::time::Timestamp;
-use crate::node::unit::{ActiveState, Ledger, ListedUnit, ObservedUnit, UnitPatch, UnitPlan, is_unit_of_a_task, unit_name};
+use crate::node::unit::{ActiveState, Ledger, ListedUnit, ObservedUnit, UnitChange, UnitPlan, is_unit_of_a_task, unit_name};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -25,12 +29,14 @@ pub(super) struct Units {
     known: BTreeMap<String, ObservedUnit>,
     /// Units with an operation in progress.
     in_progress: BTreeSet<String>,
-    /// Units that are being queried, and whether they have changed in the meantime, so that the reply may be outdated.
-    observations: BTreeMap<String, bool>,
+    /// Units whose operation in progress is a query.
+    queried: BTreeSet<String>,
+    /// Units that must be queried, and that were not [available](Self::is_available) for that yet.
+    outdated: BTreeSet<String>,
+    /// Planned units whose name has had no invocation. The first one in a signal is theirs, so their start needs no query.
+    first_starts: BTreeSet<String>,
     /// Units whose last operation failed. They are skipped until the next tick.
     backing_off: BTreeSet<String>,
-    /// Units that have been stopped or unloaded, and for which no change has been signalled since.
-    stopped: BTreeSet<String>,
     is_listing: bool,
     /// Whether signals were lost during the list in progress, so that it may be outdated.
     must_relist: bool,
@@ -68,8 +74,10 @@ impl Units {
     pub(super) fn connect(&mut self, units: Vec<ObservedUnit>) {
         let present: BTreeSet<String> = units.iter().map(|unit| unit.name.clone()).collect();
         self.known.values_mut().filter(|unit| !present.contains(&unit.name)).for_each(|unit| unit.is_loaded = false);
-        units.into_iter().for_each(|unit| self.replace(unit.name.clone(), unit));
-        self.stopped.clear();
+        for unit in units {
+            self.known.entry(unit.name.clone()).or_default().update(unit);
+        }
+        self.outdated.clear();
         self.has_bus = true;
     }
 
@@ -80,23 +88,34 @@ impl Units {
         self.must_relist = false;
     }
 
-    /// Applies changes. Returns whether anything other than a `STATUS=` text has changed.
-    pub(super) fn apply(&mut self, changes: BTreeMap<String, UnitPatch>, effects: &mut Vec<Effect>) -> bool {
+    /// Applies changes. Returns whether anything other than a `STATUS=` text has changed in a known unit.
+    pub(super) fn apply(&mut self, changes: BTreeMap<String, UnitChange>) -> bool {
         let mut has_any_changed = false;
-        for (name, patch) in changes {
-            let has_changed = self.known.get_mut(&name).is_none_or(|unit| patch.apply_to(unit));
+        for (name, change) in changes {
+            let (state, must_query) = change.into_parts();
+            let has_changed = state.is_some_and(|state| self.apply_state(&name, state));
             has_any_changed |= has_changed;
-            if has_changed {
-                self.stopped.remove(&name);
-            }
-            if let Some(is_outdated) = self.observations.get_mut(&name) {
-                *is_outdated |= has_changed;
-            } else if !self.known.contains_key(&name) {
-                // A unit that was started manually or by the previous agent.
-                self.query_unit(name, effects);
+            let is_loaded = self.known.get(&name).is_some_and(|unit| unit.is_loaded);
+            let may_overtake_reply = (has_changed || must_query) && self.queried.contains(&name);
+            if may_overtake_reply || (must_query && is_loaded) {
+                self.outdated.insert(name);
             }
         }
         has_any_changed
+    }
+
+    /// Applies the state in a signal, if it is about the known invocation. Returns whether that has changed.
+    fn apply_state(&mut self, name: &str, state: ObservedUnit) -> bool {
+        let is_first = self.first_starts.remove(name);
+        let is_same = |known: &ObservedUnit| known.invocation == state.invocation || (is_first && known.invocation.is_none());
+        let Some(known) = self.known.get_mut(name).filter(|known| is_same(known)) else {
+            self.outdated.insert(name.to_owned());
+            return false;
+        };
+        // A late signal does not load the unit again.
+        let is_loaded = known.is_loaded || known.invocation.is_none();
+        let ObservedUnit { name, task, devices, slice, .. } = known.clone();
+        known.update(ObservedUnit { name, is_loaded, task, devices, slice, ..state })
     }
 
     /// A fork failed in this unit at its `TasksMax=`.
@@ -111,37 +130,29 @@ impl Units {
         self.known.values_mut().filter(|unit| !unit.has_exited()).for_each(|unit| unit.node_lacks_memory = lacks);
     }
 
-    /// Replaces a unit by what systemd has replied, and keeps what only the kernel has reported about that invocation.
-    fn replace(&mut self, name: String, mut unit: ObservedUnit) {
-        if let Some(known) = self.known.get(&name).filter(|known| known.invocation == unit.invocation) {
-            (unit.hit_tasks_max, unit.node_lacks_memory) = (known.hit_tasks_max, known.node_lacks_memory);
-        }
-        self.known.insert(name, unit);
-    }
-
     /// Adds the unit of a task that is about to be started, so that it counts in its slice and has its devices from now on.
     pub(super) fn add_planned(&mut self, plan: &UnitPlan) {
         self.in_progress.insert(plan.name.clone());
         // `task` is set once systemd has created the unit.
         let (name, slice, devices) = (plan.name.clone(), plan.slice.clone(), plan.devices.clone());
-        let earlier_invocation = self.known.remove(&name).and_then(|unit| unit.invocation.or(unit.earlier_invocation));
-        let planned = ObservedUnit { name, slice, devices, earlier_invocation, ..ObservedUnit::default() };
-        self.known.insert(plan.name.clone(), planned);
-    }
-
-    /// Records that the unit was created for this task. Returns whether the unit has been observed since.
-    pub(super) fn confirm_start(&mut self, name: &str, task: &TaskId) -> bool {
-        let Some(unit) = self.known.get_mut(name).filter(|unit| unit.invocation.is_some()) else { return false };
-        unit.task = Some(task.clone());
-        true
-    }
-
-    /// Removes a unit that was planned and not observed. If systemd creates it later, it must be queried like any new
-    /// unit; a known unit without a task would count as an orphan.
-    pub(super) fn remove_planned(&mut self, name: &str) {
-        if self.known.get(name).is_some_and(|planned| planned.invocation.is_none()) {
-            self.known.remove(name);
+        let earlier = self.known.insert(name.clone(), ObservedUnit { name, slice, devices, ..ObservedUnit::default() });
+        if earlier.is_some_and(|earlier| earlier.invocation.is_some()) {
+            self.first_starts.remove(&plan.name);
+        } else {
+            self.first_starts.insert(plan.name.clone());
         }
+    }
+
+    /// Records that the unit was created for this task. Returns whether its invocation is known.
+    pub(super) fn confirm_start(&mut self, name: &str, task: &TaskId) -> bool {
+        let Some(unit) = self.known.get_mut(name) else { return false };
+        unit.task = Some(task.clone());
+        unit.invocation.is_some()
+    }
+
+    /// systemd has not confirmed that it has created the planned unit, so a signal may be about another one of that name.
+    pub(super) fn doubt_start(&mut self, name: &str) {
+        self.first_starts.remove(name);
     }
 
     /// An operation on the unit starts.
@@ -149,27 +160,25 @@ impl Units {
         self.in_progress.insert(name.to_owned());
     }
 
-    /// The unit is to be stopped or unloaded. Returns `false` and queries it instead if the last such call has shown no effect:
-    /// its signals may be lost, and a [list](Self::compare) does not correct a unit with an operation in progress.
-    pub(super) fn begin_stop(&mut self, name: &str, effects: &mut Vec<Effect>) -> bool {
-        if self.stopped.remove(name) {
-            self.query_unit(name.to_owned(), effects);
-            return false;
-        }
-        self.stopped.insert(name.to_owned());
+    /// The unit is to be stopped or unloaded. The reply has no invocation and the signals may be lost, so a query follows.
+    pub(super) fn begin_stop(&mut self, name: &str) {
         self.begin_operation(name);
-        true
+        self.outdated.insert(name.to_owned());
     }
 
     /// The operation on the unit is complete.
     pub(super) fn end_operation(&mut self, name: &str) {
         self.in_progress.remove(name);
+        self.queried.remove(name);
     }
 
     /// The call to systemd about the unit has failed.
     pub(super) fn handle_error(&mut self, name: String, error: CallError) {
         match error {
-            CallError::NoSuchUnit => self.mark_unloaded(&name),
+            CallError::NoSuchUnit => {
+                self.mark_unloaded(&name);
+                self.outdated.remove(&name);
+            }
             CallError::Other => self.back_off(name),
         }
     }
@@ -194,40 +203,42 @@ impl Units {
     /// Queries a unit.
     pub(super) fn query_unit(&mut self, unit: String, effects: &mut Vec<Effect>) {
         if self.has_bus && self.in_progress.insert(unit.clone()) {
-            self.observations.insert(unit.clone(), false);
+            self.outdated.remove(&unit);
+            self.queried.insert(unit.clone());
             effects.push(Effect::QueryUnit { unit });
         }
     }
 
+    /// Queries the outdated units that are available.
+    pub(super) fn query_outdated(&mut self, effects: &mut Vec<Effect>) {
+        let available = self.outdated.iter().filter(|name| self.is_available(name)).cloned().collect_vec();
+        available.into_iter().for_each(|name| self.query_unit(name, effects));
+    }
+
     /// Records the reply to a query.
-    pub(super) fn record_observation(
-        &mut self,
-        name: String,
-        outcome: Result<Option<Box<ObservedUnit>>, CallError>,
-        effects: &mut Vec<Effect>,
-    ) {
+    pub(super) fn record_observation(&mut self, name: String, outcome: Result<Option<Box<ObservedUnit>>, CallError>) {
         self.end_operation(&name);
-        let is_outdated = self.observations.remove(&name) == Some(true);
         match outcome {
-            Ok(Some(observed)) => self.replace(name.clone(), *observed),
-            Ok(None) => self.mark_unloaded(&name),
-            Err(error) => self.handle_error(name.clone(), error),
-        }
-        if is_outdated {
-            self.query_unit(name, effects);
+            Ok(Some(observed)) => {
+                // A signal that has arrived during the query may be newer than the reply.
+                let known = self.known.get(&name).and_then(|known| known.invocation.as_ref());
+                let is_new_invocation = observed.invocation.as_ref().is_some_and(|invocation| known != Some(invocation));
+                if is_new_invocation || !self.outdated.contains(&name) {
+                    self.known.entry(name).or_default().update(*observed);
+                }
+            }
+            Ok(None) | Err(CallError::NoSuchUnit) => self.mark_unloaded(&name),
+            Err(CallError::Other) => {
+                self.outdated.insert(name.clone());
+                self.back_off(name);
+            }
         }
     }
 
     /// A query of the journal about the unit starts.
     pub(super) fn begin_journal_query(&mut self, name: &str) {
         self.begin_operation(name);
-        self.observations.insert(name.to_owned(), false);
-    }
-
-    /// The query of the journal about the unit is complete.
-    pub(super) fn end_journal_query(&mut self, name: &str) {
-        self.end_operation(name);
-        self.observations.remove(name);
+        self.queried.insert(name.to_owned());
     }
 
     /// Reads what the exited tasks of jobs have used. Their terminal status waits for that.
@@ -305,6 +316,6 @@ impl Units {
         let live = ledger.tasks.iter().filter(|(_, task)| !task.is_terminal());
         let needed: BTreeSet<String> = live.map(|(id, _)| unit_name(id)).collect();
         self.known.retain(|name, unit| unit.is_loaded || self.in_progress.contains(name) || needed.contains(name));
-        self.stopped.retain(|name| self.known.get(name).is_some_and(|unit| unit.is_loaded));
+        self.first_starts.retain(|name| self.known.contains_key(name));
     }
 }

@@ -128,7 +128,9 @@ fn complete(effect: Effect) -> Option<Completion> {
             Completion::UsageRead { unit, usage: Usage { cpu_nanos: Some(1), ..Usage::default() } }
         }
         Effect::List => Completion::Listed { units: Some(Vec::new()) },
-        Effect::QueryJournal { task, unit, .. } => Completion::JournalQueried { task, unit, result: None },
+        Effect::QueryJournal { task, unit, invocation, .. } => {
+            Completion::JournalQueried { task, unit, invocation, result: None }
+        }
         Effect::CollectGarbage { tasks, volumes, .. } => Completion::GarbageCollected { tasks, volumes, succeeded: true },
         Effect::Pull { plan, .. } => {
             let secret = plan.secret.map(|(secret, _)| secret);

@@ -6,7 +6,7 @@ use crate::world::{EPOCH, Event, World, note};
 use drover_core::model::ids::TaskId;
 use drover_core::model::task::Usage;
 use drover_core::model::time::Timestamp;
-use drover_core::node::unit::{LedgerTask, read_ledger, unit_name};
+use drover_core::node::unit::{LedgerTask, UnitChange, read_ledger, unit_name};
 use drover_core::node::{CallError, Completion, Effect, FetchOutcome, Input, StartOutcome};
 
 impl World {
@@ -29,7 +29,7 @@ impl World {
                             self.coverage.journal_queries += 1;
                             let result =
                                 (!is_unavailable).then(|| machine.systemd.journal_result(&unit, invocation.as_deref()));
-                            Completion::JournalQueried { task, unit, result }
+                            Completion::JournalQueried { task, unit, invocation, result }
                         }
                     };
                 self.after(journal_latency, Event::Completed { agent: number, incarnation, call, completion });
@@ -162,8 +162,8 @@ impl World {
             && proc.is_subscribed
             && receives_signals
         {
-            for (unit, patch) in output.signals {
-                proc.changes.entry(unit).or_default().merge(patch);
+            for (unit, change) in output.signals {
+                proc.changes.entry(unit).or_default().merge(change);
             }
             must_schedule = !std::mem::replace(&mut proc.is_signal_scheduled, true);
         }
@@ -258,6 +258,10 @@ impl World {
         if let Some(proc) = &mut machine.proc
             && proc.is_subscribed
         {
+            // systemd signals the removal of every unit.
+            for unit in machine.systemd.observe_all() {
+                proc.changes.entry(unit.name).or_default().merge(UnitChange::UNKNOWN);
+            }
             proc.must_relist = true;
             self.at(until, Event::Signals { agent: number, incarnation });
         }

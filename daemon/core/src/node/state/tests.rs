@@ -7,11 +7,12 @@ use super::*;
 use crate::model::health::{CheckResult, Verdict};
 use crate::model::task::{Program, TaskSpec, TaskState, VolumeMount, Workload};
 use crate::node::unit::contents_tests;
-use crate::node::unit::{ActiveState, FetchPlan, ListedUnit, UnitPatch, unit_name};
+use crate::node::unit::{ActiveState, FetchPlan, ListedUnit, UnitChange, unit_name};
 use std::convert::Infallible;
 
 mod restarts;
 mod sidecars;
+mod signals;
 
 fn at(millis: u64) -> Now {
     Now { time: Timestamp(1_000_000), monotonic: Duration::from_millis(millis) }
@@ -68,6 +69,15 @@ fn running(task: &TaskId) -> ObservedUnit {
         task: Some(task.clone()),
         ..ObservedUnit::default()
     }
+}
+
+fn signal(unit: &str, change: UnitChange) -> Input {
+    Input::UnitsChanged { units: [(unit.to_owned(), change)].into(), must_relist: false }
+}
+
+/// The result of a query of the journal about a start whose invocation is unknown.
+fn journal_queried(task: &TaskId, result: Option<JournalResult>) -> Completion {
+    Completion::JournalQueried { task: task.clone(), unit: unit_name(task), invocation: None, result }
 }
 
 #[test]
@@ -174,7 +184,8 @@ fn no_status_is_sent_before_the_units_are_known() {
     assert_eq!(agent.send_at(), Some(Duration::from_millis(40)), "statuses are collected for a moment and sent together");
 }
 
-/// D-Bus is disconnected during a call to start a unit, and systemd creates the unit while the journal is queried.
+/// D-Bus is disconnected during a call to start a unit, and systemd creates the unit while the journal is queried. Its signals
+/// are lost.
 #[test]
 fn a_unit_that_is_created_after_the_reply_was_lost_belongs_to_its_task() {
     let (mut agent, task) = (agent(), TaskId::new("a"));
@@ -191,37 +202,13 @@ fn a_unit_that_is_created_after_the_reply_was_lost_belongs_to_its_task() {
     agent.reconcile_if_due(at(40));
     assert!(matches!(&persist(&mut agent)[..], [Effect::Connect, Effect::QueryJournal { .. }]));
 
-    let invocation = Some("i1".to_owned());
-    let appears = UnitPatch {
-        active: Some(ActiveState::Active),
-        sub: Some("running".into()),
-        was_active: Some(true),
-        invocation: Some(invocation.clone()),
-        is_loaded: Some(true),
-        ..UnitPatch::default()
-    };
-    let units = BTreeMap::from([(unit.clone(), appears)]);
-    agent.handle(Input::UnitsChanged { units, must_relist: false }, at(50)).unwrap();
-    let result = Some(JournalResult::Nothing);
-    agent
-        .handle(Input::Completed(Completion::JournalQueried { task: task.clone(), unit: unit.clone(), result }), at(60))
-        .unwrap();
+    agent.handle(Input::Completed(journal_queried(&task, Some(JournalResult::Nothing))), at(60)).unwrap();
     agent.reconcile_if_due(at(70));
     assert!(matches!(&persist(&mut agent)[..], [Effect::Start { .. }]), "{:?}", agent.ledger().tasks[&task].status);
     let outcome = StartOutcome::Exists;
     agent.handle(Input::Completed(Completion::Started { task: task.clone(), unit: unit.clone(), outcome }), at(80)).unwrap();
     assert_eq!(persist(&mut agent), [Effect::QueryUnit { unit: unit.clone() }]);
-    let seen = ObservedUnit {
-        name: unit.clone(),
-        is_loaded: true,
-        active: ActiveState::Active,
-        sub: "running".into(),
-        was_active: true,
-        invocation,
-        task: Some(task.clone()),
-        ..ObservedUnit::default()
-    };
-    agent.handle(Input::Completed(Completion::Observed { unit, outcome: Ok(Some(Box::new(seen))) }), at(90)).unwrap();
+    agent.handle(Input::Completed(Completion::Observed { unit, outcome: Ok(Some(Box::new(running(&task)))) }), at(90)).unwrap();
     agent.reconcile_if_due(at(100));
     let status = agent.ledger().tasks[&task].status.as_ref();
     assert_eq!(status.map(|status| status.state), Some(TaskState::Running));
@@ -244,8 +231,7 @@ fn a_start_that_systemd_skipped_is_repeated() {
         agent.handle(Input::Completed(Completion::Observed { unit: unit.clone(), outcome: Ok(None) }), at(30)).unwrap();
         agent.reconcile_if_due(at(40));
         assert!(matches!(&persist(&mut agent)[..], [Effect::QueryJournal { .. }]));
-        let result = Some(JournalResult::Nothing);
-        agent.handle(Input::Completed(Completion::JournalQueried { task: task.clone(), unit, result }), at(50)).unwrap();
+        agent.handle(Input::Completed(journal_queried(&task, Some(JournalResult::Nothing))), at(50)).unwrap();
         agent.reconcile_if_due(at(60));
         let is_started = matches!(&persist(&mut agent)[..], [Effect::Start { .. }]);
         let state = agent.ledger().tasks[&task].status.as_ref().map(|status| status.state);
@@ -275,7 +261,7 @@ fn failed_queries_of_the_journal_count_for_one_start() {
         effect = complete(Completion::Observed { unit: unit.clone(), outcome: Ok(None) });
         for _ in 0..JOURNAL_QUERIES_MAX {
             assert!(matches!(effect, Some(Effect::QueryJournal { .. })), "{effect:?}");
-            effect = complete(Completion::JournalQueried { task: task.clone(), unit: unit.clone(), result: None });
+            effect = complete(journal_queried(&task, None));
         }
     }
 }
@@ -312,16 +298,12 @@ fn a_unit_that_changes_during_a_query_is_queried_again() {
     let (mut agent, task) = (agent(), TaskId::new("a"));
     let unit = unit_name(&task);
     agent.handle(Input::Completed(Completion::Connected { manager_started_at: 1, units: vec![] }), at(0)).unwrap();
-    let change = |patch| Input::UnitsChanged { units: BTreeMap::from([(unit.clone(), patch)]), must_relist: false };
-    let seen = ObservedUnit { name: unit.clone(), is_loaded: true, active: ActiveState::Active, ..ObservedUnit::default() };
-    let reply = |exec_main_code| {
-        let seen = ObservedUnit { exec_main_code, ..seen.clone() };
-        Input::Completed(Completion::Observed { unit: unit.clone(), outcome: Ok(Some(Box::new(seen))) })
-    };
+    let seen = |exec_main_code| ObservedUnit { exec_main_code, ..running(&task) };
+    let reply = |code| Input::Completed(Completion::Observed { unit: unit.clone(), outcome: Ok(Some(Box::new(seen(code)))) });
     let query = || [Effect::QueryUnit { unit: unit.clone() }];
-    agent.handle(change(UnitPatch::default()), at(10)).unwrap();
+    agent.handle(signal(&unit, UnitChange::of(seen(0))), at(10)).unwrap();
     assert_eq!(persist(&mut agent), query());
-    agent.handle(change(UnitPatch { exec_main_code: Some(1), ..UnitPatch::default() }), at(20)).unwrap();
+    agent.handle(signal(&unit, UnitChange::of(seen(1))), at(20)).unwrap();
     agent.handle(reply(0), at(30)).unwrap();
     assert_eq!(persist(&mut agent), query());
     agent.handle(reply(1), at(40)).unwrap();
@@ -500,10 +482,10 @@ fn status_texts_are_reported_less_and_less_often() {
     for second in 1..=3600 {
         for n in 0..10 {
             let now = at(second * 1000 + n);
-            let text = Some(format!("{second}.{n} {}", "é".repeat(200)));
-            let patch = UnitPatch { status_text: text, active: Some(ActiveState::Active), ..UnitPatch::default() };
+            let status_text = format!("{second}.{n} {}", "é".repeat(200));
+            let change = UnitChange::of(ObservedUnit { status_text, ..running(&task) });
             let is_due = agent.reconcile_at().is_some();
-            agent.handle(Input::UnitsChanged { units: [(unit_name(&task), patch)].into(), must_relist: false }, now).unwrap();
+            agent.handle(signal(&unit_name(&task), change), now).unwrap();
             assert_eq!(agent.reconcile_at().is_some(), is_due, "a new text alone does not cause a reconciliation");
         }
         agent.handle(Input::Tick, at(second * 1000 + 20)).unwrap();

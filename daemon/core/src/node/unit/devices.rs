@@ -68,7 +68,7 @@ pub(super) fn holders<'a>(
     let is_started = |task: &LedgerTask| matches!(task.phase, Phase::Starting { .. } | Phase::Started { .. });
     for (id, task) in tasks.filter(|(_, task)| is_started(task) && task.spec.runs_in().is_none() && wants_devices(&task.spec)) {
         let name = unit_name(id);
-        // Also a unit that is not loaded: it is about to be created, or systemd is reloading.
+        // Also a unit that is not loaded: it may be about to be created.
         let paths: Vec<&String> = match units.get(&name) {
             Some(unit) => unit.devices.iter().collect_vec(),
             None => {

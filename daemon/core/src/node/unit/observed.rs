@@ -71,8 +71,6 @@ pub struct ObservedUnit {
     pub has_job: bool,
     /// `InvocationID`, in hex.
     pub invocation: Option<String>,
-    /// That of the unloaded unit which had its name before. systemd's last signals about that one may arrive during the start.
-    pub earlier_invocation: Option<String>,
     /// The task in its journal fields, which all units of drover have.
     pub task: Option<TaskId>,
     /// The paths of the devices in its journal fields.
@@ -115,91 +113,51 @@ impl ObservedUnit {
     pub fn is_start(&self, invocation: Option<&str>) -> bool {
         self.is_loaded && invocation.is_none_or(|invocation| self.invocation.as_deref() == Some(invocation))
     }
+
+    /// Replaces it by a newer observation. Of the same invocation, it keeps what systemd's properties do not contain.
+    /// Returns whether anything other than the `STATUS=` text has changed, which a program may change a thousand times a
+    /// second.
+    pub(crate) fn update(&mut self, mut newer: Self) -> bool {
+        if self.invocation == newer.invocation {
+            (newer.hit_tasks_max, newer.node_lacks_memory) = (self.hit_tasks_max, self.node_lacks_memory);
+            newer.usage = newer.usage.or(self.usage);
+        }
+        newer.status_text = cut(&newer.status_text, STATUS_TEXT_BYTES_MAX).to_owned();
+        self.status_text.clone_from(&newer.status_text);
+        std::mem::replace(self, newer) != *self
+    }
 }
 
-/// Changes of a unit. `None` means unchanged.
+/// What systemd's signals report about a unit. It contains a state only with the invocation that this state is about.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct UnitPatch {
-    /// `ActiveState`.
-    pub active: Option<ActiveState>,
-    /// `SubState`.
-    pub sub: Option<String>,
-    /// `Result`.
-    pub result: Option<String>,
-    /// `ExecMainCode`.
-    pub exec_main_code: Option<i32>,
-    /// `ExecMainStatus`.
-    pub exec_main_status: Option<i32>,
-    /// `ExecMainStartTimestamp`.
-    pub main_started_at: Option<Timestamp>,
-    /// `ExecMainExitTimestamp`.
-    pub main_exited_at: Option<Timestamp>,
-    /// Whether it was active in this invocation.
-    pub was_active: Option<bool>,
-    /// Whether it has a queued or running unit job.
-    pub has_job: Option<bool>,
-    /// `InvocationID`; `Some(None)` if it was cleared.
-    pub invocation: Option<Option<String>>,
-    /// Whether systemd has the unit.
-    pub is_loaded: Option<bool>,
-    /// `StatusText`.
-    pub status_text: Option<String>,
+pub struct UnitChange {
+    /// The newest state with an invocation.
+    state: Option<Box<ObservedUnit>>,
+    /// Whether a signal without an invocation has followed.
+    must_query: bool,
 }
 
-impl UnitPatch {
-    /// Updates a unit. Returns whether anything other than the `STATUS=` text has changed, which a program may change a
-    /// thousand times a second.
-    pub fn apply_to(self, unit: &mut ObservedUnit) -> bool {
-        fn set<T: PartialEq>(place: &mut T, value: Option<T>) -> bool {
-            match value {
-                Some(value) if *place != value => {
-                    *place = value;
-                    true
-                }
-                Some(_) | None => false,
-            }
+impl UnitChange {
+    /// A signal without an invocation, such as `UnitRemoved`. systemd also sends that one for every unit during a
+    /// daemon-reload, and after each request about a unit that does not exist.
+    pub const UNKNOWN: Self = Self { state: None, must_query: true };
+
+    /// A signal with this state. Its task, devices and slice are ignored, because signals do not contain them.
+    pub fn of(state: ObservedUnit) -> Self {
+        match state.invocation {
+            Some(_) => Self { state: Some(Box::new(state)), must_query: false },
+            None => Self::UNKNOWN,
         }
-        if let Some(text) = self.status_text {
-            cut(&text, STATUS_TEXT_BYTES_MAX).clone_into(&mut unit.status_text);
-        }
-        let invocation = self.invocation.flatten().filter(|invocation| unit.earlier_invocation.as_ref() != Some(invocation));
-        [
-            set(&mut unit.active, self.active),
-            set(&mut unit.sub, self.sub),
-            set(&mut unit.result, self.result),
-            set(&mut unit.exec_main_code, self.exec_main_code),
-            set(&mut unit.exec_main_status, self.exec_main_status),
-            self.main_started_at.is_some_and(|at| set(&mut unit.main_started_at, Some(Some(at)))),
-            self.main_exited_at.is_some_and(|at| set(&mut unit.main_exited_at, Some(Some(at)))),
-            set(&mut unit.was_active, self.was_active),
-            set(&mut unit.has_job, self.has_job),
-            // A unit that is unloaded loses its invocation id first. The old one is kept, to identify the start that
-            // has exited.
-            invocation.is_some_and(|invocation| set(&mut unit.invocation, Some(Some(invocation)))),
-            set(&mut unit.is_loaded, self.is_loaded),
-        ]
-        .contains(&true)
     }
 
-    /// Adds the changes of a newer patch.
-    pub fn merge(&mut self, newer: UnitPatch) {
-        fn take<T>(place: &mut Option<T>, newer: Option<T>) {
-            if newer.is_some() {
-                *place = newer;
-            }
-        }
-        take(&mut self.active, newer.active);
-        take(&mut self.sub, newer.sub);
-        take(&mut self.result, newer.result);
-        take(&mut self.exec_main_code, newer.exec_main_code);
-        take(&mut self.exec_main_status, newer.exec_main_status);
-        take(&mut self.main_started_at, newer.main_started_at);
-        take(&mut self.main_exited_at, newer.main_exited_at);
-        take(&mut self.was_active, newer.was_active);
-        take(&mut self.has_job, newer.has_job);
-        take(&mut self.invocation, newer.invocation);
-        take(&mut self.is_loaded, newer.is_loaded);
-        take(&mut self.status_text, newer.status_text);
+    /// Adds a newer change.
+    pub fn merge(&mut self, newer: Self) {
+        *self = Self { state: newer.state.or(self.state.take()), must_query: newer.must_query };
+    }
+
+    /// The newest state with an invocation, and whether a signal without one has followed.
+    pub(crate) fn into_parts(self) -> (Option<ObservedUnit>, bool) {
+        (self.state.map(|state| *state), self.must_query)
     }
 }
 
@@ -247,9 +205,17 @@ mod tests {
     }
 
     #[test]
-    fn a_collected_unit_keeps_its_invocation() {
-        let mut unit = ObservedUnit { invocation: Some("i1".into()), ..ObservedUnit::default() };
-        UnitPatch { invocation: Some(None), is_loaded: Some(false), ..UnitPatch::default() }.apply_to(&mut unit);
-        assert_eq!(unit.invocation.as_deref(), Some("i1"));
+    fn merged_changes_keep_the_newest_state_with_an_invocation() {
+        let state = |invocation: &str| ObservedUnit { invocation: Some(invocation.into()), ..ObservedUnit::default() };
+        let mut change = UnitChange::default();
+        for (newer, expected) in [
+            (UnitChange::of(ObservedUnit::default()), (None, true)),
+            (UnitChange::of(state("i1")), (Some(state("i1")), false)),
+            (UnitChange::UNKNOWN, (Some(state("i1")), true)),
+            (UnitChange::of(state("i2")), (Some(state("i2")), false)),
+        ] {
+            change.merge(newer);
+            assert_eq!(change.clone().into_parts(), expected);
+        }
     }
 }

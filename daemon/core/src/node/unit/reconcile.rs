@@ -558,8 +558,8 @@ impl<'a> TaskInput<'a> {
         }
         let is_unknown_restart = invocation.is_none() && self.task.restarts().is_some() && self.task.kill_reason().is_none();
         match self.input.journal_results.get(self.id) {
-            // An entry about a stop may be that of the start before. As a crash, it is restarted again.
-            Some(JournalResult::Stopped | JournalResult::Nothing) if is_unknown_restart => {
+            // Without an invocation, the entries may be those of the start before. As a crash, it is restarted again.
+            Some(_) if is_unknown_restart => {
                 let failed = DerivedStatus::new(TaskState::Failed, Reason::Resources, "systemd did not execute its restart");
                 self.report_or_restart(&failed, None, starts, actions);
             }

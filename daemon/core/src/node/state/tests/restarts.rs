@@ -18,9 +18,11 @@ struct Node {
     /// How many more of those calls fail.
     failing_resizes: u32,
     /// Signals that only arrive during the next start.
-    late_signals: Vec<UnitPatch>,
+    late_signals: Vec<UnitChange>,
     /// Whether systemd skips the next start, as after a daemon-reload.
     skips_start: bool,
+    /// What the journal has about the unit.
+    journal: JournalResult,
 }
 
 impl Node {
@@ -28,8 +30,9 @@ impl Node {
         let task =
             TaskAssignment { id: TaskId::new("a"), spec: spec().into(), kill: None, committed_seq: 0, backoff, ports: vec![] };
         let (starts, resizes, failing_resizes, late_signals, skips_start) = Default::default();
+        let (agent, journal) = (agent(), JournalResult::Stopped);
         let mut node =
-            Self { agent: agent(), now: 0, task, unit: None, starts, resizes, failing_resizes, late_signals, skips_start };
+            Self { agent, now: 0, task, unit: None, starts, resizes, failing_resizes, late_signals, skips_start, journal };
         node.connect();
         node.handle(Input::LeaderConnected);
         node.assign();
@@ -108,13 +111,13 @@ impl Node {
                 Effect::Start { task, plan, .. } if std::mem::take(&mut self.skips_start) => {
                     Completion::Started { task, unit: plan.name, outcome: StartOutcome::Started }
                 }
-                Effect::QueryJournal { task, unit, .. } => {
-                    Completion::JournalQueried { task, unit, result: Some(JournalResult::Stopped) }
+                Effect::QueryJournal { task, unit, invocation, .. } => {
+                    Completion::JournalQueried { task, unit, invocation, result: Some(self.journal.clone()) }
                 }
                 Effect::Start { task, plan, .. } => {
                     assert_eq!(self.unit, None, "the last start is unloaded first");
-                    for patch in std::mem::take(&mut self.late_signals) {
-                        self.handle(Input::UnitsChanged { units: [(plan.name.clone(), patch)].into(), must_relist: false });
+                    for change in std::mem::take(&mut self.late_signals) {
+                        self.handle(signal(&plan.name, change));
                     }
                     self.starts.push(self.now);
                     self.unit = Some(ObservedUnit { invocation: Some(format!("i{}", self.starts.len())), ..running(&task) });
@@ -146,21 +149,34 @@ fn late_signals_about_a_crashed_unit_do_not_end_its_restart() {
     let mut node = Node::restartable();
     node.lose_leader();
     node.exit(3);
-    let (active, was_active, invocation) = (Some(ActiveState::Inactive), Some(true), Some(Some("i1".to_owned())));
-    let unloaded = UnitPatch { is_loaded: Some(false), ..UnitPatch::default() };
-    node.late_signals = vec![UnitPatch { active, was_active, invocation, ..UnitPatch::default() }, unloaded];
+    let inactive = ObservedUnit { active: ActiveState::Inactive, ..running(&node.task.id) };
+    node.late_signals = vec![UnitChange::of(inactive), UnitChange::UNKNOWN];
     node.pass(6);
     assert_eq!((&node.starts[..], node.status().state), (&[0, 5][..], TaskState::Running));
 }
 
 #[test]
-fn the_journal_of_an_exited_unit_does_not_end_a_restart_that_systemd_has_skipped() {
+fn a_daemon_reload_does_not_replace_the_unloading_of_a_crashed_unit() {
     let mut node = Node::restartable();
     node.lose_leader();
-    node.exit(0);
-    node.skips_start = true;
-    node.pass(20);
-    assert_eq!((node.starts.len(), node.status().state), (2, TaskState::Running));
+    node.exit(3);
+    node.handle(signal(&unit_name(&node.task.id), UnitChange::UNKNOWN));
+    node.pass(6);
+    assert_eq!((&node.starts[..], node.status().state), (&[0, 5][..], TaskState::Running));
+}
+
+#[test]
+fn the_journal_of_an_exited_unit_does_not_decide_about_a_restart_that_systemd_has_skipped() {
+    let failed = JournalResult::Failed { result: "exit-code".into(), code: 1, status: 3, during_start: false };
+    for (status, journal) in [(0, JournalResult::Stopped), (3, failed)] {
+        let mut node = Node::restartable();
+        node.lose_leader();
+        node.exit(status);
+        (node.skips_start, node.journal) = (true, journal);
+        node.pass(20);
+        assert_eq!((node.starts.len(), node.status().state), (2, TaskState::Running));
+        assert!(node.status().message.ends_with("systemd did not execute its restart"), "{}", node.status().message);
+    }
 }
 
 #[test]

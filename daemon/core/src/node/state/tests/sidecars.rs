@@ -118,8 +118,8 @@ impl Node {
             Effect::QueryUnit { unit } => {
                 Completion::Observed { outcome: Ok(self.units.get(&short(&unit)).cloned().map(Box::new)), unit }
             }
-            Effect::QueryJournal { task, unit, .. } => {
-                Completion::JournalQueried { task, unit, result: Some(JournalResult::Stopped) }
+            Effect::QueryJournal { task, unit, invocation, .. } => {
+                Completion::JournalQueried { task, unit, invocation, result: Some(JournalResult::Stopped) }
             }
             other => panic!("{other:?}"),
         };
