@@ -15,13 +15,12 @@ use crate::definitions::documents::Documents;
 use crate::exit::{Exit, Failure};
 use crate::screen::Screen;
 use drover_api::drover::{Time, code};
+use drover_files::Durability;
 use drover_pki::sha256_hex;
 use nix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::fs::{File, OpenOptions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -308,7 +307,8 @@ fn read(path: &Path) -> Result<Record, Failure> {
 
 fn write(path: &Path, record: &Record) -> Result<(), Failure> {
     let text = serde_json::to_vec(record).expect("it is plain data");
-    replace(path, &text).map_err(|error| unusable(path, "cannot be written", &error))
+    drover_files::replace(path, &path.with_added_extension("new"), 0o600, Durability::ContentAndName, &text)
+        .map_err(|error| unusable(path, "cannot be written", &error))
 }
 
 fn unusable(path: &Path, what: &str, error: &dyn std::error::Error) -> Failure {
@@ -316,24 +316,6 @@ fn unusable(path: &Path, what: &str, error: &dyn std::error::Error) -> Failure {
         .caused_by(error)
         .remedy(format!("rm {}   # then run the command again", path.display()))
         .code(own_code::BAD_FILE)
-}
-
-/// Replaces a file atomically. Only its owner can read it.
-fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".new");
-    let new = PathBuf::from(name);
-    // The file of an interrupted attempt may have another mode.
-    match std::fs::remove_file(&new) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    std::fs::rename(&new, path)?;
-    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(directory)?.sync_all()
 }
 
 #[cfg(test)]

@@ -8,14 +8,15 @@ use drover_api::agent::CERTIFICATE_PATH;
 use drover_core::decide::services::ServicesRevision;
 use drover_core::model::certificate::CHAIN_BYTES_MAX;
 use drover_core::model::table::Table;
+use drover_files::Durability;
 use drover_pki::client::{error_chain, full};
 use futures_util::future::BoxFuture;
 use hyper::{Request, StatusCode};
 use itertools::Itertools;
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs::{self, DirBuilder};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -154,11 +155,7 @@ impl Store {
 
 fn write(path: &Path, content: &[u8]) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path.parent().expect("it is in the directory"))?;
-    let unfinished = path.with_file_name("unfinished");
-    let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&unfinished)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    fs::rename(unfinished, path)
+    drover_files::replace(path, &path.with_file_name("unfinished"), 0o600, Durability::Content, content)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 use crate::metrics;
 use drover_core::model::ids::AgentId;
 use drover_core::node::unit::{self, CorruptLedger, FORMAT, Ledger, LedgerText, Record};
+use drover_files::Durability;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -89,7 +90,11 @@ impl LedgerFile {
             let first = Record::Opened { format: FORMAT, agent: agent.clone() };
             ledger.apply(&first);
             opened.append(&[first], &ledger)?;
-            opened.sync_directory()?;
+            drover_files::sync_parent(&opened.path).map_err(|source| LedgerError::Io {
+                doing: "synced",
+                path: opened.path.clone(),
+                source,
+            })?;
         }
         Ok((opened, ledger))
     }
@@ -119,31 +124,15 @@ impl LedgerFile {
 
     /// Replaces the file by the shortest one with the same content.
     fn compact(&mut self, ledger: &Ledger) -> Result<(), LedgerError> {
-        let failed = |doing| {
-            let path = self.path.clone();
-            move |source| LedgerError::Io { doing, path, source }
-        };
         let records = ledger.compacted();
-        let new = self.path.with_extension("new");
-        let mut file = File::create(&new).map_err(failed("rewritten"))?;
-        let text = unit::ledger_text(&records);
-        file.write_all(&text).and_then(|()| file.sync_all()).map_err(failed("rewritten"))?;
-        std::fs::rename(&new, &self.path).map_err(failed("replaced"))?;
-        self.sync_directory()?;
-        self.file = OpenOptions::new().append(true).open(&self.path).map_err(failed("opened"))?;
+        let (text, draft) = (unit::ledger_text(&records), self.path.with_extension("new"));
+        self.file =
+            drover_files::replace_with(&self.path, &draft, 0o666, Durability::ContentAndName, |file| file.write_all(&text))
+                .map_err(|source| LedgerError::Io { doing: "rewritten", path: self.path.clone(), source })?;
         info!(from = self.lines, to = records.len(), "compacted the ledger");
         self.lines = records.len();
         self.bytes = text.len() as u64;
         Ok(())
-    }
-
-    fn sync_directory(&self) -> Result<(), LedgerError> {
-        let directory = self.path.parent().expect("the ledger's path has a parent");
-        File::open(directory).and_then(|directory| directory.sync_all()).map_err(|source| LedgerError::Io {
-            doing: "synced",
-            path: self.path.clone(),
-            source,
-        })
     }
 }
 

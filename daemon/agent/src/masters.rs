@@ -1,9 +1,9 @@
 //! The masters named by the last leader. They are saved, because the configured masters may no longer exist after a
 //! restart.
 
+use drover_files::Durability;
 use drover_pki::client::is_address;
-use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use tokio::sync::watch;
 use tracing::warn;
@@ -65,14 +65,8 @@ pub(crate) struct Unsaved {
 impl Unsaved {
     /// Writes and syncs the list. After a failure the next start may only take longer to find the leader.
     pub(crate) fn save(self) {
-        let write = || {
-            let new = self.path.with_extension("new");
-            let mut file = File::create(&new)?;
-            self.masters.iter().try_for_each(|master| writeln!(file, "{master}"))?;
-            file.sync_all()?;
-            std::fs::rename(&new, &self.path)
-        };
-        if let Err(error) = write() {
+        let (text, draft) = (self.masters.join("\n") + "\n", self.path.with_extension("new"));
+        if let Err(error) = drover_files::replace(&self.path, &draft, 0o666, Durability::Content, text.as_bytes()) {
             warn!("cannot save the masters to {}: {error}", self.path.display());
         }
     }

@@ -5,6 +5,7 @@
 //! them. It has a second name in a directory of its own, which is all that the resolver sees of the agent's files.
 
 use drover_core::decide::services::{ServiceChange, Services};
+use drover_files::Durability;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -139,19 +140,19 @@ impl ServicesFile {
     }
 
     fn replace(&mut self, services: &Services) -> io::Result<()> {
-        let (new, link) = (self.directory.join("services.new"), self.directory.join("services.link"));
-        // They only exist after a crash, and may then be names of the present file.
-        fs::remove_file(&new).ok();
-        fs::remove_file(&link).ok();
+        let (draft, link) = (self.directory.join("services.new"), self.directory.join("services.link"));
+        let of_resolver = names_directory(&self.directory).join(NAME);
         let mut text = drover_core::model::json::to_vec(services);
         text.push(b'\n');
-        let mut file = File::create_new(&new)?;
-        file.set_permissions(Permissions::from_mode(0o644))?;
-        file.write_all(&text)?;
-        file.sync_all()?;
-        fs::hard_link(&new, &link)?;
-        fs::rename(&link, names_directory(&self.directory).join(NAME))?;
-        fs::rename(&new, self.directory.join(NAME))?;
+        let file = drover_files::replace_with(&of_resolver, &draft, 0o644, Durability::Content, |file| {
+            // The resolver has another user, and must read the file whatever the umask is.
+            file.set_permissions(Permissions::from_mode(0o644))?;
+            file.write_all(&text)
+        })?;
+        // It only exists after a crash.
+        fs::remove_file(&link).ok();
+        fs::hard_link(&of_resolver, &link)?;
+        fs::rename(&link, self.directory.join(NAME))?;
         self.state = FileState::Current { file, first: text.len(), appended: 0 };
         Ok(())
     }

@@ -4,12 +4,13 @@
 //! belongs to, and the length and checksum of the content. So a truncated, misplaced or edited file is detected when it is read. Files are
 //! replaced atomically.
 
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::{DirBuilder, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use drover_core::state::TooNew;
+use drover_files::{Durability, sync_parent};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -167,30 +168,11 @@ pub(crate) fn create_dir(path: &Path) -> Result<(), StoreError> {
     made.and_then(|()| sync_parent(path)).map_err(StoreError::io("make the directory", path))
 }
 
-/// Syncs the directory that contains `path`.
-pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(parent)?.sync_all()
-}
-
-/// Replaces a file: writes a temporary file, syncs it and renames it. After a power cut the file has either the old or the new content.
-/// Returns the new file, open for reading and writing.
+/// Replaces a file durably. Returns the new file, open for reading and writing.
 pub(crate) fn write_atomically(path: &Path, parts: &[&[u8]]) -> Result<File, StoreError> {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".new");
-    let temporary = Path::new(&temporary);
-    let write = || {
-        let mut options = OpenOptions::new();
-        let mut file = options.read(true).write(true).create(true).truncate(true).mode(0o600).open(temporary)?;
-        for part in parts {
-            file.write_all(part)?;
-        }
-        file.sync_all()?;
-        std::fs::rename(temporary, path)?;
-        sync_parent(path)?;
-        Ok(file)
-    };
-    write().map_err(StoreError::io("write", path))
+    let write = |file: &mut File| parts.iter().try_for_each(|part| file.write_all(part));
+    drover_files::replace_with(path, &path.with_added_extension("new"), 0o600, Durability::ContentAndName, write)
+        .map_err(StoreError::io("write", path))
 }
 
 /// Replaces a file with a checksum. `kind` is stored in its header, and checked when it is read.

@@ -79,7 +79,7 @@ pub(crate) async fn cancel_when_led(dir: PathBuf, mut leadership: watch::Receive
 
 pub(crate) fn remove_request(dir: &Path) -> Result<(), StoreError> {
     let path = dir.join(REQUEST);
-    std::fs::remove_file(&path).and_then(|()| files::sync_parent(&path)).map_err(StoreError::io("remove", &path))
+    std::fs::remove_file(&path).and_then(|()| drover_files::sync_parent(&path)).map_err(StoreError::io("remove", &path))
 }
 
 /// Checks that the directory is not a copy, unless a copy is accepted.

@@ -177,7 +177,7 @@ impl SnapshotDir {
             return Ok(());
         }
         let target = self.dir.join(NAME);
-        let moved = std::fs::rename(path, &target).and_then(|()| files::sync_parent(&target));
+        let moved = std::fs::rename(path, &target).and_then(|()| drover_files::sync_parent(&target));
         moved.map_err(StoreError::io("replace", &target))?;
         *newest = Some(meta.clone());
         Ok(())
@@ -196,9 +196,7 @@ fn decode(path: &Path, content: &[u8]) -> Result<Content, StoreError> {
     let Version { state_version } = serde_json::from_slice(&content[..line]).map_err(unreadable)?;
     check_supported(state_version).map_err(|too_new| StoreError::TooNew { path: path.to_owned(), too_new })?;
     let metadata: Metadata = serde_json::from_slice(&content[..line]).map_err(unreadable)?;
-    // As text, like the commands of entries: a decoder for bytes would be a second copy of the code for all their types.
-    let text = str::from_utf8(&content[line + 1..]).map_err(|error| StoreError::corrupt(path, 0, error.to_string()))?;
-    let mut state: ClusterState = serde_json::from_str(text).map_err(unreadable)?;
+    let mut state: ClusterState = serde_json::from_slice(&content[line + 1..]).map_err(unreadable)?;
     state.rebuild_indexes();
     let StoredMeta { last_log_id, last_membership, .. } = metadata.meta;
     Ok(Content { meta: SnapshotMeta { last_log_id, last_membership }, state })

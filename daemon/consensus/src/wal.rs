@@ -169,7 +169,9 @@ impl Wal {
     pub(crate) fn remove_purged(&mut self, first_kept: u64) -> Result<(), StoreError> {
         while self.segments.len() > 1 && self.segments[0].next_index <= first_kept {
             let path = &self.segments[0].file.path;
-            std::fs::remove_file(path).and_then(|()| files::sync_parent(path)).map_err(StoreError::io("remove", path))?;
+            std::fs::remove_file(path)
+                .and_then(|()| drover_files::sync_parent(path))
+                .map_err(StoreError::io("remove", path))?;
             self.segments.pop_front();
         }
         Ok(())

@@ -1,14 +1,15 @@
 //! Writes files that HAProxy reads.
 
+use drover_files::Durability;
 use ring::digest::{SHA256, digest};
 use std::io;
 use std::path::Path;
 
 /// Writes a file atomically: HAProxy never reads a partial file.
 pub(crate) fn write(path: &Path, content: &[u8]) -> io::Result<()> {
-    let unfinished = path.with_file_name("unfinished");
-    std::fs::write(&unfinished, content)?;
-    std::fs::rename(&unfinished, path)
+    // Not `.new`: `haproxy.cfg.new` is the configuration that is being validated.
+    let draft = path.with_file_name("unfinished");
+    drover_files::replace(path, &draft, 0o666, Durability::Unsynced, content)
 }
 
 /// The first 16 hexadecimal digits of the SHA-256 of the content.

@@ -16,6 +16,7 @@ mod warnings;
 
 use anyhow::Context;
 use drover_agent::{IMAGES_FILE, NodeImages, PROGRESS_FILE};
+use drover_files::Durability;
 use drover_images::{Digest, Policy, Progress, Reference, Store};
 use files::read_json;
 use std::collections::BTreeSet;
@@ -139,9 +140,8 @@ fn pull(mut node: NodeImages, credentials: &Path, reference: &Reference, force: 
 /// Writes the progress where the agent reads it.
 pub(crate) fn publish(progress: Progress) -> anyhow::Result<()> {
     let path = Path::new(&std::env::var("RUNTIME_DIRECTORY")?).join(PROGRESS_FILE);
-    let draft = path.with_extension("draft");
-    std::fs::write(&draft, serde_json::to_vec(&progress)?)?;
-    Ok(std::fs::rename(draft, path)?)
+    let text = serde_json::to_vec(&progress)?;
+    Ok(drover_files::replace(&path, &path.with_extension("draft"), 0o666, Durability::Unsynced, &text)?)
 }
 
 fn remove_layers(node: &NodeImages, layers: &[String]) -> anyhow::Result<()> {

@@ -9,10 +9,11 @@ pub(crate) mod view;
 use anyhow::{Context, bail, ensure};
 use drover_agent::{VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
 use drover_core::node::unit::{PlannedVolume, VolumeRecord};
+use drover_files::Durability;
 use nix::mount::{MntFlags, umount2};
 use owners::Owner;
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -126,13 +127,8 @@ fn create(volume: &PlannedVolume) -> anyhow::Result<()> {
             eprintln!("cannot clean up the former file {path} in {}, ignoring: {error}", volume.record.volume);
         }
     }
-    let write = || {
-        let draft = beside(directory, ".draft");
-        let mut file = File::create(&draft)?;
-        file.write_all(content.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(draft, &record)
-    };
+    let draft = beside(directory, ".draft");
+    let write = || drover_files::replace(&record, &draft, 0o666, Durability::Content, content.as_bytes());
     // On a full disk the task must still start, because it may be the one to make room.
     if !is_current && let Err(error) = write() {
         eprintln!("cannot write {}, ignoring: {error}", record.display());

@@ -9,10 +9,11 @@ mod archive;
 mod source;
 
 use std::fs::{self, File};
-use std::io::Seek;
+use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
 
 use drover_core::model::download::Download;
+use drover_files::Durability;
 use serde::{Deserialize, Serialize};
 
 use crate::connection::{Credentials, credentials};
@@ -109,14 +110,9 @@ impl DownloadOrder {
             }
         }
         if receiver.receive(download, &mut file)? <= self.max_cache_bytes {
-            let draft = cache.join("draft");
-            let keep = || {
-                fs::copy(path, &draft).and_then(|_| File::open(&draft)?.sync_all()).and_then(|()| fs::rename(&draft, &cached))
-            };
+            let copy = |draft: &mut File| io::copy(&mut File::open(path)?, draft).map(drop);
             // The task does not need the cache.
-            if keep().is_err() {
-                _ = fs::remove_file(&draft);
-            }
+            _ = drover_files::replace_with(&cached, &cache.join("draft"), 0o666, Durability::Content, copy);
         }
         Ok(())
     }

@@ -15,11 +15,12 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use drover_files::Durability;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -353,14 +354,8 @@ impl Store {
 
     /// Writes a record in one step. Needs the lock.
     fn replace(&self, path: &Path, record: &impl Serialize) -> Result<(), Error> {
-        let draft = self.directory.join("draft.json");
-        let write = || {
-            let mut file = File::create(&draft)?;
-            file.write_all(&serde_json::to_vec(record)?)?;
-            file.sync_all()?;
-            fs::rename(&draft, path)
-        };
-        write().at(path)
+        let text = serde_json::to_vec(record).at(path)?;
+        drover_files::replace(path, &self.directory.join("draft.json"), 0o666, Durability::Content, &text).at(path)
     }
 
     fn lock(&self) -> Result<File, Error> {

@@ -1,10 +1,11 @@
 //! The desired state of a node's network. Root reads it, so all text in it is checked before it becomes part of a command or a rule.
 
 use crate::error::{Error, cannot};
+use drover_files::Durability;
 use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -124,9 +125,9 @@ impl Plan {
     /// # Errors
     /// The file cannot be written.
     pub fn write(&self, path: &Path) -> Result<(), Error> {
-        let draft = path.with_extension("new");
         let text = serde_json::to_vec(self).expect("plain data can be encoded");
-        fs::write(&draft, text).and_then(|()| fs::rename(draft, path)).map_err(cannot("write the plan of the network"))
+        drover_files::replace(path, &path.with_extension("new"), 0o666, Durability::Unsynced, &text)
+            .map_err(cannot("write the plan of the network"))
     }
 
     /// Reads and checks a plan. `None`: there is no such file.

@@ -5,10 +5,10 @@ use crate::namespace::{Namespace, has_link};
 use crate::plan::{Plan, ROUTER_NAMESPACE, TUNNEL_LINK};
 use crate::programs::{find_program, ip, run};
 use crate::surroundings::read_links;
+use drover_files::Durability;
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -176,9 +176,8 @@ pub(crate) fn public_key(file: &Path) -> Result<String, Error> {
     let private = match fs::read_to_string(file) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             let (key, draft) = (run("wg", &["genkey"], "")?, file.with_extension("new"));
-            let opened = File::options().write(true).create(true).truncate(true).mode(0o600).open(&draft);
-            let written = opened.and_then(|mut opened| opened.write_all(key.as_bytes()).and_then(|()| opened.sync_all()));
-            written.and_then(|()| fs::rename(draft, file)).map_err(cannot(&format!("write {}", file.display())))?;
+            drover_files::replace(file, &draft, 0o600, Durability::Content, key.as_bytes())
+                .map_err(cannot(&format!("write {}", file.display())))?;
             key
         }
         read => read.map_err(cannot(&format!("read {}", file.display())))?,

@@ -304,7 +304,9 @@ pub(crate) fn create(data_dir: &Path, content: &Content<'_>) -> Result<(), Error
         files::write_atomically(&path, text.as_bytes()).map_err(io_error("write", &path))?;
     }
     inherit_owner(&staging).map_err(io_error("hand over", &staging))?;
-    std::fs::rename(&staging, &dir).and_then(|()| files::sync_parent(&dir)).map_err(io_error("move the new identity to", &dir))
+    std::fs::rename(&staging, &dir)
+        .and_then(|()| drover_files::sync_parent(&dir))
+        .map_err(io_error("move the new identity to", &dir))
 }
 
 /// Changes the owner of a directory and its files to the owner of its parent. Root writes the identity of a daemon that runs as

@@ -1,5 +1,6 @@
 //! Writes files atomically, so that they are also complete after a power failure, and with access only for their owner.
 
+use drover_files::{Durability, parent_of, sync_parent};
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
@@ -43,27 +44,6 @@ pub(crate) fn write_new(path: &Path, content: &[u8]) -> io::Result<()> {
 }
 
 fn replace(path: &Path, content: &[u8], set_owner: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".new");
-    let temporary = Path::new(&temporary);
-    // Left by a crash, or created by an attacker who wants to read the new content.
-    match std::fs::remove_file(temporary) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(temporary)?;
-    set_owner(&file)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    std::fs::rename(temporary, path)?;
-    sync_parent(path)
-}
-
-/// Syncs the directory of a path.
-pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
-    File::open(parent_of(path))?.sync_all()
-}
-
-fn parent_of(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    let write = |file: &mut File| set_owner(file).and_then(|()| file.write_all(content));
+    drover_files::replace_with(path, &path.with_added_extension("new"), 0o600, Durability::ContentAndName, write).map(drop)
 }

@@ -80,7 +80,7 @@ impl SealingKey {
         }
         files::create_dir(&dir)
             .and_then(|()| inherit_owner(&dir))
-            .and_then(|()| files::sync_parent(&dir))
+            .and_then(|()| drover_files::sync_parent(&dir))
             .map_err(io_error("make the directory", &dir))?;
         files::write_atomically(&path, line.as_bytes()).map_err(io_error("write", &path))
     }

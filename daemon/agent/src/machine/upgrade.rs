@@ -14,12 +14,12 @@ use drover_core::model::node_upgrade::{
 };
 use drover_core::model::store_paths;
 use drover_core::node::unit::PropertyValue as V;
+use drover_files::Durability;
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd, journal};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
-use std::fs::File;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -185,17 +185,12 @@ impl Machine {
     }
 
     fn persist(&self, intent: &Intent) -> io::Result<()> {
-        let directory = File::open(self.intent.parent().unwrap_or(&self.intent))?;
         match std::fs::remove_file(&self.result) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            _ => directory.sync_all()?,
+            _ => drover_files::sync_parent(&self.result)?,
         }
-        let new = self.intent.with_extension("new");
-        let mut file = File::create(&new)?;
-        file.write_all(&serde_json::to_vec(intent)?)?;
-        file.sync_all()?;
-        std::fs::rename(&new, &self.intent)?;
-        directory.sync_all()
+        let (text, draft) = (serde_json::to_vec(intent)?, self.intent.with_extension("new"));
+        drover_files::replace(&self.intent, &draft, 0o666, Durability::ContentAndName, &text)
     }
 }
 

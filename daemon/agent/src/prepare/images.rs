@@ -19,6 +19,7 @@ use drover_core::model::secret::SecretRef;
 use drover_core::model::task::TaskState;
 use drover_core::node::FetchOutcome;
 use drover_core::node::unit::{ImageFacts, Ledger, LedgerTask, NodeFacts, PropertyValue, PullPlan, SKELETON, UnitPlan, exec};
+use drover_files::Durability;
 use drover_images::{Digest, Image, Policy, Reference, Settings, Store};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
@@ -387,7 +388,7 @@ fn prepare(config: &ImagesConfig, runtime: &str) -> Result<(NodeImages, String),
     };
     // Units of the previous agent may be reading the file.
     let (path, draft) = (Path::new(runtime).join(IMAGES_FILE), Path::new(runtime).join("images.draft"));
-    let write = || std::fs::write(&draft, serde_json::to_vec(&node)?).and_then(|()| std::fs::rename(&draft, &path));
+    let write = || drover_files::replace(&path, &draft, 0o666, Durability::Unsynced, &serde_json::to_vec(&node)?);
     write().map_err(|error: io::Error| format!("cannot write {}: {error}", path.display()))?;
     Ok((node, programs::droverd()))
 }

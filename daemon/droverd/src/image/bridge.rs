@@ -9,6 +9,7 @@ use anyhow::{Context, ensure};
 use drover_agent::{CONNECTIONS, NodeBridge, of_stopped_containers};
 use drover_core::model::container::PortMapping;
 use drover_core::node::unit::container_directory;
+use drover_files::Durability;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fs::{self, File};
@@ -65,8 +66,8 @@ pub(super) fn connect(bridge: &NodeBridge, name: &str, namespace: &str, mappings
     }
     // In the unit's own directory, which is on the same file system and does not outlive it.
     let draft = container_directory(name).join("connection");
-    fs::write(&draft, serde_json::to_vec(&connection)?)?;
-    fs::rename(draft, Path::new(CONNECTIONS).join(name))?;
+    let text = serde_json::to_vec(&connection)?;
+    drover_files::replace(&Path::new(CONNECTIONS).join(name), &draft, 0o666, Durability::Unsynced, &text)?;
     configure_firewall(bridge)?;
 
     let result = connection.call("ADD", namespace, connection.bridge_config())?;
