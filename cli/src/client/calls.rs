@@ -10,16 +10,14 @@ use crate::warning;
 use bytes::Bytes;
 use drover_api::drover::Time;
 use drover_api::json_value;
-use drover_api::routes::{self, Call, Id, Target};
+use drover_api::routes::{self, Call, Target};
 use http_body_util::BodyExt;
 use hyper::HeaderMap;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::marker::PhantomData;
-use std::pin::Pin;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll, ready};
 
 /// A complete response with a status below 400, whose body is a `T`.
 #[derive(Debug)]
@@ -69,88 +67,51 @@ impl Reply<Value> {
     }
 }
 
-/// A request and the reading of its response. Nothing is sent before it is polled.
-type Exchange<'a> = Pin<Box<dyn Future<Output = Result<Reply<()>, Failure>> + 'a>>;
-
-/// The future of a call. An `async fn` would be compiled again for each route.
-#[must_use]
-pub(crate) struct Pending<'a, T> {
-    exchange: Exchange<'a>,
-    finish: fn(Result<Reply<()>, Failure>) -> Result<T, Failure>,
-}
-
-impl<T> Future for Pending<'_, T> {
-    type Output = Result<T, Failure>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let reply = ready!(self.exchange.as_mut().poll(context));
-        Poll::Ready((self.finish)(reply))
-    }
-}
-
-fn typed<T>(reply: Result<Reply<()>, Failure>) -> Result<Reply<T>, Failure> {
-    let Reply { json, headers, path, .. } = reply?;
-    Ok(Reply { json, headers, path, body: PhantomData })
-}
-
 impl Client {
     /// Calls a route that takes no body. An error status becomes a failure.
-    pub(crate) fn call<C: Call<Request = ()>>(&self, target: Target<C>) -> Pending<'_, Reply<C::Response>> {
-        Pending { exchange: self.exchange(C::ID, target.as_str(), None, None), finish: typed }
+    pub(crate) async fn call<C: Call<Request = ()>>(&self, target: Target<C>) -> Result<Reply<C::Response>, Failure> {
+        self.send(target, &()).await
     }
 
     /// As [`Client::call`], and decodes the response.
-    pub(crate) fn read<C>(&self, target: Target<C>) -> Pending<'_, C::Response>
+    pub(crate) async fn read<C>(&self, target: Target<C>) -> Result<C::Response, Failure>
     where
         C: Call<Request = (), Response: DeserializeOwned>,
     {
-        Pending {
-            exchange: self.exchange(C::ID, target.as_str(), None, None),
-            finish: |reply| typed::<C::Response>(reply)?.decode(),
-        }
+        self.call(target).await?.decode()
     }
 
     /// As [`Client::call`], for something that may not exist.
-    pub(crate) fn find<C: Call<Request = ()>>(&self, target: Target<C>) -> Pending<'_, Option<Reply<C::Response>>> {
-        Pending {
-            exchange: self.exchange(C::ID, target.as_str(), None, None),
-            finish: |reply| match reply {
-                Err(failure) if failure.exit == Exit::NotFound => Ok(None),
-                reply => typed(reply).map(Some),
-            },
+    pub(crate) async fn find<C: Call<Request = ()>>(&self, target: Target<C>) -> Result<Option<Reply<C::Response>>, Failure> {
+        match self.call(target).await {
+            Err(failure) if failure.exit == Exit::NotFound => Ok(None),
+            reply => reply.map(Some),
         }
     }
 
     /// Calls a route with a body.
-    pub(crate) fn send<C>(&self, target: Target<C>, body: &C::Request) -> Pending<'_, Reply<C::Response>>
+    pub(crate) async fn send<C>(&self, target: Target<C>, body: &C::Request) -> Result<Reply<C::Response>, Failure>
     where
         C: Call<Request: Serialize>,
     {
-        self.send_if(target, body, None)
+        self.send_if(target, body, None).await
     }
 
     /// As [`Client::send`], with `If-Match`. If the versions have changed, the failure's code is [`super::own_code::CHANGED`].
-    pub(crate) fn send_if<'a, C: Call<Request: Serialize>>(
-        &'a self,
+    pub(crate) async fn send_if<C: Call<Request: Serialize>>(
+        &self,
         target: Target<C>,
         body: &C::Request,
-        if_match: Option<&'a str>,
-    ) -> Pending<'a, Reply<C::Response>> {
-        Pending { exchange: self.exchange(C::ID, target.as_str(), encoded(body), if_match), finish: typed }
-    }
-
-    fn exchange<'a>(&'a self, route: Id, path: &str, body: Option<Bytes>, if_match: Option<&'a str>) -> Exchange<'a> {
-        let path = path.to_owned();
-        Box::pin(async move {
-            let template = RequestTemplate { if_match, ..RequestTemplate::new(route, &path, JSON, body) };
-            let (master, response) = self.send_to_any(&template).await?;
-            let (head, body) = response.into_parts();
-            let body = self.read_body(&master, body).await.map_err(|failure| template.lost(failure))?;
-            // Some responses of the Chronos API are plain text with the content type of JSON.
-            let text = || if body.is_empty() { Value::Null } else { String::from_utf8_lossy(&body).into() };
-            let json = serde_json::from_slice(&body).unwrap_or_else(|_| text());
-            Ok(Reply { json, headers: head.headers, path: path.clone(), body: PhantomData })
-        })
+        if_match: Option<&str>,
+    ) -> Result<Reply<C::Response>, Failure> {
+        let template = RequestTemplate { if_match, ..RequestTemplate::new(C::ID, target.as_str(), JSON, encoded(body)) };
+        let (master, response) = self.send_to_any(&template).await?;
+        let (head, body) = response.into_parts();
+        let body = self.read_body(&master, body).await.map_err(|failure| template.lost(failure))?;
+        // Some responses of the Chronos API are plain text with the content type of JSON.
+        let text = || if body.is_empty() { Value::Null } else { String::from_utf8_lossy(&body).into() };
+        let json = serde_json::from_slice(&body).unwrap_or_else(|_| text());
+        Ok(Reply { json, headers: head.headers, path: target.to_string(), body: PhantomData })
     }
 
     /// Reads a file, without a limit of size or time.

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use drover_pki::{Credentials, PeerIdentity};
-use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{InitializeError, RaftError};
 use openraft::storage::RaftLogStorage;
@@ -59,17 +58,7 @@ impl Consensus {
     ///
     /// The master that creates the cluster bootstraps it with itself as the only member. Every other master waits until the leader has
     /// added it, so its cluster listener has to run. `credentials` records that this identity has a log.
-    pub fn start<'a>(
-        settings: Settings,
-        credentials: &'a mut Credentials,
-        dir: &'a Path,
-        observer: Observer,
-    ) -> BoxFuture<'a, Result<Self, StartError>> {
-        // Otherwise each caller's crate would compile openraft.
-        Box::pin(Self::open_and_start(settings, credentials, dir, observer))
-    }
-
-    async fn open_and_start(
+    pub async fn start(
         settings: Settings,
         credentials: &mut Credentials,
         dir: &Path,
