@@ -1,7 +1,6 @@
 //! Log output: to the journal, with fields, if systemd started the process; otherwise to the terminal. `DROVER_LOG` has
 //! directives of `tracing`'s `EnvFilter`, which are added to the default ones.
 
-use itertools::Itertools;
 use std::io::{IsTerminal, stderr};
 use tracing::warn;
 use tracing_subscriber::filter::{EnvFilter, ParseError};
@@ -11,6 +10,9 @@ use tracing_subscriber::{Layer, fmt};
 
 /// Without openraft, because `consensus` logs lost connections itself.
 const DEFAULT_FILTER: &str = "info,openraft=off";
+
+/// The folders into which modules of the agent have moved since 0.1.0, with their names.
+const AGENT_FOLDERS: [&str; 4] = ["inspect", "listeners", "machine", "prepare"];
 
 /// Starts logging for the process.
 pub(crate) fn start() {
@@ -37,7 +39,15 @@ fn is_coloured() -> bool {
 
 /// The default filter with `more` directives. One for the same target replaces the default.
 fn filter(more: &str) -> Result<EnvFilter, ParseError> {
-    EnvFilter::try_new(format!("{DEFAULT_FILTER},{}", more.split(',').map(str::trim).join(",")))
+    let mut directives = vec![DEFAULT_FILTER.to_owned()];
+    for directive in more.split(',').map(str::trim) {
+        directives.push(directive.to_owned());
+        // A filter for 0.1.0 names a module without its folder. In the other folders it matches nothing.
+        if let Some(rest) = directive.strip_prefix("drover_agent::") {
+            directives.extend(AGENT_FOLDERS.map(|folder| format!("drover_agent::{folder}::{rest}")));
+        }
+    }
+    EnvFilter::try_new(directives.join(","))
 }
 
 #[cfg(test)]
@@ -55,5 +65,20 @@ mod tests {
             assert_eq!(filter(more).unwrap().to_string(), expect, "{more}");
         }
         assert!(filter("drover_master=loud").is_err());
+    }
+
+    #[test]
+    fn a_module_of_the_agent_is_found_without_its_folder() {
+        for (more, expect) in [
+            ("drover_agent::images=debug", "drover_agent::prepare::images=debug"),
+            ("warn, drover_agent::files::output=off", "drover_agent::inspect::files::output=off"),
+            ("drover_agent::api_listener=warn", "drover_agent::listeners::api_listener=warn"),
+            ("drover_agent::upgrade=debug", "drover_agent::machine::upgrade=debug"),
+            ("drover_agent::session=debug", "drover_agent::session=debug"),
+            ("drover_agent::images=off,drover_agent::prepare::images=debug", "drover_agent::prepare::images=debug"),
+        ] {
+            let filter = filter(more).unwrap().to_string();
+            assert!(filter.split(',').any(|directive| directive == expect), "{more}: {filter}");
+        }
     }
 }
