@@ -1,47 +1,50 @@
-//! `docs/reference/metrics.md` and the code tell the same, and a real master's page tells what happens to it.
+//! Writes the tables of `docs/reference/metrics.md` from the code, and tests that a real master's page tells what happens to it.
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
 mod support;
 
-use drover_telemetry::Instrument;
-use std::collections::{BTreeMap, BTreeSet};
+use drover_telemetry::{Description, Instrument};
+use itertools::Itertools;
+use std::collections::BTreeSet;
 use support::{Master, eventually};
 
-const PAGE: &str = include_str!("../../../docs/reference/metrics.md");
+const PAGE: &str = "../../docs/reference/metrics.md";
+const TABLE_HEAD: &str = "| metric | kind | labels | |\n|---|---|---|---|\n";
 
-/// The rows that the code asks for, as they stand in the document.
-fn rows() -> BTreeMap<&'static str, String> {
-    let tables: [&[&dyn Instrument]; 5] = [
-        drover_master::METRICS,
+/// All metrics, in the order of the page.
+fn descriptions() -> Vec<Description> {
+    let tables = [
         drover_consensus::METRICS,
+        drover_master::METRICS,
         drover_agent::METRICS,
         drover_discovery::METRICS,
         drover_telemetry::PROCESS,
     ];
-    let mut rows = BTreeMap::new();
-    for description in tables.into_iter().flatten().map(|instrument| instrument.description()) {
-        let labels: Vec<String> = description.labels.iter().map(|label| format!("`{label}`")).collect();
-        let row =
-            format!("| `{}` | {} | {} | {} |", description.name, description.kind.label(), labels.join(", "), description.help);
-        assert!(rows.insert(description.name, row).is_none(), "{} is there twice", description.name);
-    }
-    rows
+    tables.into_iter().flatten().map(|instrument| instrument.description()).collect()
 }
 
+fn row(Description { name, kind, labels, help }: &Description) -> String {
+    format!("| `{name}` | {} | {} | {help} |", kind.label(), labels.iter().map(|label| format!("`{label}`")).join(", "))
+}
+
+/// The page decides only where its tables are, and with which metric each begins.
 #[test]
-fn the_page_and_the_code_agree() {
-    let written: BTreeSet<&str> = PAGE.lines().filter(|line| line.starts_with("| `")).collect();
-    let rows = rows();
-    let coded: BTreeSet<&str> = rows.values().map(String::as_str).collect();
-    let missing: Vec<&&str> = coded.difference(&written).collect();
-    let wrong: Vec<&&str> = written.difference(&coded).collect();
-    assert!(
-        missing.is_empty() && wrong.is_empty(),
-        "docs/reference/metrics.md lacks these rows:\n{}\nand has these, which the code does not:\n{}",
-        missing.iter().map(|row| **row).collect::<Vec<_>>().join("\n"),
-        wrong.iter().map(|row| **row).collect::<Vec<_>>().join("\n")
-    );
+fn golden_tables_of_the_page() {
+    let (page, metrics) = (std::fs::read_to_string(PAGE).unwrap(), descriptions());
+    assert_eq!(metrics.iter().map(|metric| metric.name).duplicates().next(), None);
+    let paragraphs = page.trim_end().split("\n\n");
+    let first_rows = paragraphs.clone().filter_map(|paragraph| paragraph.strip_prefix(TABLE_HEAD)?.split('`').nth(1));
+    let breaks: Vec<&str> = first_rows.skip(1).collect();
+    let mut tables = metrics.chunk_by(|_, next| !breaks.contains(&next.name));
+    let mut written = paragraphs.map(|paragraph| {
+        if !paragraph.starts_with(TABLE_HEAD) {
+            return paragraph.to_owned();
+        }
+        let table = tables.next().expect("each table of the page begins with a metric of the code");
+        format!("{TABLE_HEAD}{}", table.iter().map(row).join("\n"))
+    });
+    drover_golden::check_text(PAGE, &(written.join("\n\n") + "\n"));
 }
 
 #[test]
@@ -83,11 +86,10 @@ async fn a_masters_page_tells_what_happens_to_it() {
     assert_eq!(page.header("content-type"), Some("text/plain; version=0.0.4; charset=utf-8"));
     let described: BTreeSet<String> =
         page.text().lines().filter_map(|line| Some(line.strip_prefix("# TYPE ")?.split(' ').next()?.to_owned())).collect();
-    let rows = rows();
-    let expected: BTreeSet<String> = rows
-        .keys()
+    let expected: BTreeSet<String> = descriptions()
+        .into_iter()
+        .map(|metric| metric.name.to_owned())
         .filter(|name| !name.starts_with("drover_agent_") && !name.starts_with("drover_edge_"))
-        .map(|name| (*name).to_owned())
         .collect();
     assert_eq!(described, expected, "a master tells all of its own and nothing else");
 
@@ -140,12 +142,12 @@ async fn a_masters_page_tells_what_happens_to_it() {
 
 #[test]
 fn the_alert_rules_use_metrics_that_exist() {
-    let (rules, rows) = (include_str!("../../../docs/alerts.yml"), rows());
+    let (rules, metrics) = (include_str!("../../../docs/alerts.yml"), descriptions());
     let words = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
     let used: Vec<&str> = words.filter(|word| word.starts_with("drover_")).collect();
     assert!(used.len() > 15, "{used:?}");
     for name in used {
-        assert!(rows.contains_key(name.trim_end_matches("_bucket")), "{name}");
+        assert!(metrics.iter().any(|metric| metric.name == name.trim_end_matches("_bucket")), "{name}");
     }
 }
 
