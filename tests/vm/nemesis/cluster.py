@@ -41,7 +41,7 @@ class Cluster:
         self.cuts: set[tuple[str, str]] = set()
         # Masters whose removal was requested.
         self.leaving: set[str] = set()
-        # The earlier release that masters may run.
+        # The earlier release that nodes may run.
         self.release: str | None = None
         self.log = log
 
@@ -49,16 +49,19 @@ class Cluster:
         self.release = release
         if release:
             self.words["start_all"]()
-            self.install(self.masters, release)
+            self.install(self.machines, release)
         self.words["bring_up_cluster"]()
         for agent in self.agents:
             agent.succeed(f"mkdir -p -m 0777 /var/lib/nemesis && touch {BOOK} && chmod 0666 {BOOK}")
 
-    def install(self, masters, release: str | None) -> None:
-        """Restarts these masters with a release, or with `None` with the current programs."""
-        for master in masters:
-            with self.locks[master.name]:
-                master.install_release(release)
+    def install(self, machines, release: str | None) -> None:
+        """Restarts the daemons of these machines with a release, or with `None` with the current programs."""
+        for machine in machines:
+            with self.locks[machine.name]:
+                machine.install_release(release)
+
+    def runs_release(self, machine) -> bool:
+        return self.on(machine, "test -e /run/released-droverd")[0] == 0
 
     def named(self, name: str):
         return next(machine for machine in self.machines if machine.name == name)

@@ -106,9 +106,16 @@ def change_of_release(cluster, chance):
     master, leads = a_master(cluster, chance)
     if master is None:
         return None
-    release = None if cluster.on(master, "test -e /run/released-droverd")[0] == 0 else cluster.release
+    release = None if cluster.runs_release(master) else cluster.release
     victim = f"{master.name} to {release or 'the current release'}"
     return Fault(victim, lambda: cluster.install([master], release), holds=(master.name,), hits_leader=leads)
+
+
+def upgrade_of_an_agent(cluster, chance):
+    agent = an_agent(cluster, chance)
+    if agent is None or not cluster.runs_release(agent):
+        return None
+    return Fault(agent.name, lambda: cluster.install([agent], None), holds=(agent.name,))
 
 
 # Nodes.
@@ -335,6 +342,7 @@ FAULTS = {
     "restart-leader": (restart_leader, 2),
     "rolling-restart": (rolling_restart, 1),
     "release": (change_of_release, 15),
+    "upgrade-agent": (upgrade_of_an_agent, 8),
     "power-master": (power_cut_of_a_master, 3),
     "power-agent": (power_cut_of_an_agent, 3),
     "power-majority": (power_cut_of_a_majority, 1),

@@ -24,17 +24,17 @@ class Nemesis:
         self.cluster = cluster
         self.history = history
         self._chance = random.Random(f"{seed} nemesis")
-        self._kinds = {name: FAULTS[name] for name in only or FAULTS if name != "release" or cluster.release}
+        self._kinds = [name for name in only or FAULTS if name != "upgrade-agent" and (name != "release" or cluster.release)]
         # Time to undo it, unique number, kind, fault.
         self._open: list[tuple[float, int, str, Fault]] = []
         self._count = 0
 
-    def storm(self, until: float) -> None:
-        """Injects faults until that time of the history, and then undoes all of them."""
+    def storm(self, until: float, kinds: list[str] | None = None) -> None:
+        """Injects faults until that time of the history, and then undoes all of them. `kinds`: others than those of the run."""
         while self.history.now() < until:
             self._heal_what_is_due()
             if len(self._open) < AT_ONCE_MAX:
-                self._inject()
+                self._inject(kinds or self._kinds)
             wait = self.history.now() + self._chance.uniform(*PAUSE_SECONDS)
             while self.history.now() < min(wait, until):
                 self._heal_what_is_due()
@@ -48,9 +48,9 @@ class Nemesis:
         while self._open:
             self._heal(heapq.heappop(self._open))
 
-    def _inject(self) -> None:
-        kind = self._chance.choices(list(self._kinds), [weight for _, weight in self._kinds.values()])[0]
-        fault = self._kinds[kind][0](self.cluster, self._chance)
+    def _inject(self, kinds: list[str]) -> None:
+        kind = self._chance.choices(kinds, [FAULTS[name][1] for name in kinds])[0]
+        fault = FAULTS[kind][0](self.cluster, self._chance)
         reserved = {name for *_, other in self._open for name in other.holds}
         if fault is None or reserved & set(fault.holds):
             return

@@ -13,6 +13,7 @@ import calm
 import checks
 import report
 import mover
+import upgrade
 import work
 from cluster import BOOK, Cluster
 from events import Follower, merged
@@ -107,6 +108,11 @@ class Trial:
             mover.begin(self.cluster)
             # A power cut before the directory is made needs an operator (docs/guide/volumes.md).
             self._wait("the volume exists on a node", lambda: mover.directories(self.cluster), bool)
+        if self.cluster.release:
+            upgrade.begin(self.cluster)
+            self.anchors = self._wait(
+                f"{upgrade.APP} runs", lambda: upgrade.invocations(self.cluster), lambda found: len(found) == len(self.cluster.agents)
+            )
         changers = self._start_clients()
         nemesis = Nemesis(self.cluster, self.history, self.arguments.seed, self.arguments.only)
         self._storms(nemesis, changers)
@@ -139,7 +145,11 @@ class Trial:
             remaining = end - self.history.now()
             # Extend this storm if the remaining time is too short for another one.
             until = end if remaining < seconds + STORM_SECONDS[0] / 2 else self.history.now() + seconds
-            nemesis.storm(until)
+            is_upgrade = self.cluster.release and round_number == 1
+            if is_upgrade:
+                upgrade.storm(self.cluster, nemesis, until)
+            else:
+                nemesis.storm(until)
             if self.cluster.release:
                 # Only equal releases have equal digests of a state.
                 self.cluster.install(self.cluster.masters, None if round_number % 2 else self.cluster.release)
@@ -156,6 +166,10 @@ class Trial:
             finally:
                 for client in changers:
                     client.go_on()
+            if is_upgrade:
+                found = upgrade.invocations(self.cluster)
+                faults = [] if found == self.anchors else [f"the invocations were {self.anchors}, and are {found}"]
+                self._record("an upgrade restarts no task", faults, f"{len(found)} instances kept their invocations")
             self._note_states()
             self._note_restarts()
 
