@@ -46,7 +46,7 @@ struct Row {
     measure: fn(&Base) -> anyhow::Result<Figure>,
 }
 
-const ROWS: [Row; 12] = [
+const ROWS: [Row; 15] = [
     Row {
         name: "memory",
         what: "memory of the state",
@@ -56,10 +56,25 @@ const ROWS: [Row; 12] = [
     },
     Row { name: "snapshot", what: "cloning the state for a snapshot", unit: "ms", goal: Some(1.0), measure: snapshot },
     Row { name: "idle", what: "nothing to do", unit: "ms", goal: Some(1.0), measure: idle },
+    Row { name: "sweep", what: "the sweep of one second", unit: "ms", goal: None, measure: |base| second(base.leader()?) },
     Row { name: "status", what: "after one status", unit: "ms", goal: None, measure: one_status },
     Row { name: "instances", what: "one app needs 1,000 instances", unit: "ms", goal: Some(50.0), measure: instances },
     Row { name: "nowhere", what: "500 apps fit on no agent", unit: "ms", goal: Some(50.0), measure: |base| nowhere(base, 0) },
     Row { name: "nowhere-again", what: "the same again", unit: "ms", goal: Some(2.0), measure: |base| nowhere(base, 1) },
+    Row {
+        name: "constraints",
+        what: "500 apps whose constraint fits no agent",
+        unit: "ms",
+        goal: None,
+        measure: |base| Ok(millis(unplaced(base, constrained)?.decide().1)),
+    },
+    Row {
+        name: "constraints-second",
+        what: "each second while they wait",
+        unit: "ms",
+        goal: None,
+        measure: |base| second(unplaced(base, constrained)?),
+    },
     Row { name: "jobs", what: "1,000 jobs are due", unit: "ms", goal: Some(50.0), measure: jobs },
     Row { name: "end", what: "1,000 of 10,000 instances are removed", unit: "ms", goal: Some(20.0), measure: end },
     Row {
@@ -362,16 +377,34 @@ fn launch(leader: &mut Leader, count: usize) -> anyhow::Result<Figure> {
     Ok(millis(times.decided))
 }
 
+/// The mean time of the decisions of an idle leader, one each second, in a whole sweep.
+fn second(mut leader: Leader) -> anyhow::Result<Figure> {
+    const SECONDS: u32 = 30;
+    leader.run(f64::INFINITY)?;
+    let mut took = Duration::ZERO;
+    for _ in 0..SECONDS {
+        leader.wait(Millis::from_secs(1));
+        took += leader.run(f64::INFINITY)?.decided;
+    }
+    Ok(millis(took / SECONDS))
+}
+
+/// A leader with apps that `change` has made fit nowhere.
+fn unplaced(base: &Base, change: fn(&mut Value, usize)) -> anyhow::Result<Leader> {
+    let mut leader = base.leader()?;
+    let mut apps: Vec<Value> = (0..NOWHERE).map(|n| app(&format!("/nowhere/app-{n}"), 1)).collect();
+    apps.iter_mut().enumerate().for_each(|(n, app)| change(app, n));
+    put(&mut leader.state, &apps, &[])?;
+    Ok(leader)
+}
+
+fn constrained(app: &mut Value, n: usize) {
+    app["constraints"] = json!([["hostname", "IS", format!("missing-{n}")]]);
+}
+
 /// Adds apps that need more memory than any agent has, each a different amount.
 fn nowhere(base: &Base, decided_before: usize) -> anyhow::Result<Figure> {
-    let mut leader = base.leader()?;
-    let too_large = |n| {
-        let mut app = app(&format!("/nowhere/app-{n}"), 1);
-        app["mem"] = json!((256 << 10) + n + 1);
-        app
-    };
-    let apps: Vec<Value> = (0..NOWHERE).map(too_large).collect();
-    put(&mut leader.state, &apps, &[])?;
+    let mut leader = unplaced(base, |app, n| app["mem"] = json!((256 << 10) + n + 1))?;
     for _ in 0..decided_before {
         leader.run(f64::INFINITY)?;
     }
