@@ -4,6 +4,7 @@ pub mod alarms;
 pub mod allocator;
 pub mod change;
 pub mod data_nodes;
+pub mod deployment_steps;
 pub mod draining;
 pub mod every_node;
 pub mod liveness;

@@ -3,19 +3,21 @@
 //! agent has connected or is silent, and at [`Decision::wake_at`], but only after all commands proposed earlier were applied or rejected.
 //!
 //! ```text
-//! what has changed ─▶ liveness, scaling, runs ─▶ launch queue ─▶ an agent for each task ─▶ commands
+//! what has changed ┐
+//! what waits       ┼▶ liveness, plans of apps, runs ─▶ launch queue ─▶ an agent for each task ─▶ resizes and kills
+//! the sweep        ┘
 //! ```
 //! The duration of a decision depends mainly on what has changed since the last one, not on the size of the cluster. The
-//! scheduler derives almost everything that it keeps from the state, so a new leader decides the same. There are two
+//! scheduler derives almost everything that it keeps from the state, so a new leader decides the same. There are three
 //! exceptions. Ports that apps have released recently are reused last, and only after the wait for the edges. Agents that
-//! probably have the Nix store paths of a task are preferred.
+//! probably have the Nix store paths of a task are preferred. And it knows how its [clock](crate::model::clock) was set.
 
 use crate::decide::allocator::Shares;
 use crate::decide::liveness::{self, Expunge, contact_deadline};
 use crate::decide::outbox;
 use crate::decide::released_ports::{PortRelease, ReleasedPorts};
 use crate::decide::repairs;
-use crate::decide::scaling::Unhealthy;
+use crate::model::clock::{Clock, ClockMemory};
 use crate::model::ids::{AgentId, AppId, DeploymentId, FrameworkId, Role, TaskId};
 use crate::model::job::StopReason;
 use crate::model::json::json_bytes;
@@ -29,7 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use borrowers::Borrowers;
+use agenda::{Agenda, TICK};
 use capacities::AgentCapacities;
 use changes::{Baseline, Changes, ProposedLaunch, WorkloadId};
 use drains::Drains;
@@ -46,7 +48,7 @@ use timers::Timers;
 pub use launch::{LaunchKey, recent_failures, role_of_app, role_of_jobs};
 pub use queue::{LaunchQueue, QueuedLaunch};
 
-mod borrowers;
+mod agenda;
 mod capacities;
 pub mod certificate_orders;
 mod changes;
@@ -56,6 +58,7 @@ pub mod fetch_locations;
 pub mod frameworks;
 mod held_room;
 pub mod holds;
+mod instances;
 mod launch;
 mod launching;
 pub mod offers;
@@ -64,7 +67,6 @@ pub mod placement_preview;
 mod queue;
 mod quotas;
 pub mod rebalance;
-mod replacements;
 mod reported;
 pub mod resizes;
 pub mod session;
@@ -90,10 +92,6 @@ const COMMANDS_MAX: usize = 10_000;
 /// Pause before the next decision if all proposed commands were rejected, and before the next attempt to confirm leadership.
 pub const REJECTED_PAUSE: Duration = Duration::from_millis(250);
 
-/// Between two decisions, the time of day and the monotonic clock should advance equally. If the difference is larger than
-/// this, the time of day was changed.
-const CLOCK_DRIFT_MAX: Millis = Millis::from_secs(1);
-
 /// The leader's scheduler for one term. Create it only after leadership was confirmed (Raft's ReadIndex). Before that, a new
 /// leader's state may not contain everything that its predecessor acknowledged.
 #[derive(Debug, Clone)]
@@ -106,8 +104,7 @@ pub struct Scheduler {
     /// last contact with every agent that has sent nothing since.
     leading_since: Duration,
     decided_at: Now,
-    /// When the time of day was last set, by the monotonic clock.
-    clock_set_at: Option<Duration>,
+    clock: ClockMemory,
     /// What the edges (nodes whose HAProxy routes traffic to apps) have confirmed, and the last log entry with events.
     edges: (Arc<Edges>, u64),
     released_ports: Arc<ReleasedPorts>,
@@ -116,8 +113,9 @@ pub struct Scheduler {
 
     /// The state at the last decision.
     last_state: Baseline,
-    /// What the next decision must check even if it has not changed.
+    /// What the last decision has proposed commands for. They may be cut off or rejected, so that nothing changes.
     recheck: Changes,
+    agenda: Agenda,
     /// When to check an app or job again even if it has not changed.
     timers: Timers<WorkloadId, Timestamp>,
     /// When to check each agent's last contact. It may have sent something since.
@@ -132,16 +130,14 @@ pub struct Scheduler {
     used: BTreeMap<WorkloadId, (Role, Scalars)>,
     /// The launches of the last decision, which may be rejected.
     proposed_launches: BTreeMap<TaskId, ProposedLaunch>,
-    unhealthy: Table<AppId, Unhealthy>,
     /// The agents on which resources are held for each app.
     held_on: Table<AppId, Vec<AgentId>>,
-    /// The instances with volumes that are killed as soon as their replacements will fit.
+    /// For clients: the instances that are killed as soon as their replacements will fit on their nodes.
     outdated: Table<AppId, Vec<TaskId>>,
-    /// For each app whose instances could not all be resized: whether there were quotas then, and the agents of these instances.
-    unresized: BTreeMap<AppId, (bool, Vec<AgentId>)>,
+    /// The apps whose instances must stop to move, with the number of those that are being killed.
+    moving: BTreeMap<AppId, u32>,
     /// The nodes on which apps with `everyNode` launch instances now.
     due_nodes: Table<AppId, BTreeSet<AgentId>>,
-    borrowers: Borrowers,
     drains: Drains,
     /// The index of the action that each deployment waits for.
     unfinished: BTreeMap<DeploymentId, usize>,
@@ -164,6 +160,10 @@ pub struct Decision {
     pub queue: LaunchQueue,
     /// What to send to registered frameworks, in this order.
     pub framework_events: Vec<(FrameworkId, FrameworkEvent)>,
+    /// The settled apps and jobs for which only the sweep has found work. Each is a bug: a change has not woken it.
+    pub missed: Vec<String>,
+    /// Whether more apps and jobs wait than it has examined.
+    pub(crate) has_postponed: bool,
     proposed: usize,
     max_wait: Duration,
 }
@@ -206,12 +206,13 @@ impl Scheduler {
             proposal_bytes_max: u64::MAX,
             leading_since: now.monotonic,
             decided_at: now,
-            clock_set_at: None,
+            clock: ClockMemory::new(now),
             edges: (Arc::default(), 0),
             released_ports: Arc::default(),
             fetch_locations: FetchLocations::default(),
             last_state: Baseline::default(),
             recheck: Changes::default(),
+            agenda: Agenda::default(),
             timers: Timers::default(),
             contacts: Timers::default(),
             silences: Silences::default(),
@@ -220,12 +221,10 @@ impl Scheduler {
             shares: Shares::default(),
             used: BTreeMap::new(),
             proposed_launches: BTreeMap::new(),
-            unhealthy: Table::default(),
             held_on: Table::default(),
             outdated: Table::default(),
-            unresized: BTreeMap::new(),
+            moving: BTreeMap::new(),
             due_nodes: Table::default(),
-            borrowers: Borrowers::default(),
             drains: Drains::default(),
             unfinished: BTreeMap::new(),
             queue_state: QueueState::default(),
@@ -244,12 +243,30 @@ impl Scheduler {
             launch_bytes_max: self.launch_bytes_max,
             proposal_bytes_max: self.proposal_bytes_max,
             leading_since: self.leading_since,
-            clock_set_at: self.clock_set_at,
+            clock: self.clock.clone(),
             edges: self.edges.clone(),
             released_ports: Arc::clone(&self.released_ports),
             fetch_locations: self.fetch_locations.clone(),
             ..new
         }
+    }
+
+    /// Loses all wake-ups of apps, jobs and deployments that the next decision would get, and what has become free on agents. Tests check
+    /// that the leader recovers.
+    pub fn drop_wakeups(&mut self, state: &ClusterState, now: Now) {
+        let changes = self.changes(state, now.time);
+        changes.agents.iter().for_each(|agent| _ = self.capacities.update(state, agent));
+        self.recheck = Changes { apps: BTreeSet::new(), jobs: BTreeSet::new(), deployments: BTreeSet::new(), ..changes };
+    }
+
+    /// Lets the next decision examine all that waits, however much work that is.
+    pub(crate) fn recheck_waiting(&mut self) {
+        self.agenda.waiting().for_each(|workload| self.recheck.add(workload.clone()));
+    }
+
+    /// The clock of the last decision.
+    pub fn clock(&self) -> Clock<'_> {
+        self.clock.clock()
     }
 
     /// Sets the maximum size of a proposal in bytes. Task specs may use half of it, but at most `LAUNCH_BYTES_MAX`.
@@ -308,20 +325,24 @@ impl Scheduler {
         now: Now,
         new_id: &mut dyn FnMut() -> String,
     ) -> Decision {
-        let max_wait = self.agent_timeout.to_duration() / 3;
+        let passed = now.monotonic.saturating_sub(std::mem::replace(&mut self.decided_at, now).monotonic);
         // If this process was paused, it has received nothing in the meantime, even from agents that are reachable.
-        if now.monotonic.saturating_sub(self.decided_at.monotonic) > max_wait * 2 {
+        if passed > self.agent_timeout.to_duration() * 2 / 3 {
             self.leading_since = now.monotonic;
             self.frameworks.restart_timeouts();
         }
         let leading_since = self.leading_since;
         let last_contact = |agent: &AgentId| last_contact(agent).map_or(leading_since, |at| at.max(leading_since));
-        let mut changes = self.changes(state, now);
-        self.decided_at = now;
+        let mut changes = self.changes(state, now.time);
+        let mut memory = std::mem::take(&mut self.clock);
+        if memory.advance(now) {
+            changes.add_all(state);
+        }
+        let clock = memory.clock();
+        let swept = self.agenda.sweep(state, passed);
+        let (has_postponed, settled) = self.add_agenda(state, &mut changes, &swept, passed);
         let mut agents_to_retry = self.update_agents(state, &changes, &last_contact, now);
-        let apps = changes.apps_in(state);
-        agents_to_retry.extend(self.hold_room(state, &apps));
-        let had_quotas = !self.quotas.is_empty();
+        agents_to_retry.extend(self.hold_room(state, &changes.apps));
         self.update_quotas(state);
 
         // First of all, because the decision may be cut, and frameworks do not repeat their calls.
@@ -331,56 +352,36 @@ impl Scheduler {
             // Otherwise the first tasks of a new node would never get the cluster's names.
             if let Command::AssignSubnet { agent, subnet, .. } = &command {
                 self.capacities.record_subnet(agent, *subnet);
+                self.recheck.agents.insert(agent.clone());
                 agents_to_retry.push(agent.clone());
             }
             commands.push(command);
         }
         commands.extend(self.mark_unreachable(state, &last_contact, now));
-        let (expunged, expunge_at) = self.expunge(state, &changes, &last_contact, now);
+        let (expunged, expunge_at) = self.expunge(state, &changes, &last_contact, clock);
         commands.extend(expunged);
-        commands.extend(self.drains.kill_unmoved_tasks(state, &changes, now.time));
-        let checked = self.check_workloads(state, &mut changes, apps, &agents_to_retry, now, new_id);
-        let (scaling, runs, rollouts) = (checked.scaling, checked.runs, checked.rollouts);
-        commands.extend(checked.resized);
+        commands.extend(self.drains.kill_unmoved_tasks(state, &changes, clock));
+        let examined = self.examine(state, &changes, clock, new_id);
         let launched = self.launch(state, &agents_to_retry, now.time, new_id);
-        let replaced =
-            self.kill_replaceable_instances(state, &changes, scaling.outdated, &agents_to_retry, had_quotas, now.time);
-        self.drains.set_moves(&changes, scaling.moves);
-        let (free, quotas, ports) = (&self.capacities, &self.quotas, &self.released_ports);
-        let moved = self.drains.kill_movable_instances(state, free, quotas, ports, &agents_to_retry, now.time);
+        commands.extend(self.execute_plans(state, examined.plans, now.time));
         self.rescind_for_queue(state, now);
-        self.make_offers(state, now, new_id);
+        self.make_offers(state, swept.agents, now, new_id);
+        self.clock = memory;
 
-        commands.extend(scaling.commands);
-        commands.extend(replaced);
-        commands.extend(moved);
-        changes.apps.iter().for_each(|app| _ = self.unhealthy.remove(app));
-        scaling.unhealthy.into_iter().for_each(|(app, unhealthy)| _ = self.unhealthy.insert(app, unhealthy));
-        let unplaced = |app: &AppId| {
-            let entry = self.queue_state.entries.get(&LaunchKey::App(app.clone()));
-            entry.filter(|entry| entry.fits_nowhere).map_or(0, |entry| entry.count)
-        };
-        if !self.unhealthy.is_empty() {
-            // The limits may count an instance that is killed now for another reason, so its app waits for the next decision.
-            let killed = drains::workloads_with_kills(state, &commands);
-            let unhealthy = self.unhealthy.iter().filter(|(app, _)| !killed.contains(app.as_str()));
-            commands.extend(unhealthy.flat_map(|(app, unhealthy)| unhealthy.kills(unplaced(app), now.time)));
-        }
-        commands.extend(self.drains.kill_immovable_instances(state, &commands, now.time));
-        commands.extend(checked.alarms);
-        commands.extend(runs.commands);
+        commands.extend(examined.steps);
+        commands.extend(self.drains.kill_immovable_instances(state, &commands, self.clock()));
+        commands.extend(examined.runs);
         let fits_nowhere = |key: &LaunchKey| self.queue_state.entries.get(key).is_some_and(|entry| entry.fits_nowhere);
         let unplaced_runs = self.queue_state.overdue.iter().filter(|&run| fits_nowhere(&LaunchKey::Run(run.clone()))).cloned();
         commands.extend(unplaced_runs.map(|run| Command::StopRun { run, reason: StopReason::NodeFull, at: now.time }));
         commands.extend(repairs::decide(state, now.time));
         let (notifying_runs, notifying_run_at) = outbox::start_runs(state, now.time);
         commands.extend(notifying_runs);
-        let bytes_max = commands.iter().chain(&rollouts).map(bytes_in_proposal).sum::<u64>() + launched.bytes_max;
+        let bytes_max = commands.iter().chain(&examined.rollouts).map(bytes_in_proposal).sum::<u64>() + launched.bytes_max;
         commands.extend(launched.commands);
         // After the launches, which would be rejected once their rollout has failed.
-        commands.extend(rollouts);
+        commands.extend(examined.rollouts);
         commands.retain(|command| state.supports(command));
-        commands.iter().for_each(|command| self.recheck.add_command(state, command));
         // The rest is decided again, because of `recheck`.
         let fitting = if bytes_max <= self.proposal_bytes_max {
             commands.len()
@@ -405,18 +406,20 @@ impl Scheduler {
             expunge_at,
             notifying_run_at,
             self.drains.next_deadline(),
-            self.unhealthy.values().filter_map(|unhealthy| unhealthy.checks_suspect_until(now.time)).min(),
             next_port_free_at.filter(|_| waits_for_edges),
             self.frameworks.wake_at(now),
         ];
+        let is_missed = |workload: &&WorkloadId| self.agenda.is_waiting(workload) || self.recheck.contains(workload);
         Decision {
+            missed: settled.iter().filter(is_missed).map(|workload| workload.name().to_owned()).collect_vec(),
+            has_postponed,
             proposed: commands.len(),
             commands,
             wake_at: wake_at.into_iter().flatten().min(),
             waits_for_edges,
             queue: self.launch_queue(),
             framework_events: self.frameworks.take_events(),
-            max_wait,
+            max_wait: TICK.min(self.agent_timeout.to_duration() / 3),
         }
     }
 
@@ -436,37 +439,36 @@ impl Scheduler {
         LaunchQueue { capacities, released_ports, quotas: self.quotas.clone(), ..queue }
     }
 
-    /// Everything that this decision must check.
-    fn changes(&mut self, state: &ClusterState, now: Now) -> Changes {
+    /// What has changed or is due.
+    fn changes(&mut self, state: &ClusterState, now: Timestamp) -> Changes {
         let mut changes = std::mem::take(&mut self.recheck);
-        let has_other_limits = self.last_state.has_other_limits(state);
-        if has_other_limits || !self.last_state.has_tables_of(state) || !self.proposed_launches.is_empty() {
-            let before = std::mem::replace(&mut self.last_state, Baseline::of(state));
-            changes.add_since(&before, state, std::mem::take(&mut self.proposed_launches));
-        }
-        let passed = now.monotonic.saturating_sub(self.decided_at.monotonic).as_millis();
-        let expected = self.decided_at.time + Millis(u64::try_from(passed).unwrap_or(u64::MAX));
-        let was_clock_changed = now.time.since(expected).max(expected.since(now.time)) > CLOCK_DRIFT_MAX;
-        self.clock_set_at = was_clock_changed.then_some(now.monotonic).or(self.clock_set_at);
-        if was_clock_changed || has_other_limits {
-            changes.add_all(state);
-        }
-        if changes.has_other_host {
-            changes.apps.extend(state.apps.keys().cloned());
-        }
-        if changes.has_lost_node {
-            let run = |key: &LaunchKey| if let LaunchKey::Run(id) = key { state.runs.get(id) } else { None };
-            let on_nodes = self.queue_state.entries.keys().filter_map(run).filter(|run| run.node.is_some());
-            changes.jobs.extend(on_nodes.map(|run| run.job.clone()));
-        }
-        while let Some(workload) = self.timers.pop(now.time) {
+        let before = std::mem::replace(&mut self.last_state, Baseline::of(state));
+        changes.add_since(&before, state, std::mem::take(&mut self.proposed_launches));
+        while let Some(workload) = self.timers.pop(now) {
             changes.add(workload);
         }
-        self.borrowers.add_to(&mut changes, state);
-        changes.apps.extend(changes.agents.iter().flat_map(|agent| state.apps_open_on(agent)).cloned());
+        changes
+    }
+
+    /// Adds what waits, and the share of the sweep. Returns whether something has to wait for its turn, and the settled apps and jobs that
+    /// only the sweep has added.
+    fn add_agenda(
+        &mut self,
+        state: &ClusterState,
+        changes: &mut Changes,
+        swept: &Changes,
+        passed: Duration,
+    ) -> (bool, Vec<WorkloadId>) {
+        let mut agenda = std::mem::take(&mut self.agenda);
+        let has_postponed = !agenda.add_waiting(changes, passed, |workload| self.work_for(state, workload));
+        let settled = swept.workloads().filter(|it| !changes.contains(it) && !agenda.is_waiting(it)).collect_vec();
+        self.agenda = agenda;
+        settled.iter().for_each(|workload| changes.add(workload.clone()));
+        changes.agents.extend(swept.agents.iter().cloned());
+        changes.deployments.extend(swept.deployments.iter().cloned());
         let deployments = changes.apps.iter().flat_map(|app| state.deployments_of(app));
         changes.deployments.extend(deployments.map(|deployment| deployment.id.clone()));
-        changes
+        (has_postponed, settled)
     }
 
     /// Updates what is known about changed agents. Returns those on which a task may fit now that did not fit before.
@@ -520,6 +522,7 @@ impl Scheduler {
                 lost.insert(id);
             }
         }
+        self.recheck.agents.extend(lost.iter().cloned());
         lost.into_iter().map(|agent| Command::MarkAgentUnreachable { agent, at: now.time }).collect_vec()
     }
 
@@ -529,7 +532,7 @@ impl Scheduler {
         state: &ClusterState,
         changes: &Changes,
         last_contact: &dyn Fn(&AgentId) -> Duration,
-        now: Now,
+        clock: Clock<'_>,
     ) -> (Vec<Command>, Option<Timestamp>) {
         for id in &changes.unreachable_tasks {
             match state.tasks.get(id).and_then(|task| task.unreachable_since) {
@@ -539,8 +542,7 @@ impl Scheduler {
         }
         let (mut commands, mut next) = (Vec::new(), None);
         for task in self.unreachable_tasks.iter().filter_map(|id| state.tasks.get(id)) {
-            let Some(since) = task.unreachable_since else { continue };
-            match liveness::decide(state, task, since, last_contact(&task.agent), self.agent_timeout, now) {
+            match liveness::decide(state, task, last_contact(&task.agent), self.agent_timeout, self.decided_at, clock) {
                 Expunge::Now(command) => commands.push(command),
                 Expunge::At(at) => next = Some(next.map_or(at, |next: Timestamp| next.min(at))),
                 Expunge::Never => {}

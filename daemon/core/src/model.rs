@@ -6,6 +6,7 @@ pub mod app;
 pub mod app_spec;
 pub mod assignment;
 pub mod certificate;
+pub mod clock;
 pub(crate) mod command_line;
 pub mod constraint;
 pub mod container;

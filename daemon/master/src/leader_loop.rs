@@ -126,6 +126,14 @@ impl LeaderLoop {
         let last_contact = |agent: &AgentId| self.agents.timeout_start(agent);
         let decision = scheduler.decide(&state, &last_contact, clock::time_and_monotonic(), &mut clock::new_id);
         metrics::DECISION.observe_duration([], started.elapsed());
+        metrics::MISSED_WAKEUPS.add([], decision.missed.len() as u64);
+        if let Some(first) = decision.missed.first() {
+            warn!(
+                first,
+                count = decision.missed.len(),
+                "only the sweep has found work for apps or jobs: please report this bug"
+            );
+        }
         decision
     }
 

@@ -28,6 +28,7 @@ drover_telemetry::instruments! {
     // The leader's decisions.
     DECISION: Histogram = Histogram::new("drover_master_leader_decision_seconds", &[], FAST_BUCKETS, "Time of one scheduling decision.");
     COMMANDS: Counter<2> = Counter::new("drover_master_leader_commands_total", &["command", "outcome"], "Commands proposed by the leader loop: applied or refused.");
+    MISSED_WAKEUPS: Counter = Counter::new("drover_master_leader_missed_wakeups_total", &[], "Apps and jobs for which only the leader's periodic sweep found work. Each was delayed by a bug.");
     WAITING_REQUESTS: ComputedMetric = ComputedMetric::gauge("drover_master_leader_waiting_requests", &[], "Apps and runs in the launch queue; on the leader only.");
     WAITING_TASKS: ComputedMetric = ComputedMetric::gauge("drover_master_leader_waiting_tasks", &[], "Tasks in the launch queue; on the leader only.");
     WAITING_AGE: ComputedMetric = ComputedMetric::gauge("drover_master_leader_waiting_age_seconds", &[], "Longest time that an app or run has been in the launch queue; on the leader only.");

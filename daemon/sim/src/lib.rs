@@ -119,6 +119,8 @@ pub struct Options {
     pub trace: bool,
     /// Error to build in.
     pub mutant: Option<Mutant>,
+    /// The leader loses the wake-ups of every third decision, at random.
+    pub drops_wakeups: bool,
     /// End the run with its faults, and report its events, so that a test can compare them with what it expects.
     pub is_scripted: bool,
 }
@@ -143,6 +145,8 @@ pub struct Coverage {
     pub entries: u64,
     pub leaders: u64,
     pub decisions: u64,
+    /// Apps and jobs for which only the sweep has found work.
+    pub missed_wakeups: u64,
     pub sessions: u64,
     pub snapshots: u64,
     pub snapshots_installed: u64,
@@ -218,7 +222,7 @@ impl Coverage {
         sum!(disk_failures stale_assignments starts executed left_processes stops journal_queries fetches lost_messages);
         sum!(recovered_node_losses kept_instances addresses probes notices unhealthy drained_tasks);
         sum!(resizes restarts canaries promotions paused_rollouts failed_rollouts rollbacks fatal_entries);
-        sum!(starts_after_steps stops_for_sidecars);
+        sum!(starts_after_steps stops_for_sidecars missed_wakeups);
         sum!(before_deploys successful_before_deploys);
         sum!(launches_on_every_node moved_instances);
         sum!(returns_to_volumes moved_volumes deleted_volumes skipped_slots stopped_runs repaired_runs);

@@ -34,6 +34,9 @@ struct Arguments {
     /// Build in an error on purpose. An unknown name prints the list.
     #[arg(long)]
     mutant: Option<String>,
+    /// Let the leader lose wake-ups at random.
+    #[arg(long)]
+    drop_wakeups: bool,
     /// Number of runs in parallel.
     #[arg(long, default_value_t = 2)]
     threads: u64,
@@ -51,7 +54,7 @@ fn main() -> ExitCode {
             }
         },
     };
-    let options = Options { mutant, ..Options::default() };
+    let options = Options { mutant, drops_wakeups: arguments.drop_wakeups, ..Options::default() };
     // `run` reports a panic as a violated invariant.
     std::panic::set_hook(Box::new(|_| {}));
     if let Some(path) = &arguments.plan {

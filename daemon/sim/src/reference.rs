@@ -22,12 +22,14 @@ pub(crate) use policies::runs_follow_their_policies;
 pub(crate) use violation::Violation;
 
 use crate::{Mutant, Options, mutated_apply};
+use drover_core::decide::draining;
 use drover_core::decide::scaling::ReplacementLimits;
 use drover_core::decide::settling::{Settling, is_current};
 use drover_core::leader::drains::IMMOVABLE;
 use drover_core::leader::{Decision, LaunchKey};
 use drover_core::model::agent::Agent;
 use drover_core::model::app::App;
+use drover_core::model::clock::Clock;
 use drover_core::model::event::Event;
 use drover_core::model::ids::{AgentId, AppId, JobName, Role, TaskId};
 use drover_core::model::instance::Instance;
@@ -601,11 +603,11 @@ pub(crate) fn every_queued_launch_has_reasons(
 pub(crate) fn no_app_falls_below_its_minimum(
     state: &ClusterState,
     decision: &Decision,
-    now: Timestamp,
+    clock: Clock<'_>,
 ) -> Result<(), Violation> {
     let is_overdue = |id: &TaskId| {
-        let drain = state.tasks.get(id).and_then(|task| state.drain_of(task));
-        drain.is_none_or(|drain| drain.is_overdue(now))
+        let drained = state.tasks.get(id).filter(|task| state.drain_of(task).is_some());
+        drained.is_none_or(|task| draining::is_overdue(state, task, clock))
     };
     let task = |command: &Command| match command {
         Command::KillTask { task, .. } => Some(task.clone()),
@@ -621,7 +623,7 @@ pub(crate) fn no_app_falls_below_its_minimum(
             |instance: Instance<'_>| !app.has_own_volumes() || instance.number().is_none_or(|number| number < app.instances);
         for (group, count) in groups(state, app) {
             let members = || state.instances_of_app(id).filter(|instance| is_in_group(app, group, instance.task()));
-            let running = || members().filter(|&instance| settling.is_up(instance, now) && is_wanted(instance));
+            let running = || members().filter(|&instance| settling.is_up(instance, clock) && is_wanted(instance));
             let remaining = running().filter(|instance| !killed.contains(&instance.task().id)).count() as u64;
             let minimum = (u64::from(count) * u64::from(app.upgrade.min_health_milli)).div_ceil(1000);
             let minimum = if app.stops_first() { minimum.min(u64::from(count.saturating_sub(1))) } else { minimum };

@@ -250,6 +250,7 @@ pub(crate) struct World {
     pub(crate) coverage: Coverage,
     pub(crate) failure: Option<Failure>,
     pub(crate) mutant: Option<Mutant>,
+    pub(crate) drops_wakeups: bool,
     pub(crate) trace: Option<Vec<String>>,
     /// Hash of all events so far.
     pub(crate) hash: u64,
@@ -290,6 +291,7 @@ impl World {
             coverage: Coverage::default(),
             failure: None,
             mutant: options.mutant,
+            drops_wakeups: options.drops_wakeups,
             trace: options.trace.then(Vec::new),
             hash: 0xcbf2_9ce4_8422_2325,
             recovery: Recovery::default(),

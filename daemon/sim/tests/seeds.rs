@@ -115,6 +115,17 @@ fn seeds_hold(count: u64) {
 }
 
 #[test]
+fn a_leader_that_loses_wake_ups_recovers() {
+    let mut missed = 0;
+    for seed in 0..24 {
+        let report = run(&Plan::from_seed(seed), Options { drops_wakeups: true, ..Options::default() });
+        assert_eq!(report.failure, None, "cargo simulate --drop-wakeups --seed {seed} --shrink");
+        missed += report.coverage.missed_wakeups;
+    }
+    assert!(missed > 0, "the sweep was never needed");
+}
+
+#[test]
 fn the_same_seed_gives_the_same_run() {
     let hashes = |seed| run(&Plan::from_seed(seed), Options::default()).hash;
     for seed in 0..8 {

@@ -1,5 +1,5 @@
 //! Decides about the [notices](crate::model::notice) that depend on time: an app stays down, or a run is late. Called by the leader for the
-//! apps and jobs that have changed or whose timer is due. A decision depends only on the replicated state and `now`.
+//! apps and jobs that it examines. A decision depends only on the replicated state and the time.
 //!
 //! ```text
 //! no alarm ── problem ──▶ alarm ── it is due, and the problem is there ──▶ notified: `down` or `late`
@@ -9,27 +9,15 @@
 //! A short recovery does not end an alarm, so an app that flaps causes one notice.
 
 use crate::decide::runs::{Wait, wait_of};
-use crate::model::ids::{AppId, JobName};
+use crate::model::clock::Clock;
 use crate::model::job::{Run, RunState, SkipReason};
 use crate::model::notice::{Alarm, Cause, Notice, Subject};
 use crate::model::notifier::{DOWN_AFTER_DEFAULT, LATE_AFTER_DEFAULT};
-use crate::model::time::{Millis, Timestamp, clock_was_set_back};
+use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppRecord, ClusterState, Command, JobEntry};
-use std::collections::BTreeSet;
 
 /// A failure that is this much older than an alarm still counts as its cause. Its time is from the clock of its node.
 const FAILURE_AGE_MAX: Millis = Millis::from_secs(60);
-
-/// The decision about some apps and jobs.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct AlarmDecision {
-    /// Commands to propose.
-    pub commands: Vec<Command>,
-    /// When to decide about an app again even if it has not changed.
-    pub app_wakes: Vec<(Timestamp, AppId)>,
-    /// The same for jobs.
-    pub job_wakes: Vec<(Timestamp, JobName)>,
-}
 
 /// What happens to the alarm of one app or job.
 enum Step {
@@ -39,37 +27,30 @@ enum Step {
     Set(Option<Alarm>, Option<Box<Notice>>),
 }
 
-/// Decides about the alarms of these apps and jobs. Ignores those that do not exist.
-pub fn decide(state: &ClusterState, apps: &BTreeSet<AppId>, jobs: &BTreeSet<JobName>, now: Timestamp) -> AlarmDecision {
-    let mut decision = AlarmDecision::default();
+/// Returns the command that changes the alarm of an app or a job, or when to decide again even if nothing has changed.
+pub fn decide(state: &ClusterState, subject: Subject, clock: Clock<'_>) -> (Option<Command>, Option<Timestamp>) {
     if state.notifiers.is_empty() && state.alarms.is_empty() {
-        return decision;
+        return (None, None);
     }
-    let mut take = |subject: Subject, step: &dyn Fn(Option<Alarm>) -> Step| {
-        let from = state.alarm(&subject);
-        match step(from) {
-            Step::Wait(until) => return until,
-            Step::Set(to, notice) => decision.commands.push(Command::SetAlarm { subject, from, to, notice, at: now }),
-        }
-        None
+    let from = state.alarm(&subject);
+    let step = match &subject {
+        Subject::App(id) => state.apps.get(id).map(|record| of_app(state, record, from, clock)),
+        Subject::Job(name) => state.jobs.get(name).map(|entry| of_job(state, entry, from, clock)),
+        Subject::Node(_) => None,
     };
-    for (id, record) in apps.iter().filter_map(|id| state.apps.get_key_value(id)) {
-        let wake = take(Subject::App(id.clone()), &|alarm| of_app(state, record, alarm, now));
-        decision.app_wakes.extend(wake.map(|at| (at, id.clone())));
+    match step.unwrap_or(Step::Wait(None)) {
+        Step::Wait(until) => (None, until),
+        Step::Set(to, notice) => (Some(Command::SetAlarm { subject, from, to, notice, at: clock.now }), None),
     }
-    for (name, entry) in jobs.iter().filter_map(|name| state.jobs.get_key_value(name)) {
-        let wake = take(Subject::Job(name.clone()), &|alarm| of_job(state, entry, alarm, now));
-        decision.job_wakes.extend(wake.map(|at| (at, name.clone())));
-    }
-    decision
 }
 
-fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, now: Timestamp) -> Step {
-    let app = &record.app;
+fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, clock: Clock<'_>) -> Step {
+    let (app, now) = (&record.app, clock.now);
     if app.notify.notifiers.is_empty() || app.instances == 0 {
         return unwatched(alarm);
     }
     let after = app.notify.after.unwrap_or(DOWN_AFTER_DEFAULT);
+    let end_of = |start| clock.start(app.id.as_str(), start) + after;
     let notice = |cause| Notice::new(Subject::App(app.id.clone()), cause, now);
     if state.instances_of_app(&app.id).any(|instance| instance.is_running() && instance.passes_checks()) {
         // A start is no outage that the next one continues.
@@ -77,12 +58,12 @@ fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, now: T
         if has_only_started && alarm.is_some_and(|alarm| !alarm.is_notified) {
             return Step::Set(None, None);
         }
-        return calm(alarm, after, || notice(Cause::Up), now);
+        return calm(alarm, end_of, || notice(Cause::Up), now);
     }
     let Some(before) = alarm else { return Step::Set(Some(Alarm { since: now, is_notified: false, calm_since: None }), None) };
     let alarm = Alarm { calm_since: None, ..before };
     // A new version gets the whole time to come up.
-    let due = (!alarm.is_notified).then(|| end_of(alarm.since.max(app.last_config_change_at), after, now));
+    let due = (!alarm.is_notified).then(|| end_of(alarm.since).max(end_of(app.last_config_change_at)));
     if due.is_none_or(|due| due > now) {
         return if alarm == before { Step::Wait(due) } else { Step::Set(Some(alarm), None) };
     }
@@ -94,20 +75,21 @@ fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, now: T
     Step::Set(Some(Alarm { is_notified: true, ..alarm }), Some(Box::new(notice)))
 }
 
-fn of_job(state: &ClusterState, entry: &JobEntry, alarm: Option<Alarm>, now: Timestamp) -> Step {
-    let job = &entry.job;
+fn of_job(state: &ClusterState, entry: &JobEntry, alarm: Option<Alarm>, clock: Clock<'_>) -> Step {
+    let (job, now) = (&entry.job, clock.now);
     if job.disabled || !state.has_addressees(job) {
         return unwatched(alarm);
     }
     let after = job.notify.after.unwrap_or(LATE_AFTER_DEFAULT);
+    let end_of = |start| clock.start(job.name.as_str(), start) + after;
     let notice = |cause| Notice::new(Subject::Job(job.name.clone()), cause, now);
     let runs = state.runs_of_job(&job.name).filter_map(|run| Some((awaited_since(state, run)?, Some(run))));
     let slot = skipped_for_overlap(state, entry).or(entry.record.next);
     let oldest = runs.chain(slot.map(|slot| (job.due_at(slot), None))).min_by_key(|(since, _)| *since);
     // The first slot of a new definition may be in the past.
-    let due = oldest.map(|(since, _)| (since + after).max(end_of(job.changed_at, after, now)));
+    let due = oldest.map(|(since, _)| (since + after).max(end_of(job.changed_at)));
     let Some((since, run)) = oldest.filter(|_| due <= Some(now)) else {
-        return match calm(alarm, after, || notice(Cause::OnTime), now) {
+        return match calm(alarm, end_of, || notice(Cause::OnTime), now) {
             Step::Wait(until) => Step::Wait(until.into_iter().chain(due).min()),
             set @ Step::Set(..) => set,
         };
@@ -154,17 +136,12 @@ fn unwatched(alarm: Option<Alarm>) -> Step {
     if alarm.is_some() { Step::Set(None, None) } else { Step::Wait(None) }
 }
 
-/// The step while there is no problem.
-fn calm(alarm: Option<Alarm>, after: Millis, notice: impl Fn() -> Notice, now: Timestamp) -> Step {
+/// The step while there is no problem. `end_of`: the end of `notifyAfter` from a start.
+fn calm(alarm: Option<Alarm>, end_of: impl Fn(Timestamp) -> Timestamp, notice: impl Fn() -> Notice, now: Timestamp) -> Step {
     let Some(alarm) = alarm else { return Step::Wait(None) };
-    match alarm.calm_since.map(|since| end_of(since, after, now)) {
+    match alarm.calm_since.map(end_of) {
         None => Step::Set(Some(Alarm { calm_since: Some(now), ..alarm }), None),
         Some(end) if end > now => Step::Wait(Some(end)),
         Some(_) => Step::Set(None, alarm.is_notified.then(|| Box::new(Notice { since: Some(alarm.since), ..notice() }))),
     }
-}
-
-/// The end of a time span. It is now if the clock has been set back since the start.
-fn end_of(start: Timestamp, span: Millis, now: Timestamp) -> Timestamp {
-    if clock_was_set_back(start, now) { now } else { start + span }
 }

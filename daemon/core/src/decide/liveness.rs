@@ -5,6 +5,7 @@
 //! An agent that has announced that it stops gets more time ([`Agent::absence`]). A new leader starts this time again.
 
 use crate::model::agent::Agent;
+use crate::model::clock::Clock;
 use crate::model::task::{Task, TaskState, Workload};
 use crate::model::time::{Millis, Now, Timestamp};
 use crate::state::{ClusterState, Command};
@@ -53,18 +54,17 @@ pub enum Expunge {
     Never,
 }
 
-/// Decides about a task that has been unreachable since `since`.
+/// Decides about a task. One that is not unreachable is never expunged.
 pub fn decide(
     state: &ClusterState,
     task: &Task,
-    since: Timestamp,
     last_contact: Duration,
     timeout: Millis,
     now: Now,
+    clock: Clock<'_>,
 ) -> Expunge {
-    if state.holds_volume(task) {
-        return Expunge::Never;
-    }
+    let Some(since) = task.unreachable_since.filter(|_| !state.holds_volume(task)) else { return Expunge::Never };
+    let start = clock.start(task.id.as_str(), since);
     let agent = state.agents.get(&task.agent);
     let is_down = agent.is_some_and(Agent::is_down);
     let last_contact = last_contact + agent.map_or(Duration::ZERO, |agent| agent.absence.to_duration());
@@ -72,9 +72,8 @@ pub fn decide(
     let lease_over = leased_until(task, is_down, last_contact, timeout).map(|due| now.after(due));
     // An operator has deleted or replaced its volumes, so its instance starts again on another node.
     let has_lost_volumes = !task.spec.options.volumes.is_empty();
-    match lease_over.or_else(|| if is_down || has_lost_volumes { Some(since) } else { expunge_at(state, task, since) }) {
-        // Without a delay it is due immediately, whatever the clock shows.
-        Some(due) if due <= now.time || due == since => Expunge::Now(Command::ExpungeTask {
+    match lease_over.or_else(|| if is_down || has_lost_volumes { Some(start) } else { expunge_at(state, task, start) }) {
+        Some(due) if due <= now.time => Expunge::Now(Command::ExpungeTask {
             task: task.id.clone(),
             state: if is_cancelled(task) { TaskState::Killed } else { TaskState::Lost },
             message: match is_down {

@@ -2,19 +2,20 @@
 //! then. Called by the leader. [`crate::decide::scaling`] launches and kills the instances.
 //!
 //! The times of a rollout are replicated, so a new leader continues them. It only concludes that one has passed after the agents
-//! could report to it, and after a step of its clock it lets the whole time pass again.
+//! could report to it.
 
 use crate::decide::change::{self, Edit};
-use crate::decide::scaling::has_come_up;
+use crate::decide::deployment_steps::has_come_up;
 use crate::decide::settling::{Settling, is_current};
 use crate::model::app::App;
+use crate::model::clock::Clock;
 use crate::model::deployment::Deployment;
 use crate::model::health::{Verdict, replace_output};
 use crate::model::ids::{AppId, DeploymentId, TaskId};
 use crate::model::instance::Instance;
 use crate::model::one_off::{OneOff, OneOffKind, OneOffState};
 use crate::model::rollout::{Held, Rollout, RolloutFailure, RolloutPhase, RolloutStep};
-use crate::model::time::{Millis, Timestamp, clock_was_set_back};
+use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppRecord, ClusterState, Command};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,24 +29,6 @@ pub const NOT_UPDATED: &str = "not updated, because";
 /// Longest reason of a failure, in bytes.
 const REASON_BYTES_MAX: usize = 1000;
 
-/// What the leader knows about the time.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Clock {
-    pub(crate) now: Timestamp,
-    /// When the agents have had the time to report to this leader.
-    pub(crate) informed_at: Timestamp,
-    /// When the clock was last set, by its present reading.
-    pub(crate) set_at: Option<Timestamp>,
-}
-
-/// The decision about the rollouts of some apps.
-#[derive(Debug, Default)]
-pub(crate) struct Rollouts {
-    pub(crate) commands: Vec<Command>,
-    /// When to decide about an app again even if its state has not changed.
-    pub(crate) wakes: Vec<(Timestamp, AppId)>,
-}
-
 enum Next {
     Step(RolloutStep),
     Fail(String),
@@ -54,52 +37,41 @@ enum Next {
     Wait(Option<Timestamp>),
 }
 
-/// Decides about these apps. `new_id` returns unique text for the id of a deployment.
+/// Returns the next step of an app's rollout, or when to decide again even if nothing has changed. `informed_at`: when the agents have had
+/// the time to report to this leader. `new_id` returns unique text for the id of a deployment.
 pub(crate) fn decide(
     state: &ClusterState,
-    records: &[&AppRecord],
-    clock: Clock,
+    record: &AppRecord,
+    clock: Clock<'_>,
+    informed_at: Timestamp,
     new_id: &mut dyn FnMut() -> String,
-) -> Rollouts {
-    let mut decided = Rollouts::default();
-    for &record in records {
-        let Some(rollout) = &record.rollout else { continue };
-        let app = &record.app;
-        match next(state, record, rollout, clock) {
-            Next::Step(step) => decided.commands.push(command(record, step, clock.now)),
-            Next::Wait(until) => decided.wakes.extend(until.map(|at| (at, app.id.clone()))),
-            Next::Unprepared(reason, task) => {
-                // If that replaces no instance, the definition is restored. Otherwise each scaling would run the command again.
-                let stays = |it: Instance<'_>| it.version() <= rollout.healthy || is_current(app, it);
-                let restore = app.rollout.rollback || state.instances_of_app(&app.id).all(stays);
-                decided.commands.push(fail(
-                    state,
-                    record,
-                    &reason,
-                    Some(task),
-                    restore,
-                    DeploymentId::new(new_id()),
-                    clock.now,
-                ));
-            }
-            Next::Fail(mut reason) => {
-                let last = record.last_failure.as_ref().filter(|last| last.version >= app.last_config_change_at);
-                let mut starting = state.instances_of_app(&app.id).filter(|it| is_current(app, *it) && !it.has_started());
-                if let Some(last) = last {
-                    reason = format!("{reason}; last failure on {}: {}", last.host, last.message);
-                } else if let Some((instance, cause)) = state.instances_of_app(&app.id).find_map(|it| failed_check(app, it)) {
-                    reason = format!("{reason}; the instance on {} fails a check: {cause}", instance.task().host);
-                } else if let Some(instance) = starting.next() {
-                    reason = format!("{reason}; the instance on {} has not started", instance.task().host);
-                } else if state.present_instances(record).new < record.held().map_or(app.instances, |held| held.new) {
-                    reason = format!("{reason}; no node could run one more");
-                }
-                let (task, next) = (last.map(|last| last.task.clone()), DeploymentId::new(new_id()));
-                decided.commands.push(fail(state, record, &reason, task, app.rollout.rollback, next, clock.now));
-            }
+) -> (Option<Command>, Option<Timestamp>) {
+    let Some(rollout) = &record.rollout else { return (None, None) };
+    let app = &record.app;
+    let (reason, task, restore) = match next(state, record, rollout, clock, informed_at) {
+        Next::Step(step) => return (Some(command(record, step, clock.now)), None),
+        Next::Wait(until) => return (None, until),
+        Next::Unprepared(reason, task) => {
+            // If that replaces no instance, the definition is restored. Otherwise each scaling would run the command again.
+            let stays = |it: Instance<'_>| it.version() <= rollout.healthy || is_current(app, it);
+            (reason, Some(task), app.rollout.rollback || state.instances_of_app(&app.id).all(stays))
         }
-    }
-    decided
+        Next::Fail(mut reason) => {
+            let last = record.last_failure.as_ref().filter(|last| last.version >= app.last_config_change_at);
+            let mut starting = state.instances_of_app(&app.id).filter(|it| is_current(app, *it) && !it.has_started());
+            if let Some(last) = last {
+                reason = format!("{reason}; last failure on {}: {}", last.host, last.message);
+            } else if let Some((instance, cause)) = state.instances_of_app(&app.id).find_map(|it| failed_check(app, it)) {
+                reason = format!("{reason}; the instance on {} fails a check: {cause}", instance.task().host);
+            } else if let Some(instance) = starting.next() {
+                reason = format!("{reason}; the instance on {} has not started", instance.task().host);
+            } else if state.present_instances(record).new < record.held().map_or(app.instances, |held| held.new) {
+                reason = format!("{reason}; no node could run one more");
+            }
+            (reason, last.map(|last| last.task.clone()), app.rollout.rollback)
+        }
+    };
+    (Some(fail(state, record, &reason, task, restore, DeploymentId::new(new_id()), clock.now)), None)
 }
 
 /// The command for a step of an app's rollout.
@@ -183,9 +155,12 @@ fn is_idle(rollout: &Rollout) -> bool {
     rollout.paused.is_some() || rollout.waits
 }
 
-fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Clock) -> Next {
+fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Clock<'_>, informed_at: Timestamp) -> Next {
     let (app, policy, now) = (&record.app, record.app.rollout, clock.now);
-    if state.deployments_of(&app.id).next().is_none() && has_come_up(state, &app.id, now) {
+    if !state.equal_instances(record).is_empty() && !state.deployments_of(&app.id).any(|it| it.is_waiting(&app.id)) {
+        return Next::Step(RolloutStep::KeepEqual);
+    }
+    if state.deployments_of(&app.id).next().is_none() && has_come_up(state, &app.id, clock) {
         return Next::Step(RolloutStep::Finish);
     }
     let preparation = record.preparation().filter(|_| rollout.phase != RolloutPhase::Failed);
@@ -200,7 +175,7 @@ fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Cloc
     // A single failed probe restarts the time until the promotion. It is no reason to fail a canary that waits for days.
     let is_strict = has_canaries && policy.promote.is_some();
     let up = count_new(state, record, &|settling, it| {
-        if is_strict { settling.is_up(it, now) } else { settling.has_come_up(it, now) }
+        if is_strict { settling.is_up(it, clock) } else { settling.has_come_up(it, clock) }
     });
     match rollout.phase {
         RolloutPhase::Canary if up >= wanted => return Next::Step(RolloutStep::CanariesUp),
@@ -212,18 +187,18 @@ fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Cloc
     }
     let Some(time) = running_time(record, rollout) else { return Next::Wait(None) };
     // Its deployment completes the step, which ends the rollout.
-    if has_come_up(state, &app.id, now) {
+    if has_come_up(state, &app.id, clock) {
         return Next::Wait(None);
     }
     let is_canary_up = rollout.phase == RolloutPhase::CanaryUp;
-    if (up > rollout.up && !is_canary_up) || clock_was_set_back(rollout.since, now) {
-        return Next::Step(RolloutStep::Progress(up.max(rollout.up)));
+    if up > rollout.up && !is_canary_up {
+        return Next::Step(RolloutStep::Progress(up));
     }
     // Only old instances are left to terminate, and their kill has its own timeout.
     if !has_canaries && up >= wanted && preparation.is_none() {
         return Next::Wait(None);
     }
-    let due = (rollout.since.max(clock.set_at.unwrap_or_default()) + time).max(clock.informed_at);
+    let due = (clock.start(app.id.as_str(), rollout.since) + time).max(informed_at);
     match is_canary_up {
         _ if now < due => Next::Wait(Some(due)),
         true => Next::Step(RolloutStep::Promote),

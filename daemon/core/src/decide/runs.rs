@@ -20,12 +20,13 @@
 //!
 //! **Pools** are applied when the leader launches, so that a run which fits nowhere keeps no other one waiting.
 
+use crate::model::clock::Clock;
 use crate::model::feature::Feature;
 use crate::model::ids::{JobName, RunId};
 use crate::model::job::{Cause, Job, LEASE_DEFAULT, Run, RunState};
 use crate::model::job_policies::NODE_WAIT_MAX;
-use crate::model::time::{CLOCK_DIFFERENCE_MAX, Millis, Timestamp, clock_was_set_back};
-use crate::state::{ClusterState, Command};
+use crate::model::time::{Millis, Timestamp};
+use crate::state::{ClusterState, Command, JobEntry};
 use itertools::Itertools;
 use starts::Starts;
 use std::cmp::Reverse;
@@ -46,7 +47,6 @@ mod tests;
 
 pub use callbacks::{ReportError, report};
 pub(crate) use ids::unused_id;
-pub(crate) use nodes::is_usable;
 pub use redefinition::{PastStart, first_slot, redefine, rewritten_schedule};
 pub use results::RELAUNCHES_MAX;
 pub use slots::{SkipError, skip_next};
@@ -57,6 +57,8 @@ pub use waits::{Wait, wait_of};
 pub struct RunDecision<'a> {
     /// Commands to propose, in this order.
     pub commands: Vec<Command>,
+    /// The jobs that they concern.
+    pub acting: Vec<JobName>,
     /// Attempts that may be launched now, the most urgent first.
     pub requests: Vec<RunRequest<'a>>,
     /// Attempts that wait for their retry delay: run, job, and the end of the delay.
@@ -82,8 +84,12 @@ pub struct RunRequest<'a> {
 }
 
 /// Decides about the runs of these jobs, which are in the order of their names. Ignores jobs that do not exist.
-pub fn decide<'a, 'b>(state: &'a ClusterState, jobs: impl IntoIterator<Item = &'b JobName>, now: Timestamp) -> RunDecision<'a> {
-    let mut decision = RunDecision::default();
+pub fn decide<'a, 'b>(
+    state: &'a ClusterState,
+    jobs: impl IntoIterator<Item = &'b JobName>,
+    clock: Clock<'_>,
+) -> RunDecision<'a> {
+    let (mut decision, now) = (RunDecision::default(), clock.now);
     let (mut starting, mut starts) = (Vec::new(), Vec::new());
     for (name, entry) in jobs.into_iter().filter_map(|name| state.jobs.get_key_value(name)) {
         let unfinished: Vec<&Run> = state.runs_of_job(name).collect_vec();
@@ -91,33 +97,49 @@ pub fn decide<'a, 'b>(state: &'a ClusterState, jobs: impl IntoIterator<Item = &'
         let mut idle = Vec::new();
         let mut is_finishing = false;
         for &run in &unfinished {
-            let command = results::advance(state, entry, run, &unfinished, now);
+            let command = results::advance(state, entry, run, &unfinished, clock);
             is_finishing |= matches!(command, Some(Command::FinishRun { .. }));
             idle.extend(command.is_none().then_some(run));
             decision.commands.extend(command);
         }
         let (started, wake) = Starts { state, entry, unfinished: &unfinished, is_finishing, now }.decide();
         let is_replacing = started.iter().any(|command| matches!(command, Command::StopRun { .. }));
+        decision.acting.extend((idle.len() < unfinished.len() || !started.is_empty()).then(|| name.clone()));
         if !started.is_empty() {
             starting.push(name);
             starts.push(started);
         }
-        let expiries = idle.iter().filter_map(|run| results::expires_at(&entry.job, run));
+        let expiries = idle.iter().filter_map(|run| results::expires_at(&entry.job, run, clock));
         decision.wakes.extend(wake.into_iter().chain(expiries).min().map(|at| (at, name.clone())));
         // The commands change the job's runs, so the rest follows in the next decision.
         if is_replacing {
             continue;
         }
         if let Some(run) = idle.iter().filter(|run| nodes::needs_node(&entry.job, run)).min_by_key(|run| run.queued_at) {
-            decision.commands.extend(nodes::assign(state, entry, run, &unfinished, now));
+            let command = nodes::assign(state, entry, run, &unfinished, now);
+            decision.acting.extend(command.is_some().then(|| name.clone()));
+            decision.commands.extend(command);
         }
-        decision.request_launches(&entry.job, &idle, &waits::blockers(&entry.job, &unfinished), lease(state, &entry.job), now);
+        decision.request_launches(
+            &entry.job,
+            &idle,
+            &waits::blockers(&entry.job, &unfinished),
+            lease(state, &entry.job),
+            clock,
+        );
     }
     // Starts come before finishes. The start of a run sets the job's successes to zero in the records of its dependents, and
     // the success of a run that finishes now must remain.
     decision.commands.splice(0..0, chains::children_first(state, &starting, starts));
     decision.requests.sort_by_key(|open| (Reverse(open.job.high_priority), open.run.queued_at, &open.run.id));
     decision
+}
+
+/// Whether a job has a run that is not launched or has not been finished, or a start that is due.
+pub(crate) fn is_waiting(state: &ClusterState, name: &JobName, now: Timestamp) -> bool {
+    let Some(JobEntry { job, record }) = state.jobs.get(name) else { return false };
+    let is_due = record.next.is_some_and(|next| job.due_at(next) <= now) || record.is_released(job.policies.run_on);
+    state.runs_of_job(name).any(|run| is_due || !matches!(run.state, RunState::Active { .. }))
 }
 
 /// The [lease](crate::model::task::TaskSpec::lease) of a job's runs.
@@ -144,24 +166,22 @@ impl<'a> RunDecision<'a> {
         runs: &[&'a Run],
         blockers: &BTreeMap<&RunId, &Run>,
         lease: Option<Millis>,
-        now: Timestamp,
+        clock: Clock<'_>,
     ) {
         for &run in runs {
             let RunState::Queued { not_before } = run.state else { continue };
+            let longest = if run.attempt == 0 { Millis(0) } else { job.retry_delay_after(run.attempt) };
+            let not_before = clock.end(run.id.as_str(), not_before, longest);
             if blockers.contains_key(&run.id) || nodes::needs_node(job, run) {
                 self.blocked.push((run.id.clone(), job.name.clone()));
-            } else if not_before > now && !clock_was_set_back(not_before, now + job.retry_delay_after(run.attempt)) {
+            } else if not_before > clock.now {
                 self.delayed.push((run.id.clone(), job.name.clone(), not_before));
                 self.wakes.push((not_before, job.name.clone()));
             } else {
                 self.requests.push(RunRequest { job, run, lease });
-                if not_before > now {
-                    // If it is still queued then, its time is near enough to wait for.
-                    self.wakes.push((not_before - CLOCK_DIFFERENCE_MAX - job.retry_delay_after(run.attempt), job.name.clone()));
-                }
                 if run.node.is_some() {
                     match not_before + NODE_WAIT_MAX {
-                        limit if limit > now => self.wakes.push((limit, job.name.clone())),
+                        limit if limit > clock.now => self.wakes.push((limit, job.name.clone())),
                         _ => self.overdue.push(run.id.clone()),
                     }
                 }

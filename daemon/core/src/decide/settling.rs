@@ -6,10 +6,11 @@
 //! notified systemd that it is ready. In both cases the default settling time is zero.
 
 use crate::model::app::App;
+use crate::model::clock::Clock;
 use crate::model::health::Verdict;
 use crate::model::instance::Instance;
 use crate::model::sandbox;
-use crate::model::time::{Millis, Timestamp, clock_was_set_back};
+use crate::model::time::{Millis, Timestamp};
 use crate::state::ClusterState;
 
 /// Default settling time while instances of another version are replaced. Longer, because working instances are killed
@@ -52,22 +53,22 @@ impl Settling {
     }
 
     /// Whether the instance is running, has been for long enough, and passes its checks.
-    pub fn is_up(self, instance: Instance<'_>, now: Timestamp) -> bool {
-        instance.is_running() && instance.passes_checks() && self.settling_until(instance, now).is_none()
+    pub fn is_up<'c>(self, instance: Instance<'_>, clock: impl Into<Clock<'c>>) -> bool {
+        instance.is_running() && instance.passes_checks() && self.settling_until(instance, clock).is_none()
     }
 
     /// Whether the instance has been up and has not failed too many checks since. Deployments wait for this instead of
     /// [`Settling::is_up`]: among hundreds of instances there is always one whose last check failed.
-    pub fn has_come_up(self, instance: Instance<'_>, now: Timestamp) -> bool {
+    pub fn has_come_up<'c>(self, instance: Instance<'_>, clock: impl Into<Clock<'c>>) -> bool {
         let has_passed = matches!(instance.verdict(), Verdict::Healthy | Verdict::Failing) && instance.has_been_healthy();
-        instance.is_running() && has_passed && instance.is_ready() && self.settling_until(instance, now).is_none()
+        instance.is_running() && has_passed && instance.is_ready() && self.settling_until(instance, clock).is_none()
     }
 
     /// The end of an instance's settling time; `None` if it has passed or the instance is not running.
-    pub fn settling_until(self, instance: Instance<'_>, now: Timestamp) -> Option<Timestamp> {
+    pub fn settling_until<'c>(self, instance: Instance<'_>, clock: impl Into<Clock<'c>>) -> Option<Timestamp> {
         // An instance without this time is from before version 2 and has been running for long enough.
-        let since = instance.running_since().filter(|since| instance.is_running() && !clock_was_set_back(*since, now))?;
-        Some(since + self.0).filter(|at| *at > now)
+        let since = instance.running_since().filter(|_| instance.is_running() && self.0 > Millis(0))?;
+        clock.into().running_until(instance.id().as_str(), since, self.0)
     }
 }
 

@@ -1,21 +1,17 @@
-//! What a decision must check: everything that has changed since the last one.
+//! What has changed since the last decision. A change wakes the app or the job that it belongs to, and no other: what depends on others
+//! [waits](super::agenda), and is examined anyway.
 
-use crate::decide::runs::is_usable;
-use crate::decide::settling::is_current;
 use crate::model::agent::Agent;
 use crate::model::deployment::Deployment;
 use crate::model::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, Role, RunId, TaskId, VolumeId};
-use crate::model::instance::Instance;
-use crate::model::job::{Run, RunState};
-use crate::model::network::NetworkSettings;
-use crate::model::notice::{Alarm, Subject};
+use crate::model::job::Run;
+use crate::model::notice::Alarm;
 use crate::model::notifier::Notifier;
 use crate::model::resources::Scalars;
 use crate::model::table::Table;
-use crate::model::task::{Task, TaskState, Workload};
-use crate::model::volume::{VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
-use crate::state::{AppRecord, Bounds, ClusterState, ClusterVersion, Command, JobEntry};
-use itertools::Itertools;
+use crate::model::task::{Task, Workload};
+use crate::model::volume::{Volume, VolumeOwner};
+use crate::state::{AppRecord, ClusterState, ClusterVersion, JobEntry};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An app, a job, or a framework with one of its roles. A decision checks all tasks of one together.
@@ -27,7 +23,15 @@ pub(super) enum WorkloadId {
 }
 
 impl WorkloadId {
-    pub(super) fn of_owner(owner: &VolumeOwner) -> Self {
+    pub(super) fn name(&self) -> &str {
+        match self {
+            Self::App(id) => id.as_str(),
+            Self::Job(name) => name.as_str(),
+            Self::Framework(id, _) => id.as_str(),
+        }
+    }
+
+    fn of_owner(owner: &VolumeOwner) -> Self {
         match owner {
             VolumeOwner::App(id) => Self::App(id.clone()),
             VolumeOwner::Job { name, .. } => Self::Job(name.clone()),
@@ -43,14 +47,11 @@ impl WorkloadId {
     }
 }
 
-/// An app to check, with its record unless it was deleted. Looking that up takes longer than most checks, so it is done once.
-pub(super) type ChangedApp<'a> = (AppId, Option<&'a AppRecord>);
-
 /// The part of an earlier state in which changes are found. It has no indexes: as long as a copy of them exists, each change of
 /// the state would have to copy their nodes, too.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Baseline {
-    limits: Limits,
+    version: ClusterVersion,
     notifiers: Table<NotifierName, Notifier>,
     alarms: Table<String, Alarm>,
     agents: Table<AgentId, Agent>,
@@ -62,16 +63,10 @@ pub(super) struct Baseline {
     volumes: Table<VolumeId, Volume>,
 }
 
-type Limits = (ClusterVersion, Bounds, [bool; 3], Option<NetworkSettings>);
-
-fn limits(state: &ClusterState) -> Limits {
-    (state.version, state.bounds, [state.is_full(), state.volumes.len() >= VOLUMES_MAX, state.is_range_full()], state.network)
-}
-
 impl Baseline {
     pub(super) fn of(state: &ClusterState) -> Self {
         Self {
-            limits: limits(state),
+            version: state.version,
             notifiers: state.notifiers.clone(),
             alarms: state.alarms.clone(),
             agents: state.agents.clone(),
@@ -82,22 +77,6 @@ impl Baseline {
             runs: state.runs.clone(),
             volumes: state.volumes.clone(),
         }
-    }
-
-    /// Whether all apps and jobs must be checked again. The notifiers decide whether the owner of a job gets notices.
-    pub(super) fn has_other_limits(&self, state: &ClusterState) -> bool {
-        self.limits != limits(state) || self.notifiers != state.notifiers
-    }
-
-    /// Whether nothing was written to its tables since.
-    pub(super) fn has_tables_of(&self, state: &ClusterState) -> bool {
-        macro_rules! are_copies {
-            ($($table:ident)*) => {{
-                let Self { limits: _, $($table),* } = self;
-                $($table.is_copy_of(&state.$table))&&*
-            }};
-        }
-        are_copies!(tasks jobs apps agents runs deployments volumes alarms notifiers)
     }
 }
 
@@ -124,29 +103,17 @@ pub(super) struct Changes {
     pub(super) usage: BTreeMap<WorkloadId, (Scalars, Scalars)>,
     /// Agents on which the tasks are not those that the last decision expected, so that ports may be free again.
     pub(super) agents_with_other_tasks: BTreeSet<AgentId>,
-    /// The apps and jobs among these that mount volumes of others, or did so before.
-    pub(super) borrowers: Vec<VolumeOwner>,
-    /// Whether an agent was removed or renamed, or has other resources. Apps may no longer wait for their data on it, or hold room there.
-    pub(super) has_other_host: bool,
-    /// Whether an agent was cordoned, removed or lost. Runs stop waiting for it, also if their job no longer has `everyNode`.
-    pub(super) has_lost_node: bool,
     /// Whether a new definition is on the cluster network.
     pub(super) has_network_user: bool,
 }
 
 impl Changes {
     /// Adds everything that has changed since the last decision, which has `proposed` these launches.
-    ///
-    /// A launch that was applied does not change what its app or job needs besides: the decision has already counted the task.
-    /// So the app or job is only checked again if something else has happened, such as a status of the task.
-    pub(super) fn add_since<'a>(
-        &mut self,
-        before: &'a Baseline,
-        now: &'a ClusterState,
-        mut proposed: BTreeMap<TaskId, ProposedLaunch>,
-    ) {
-        let is_as_launched = |task: &Task| task.state == TaskState::Staging && task.seq == 0 && task.kill.is_none();
-        let mut launched = BTreeSet::new();
+    pub(super) fn add_since(&mut self, before: &Baseline, now: &ClusterState, mut proposed: BTreeMap<TaskId, ProposedLaunch>) {
+        // The notifiers decide whether the owner of a job gets notices.
+        if before.version != now.version || before.notifiers != now.notifiers {
+            self.add_all(now);
+        }
         for (id, old, new) in now.tasks.changes_since(&before.tasks) {
             // The workload and the agent of a task never change.
             let Some(task) = new.or(old) else { continue };
@@ -157,15 +124,7 @@ impl Changes {
             if was_proposed {
                 proposed.remove(id);
             }
-            if was_proposed && is_as_launched(task) {
-                launched.insert(id);
-                continue;
-            }
             self.add(WorkloadId::of(task));
-            // The owners of its volumes may wait for it.
-            for volume in task.spec.volume_ids().filter(|_| new.is_none()).filter_map(|id| now.volumes.get(id)) {
-                self.add(WorkloadId::of_owner(&volume.owner));
-            }
             if let Workload::Framework { .. } = task.spec.workload {
                 self.framework_tasks.push(id.clone());
             }
@@ -191,50 +150,23 @@ impl Changes {
             self.agents.insert(agent.clone());
             self.agents_with_other_tasks.insert(agent);
         }
-        let mut has_other_nodes = false;
         for (id, old, new) in now.agents.changes_since(&before.agents) {
             self.agents.insert(id.clone());
             if old.is_none() || new.is_none() {
                 self.agents_with_other_tasks.insert(id.clone());
             }
-            let host = |agent: &'a Agent| (&agent.info.host, &agent.info.resources);
-            self.has_other_host |= old.is_some() && old.map(host) != new.map(host);
-            // The constraints of apps count tasks by the host name and the attributes. Tasks on a draining agent are moved.
-            let values =
-                |agent: Option<&'a Agent>| agent.map(|agent| (&agent.info.host, &agent.info.attributes, agent.drain()));
-            if values(old) != values(new) {
+            if old.and_then(Agent::drain) != new.and_then(Agent::drain) {
                 now.tasks_of_agent(id).for_each(|task| self.add(WorkloadId::of(task)));
-            } else if new.is_some_and(Agent::can_resize) && !old.is_some_and(Agent::can_resize) {
-                let is_old = |task: &&Task| {
-                    let record = task.spec.instance_of().and_then(|app| now.apps.get(app));
-                    record.is_some_and(|record| !is_current(&record.app, Instance::of(task)))
-                };
-                now.tasks_of_agent(id).filter(is_old).for_each(|task| self.add(WorkloadId::of(task)));
             }
-            has_other_nodes |= values(old) != values(new) || old.map(is_usable) != new.map(is_usable);
-            self.has_lost_node |= old.is_some_and(is_usable) && !new.is_some_and(is_usable);
+            self.apps.extend(now.apps_open_on(id).cloned());
         }
-        if has_other_nodes {
-            self.jobs.extend(now.jobs_on_every_node().cloned());
-        }
-        let mut apps = Vec::new();
-        for (id, old, new) in now.apps.changes_since(&before.apps) {
-            apps.push(id);
+        for (id, _, new) in now.apps.changes_since(&before.apps) {
+            self.apps.insert(id.clone());
             self.has_network_user |= new.is_some_and(|record| record.app.options.network.is_some());
-            let records = old.into_iter().chain(new);
-            if records
-                .flat_map(|record| record.healthy_version().into_iter().chain([&record.app]))
-                .any(|app| borrows(&app.options.volumes))
-            {
-                self.borrowers.push(VolumeOwner::App(id.clone()));
-            }
         }
-        for (name, old, new) in now.jobs.changes_since(&before.jobs) {
+        for (name, _, new) in now.jobs.changes_since(&before.jobs) {
             self.jobs.insert(name.clone());
             self.has_network_user |= new.is_some_and(|entry| entry.job.options.network.is_some());
-            if old.into_iter().chain(new).any(|entry| borrows(&entry.job.options.volumes)) {
-                self.borrowers.extend(new.or(old).map(|entry| VolumeOwner::of_job(&entry.job)));
-            }
         }
         // An earlier leader may have proposed the change. The key is a kind and a name, and only the id of an app has slashes.
         for (subject, ..) in now.alarms.changes_since(&before.alarms) {
@@ -245,25 +177,11 @@ impl Changes {
         for volume in now.volumes.changes_since(&before.volumes).filter_map(|(_, old, new)| new.or(old)) {
             self.add(WorkloadId::of_owner(&volume.owner));
         }
-        // A retry that was late is no longer late once it is launched.
-        let is_launched =
-            |run: &Run| run.attempt == 0 && matches!(&run.state, RunState::Active { task } if launched.contains(task));
-        let runs = now.runs.changes_since(&before.runs).filter(|(_, _, new)| !new.is_some_and(is_launched));
-        self.jobs.extend(runs.filter_map(|(_, old, new)| Some(new.or(old)?.job.clone())));
+        self.jobs.extend(now.runs.changes_since(&before.runs).filter_map(|(_, old, new)| Some(new.or(old)?.job.clone())));
         for (id, old, new) in now.deployments.changes_since(&before.deployments) {
             self.deployments.insert(id.clone());
-            apps.extend(Deployment::affected_apps(old, new));
+            self.apps.extend(Deployment::affected_apps(old, new).into_iter().cloned());
         }
-        self.apps.extend(apps.into_iter().cloned());
-    }
-
-    /// Whether an app, a job or a deployment must be checked, or the tasks of a framework use other resources.
-    pub(super) fn has_workloads(&self) -> bool {
-        !(self.apps.is_empty() && self.jobs.is_empty() && self.deployments.is_empty() && self.usage.is_empty())
-    }
-
-    pub(super) fn apps_in<'a>(&self, state: &'a ClusterState) -> Vec<ChangedApp<'a>> {
-        self.apps.iter().map(|id| (id.clone(), state.apps.get(id))).collect_vec()
     }
 
     /// Adds everything that exists.
@@ -283,50 +201,15 @@ impl Changes {
         }
     }
 
-    /// Adds what a command concerns that is about to be proposed. If it is rejected, the state may stay the same, but a new
-    /// decision is needed.
-    pub(super) fn add_command(&mut self, state: &ClusterState, command: &Command) {
-        match command {
-            Command::KillTask { task, .. } | Command::KillUnhealthy { task, .. } => {
-                state.tasks.get(task).into_iter().for_each(|task| self.add(WorkloadId::of(task)));
-            }
-            Command::KillDrained { task, .. } | Command::ResizeTask { task, .. } => {
-                if let Some(task) = state.tasks.get(task) {
-                    self.add(WorkloadId::of(task));
-                    self.agents.insert(task.agent.clone());
-                }
-            }
-            Command::AdvanceDeployment { id, .. } => {
-                self.deployments.insert(id.clone());
-            }
-            Command::MarkAgentUnreachable { agent, .. }
-            | Command::ChangeReservation { agent, .. }
-            | Command::AssignSubnet { agent, .. } => {
-                self.agents.insert(agent.clone());
-            }
-            Command::StartRun { run, .. } => {
-                self.jobs.insert(run.job.clone());
-            }
-            Command::SkipSlots { skipped, .. } => _ = self.jobs.insert(skipped.job.clone()),
-            Command::ReportAttempt { task, .. } => self.jobs.extend(state.run_of_task(task).map(|run| run.job.clone())),
-            Command::RetryRun { run, .. }
-            | Command::FinishRun { run, .. }
-            | Command::StopRun { run, .. }
-            | Command::AssignNodes { run, .. } => {
-                self.jobs.extend(state.runs.get(run).map(|run| run.job.clone()));
-            }
-            Command::ChangeRollout { app, .. } | Command::CancelOneOff { app, .. } => _ = self.apps.insert(app.clone()),
-            Command::SetAlarm { subject: Subject::App(app), .. } => _ = self.apps.insert(app.clone()),
-            Command::SetAlarm { subject: Subject::Job(job), .. } => _ = self.jobs.insert(job.clone()),
-            Command::Atomic(commands) => commands.iter().for_each(|command| self.add_command(state, command)),
-            // Launches are known as `ProposedLaunch`. Each decision checks unreachable tasks and disconnected frameworks. The
-            // scheduler proposes no other commands, except kills that frameworks have requested, which it does not repeat.
-            _ => {}
+    pub(super) fn contains(&self, workload: &WorkloadId) -> bool {
+        match workload {
+            WorkloadId::App(app) => self.apps.contains(app),
+            WorkloadId::Job(job) => self.jobs.contains(job),
+            WorkloadId::Framework(..) => false,
         }
     }
-}
 
-/// Whether a definition with these volumes mounts those of others.
-fn borrows(requests: &[VolumeRequest]) -> bool {
-    !requests.iter().all(VolumeRequest::is_own)
+    pub(super) fn workloads(&self) -> impl Iterator<Item = WorkloadId> {
+        self.apps.iter().cloned().map(WorkloadId::App).chain(self.jobs.iter().cloned().map(WorkloadId::Job))
+    }
 }

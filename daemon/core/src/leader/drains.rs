@@ -5,17 +5,18 @@
 //! that cannot move is killed last, when the drain [waits for](waits_for) nothing else. Only instances of apps with
 //! `everyNode` stay longer: they are killed when the node has no other task.
 
-use super::capacities::{AgentCapacities, AgentCapacity};
+use super::capacities::AgentCapacities;
 use super::changes::Changes;
 use super::launch::{LaunchKey, recent_failures};
 use super::placement::LaunchRequest;
 use super::quotas::Quotas;
 use super::timers::Timers;
-use crate::decide::draining;
+use crate::decide::draining::{self, kill_drained};
 use crate::decide::released_ports::ReleasedPorts;
-use crate::decide::scaling::{Moves, ReplacementLimits, kill_drained, kill_leaving};
+use crate::decide::scaling::ReplacementLimits;
 use crate::decide::settling::Settling;
 use crate::model::agent::Reachability;
+use crate::model::clock::Clock;
 use crate::model::framework::Launch;
 use crate::model::ids::{AgentId, AppId, JobName};
 use crate::model::quota::unreserved_part;
@@ -25,7 +26,6 @@ use crate::model::time::Timestamp;
 use crate::model::volume::Volume;
 use crate::state::{AppRecord, ClusterState, Command};
 use itertools::Itertools;
-use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -72,15 +72,8 @@ impl fmt::Display for DrainWait<'_> {
 pub(super) struct Drains {
     /// When the tasks are killed that are still on an agent.
     deadlines: Timers<AgentId, Timestamp>,
-    /// The apps whose instances must be killed before their replacements are launched.
-    moves: LiteMap<AppId, PendingMoves>,
-}
-
-#[derive(Debug, Clone)]
-struct PendingMoves {
-    moves: Moves,
-    /// Whether no replacement fitted on any agent. Then only agents are tried that have more free resources now.
-    fit_nowhere: bool,
+    /// The agents for which the last decision has proposed kills. These may be lost.
+    killing: BTreeSet<AgentId>,
 }
 
 impl Drains {
@@ -90,73 +83,26 @@ impl Drains {
     }
 
     /// Kills the tasks of draining agents that are not moved to other agents.
-    pub(super) fn kill_unmoved_tasks(&mut self, state: &ClusterState, changes: &Changes, now: Timestamp) -> Vec<Command> {
+    pub(super) fn kill_unmoved_tasks(&mut self, state: &ClusterState, changes: &Changes, clock: Clock<'_>) -> Vec<Command> {
         let deadlines = &mut self.deadlines;
         let changed = changes.agents.iter().filter(|agent| state.is_draining(agent) || deadlines.contains(agent));
         let mut agents: BTreeSet<AgentId> = changed.cloned().collect();
-        agents.extend(std::iter::from_fn(|| deadlines.pop(now)));
+        agents.extend(std::iter::from_fn(|| deadlines.pop(clock.now)));
+        agents.append(&mut self.killing);
         let mut commands = Vec::new();
-        for agent in &agents {
-            let (kills, wake_at) = draining::decide(state, agent, now);
-            deadlines.set(agent, wake_at);
+        for agent in agents {
+            let (kills, wake_at) = draining::decide(state, &agent, clock);
+            deadlines.set(&agent, wake_at);
+            self.killing.extend((!kills.is_empty()).then_some(agent));
             commands.extend(kills);
-        }
-        commands
-    }
-
-    /// Sets which instances of the changed apps must be killed before their replacements are launched.
-    pub(super) fn set_moves(&mut self, changes: &Changes, moves: BTreeMap<AppId, Moves>) {
-        if !self.moves.is_empty() {
-            changes.apps.iter().for_each(|app| _ = self.moves.remove(app));
-        }
-        for (app, moves) in moves {
-            self.moves.insert(app, PendingMoves { moves, fit_nowhere: false });
-        }
-    }
-
-    /// Kills these instances, as far as their replacements will fit on other agents. `agents_to_retry`: agents on which a task may fit
-    /// now that did not fit before.
-    pub(super) fn kill_movable_instances(
-        &mut self,
-        state: &ClusterState,
-        free: &AgentCapacities,
-        quotas: &Quotas,
-        ports: &Arc<ReleasedPorts>,
-        agents_to_retry: &[AgentId],
-        now: Timestamp,
-    ) -> Vec<Command> {
-        let pending = &mut self.moves;
-        let mut commands = Vec::new();
-        if pending.is_empty() {
-            return commands;
-        }
-        // What is free once the replacements of the instances run that are being killed.
-        let mut capacities = free.clone();
-        for (app, pending) in pending.iter() {
-            place(state, &mut capacities, app, pending.moves.terminating, ports, now);
-        }
-        let improved: Vec<&AgentCapacity> = agents_to_retry.iter().filter_map(|id| free.get(id)).collect_vec();
-        for (app, pending) in pending.iter_mut().filter(|(_, pending)| !pending.moves.instances.is_empty()) {
-            if pending.fit_nowhere && !fits_on_one(state, free, app, &improved, ports, now) {
-                continue;
-            }
-            let instances = &pending.moves.instances;
-            // The role uses less once they have terminated. But their resources are on an agent that takes no new tasks.
-            let tasks = instances.iter().filter_map(|id| state.tasks.get(id));
-            let released: Vec<Scalars> = tasks.map(|task| unreserved_part(&task.allocation.scalars)).collect_vec();
-            let fitting = place_replacements(state, &mut capacities, quotas, app, &released, ports, now);
-            // It may only not fit because of the quotas, or of the replacements above, and these may be launched elsewhere.
-            pending.fit_nowhere = fitting == 0 && place(state, &mut free.clone(), app, 1, ports, now) == 0;
-            let killed = instances.iter().take(fitting).filter_map(|id| state.tasks.get(id));
-            commands.extend(killed.map(|task| kill_leaving(state, task, now)));
         }
         commands
     }
 
     /// Kills instances that cannot move, on agents where nothing else is left: one of each app at a time, because its replacement
     /// may fit afterwards. `decided`: the other commands of the decision.
-    pub(super) fn kill_immovable_instances(&self, state: &ClusterState, decided: &[Command], now: Timestamp) -> Vec<Command> {
-        let mut commands = Vec::new();
+    pub(super) fn kill_immovable_instances(&self, state: &ClusterState, decided: &[Command], clock: Clock<'_>) -> Vec<Command> {
+        let (mut commands, now) = (Vec::new(), clock.now);
         if self.deadlines.next().is_none() {
             return commands;
         }
@@ -168,7 +114,7 @@ impl Drains {
                 let last =
                     state.tasks_of_agent(agent).filter(|task| task.is_active() && !killed.contains(task.spec.workload.name()));
                 commands.extend(last.map(|task| kill_drained(task.id.clone(), LAST_TASK, now)));
-            } else if by_app.keys().all(|app| !killed.contains(app)) && waits_for(state, agent, now).is_none() {
+            } else if by_app.keys().all(|app| !killed.contains(app)) && waits_for(state, agent, clock).is_none() {
                 killed.extend(by_app.keys());
                 commands.extend(by_app.values().map(|task| kill_drained(task.id.clone(), IMMOVABLE, now)));
             }
@@ -178,7 +124,7 @@ impl Drains {
 }
 
 /// The names of the workloads of which these commands kill a task.
-pub(super) fn workloads_with_kills<'a>(state: &'a ClusterState, commands: &[Command]) -> BTreeSet<&'a str> {
+fn workloads_with_kills<'a>(state: &'a ClusterState, commands: &[Command]) -> BTreeSet<&'a str> {
     let killed = commands.iter().filter_map(|command| match command {
         Command::KillTask { task, .. } | Command::KillUnhealthy { task, .. } | Command::KillDrained { task, .. } => {
             state.tasks.get(task)
@@ -189,8 +135,8 @@ pub(super) fn workloads_with_kills<'a>(state: &'a ClusterState, commands: &[Comm
 }
 
 /// What the drain of an agent waits for. `None`: the agent has no tasks, or only instances that cannot move.
-pub fn waits_for<'a>(state: &'a ClusterState, agent: &AgentId, now: Timestamp) -> Option<DrainWait<'a>> {
-    let mut apps = BTreeMap::new();
+pub fn waits_for<'a, 'c>(state: &'a ClusterState, agent: &AgentId, clock: impl Into<Clock<'c>>) -> Option<DrainWait<'a>> {
+    let (mut apps, clock) = (BTreeMap::new(), clock.into());
     for task in state.tasks_of_agent(agent) {
         // The instance runs until most of its data is copied.
         let mut volumes = task.spec.volume_ids().filter_map(|id| state.volumes.get(id));
@@ -211,7 +157,7 @@ pub fn waits_for<'a>(state: &'a ClusterState, agent: &AgentId, now: Timestamp) -
         for instance in state.instances_of_app(&app.id).filter(|instance| instance.unreachable_since().is_none()) {
             if instance.is_being_killed() {
                 return Some(DrainWait::Stop(instance.task()));
-            } else if state.drain_of(instance.task()).is_none() && !settling.is_up(instance, now) {
+            } else if state.drain_of(instance.task()).is_none() && !settling.is_up(instance, clock) {
                 return Some(DrainWait::Start(instance.task()));
             }
         }
@@ -224,7 +170,7 @@ pub fn waits_for<'a>(state: &'a ClusterState, agent: &AgentId, now: Timestamp) -
     if let Some(absent) = state.agents.values().find(|agent| matches!(agent.reachability, Reachability::Absent(_))) {
         return Some(DrainWait::Agent(&absent.info.host));
     }
-    let (movable, _) = for_drain(state, &apps, now).into_iter().find(|(_, fitting)| *fitting > 0)?;
+    let (movable, _) = for_drain(state, &apps, clock.now).into_iter().find(|(_, fitting)| *fitting > 0)?;
     Some(DrainWait::Launch(movable))
 }
 
@@ -255,7 +201,7 @@ pub(super) fn capacities_and_quotas(state: &ClusterState) -> (AgentCapacities, Q
 }
 
 /// Places up to `count` instances of an app on agents, and returns how many fit. Their resources are no longer free in `capacities`.
-fn place(
+pub(super) fn place(
     state: &ClusterState,
     capacities: &mut AgentCapacities,
     app: &AppId,
@@ -276,7 +222,7 @@ fn place(
 
 /// Like [`place`], for one replacement after another, as far as the quotas allow them. `released`: by how much less the role
 /// uses when each of them is launched.
-fn place_replacements(
+pub(super) fn place_replacements(
     state: &ClusterState,
     capacities: &mut AgentCapacities,
     quotas: &Quotas,
@@ -316,22 +262,6 @@ pub(super) fn place_replacement(
     let allowance = quotas.allowance_without(&request.role, &released, &capacities.unreserved());
     request.uses_unreserved = allowance.allows(&request.requirements.scalars);
     request.launch(capacities, &mut || id.to_owned())
-}
-
-/// Whether one more instance of an app may fit on one of these agents.
-fn fits_on_one(
-    state: &ClusterState,
-    capacities: &AgentCapacities,
-    app: &AppId,
-    agents: &[&AgentCapacity],
-    released_ports: &Arc<ReleasedPorts>,
-    now: Timestamp,
-) -> bool {
-    // `GROUP_BY` depends on all agents.
-    let fits = |request: LaunchRequest<'_>| {
-        request.requirements.has_group_by() || agents.iter().any(|capacity| request.fits_on(capacity))
-    };
-    !agents.is_empty() && request(state, capacities, app, 1, released_ports, now).is_some_and(fits)
 }
 
 fn request<'a>(

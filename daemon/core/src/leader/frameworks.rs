@@ -454,6 +454,7 @@ impl Scheduler {
         let (position, bytes) = (launches.commands.len(), json_bytes(&command));
         launches.add([command], bytes)?;
         transfers.iter().for_each(|transfer| self.capacities.withhold(agent, transfer));
+        self.recheck.agents.insert(agent.clone());
         if let Some(id) = request.id.clone() {
             let (framework, agent) = (framework.clone(), agent.clone());
             self.frameworks.operations.push(ProposedOperation { framework, agent, id, command: position });

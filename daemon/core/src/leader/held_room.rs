@@ -1,19 +1,19 @@
-//! Keeps the [holds](super::holds) of apps up to date, and computes only those of apps that have changed.
+//! Keeps the [holds](super::holds) of apps up to date, and computes only those of the examined apps.
 //! [`capacities`](super::capacities) subtracts them from what is free for other apps, jobs and offers.
 
 use super::Scheduler;
-use super::changes::ChangedApp;
 use super::holds::holds_of;
-use crate::model::ids::AgentId;
+use crate::model::ids::{AgentId, AppId};
 use crate::state::ClusterState;
 use itertools::Itertools;
+use std::collections::BTreeSet;
 
 impl Scheduler {
-    /// Updates the holds of the changed apps. Returns the agents on which a task may fit now that did not fit before.
-    pub(super) fn hold_room(&mut self, state: &ClusterState, apps: &[ChangedApp<'_>]) -> Vec<AgentId> {
+    /// Updates the holds of these apps. Returns the agents on which a task may fit now that did not fit before.
+    pub(super) fn hold_room(&mut self, state: &ClusterState, apps: &BTreeSet<AppId>) -> Vec<AgentId> {
         let mut freed = Vec::new();
-        for (id, record) in apps {
-            let holds = record.map(|record| holds_of(state, &record.app)).unwrap_or_default();
+        for id in apps {
+            let holds = state.apps.get(id).map(|record| holds_of(state, &record.app)).unwrap_or_default();
             let before = match holds.is_empty() {
                 true => self.held_on.remove(id),
                 false => self.held_on.insert(id.clone(), holds.keys().cloned().collect_vec()),

@@ -1,12 +1,11 @@
 //! Launches what is in the queue: decides which role is next, which of its launches, and whether the quotas allow it.
 //! [`LaunchRequest`] chooses the agent.
 
-use super::changes::{ProposedLaunch, WorkloadId};
+use super::changes::ProposedLaunch;
 use super::launch::{LaunchKey, pools_of, recent_failures, scalars_of};
 use super::placement::LaunchRequest;
 use super::queue::QueuePosition;
 use super::{LAUNCHES_MAX, Scheduler};
-use crate::decide::scaling::LAUNCH_TIMEOUT;
 use crate::decide::volume_places::VolumePlaces;
 use crate::model::framework::Launch;
 use crate::model::ids::{AgentId, Role};
@@ -107,7 +106,6 @@ impl Scheduler {
             let writes: Vec<VolumeOwner> =
                 request.requirements.volumes.iter().flat_map(VolumePlaces::written).cloned().collect_vec();
             if !request.has_launched() && writes.iter().any(|owner| written.contains(owner)) {
-                self.recheck.add(request.workload());
                 self.queue_state.mark_unplaced(role, position);
                 continue;
             }
@@ -129,10 +127,6 @@ impl Scheduler {
                     if !request.requirements.every_node {
                         free.get_or_insert_with(|| self.capacities.free());
                     }
-                    // `GROUP_BY` may allow more once these launches are applied.
-                    if request.has_launched() {
-                        self.recheck.add(request.workload());
-                    }
                     self.queue_state.mark_unplaced(role, position);
                 } else {
                     self.queue_state.mark_refused(role, position, wanted);
@@ -142,18 +136,9 @@ impl Scheduler {
             let (workload, resources) = (request.workload(), launch.allocation.total());
             written.extend(writes);
             pools.into_iter().for_each(|(pool, _)| *pooled.entry(pool).or_default() += 1);
-            // A held rollout may launch its other definition next.
-            let is_held =
-                matches!(&workload, WorkloadId::App(id) if state.apps.get(id).is_some_and(|app| app.held().is_some()));
-            if has_hold || is_held {
-                self.recheck.add(workload.clone());
-            }
             self.change_usage(workload.clone(), &role, &resources, &Scalars::ZERO);
             self.quotas.record_launch(&role, &launch.allocation);
             self.update_freed_shares(state, &mut freed, &role);
-            if matches!(workload, WorkloadId::App(_)) {
-                self.timers.bring_forward(&workload, now + LAUNCH_TIMEOUT);
-            }
             let proposed = ProposedLaunch { workload, agent: launch.agent.clone(), resources };
             self.proposed_launches.insert(launch.task.clone(), proposed);
             if let Some(fetched) = request.fetched() {
@@ -186,7 +171,8 @@ impl Scheduler {
         waiting.min_by_key(|role| (self.share_of_role(state, role), *role)).cloned()
     }
 
-    /// Marks launches to be tried again if they did not fit on any agent before and fit on one of `agents_to_retry` now.
+    /// Marks launches to be tried again if they did not fit on any agent before and fit on one of `agents_to_retry` now. So they get
+    /// what has become free in the order of the queue, even if more launches wait than one decision examines.
     fn retry_unplaced(&mut self, state: &ClusterState, agents_to_retry: &[AgentId], now: Timestamp) {
         if self.queue_state.unplaced.is_empty() {
             return;

@@ -211,10 +211,12 @@ impl QueueState {
         }
     }
 
-    /// The queued one-off tasks of an app.
-    pub(super) fn one_offs_of<'a>(&'a self, app: &'a AppId) -> impl Iterator<Item = &'a LaunchKey> {
-        let keys = self.entries.range(LaunchKey::OneOff(app.clone(), TaskId::new(""))..).map(|(key, _)| key);
-        keys.take_while(move |key| matches!(key, LaunchKey::OneOff(own, _) if own == app))
+    /// The queued instances and one-off tasks of an app.
+    pub(super) fn launches_of(&self, app: &AppId) -> Vec<LaunchKey> {
+        let instances = self.entries.get_key_value(&LaunchKey::App(app.clone()));
+        let later = self.entries.range(LaunchKey::OneOff(app.clone(), TaskId::new(""))..);
+        let one_offs = later.take_while(|(key, _)| matches!(key, LaunchKey::OneOff(own, _) if own == app));
+        instances.into_iter().chain(one_offs).map(|(key, _)| key.clone()).collect_vec()
     }
 
     /// The queued runs of a job.

@@ -1,21 +1,18 @@
-//! Resizes the instances whose new version only has other resources, where their node has the difference. [`scaling`](crate::decide::scaling) replaces
-//! the others afterwards.
+//! Gives more resources to the instances whose new version differs only in these, where their node has the difference. The others are
+//! [replaced](crate::decide::scaling).
 
 use super::Scheduler;
 use super::capacities::{AgentCapacities, AgentCapacity};
-use super::changes::{ChangedApp, Changes};
 use super::drains::capacities_and_quotas;
 use super::launch::role_of_app;
 use super::quotas::Quotas;
 use crate::model::app::App;
-use crate::model::ids::{AgentId, AppId, TaskId};
+use crate::model::ids::TaskId;
 use crate::model::quota::{Limit, unreserved_part};
 use crate::model::resources::{Allocation, Scalars};
 use crate::model::task::Task;
-use crate::model::time::Timestamp;
-use crate::state::{AppRecord, ClusterState, Command};
+use crate::state::ClusterState;
 use itertools::Itertools;
-use std::collections::BTreeSet;
 
 /// The instances that would keep running if `app` became the definition now. Other changes of the same request are not counted.
 pub fn preview(state: &ClusterState, app: &App) -> Vec<TaskId> {
@@ -29,49 +26,14 @@ pub fn preview(state: &ClusterState, app: &App) -> Vec<TaskId> {
 }
 
 impl Scheduler {
-    /// Returns the commands and their apps, which may not be scaled in this decision.
-    /// An instance that did not fit is examined again when its agent is one of `agents_to_retry`, and always if a quota may be the reason.
-    pub(super) fn resize_instances(
-        &mut self,
-        state: &ClusterState,
-        changes: &Changes,
-        apps: &[ChangedApp<'_>],
-        agents_to_retry: &[AgentId],
-        now: Timestamp,
-    ) -> (Vec<Command>, BTreeSet<AppId>) {
-        let has_quotas = !self.quotas.is_empty();
-        let may_fit = |agent: &AgentId| agents_to_retry.contains(agent) || changes.agents.contains(agent);
-        let retried = self.unresized.iter().filter(|(_, (had_quotas, agents))| *had_quotas || agents.iter().any(may_fit));
-        let retried = retried.map(|(id, _)| id).filter(|id| !changes.apps.contains(*id));
-        let mut due = apps.to_vec();
-        for id in retried {
-            due.insert(due.partition_point(|(other, _)| other < id), (id.clone(), state.apps.get(id)));
+    /// The new allocation of an instance, if it fits. What it needs in addition is then no longer free.
+    pub(super) fn resize(&mut self, app: &App, task: &Task) -> Option<Allocation> {
+        if self.only_fits_without_offers(app, task) {
+            self.rescind_offers_of(&task.agent);
         }
-        let (mut commands, mut resized) = (Vec::new(), BTreeSet::new());
-        for (id, record) in due {
-            self.unresized.remove(&id);
-            let Some(record @ AppRecord { app, .. }) = record.filter(|record| record.held().is_none()) else { continue };
-            let (before, mut agents) = (commands.len(), Vec::new());
-            for task in state.instances_to_resize(record, app) {
-                if self.only_fits_without_offers(app, task) {
-                    self.rescind_offers_of(&task.agent);
-                }
-                let allocation = take_resources(&mut self.capacities, &mut self.quotas, app, task);
-                let resize =
-                    |allocation| Command::ResizeTask { task: task.id.clone(), version: app.version, allocation, at: now };
-                match allocation {
-                    Some(allocation) => commands.push(resize(Box::new(allocation))),
-                    None => agents.push(task.agent.clone()),
-                }
-            }
-            if !agents.is_empty() {
-                self.unresized.insert(id.clone(), (has_quotas, agents));
-            }
-            if commands.len() > before {
-                resized.insert(id);
-            }
-        }
-        (commands, resized)
+        let allocation = take_resources(&mut self.capacities, &mut self.quotas, app, task)?;
+        self.recheck.agents.insert(task.agent.clone());
+        Some(allocation)
     }
 
     fn only_fits_without_offers(&self, app: &App, task: &Task) -> bool {

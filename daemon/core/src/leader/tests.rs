@@ -23,10 +23,12 @@ use crate::state::{Applied, ClusterVersion};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+mod agenda;
 mod agents;
 mod basics;
 mod canaries;
 mod certificates;
+mod clock;
 mod draining;
 mod early_runs;
 mod every_node;
@@ -62,6 +64,8 @@ struct Sim {
     /// The last log entry.
     entry: u64,
     now: Timestamp,
+    /// By how many milliseconds the time of day was set.
+    stepped: i64,
     ids: u64,
     /// Agents that are cut off: they hear nothing and are not heard.
     cut: BTreeSet<AgentId>,
@@ -87,6 +91,7 @@ impl Sim {
             edges: Edges::default(),
             entry: 0,
             now: Timestamp(1_000_000),
+            stepped: 0,
             ids: 0,
             cut: BTreeSet::new(),
             crashing: false,
@@ -180,6 +185,7 @@ impl Sim {
         let (decision, ids_again) = self.decide(&mut scheduler, self.clock());
         assert_eq!((&decision.commands, ids_again), (&whole, ids), "what is kept of earlier decisions changes nothing");
         assert_eq!(self::queued(&decision.queue), queued);
+        assert!(decision.missed.is_empty(), "only the sweep has found {:?}", decision.missed);
         (self.scheduler, self.ids, self.queue) = (scheduler, ids, decision.queue);
         let changed = !decision.commands.is_empty();
         for command in decision.commands {
@@ -271,7 +277,11 @@ impl Sim {
     }
 
     fn clock(&self) -> Now {
-        clock_at(self.now)
+        Now { time: self.now, ..clock_at(Timestamp(self.now.0 - self.stepped)) }
+    }
+
+    fn set_clock(&mut self, by: i64) {
+        (self.now, self.stepped) = (Timestamp(self.now.0 + by), self.stepped + by);
     }
 
     fn pass(&mut self, millis: u64) {

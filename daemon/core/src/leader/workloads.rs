@@ -1,102 +1,161 @@
-//! The part of a decision that checks the changed apps and jobs, and puts what they want to launch into the queue.
+//! The part of a decision that examines apps, jobs and deployments. It puts what they want to launch into the queue, and records whether
+//! each is settled or [waits](super::agenda).
 
-use super::changes::{ChangedApp, Changes, WorkloadId};
+use super::changes::{Changes, WorkloadId};
 use super::queue::QueuePosition;
 use super::{LaunchKey, QueuedLaunch, Scheduler, role_of_app, role_of_jobs};
 use crate::decide::runs::{self, RunDecision};
-use crate::decide::scaling::{self, Scaling};
-use crate::decide::{alarms, one_off_steps, rollout_steps};
-use crate::model::ids::{AgentId, AppId, Role, TaskId};
+use crate::decide::scaling::{Plan, Planner, Replacement};
+use crate::decide::{alarms, deployment_steps, one_off_steps, rollout_steps};
+use crate::model::app::App;
+use crate::model::clock::Clock;
+use crate::model::ids::{AppId, JobName, Role, TaskId};
+use crate::model::notice::Subject;
 use crate::model::resources::Scalars;
-use crate::model::time::{Millis, Now, Timestamp};
-use crate::state::{AppRecord, ClusterState, Command};
+use crate::model::time::Timestamp;
+use crate::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-/// What the changed apps and jobs need. The commands are kept apart, because launches come between them.
+/// What the examined apps, jobs and deployments need. The commands are kept apart, because others come between them.
 #[derive(Default)]
-pub(super) struct Checked<'a> {
-    pub(super) resized: Vec<Command>,
-    pub(super) scaling: Scaling,
-    pub(super) runs: RunDecision<'a>,
-    pub(super) alarms: Vec<Command>,
+pub(super) struct Examined<'a> {
+    pub(super) plans: Vec<(AppId, Plan<'a>)>,
+    /// For deployments, one-off tasks and alarms.
+    pub(super) steps: Vec<Command>,
+    pub(super) runs: Vec<Command>,
     pub(super) rollouts: Vec<Command>,
 }
 
 impl Scheduler {
-    /// `apps`: those of `changes`, which gets the resized ones in addition.
-    pub(super) fn check_workloads<'a>(
+    pub(super) fn examine<'a>(
         &mut self,
         state: &'a ClusterState,
-        changes: &mut Changes,
-        mut apps: Vec<ChangedApp<'a>>,
-        agents_to_retry: &[AgentId],
-        now: Now,
+        changes: &Changes,
+        clock: Clock<'_>,
         new_id: &mut dyn FnMut() -> String,
-    ) -> Checked<'a> {
-        if !changes.has_workloads() && self.unresized.is_empty() {
-            return Checked::default();
-        }
-        let (resized, resized_apps) = self.resize_instances(state, changes, &apps, agents_to_retry, now.time);
-        if !resized_apps.is_subset(&changes.apps) {
-            changes.apps.extend(resized_apps.iter().cloned());
-            apps = changes.apps_in(state);
-        }
-        let records: Vec<&AppRecord> = apps.iter().filter_map(|(_, record)| *record).collect_vec();
-        let scaled_apps = apps.iter().filter(|(id, _)| !resized_apps.contains(id)).map(|(id, record)| (id, *record));
-        let mut scaling =
-            scaling::decide(state, scaled_apps, &changes.deployments, &mut self.unfinished, self.restart_pause, now.time);
-        let mut runs = runs::decide(state, &changes.jobs, now.time);
-        let alarms = alarms::decide(state, &changes.apps, &changes.jobs, now.time);
-        let ago = |at: Duration| Millis(u64::try_from(now.monotonic.saturating_sub(at).as_millis()).unwrap_or(u64::MAX));
-        let informed_at = now.time - ago(self.leading_since) + self.agent_timeout;
-        let clock = rollout_steps::Clock { now: now.time, informed_at, set_at: self.clock_set_at.map(|at| now.time - ago(at)) };
-        let rollouts = rollout_steps::decide(state, &records, clock, new_id);
-        let one_offs = one_off_steps::decide(state, &records, now.time);
-        scaling.commands.extend(one_offs.commands);
-        self.recheck.apps.extend(one_offs.dependents);
-        scaling.wakes.extend(rollouts.wakes.into_iter().chain(one_offs.wakes));
-        scaling.wakes.extend(alarms.app_wakes);
-        runs.wakes.extend(alarms.job_wakes);
-        self.update_timers(changes, &scaling, &runs);
-        self.update_usage(state, changes, &apps);
-        self.enqueue(state, changes, &scaling, &runs, one_offs.due, now.time);
-        Checked { resized, scaling, runs, alarms: alarms.commands, rollouts: rollouts.commands }
-    }
-
-    /// Sets when to check the changed apps and jobs again.
-    fn update_timers(&mut self, changes: &Changes, scaling: &Scaling, runs: &RunDecision<'_>) {
-        let apps = scaling.wakes.iter().map(|(at, app)| (WorkloadId::App(app.clone()), *at));
-        let jobs = runs.wakes.iter().map(|(at, job)| (WorkloadId::Job(job.clone()), *at));
-        // In the same order as the changes. A new leader checks all jobs, which may be a hundred thousand.
-        let mut wakes: Vec<(WorkloadId, Timestamp)> = apps.chain(jobs).collect();
-        wakes.sort_unstable();
-        let mut wakes = wakes.into_iter().peekable();
-        let (apps, jobs) = (changes.apps.iter().cloned(), changes.jobs.iter().cloned());
-        for workload in apps.map(WorkloadId::App).chain(jobs.map(WorkloadId::Job)) {
-            while wakes.next_if(|(other, _)| *other < workload).is_some() {}
-            let earliest = wakes.peek().filter(|(other, _)| *other == workload).map(|(_, at)| *at);
-            self.timers.set(&workload, earliest);
-        }
-    }
-
-    /// Updates what the tasks of apps, jobs and frameworks use.
-    fn update_usage(&mut self, state: &ClusterState, changes: &Changes, apps: &[ChangedApp<'_>]) {
-        let role_in = |record: Option<&AppRecord>| record.map_or_else(Role::apps, |record| role_of_app(&record.app));
-        let role_of = |workload: &WorkloadId| match workload {
-            WorkloadId::App(id) => role_in(state.apps.get(id)),
-            WorkloadId::Job(_) => role_of_jobs(),
-            WorkloadId::Framework(_, role) => role.clone(),
-        };
+    ) -> Examined<'a> {
         for (workload, (added, removed)) in &changes.usage {
-            self.change_usage(workload.clone(), &role_of(workload), added, removed);
+            self.change_usage(workload.clone(), &role_of(state, workload), added, removed);
         }
-        // An app may have got another role.
-        for (app, record) in apps {
-            self.change_usage(WorkloadId::App(app.clone()), &role_in(*record), &Scalars::ZERO, &Scalars::ZERO);
+        let mut examined = Examined::default();
+        for id in &changes.apps {
+            self.examine_app(state, id, clock, new_id, &mut examined);
         }
+        self.examine_jobs(state, &changes.jobs, clock, &mut examined);
+        for id in &changes.deployments {
+            let last = self.unfinished.remove(id).unwrap_or(0);
+            let Some(deployment) = state.deployments.get(id) else { continue };
+            if let Some(action) = deployment_steps::incomplete_action(state, deployment, last, clock) {
+                self.unfinished.insert(id.clone(), action);
+            } else {
+                examined.steps.push(Command::AdvanceDeployment {
+                    id: id.clone(),
+                    from_step: deployment.current,
+                    at: clock.now,
+                });
+                self.recheck.deployments.insert(id.clone());
+            }
+        }
+        examined
+    }
+
+    /// The number of tasks, runs and agents that the examination of a waiting app or job looks at. A search for a node may look at all.
+    pub(super) fn work_for(&self, state: &ClusterState, workload: &WorkloadId) -> usize {
+        let is_unplaced = |key: &&LaunchKey| self.queue_state.entries.get(*key).is_some_and(|entry| entry.fits_nowhere);
+        let (own, searches) = match workload {
+            WorkloadId::App(id) => {
+                let searches = self.queue_state.launches_of(id).iter().filter(is_unplaced).count();
+                let own = match state.apps.get(id).is_some_and(|record| record.app.every_node && record.rollout.is_none()) {
+                    true => state.open_nodes(id).count(),
+                    false => state.instance_count_of_app(id),
+                };
+                (own, searches + usize::from(self.moving.contains_key(id)))
+            }
+            WorkloadId::Job(job) => {
+                let is_on_every_node = state.jobs.get(job).is_some_and(|entry| entry.job.policies.every_node);
+                let searches = self.queue_state.runs_of(job).filter(is_unplaced).count() + usize::from(is_on_every_node);
+                (state.runs_of_job(job).count(), searches)
+            }
+            WorkloadId::Framework(..) => (0, 0),
+        };
+        own + searches * state.agents.len()
+    }
+
+    fn examine_app<'a>(
+        &mut self,
+        state: &'a ClusterState,
+        id: &AppId,
+        clock: Clock<'_>,
+        new_id: &mut dyn FnMut() -> String,
+        examined: &mut Examined<'a>,
+    ) {
+        let workload = WorkloadId::App(id.clone());
+        // It may have got another role.
+        self.change_usage(workload.clone(), &role_of(state, &workload), &Scalars::ZERO, &Scalars::ZERO);
+        let mut is_waiting = self.held_on.contains_key(id) || state.deployments_of(id).next().is_some();
+        let mut unwanted: BTreeSet<LaunchKey> = self.queue_state.launches_of(id).into_iter().collect();
+        let mut wakes = Vec::new();
+        let plan = if let Some(record) = state.apps.get(id) {
+            let planner = Planner { state, record, restart_pause: self.restart_pause, clock };
+            let plan = planner.plan(|task| self.resize(&record.app, task));
+            let informed_at = self.decided_at.after(self.leading_since + self.agent_timeout.to_duration());
+            let (step, step_at) = rollout_steps::decide(state, record, clock, informed_at, new_id);
+            let (alarm, alarm_at) = alarms::decide(state, Subject::App(id.clone()), clock);
+            let one_offs = one_off_steps::decide(state, record, clock);
+            if step.is_some() || alarm.is_some() || !one_offs.commands.is_empty() {
+                self.recheck.apps.insert(id.clone());
+            }
+            examined.rollouts.extend(step);
+            examined.steps.extend(one_offs.commands.into_iter().chain(alarm));
+            wakes.extend(one_offs.wakes.into_iter().chain(step_at).chain(alarm_at));
+            self.enqueue_app(&record.app, &plan, one_offs.due, &mut unwanted);
+            is_waiting |= record.rollout.is_some() || record.one_offs.iter().any(|one| !one.has_ended());
+            plan
+        } else {
+            Plan::of_deleted(state, id, clock)
+        };
+        unwanted.iter().for_each(|key| _ = self.queue_state.remove(key));
+        self.record_plan(id, &plan);
+        self.timers.set(&workload, wakes.into_iter().chain(plan.wake_at).min());
+        self.agenda.set(workload, is_waiting || !plan.is_settled);
+        examined.plans.push((id.clone(), plan));
+    }
+
+    /// Keeps what launches, other apps and clients need of a plan until the app is examined again.
+    fn record_plan(&mut self, id: &AppId, plan: &Plan<'_>) {
+        let replaced = |how| plan.groups.iter().flat_map(move |group| group.replaced(how));
+        match replaced(Replacement::InPlace).map(|task| task.id.clone()).collect_vec() {
+            tasks if tasks.is_empty() => _ = self.outdated.remove(id),
+            tasks => _ = self.outdated.insert(id.clone(), tasks),
+        }
+        match plan.moving > 0 || replaced(Replacement::Moving).next().is_some() {
+            true => _ = self.moving.insert(id.clone(), plan.moving),
+            false => _ = self.moving.remove(id),
+        }
+        match plan.due_nodes.is_empty() {
+            true => _ = self.due_nodes.remove(id),
+            false => _ = self.due_nodes.insert(id.clone(), plan.due_nodes.clone()),
+        }
+    }
+
+    fn examine_jobs(&mut self, state: &ClusterState, jobs: &BTreeSet<JobName>, clock: Clock<'_>, examined: &mut Examined<'_>) {
+        let runs = runs::decide(state, jobs, clock);
+        self.enqueue_runs(jobs, &runs);
+        // These are in the order of the jobs.
+        let mut wakes = runs.wakes.into_iter().peekable();
+        for name in jobs {
+            let (alarm, alarm_at) = alarms::decide(state, Subject::Job(name.clone()), clock);
+            self.recheck.jobs.extend(alarm.is_some().then(|| name.clone()));
+            examined.steps.extend(alarm);
+            let own = std::iter::from_fn(|| wakes.next_if(|(_, job)| job == name)).map(|(at, _)| at);
+            let workload = WorkloadId::Job(name.clone());
+            self.timers.set(&workload, own.chain(alarm_at).min());
+            self.agenda.set(workload, runs::is_waiting(state, name, clock.now));
+        }
+        self.recheck.jobs.extend(runs.acting);
+        examined.runs = runs.commands;
     }
 
     /// The tasks of `workload` belong to `role`, use `added` in addition, and no longer use `removed`.
@@ -123,55 +182,29 @@ impl Scheduler {
         }
     }
 
-    /// Puts into the queue what changed apps and jobs want to launch.
-    fn enqueue(
-        &mut self,
-        state: &ClusterState,
-        changes: &Changes,
-        scaling: &Scaling,
-        runs: &RunDecision<'_>,
-        one_offs: Vec<(AppId, TaskId)>,
-        now: Timestamp,
-    ) {
-        let mut outdated: BTreeSet<LaunchKey> = BTreeSet::new();
-        if !self.queue_state.entries.is_empty() {
-            outdated.extend(changes.apps.iter().cloned().map(LaunchKey::App));
-            changes.apps.iter().for_each(|app| outdated.extend(self.queue_state.one_offs_of(app).cloned()));
-            changes.jobs.iter().for_each(|job| outdated.extend(self.queue_state.runs_of(job).cloned()));
-        }
-        if !self.due_nodes.is_empty() {
-            changes.apps.iter().for_each(|app| _ = self.due_nodes.remove(app));
-        }
-        scaling.due_nodes.iter().for_each(|(app, nodes)| _ = self.due_nodes.insert(app.clone(), nodes.clone()));
-        let entry = |count, job, delayed_until| QueuedLaunch {
-            since: now,
-            count,
-            job,
-            delayed_until,
-            is_blocked: false,
-            fits_nowhere: false,
-        };
-        let mut put = |key: LaunchKey, entry: QueuedLaunch, position: Option<(Role, QueuePosition)>| {
-            outdated.remove(&key);
-            self.queue_state.put(key, entry, position);
-        };
-        for (id, missing) in &scaling.missing {
-            let key = LaunchKey::App(id.clone());
-            let app = &state.apps[id].app;
-            let instances = app.instances.saturating_sub(*missing);
+    /// Puts into the queue what an app wants to launch, and takes that out of `unwanted`.
+    fn enqueue_app(&mut self, app: &App, plan: &Plan<'_>, one_offs: Vec<TaskId>, unwanted: &mut BTreeSet<LaunchKey>) {
+        let mut put = |key: LaunchKey, count, delayed_until: Option<Timestamp>, instances| {
+            unwanted.remove(&key);
             let position =
                 QueuePosition { is_high_priority: Reverse(false), instances, queued_at: Timestamp(0), key: key.clone() };
-            put(key, entry(*missing, None, None), Some((role_of_app(app), position)));
+            let entry = QueuedLaunch { count, delayed_until, ..queued(None, self.decided_at.time) };
+            self.queue_state.put(key, entry, delayed_until.is_none().then(|| (role_of_app(app), position)));
+        };
+        if plan.missing > 0 {
+            put(LaunchKey::App(app.id.clone()), plan.missing, plan.delayed_until, app.instances.saturating_sub(plan.missing));
         }
-        for (id, (count, until)) in &scaling.delayed {
-            put(LaunchKey::App(id.clone()), entry(*count, None, Some(*until)), None);
-        }
-        for (app, task) in one_offs {
-            let (role, key) = (role_of_app(&state.apps[&app].app), LaunchKey::OneOff(app, task));
-            let position =
-                QueuePosition { is_high_priority: Reverse(false), instances: 0, queued_at: Timestamp(0), key: key.clone() };
-            put(key, entry(1, None, None), Some((role, position)));
-        }
+        one_offs.into_iter().for_each(|task| put(LaunchKey::OneOff(app.id.clone(), task), 1, None, 0));
+    }
+
+    /// Replaces the runs of these jobs in the queue.
+    fn enqueue_runs(&mut self, jobs: &BTreeSet<JobName>, runs: &RunDecision<'_>) {
+        let now = self.decided_at.time;
+        let mut unwanted: BTreeSet<LaunchKey> = jobs.iter().flat_map(|job| self.queue_state.runs_of(job)).cloned().collect();
+        let mut put = |key: LaunchKey, entry: QueuedLaunch, position: Option<(Role, QueuePosition)>| {
+            unwanted.remove(&key);
+            self.queue_state.put(key, entry, position);
+        };
         for request in &runs.requests {
             let (job, run) = (request.job, request.run);
             let key = LaunchKey::Run(run.id.clone());
@@ -181,15 +214,28 @@ impl Scheduler {
                 queued_at: run.queued_at,
                 key: key.clone(),
             };
-            put(key, entry(1, Some(job.name.clone()), None), Some((role_of_jobs(), position)));
+            put(key, queued(Some(&job.name), now), Some((role_of_jobs(), position)));
         }
         for (run, job, until) in &runs.delayed {
-            put(LaunchKey::Run(run.clone()), entry(1, Some(job.clone()), Some(*until)), None);
+            put(LaunchKey::Run(run.clone()), QueuedLaunch { delayed_until: Some(*until), ..queued(Some(job), now) }, None);
         }
         for (run, job) in &runs.blocked {
-            put(LaunchKey::Run(run.clone()), QueuedLaunch { is_blocked: true, ..entry(1, Some(job.clone()), None) }, None);
+            put(LaunchKey::Run(run.clone()), QueuedLaunch { is_blocked: true, ..queued(Some(job), now) }, None);
         }
-        outdated.iter().for_each(|key| _ = self.queue_state.remove(key));
+        unwanted.iter().for_each(|key| _ = self.queue_state.remove(key));
         self.queue_state.overdue.extend(runs.overdue.iter().cloned());
+    }
+}
+
+/// One task that can be launched.
+fn queued(job: Option<&JobName>, since: Timestamp) -> QueuedLaunch {
+    QueuedLaunch { since, count: 1, job: job.cloned(), delayed_until: None, is_blocked: false, fits_nowhere: false }
+}
+
+fn role_of(state: &ClusterState, workload: &WorkloadId) -> Role {
+    match workload {
+        WorkloadId::App(id) => state.apps.get(id).map_or_else(Role::apps, |record| role_of_app(&record.app)),
+        WorkloadId::Job(_) => role_of_jobs(),
+        WorkloadId::Framework(_, role) => role.clone(),
     }
 }

@@ -219,13 +219,6 @@ pub struct Drain {
     pub deadline: Timestamp,
 }
 
-impl Drain {
-    /// Whether the tasks that are still on the agent are killed now.
-    pub fn is_overdue(self, now: Timestamp) -> bool {
-        self.deadline <= now
-    }
-}
-
 impl Agent {
     /// Whether it is reachable.
     pub fn is_up(&self) -> bool {

@@ -41,7 +41,17 @@ impl FailuresByAgent {
 
     /// The failures that still count at `now`.
     pub fn recent(&self, now: Timestamp, wait: Millis) -> BTreeMap<AgentId, Failures> {
-        let recent = self.0.iter().filter(|(_, failures)| is_recent(failures, now, wait));
+        self.recent_by(|at| at, now, wait)
+    }
+
+    /// The same if `convert` gives their times by the present clock.
+    pub fn recent_by(
+        &self,
+        convert: impl Fn(Timestamp) -> Timestamp,
+        now: Timestamp,
+        wait: Millis,
+    ) -> BTreeMap<AgentId, Failures> {
+        let recent = self.0.iter().filter(|(_, it)| is_recent(&Failures { last_at: convert(it.last_at), ..**it }, now, wait));
         recent.map(|(agent, failures)| (agent.clone(), *failures)).collect()
     }
 }

@@ -79,11 +79,6 @@ impl<K: Ord, V> Table<K, V> {
         self.0.get_max().map(|(key, record)| (key, &**record))
     }
 
-    /// Whether one is a copy of the other, and neither was written since. Unlike `==`, it reads no record.
-    pub(crate) fn is_copy_of(&self, other: &Self) -> bool {
-        self.0.ptr_eq(&other.0)
-    }
-
     /// All entries in the order of their keys.
     pub fn iter(&self) -> Iter<'_, K, V> {
         self.0.iter().map(entry as fn(_) -> _)
@@ -188,7 +183,7 @@ impl<K, V> Default for Table<K, V> {
 
 impl<K: Ord, V: PartialEq> PartialEq for Table<K, V> {
     fn eq(&self, other: &Self) -> bool {
-        self.is_copy_of(other) || (self.len() == other.len() && self.iter().eq(other.iter()))
+        self.0.ptr_eq(&other.0) || (self.len() == other.len() && self.iter().eq(other.iter()))
     }
 }
 

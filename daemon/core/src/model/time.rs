@@ -67,10 +67,10 @@ impl Timestamp {
 }
 
 /// Difference between the clocks of two machines that is considered normal.
-pub(crate) const CLOCK_DIFFERENCE_MAX: Millis = Millis::from_secs(60);
+const CLOCK_DIFFERENCE_MAX: Millis = Millis::from_secs(60);
 
-/// Whether a recorded time shows that the clock has been set back since. A delay that starts at such a time would last until
-/// the clock has reached it again.
+/// Whether a recorded time shows that the clock has been set back since. For code without the leader's
+/// [`Clock`](crate::model::clock::Clock).
 pub fn clock_was_set_back(at: Timestamp, now: Timestamp) -> bool {
     at > now + CLOCK_DIFFERENCE_MAX
 }

@@ -4,15 +4,14 @@
 //! or finishes. A step that cannot complete is skipped, so that later steps are examined too.
 
 use crate::decide::change::{self, Edit};
+use crate::decide::deployment_steps::has_come_up;
 use crate::decide::every_node;
 use crate::decide::rollout_steps;
-use crate::decide::scaling::has_come_up;
 use crate::decide::settling::Settling;
 use crate::leader::{LaunchKey, LaunchQueue, Scheduler};
 use crate::model::app::App;
 use crate::model::health::{CheckResult, Health, Verdict};
 use crate::model::ids::{AppId, DeploymentId, TaskId};
-use crate::model::instance::Instance;
 use crate::model::one_off::OneOffKind;
 use crate::model::rollout::RolloutStep;
 use crate::model::task::{Reason, Task, TaskState, TaskStatus};
@@ -90,7 +89,7 @@ impl DryRun {
 
     /// Whether an app has got all its instances.
     pub fn is_deployed(&self, app: &AppId) -> bool {
-        self.shortage(app).is_none() && has_come_up(&self.state, app, self.now.time)
+        self.shortage(app).is_none() && has_come_up(&self.state, app, self.now.time.into())
     }
 
     /// The reasons of the nodes, if the canaries of one more version of an app would not fit beside its instances.
@@ -169,8 +168,11 @@ impl DryRun {
                 }
                 has_changed |= self.apply(command);
             }
-            if !has_changed {
+            if !has_changed && !decision.has_postponed {
                 return Some(decision.queue);
+            } else if !has_changed {
+                self.spend(OBJECT_WORK * (self.state.agents.len() + decision.queue.len()))?;
+                self.scheduler.recheck_waiting();
             }
             tasks.into_iter().for_each(|task| self.play_agent(task));
         }
@@ -185,7 +187,8 @@ impl DryRun {
         }
         let Some(task) = self.state.tasks.get(id) else { return };
         let record = task.spec.instance_of().and_then(|app| self.state.apps.get(app));
-        if record.is_some_and(|record| Settling::longest(&record.app).settling_until(Instance::of(task), at).is_some())
+        let is_settling = |(record, since): (&AppRecord, Timestamp)| since + Settling::longest(&record.app).0 > at;
+        if record.zip(task.running_since).is_some_and(is_settling)
             && let Some(task) = self.state.tasks.get_mut(id)
         {
             task.running_since = None;

@@ -55,8 +55,6 @@ pub(super) struct Index {
     pub(super) children: Groups<JobName, JobName>,
     /// The runs in each pool.
     pub(super) pools: Groups<PoolId, RunId>,
-    /// The jobs with `everyNode`.
-    pub(super) on_every_node: OrdSet<JobName>,
     /// The apps with `everyNode`.
     pub(super) coverage: Table<AppId, Coverage>,
     /// The secrets of tasks, with their versions.
@@ -245,9 +243,6 @@ impl Index {
 
     /// Adds what follows from the policies of a job. `runs`: those of all jobs.
     pub(super) fn add_policies(&mut self, job: &Job, runs: &Table<RunId, Run>) {
-        if job.policies.every_node {
-            self.on_every_node.insert(job.name.clone());
-        }
         for (pool, _) in job.pools() {
             let launched =
                 runs.range(RunId::range_of(&job.name)).filter(|(_, run)| !matches!(run.state, RunState::Queued { .. }));
@@ -256,9 +251,6 @@ impl Index {
     }
 
     pub(super) fn remove_policies(&mut self, job: &Job, runs: &Table<RunId, Run>) {
-        if job.policies.every_node {
-            self.on_every_node.remove(&job.name);
-        }
         for (pool, _) in job.pools() {
             runs.range(RunId::range_of(&job.name)).for_each(|(id, _)| take(&mut self.pools, &pool, id));
         }

@@ -142,11 +142,6 @@ impl ClusterState {
     pub fn children_of<'a>(&'a self, parent: &JobName) -> impl Iterator<Item = &'a JobName> + use<'a> {
         self.index.children.get(parent).into_iter().flatten()
     }
-
-    /// The jobs with `everyNode`.
-    pub(crate) fn jobs_on_every_node(&self) -> impl Iterator<Item = &JobName> {
-        self.index.on_every_node.iter()
-    }
 }
 
 impl JobRecord {

@@ -560,6 +560,11 @@ impl ClusterState {
         self.index.by_app.keys()
     }
 
+    /// The same apps with their instances.
+    pub(crate) fn tasks_by_app(&self) -> &Table<AppId, imbl::OrdSet<TaskId>> {
+        &self.index.by_app
+    }
+
     /// Number of tasks of an agent that have not reached a terminal state.
     pub fn task_count_of_agent(&self, agent: &AgentId) -> usize {
         self.index.by_agent.get(agent).map_or(0, OrdSet::len)

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 impl Agent {
     /// Whether its tasks can be resized now.
-    pub(crate) fn can_resize(&self) -> bool {
+    fn can_resize(&self) -> bool {
         self.is_up() && self.info.can(Ability::Resizes)
     }
 }

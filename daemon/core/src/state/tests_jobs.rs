@@ -338,7 +338,7 @@ fn an_update_that_was_planned_before_a_slot_fired_does_not_run_it_again() {
         state.version = super::ClusterVersion(version);
         let update = Job { retries: 7, ..job(&format!("a=R5/2024-05-01T12:00:00Z/{period}")) };
         let planned = plan_put(&state, update, DefinitionRules::chronos(100), NOW).unwrap();
-        let start = runs::decide(&state, state.jobs.keys(), NOW).commands.remove(0);
+        let start = runs::decide(&state, state.jobs.keys(), NOW.into()).commands.remove(0);
         assert!(matches!(&start, Command::StartRun { .. }), "{start:?}");
         assert_eq!(state.apply(&start).result, Ok(()));
         assert_eq!(state.apply(&planned).result, expect, "{period} at version {version}");

@@ -13,7 +13,7 @@ use crate::reference::{
 use crate::world::{AGENT_TIMEOUT, RESTART_PAUSE, SILENCE_TIMEOUT, World, note};
 use drover_core::leader::frameworks::FrameworkEvent;
 use drover_core::leader::offers::Offer;
-use drover_core::leader::{Next, REJECTED_PAUSE, Scheduler};
+use drover_core::leader::{Decision, Next, REJECTED_PAUSE, Scheduler};
 use drover_core::model::ids::{AgentId, OfferId};
 use drover_core::model::network::NetworkSettings;
 use drover_core::model::time::{Millis, Now};
@@ -107,23 +107,31 @@ impl World {
         let offers: Vec<Arc<Offer>> = scheduler.offers().cloned().collect();
         proc.silences.drain(..).for_each(|(agent, at)| scheduler.record_silence(agent, at));
         let last_contact = |agent: &AgentId| proc.last_contact.get(agent).copied();
+        if self.drops_wakeups && self.rng.chance(333) {
+            scheduler.drop_wakeups(&proc.state, now);
+        }
         let mut decision = scheduler.decide(&proc.state, &last_contact, now, &mut new_id);
+        self.coverage.missed_wakeups += decision.missed.len() as u64;
         let ended = without_outstanding(offers, &scheduler);
         // A decision may also end offers that it has made itself.
         let has_rescinds = decision.framework_events.iter().any(|(_, event)| matches!(event, FrameworkEvent::Rescind(_)));
-        let verdict = every_queued_launch_has_reasons(&proc.state, &decision, has_rescinds || !ended.is_empty())
+        let is_prompt = || {
+            every_queued_launch_has_reasons(&proc.state, &decision, has_rescinds || !ended.is_empty())?;
+            runs_follow_their_policies(&proc.state, &decision, scheduler.clock())?;
+            the_sweep_finds_nothing(&decision)?;
+            // What was overlooked stays so until the leader wakes up by itself. Checking only then saves time.
+            match is_unchanged && decision.commands.is_empty() && proc.state.frameworks.is_empty() {
+                true => a_waiting_leader_has_overlooked_nothing(&proc.state, &scheduler, &last_contact, now),
+                false => Ok(()),
+            }
+        };
+        let verdict = (if self.drops_wakeups { Ok(()) } else { is_prompt() })
             .and_then(|()| offers_and_tasks_fit_together(&proc.state, &scheduler, &decision))
             .and_then(|()| offers_stay_within_limits(&proc.state, &scheduler))
             .and_then(|()| frameworks_launch_only_with_valid_offers(&ended, &decision))
-            .and_then(|()| no_app_falls_below_its_minimum(&proc.state, &decision, now.time))
+            .and_then(|()| no_app_falls_below_its_minimum(&proc.state, &decision, scheduler.clock()))
             .and_then(|()| instances_are_replaced_in_waves(&proc.state, &decision))
-            .and_then(|()| runs_follow_their_policies(&proc.state, &decision, now.time))
             .and_then(|()| health_checks_kill_no_more_than_allowed(&proc.state, &decision))
-            // What was overlooked stays so until the leader wakes up by itself. Checking only then saves time.
-            .and_then(|()| match is_unchanged && decision.commands.is_empty() && proc.state.frameworks.is_empty() {
-                true => a_waiting_leader_has_overlooked_nothing(&proc.state, &scheduler, &last_contact, now),
-                false => Ok(()),
-            })
             .and_then(|()| match proc.applied == self.reference.index() {
                 true => (self.reference.no_instance_is_replaced_by_the_same(&decision))
                     .and_then(|()| self.reference.rollouts.a_trial_replaces_nothing(&proc.state, &decision)),
@@ -217,23 +225,19 @@ impl World {
     }
 }
 
-/// A scheduler examines only what has changed or is due. One that examines everything finds nothing to do either.
+fn the_sweep_finds_nothing(decision: &Decision) -> Result<(), Violation> {
+    decision.missed.first().map_or(Ok(()), |name| Err(("the sweep finds nothing", name.clone())))
+}
+
+/// A scheduler examines only what has changed, waits or is due. One that examines everything finds nothing to do either.
 fn a_waiting_leader_has_overlooked_nothing(
     state: &ClusterState,
     scheduler: &Scheduler,
     last_contact: &dyn Fn(&AgentId) -> Option<Duration>,
     now: Now,
 ) -> Result<(), Violation> {
-    // An app is not examined again between a launch and the first status of that task, so the kill of what it replaces may wait.
-    let may_wait = |command: &&Command| match command {
-        Command::KillTask { task, .. } | Command::KillDrained { task, .. } => {
-            state.tasks[task].spec.instance_of().is_some_and(|app| state.tasks_of_app(app).any(|task| task.seq == 0))
-        }
-        _ => false,
-    };
     let decision = scheduler.without_derived().decide(state, last_contact, now, &mut || "new".to_owned());
-    let overlooked = decision.commands.iter().find(|command| !may_wait(command));
-    overlooked.map_or(Ok(()), |command| Err(("a waiting leader has overlooked nothing", describe(command))))
+    decision.commands.first().map_or(Ok(()), |command| Err(("a waiting leader has overlooked nothing", describe(command))))
 }
 
 /// The offers that are not outstanding any more.

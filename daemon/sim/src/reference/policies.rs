@@ -3,18 +3,20 @@
 
 use super::Violation;
 use drover_core::leader::Decision;
+use drover_core::model::clock::Clock;
 use drover_core::model::ids::JobName;
 use drover_core::model::job::{Cause, Job, Run, RunState, SkipReason, Skipped, StopReason, Trigger};
 use drover_core::model::job_policies::{Missed, Overlap};
 use drover_core::model::task::{TaskState, Workload};
-use drover_core::model::time::{Millis, Timestamp, clock_was_set_back};
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, Command, JobEntry, RunOutcome};
 use std::collections::BTreeMap;
 use std::iter::successors;
 
 /// A decision runs and skips exactly the slots that the policies of their jobs state, in their order. It does so as soon as they are
 /// due, and retries attempts after the stated delay.
-pub(crate) fn runs_follow_their_policies(state: &ClusterState, decision: &Decision, now: Timestamp) -> Result<(), Violation> {
+pub(crate) fn runs_follow_their_policies(state: &ClusterState, decision: &Decision, clock: Clock<'_>) -> Result<(), Violation> {
+    let now = clock.now;
     let mut by_job: BTreeMap<&JobName, Vec<&Command>> = BTreeMap::new();
     for command in decision.commands.iter().flat_map(Command::members) {
         if let Some(job) = job_of(state, command) {
@@ -22,7 +24,7 @@ pub(crate) fn runs_follow_their_policies(state: &ClusterState, decision: &Decisi
         }
     }
     for (name, JobEntry { job, record }) in &state.jobs {
-        let mut judge = Judge { state, job, next: record.next, unfinished: state.runs_of_job(name).collect(), now };
+        let mut judge = Judge { state, job, next: record.next, unfinished: state.runs_of_job(name).collect(), now, clock };
         let verdict = match by_job.get(name) {
             Some(commands) => commands.iter().try_for_each(|command| judge.command(command)),
             None => judge.nothing_is_due(decision.wake_at),
@@ -95,6 +97,7 @@ struct Judge<'a> {
     next: Option<Timestamp>,
     unfinished: Vec<&'a Run>,
     now: Timestamp,
+    clock: Clock<'a>,
 }
 
 fn require(holds: bool, why: impl FnOnce() -> String) -> Result<(), String> {
@@ -197,7 +200,7 @@ impl<'a> Judge<'a> {
 
     fn launch(&self, run: &Run) -> Result<(), String> {
         let RunState::Queued { not_before } = run.state else { return Err(format!("{} is not queued", run.id)) };
-        let has_waited = not_before <= self.now || clock_was_set_back(not_before, self.now);
+        let has_waited = self.clock.end(run.id.as_str(), not_before, Millis(u64::MAX)) <= self.now;
         require(has_waited && run.stopped.is_none(), || format!("{} is launched too early, or was stopped", run.id))?;
         require(!self.has_deadline(run) || !self.is_past_deadline(run.due()), || format!("{} has missed its deadline", run.id))
     }

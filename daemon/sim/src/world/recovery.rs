@@ -5,7 +5,7 @@ use super::{AGENT_TIMEOUT, EPOCH, Event, Stage, World, note};
 use crate::client::{self, BACKOFF_MAX, Client, KILL_GRACE, RETRY_DELAY, RETRY_DELAY_MAX};
 use crate::plan::{Ms, QUOTA_ROLES, Request, VolumeAction};
 use crate::reference::every_node;
-use drover_core::decide::alarms::{self, AlarmDecision};
+use drover_core::decide::alarms;
 use drover_core::decide::data_nodes::{DataNodes, with_data};
 use drover_core::decide::runs::{Wait, wait_of};
 use drover_core::decide::settling::{self, Settling};
@@ -17,6 +17,7 @@ use drover_core::model::app::App;
 use drover_core::model::ids::{AppId, Role, RunId, TaskId};
 use drover_core::model::instance::Instance;
 use drover_core::model::job::{Run, RunState, Trigger};
+use drover_core::model::notice::Subject;
 use drover_core::model::resources::{Ports, Scalars};
 use drover_core::model::rollout::Held;
 use drover_core::model::task::{Program, Task, Workload};
@@ -152,9 +153,9 @@ impl World {
     /// What notices and alarms will still write.
     fn notice_problem(&self) -> Option<String> {
         let state = &self.reference.state;
-        let (apps, jobs) = (state.apps.keys().cloned().collect(), state.jobs.keys().cloned().collect());
-        let decision = alarms::decide(state, &apps, &jobs, self.true_time());
-        let is_open = !state.outbox.is_empty() || decision != AlarmDecision::default();
+        let subjects = state.apps.keys().cloned().map(Subject::App).chain(state.jobs.keys().cloned().map(Subject::Job));
+        let decision = subjects.map(|it| alarms::decide(state, it, self.true_time().into())).find(|it| *it != (None, None));
+        let is_open = !state.outbox.is_empty() || decision.is_some();
         is_open.then(|| format!("notices wait, or alarms change: {decision:?}"))
     }
 

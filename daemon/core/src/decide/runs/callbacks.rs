@@ -1,7 +1,7 @@
 //! What attempts report: the callback of an `async` job, and progress.
 
 use crate::model::ids::TaskId;
-use crate::model::job::{AttemptReport, Callback, Job, Run, RunState};
+use crate::model::job::{AttemptReport, Callback, Job, Run};
 use crate::model::run_spec::task_id;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{ClusterState, Command};
@@ -42,9 +42,9 @@ pub fn report(
     }
 }
 
-/// Until when an attempt waits for its callback: the time of its process counts for `maxCompletionTime` too.
-pub(super) fn deadline(job: &Job, run: &Run) -> Option<Timestamp> {
-    let RunState::AttemptEnded { at, .. } = run.state else { return None };
+/// Until when an attempt waits for its callback, if its process has exited `at` this time. The time of the process counts for
+/// `maxCompletionTime` too.
+pub(super) fn deadline(job: &Job, run: &Run, at: Timestamp) -> Option<Timestamp> {
     // Only the difference of two times of a node is comparable with the leader's clock.
     let used = run.ended_at.zip(run.started_at).map_or(Millis(0), |(ended_at, started_at)| ended_at.since(started_at));
     Some(at + job.run_time_max? - used)

@@ -15,7 +15,7 @@ use itertools::Itertools;
 use std::collections::BTreeMap;
 
 /// Whether runs for this node are made and kept. An agent that restarts misses none.
-pub(crate) fn is_usable(agent: &Agent) -> bool {
+pub(super) fn is_usable(agent: &Agent) -> bool {
     agent.tasks_count_as_running() && agent.cordon.is_none()
 }
 

@@ -7,6 +7,7 @@
 //! The job of a finite schedule is disabled when the runs of all its slots have finished and the one for the last slot has succeeded.
 
 use super::{callbacks, nodes};
+use crate::model::clock::Clock;
 use crate::model::feature::Feature;
 use crate::model::job::{AttemptReport, Cause, Job, Run, RunState, StopReason};
 use crate::model::run_spec::task_id;
@@ -19,12 +20,14 @@ use crate::state::{ClusterState, Command, JobEntry, RunOutcome};
 pub const RELAUNCHES_MAX: u32 = 3;
 
 /// When a run stops waiting for its first launch or its callback, if ever.
-pub(super) fn expires_at(job: &Job, run: &Run) -> Option<Timestamp> {
+pub(super) fn expires_at(job: &Job, run: &Run, clock: Clock<'_>) -> Option<Timestamp> {
     match run.state {
         RunState::Queued { .. } if run.attempt == 0 && run.cause != Cause::Manual => {
             Some(run.due() + job.policies.start_deadline? + Millis(1))
         }
-        _ if run.awaits_callback() => callbacks::deadline(job, run),
+        RunState::AttemptEnded { at, .. } if run.awaits_callback() => {
+            callbacks::deadline(job, run, clock.start(run.id.as_str(), at))
+        }
         _ => None,
     }
 }
@@ -36,14 +39,14 @@ pub(super) fn advance(
     entry: &JobEntry,
     run: &Run,
     unfinished: &[&Run],
-    now: Timestamp,
+    clock: Clock<'_>,
 ) -> Option<Command> {
-    let job = &entry.job;
+    let (job, now) = (&entry.job, clock.now);
     let is_cancelled = job.disabled && run.cause != Cause::Manual;
     // `release`: the run counts as a success for the dependents of the job.
     let finish = |outcome, release, disable| Command::FinishRun { run: run.id.clone(), outcome, release, disable, at: now };
     let stop = |reason| Command::StopRun { run: run.id.clone(), reason, at: now };
-    let has_expired = expires_at(job, run).is_some_and(|at| at <= now);
+    let has_expired = expires_at(job, run, clock).is_some_and(|at| at <= now);
     let (state, ended_at) = match &run.state {
         RunState::Queued { .. } => {
             let has_lost_node = run.node.as_ref().is_some_and(|node| !cluster.agents.get(node).is_some_and(nodes::is_usable));

@@ -53,7 +53,7 @@ fn live_max() -> usize {
 }
 
 fn decide(state: &ClusterState, now: Timestamp) -> RunDecision<'_> {
-    super::decide(state, state.jobs.keys(), now)
+    super::decide(state, state.jobs.keys(), now.into())
 }
 
 /// The state of a cluster with one large agent, and a clock.

@@ -47,8 +47,10 @@ pub enum Wait {
 pub fn wait_of(state: &ClusterState, run: &Run) -> Option<Wait> {
     let job = &state.jobs.get(&run.job)?.job;
     let replaced = |run: &Run| (run.stopped == Some(StopReason::Replaced)).then(|| Wait::Replaced(run.id.clone()));
-    if run.awaits_callback() {
-        return Some(Wait::Callback { task: task_id(run), until: callbacks::deadline(job, run) });
+    if let RunState::AttemptEnded { at, .. } = run.state
+        && run.awaits_callback()
+    {
+        return Some(Wait::Callback { task: task_id(run), until: callbacks::deadline(job, run, at) });
     }
     if let RunState::Active { task } = &run.state
         && let Some(task) = state.tasks.get(task).filter(|task| task.unreachable_since.is_some())

@@ -1,7 +1,8 @@
 //! The progress of an app's deployment, for display: which new instance replaces which old one, and what that is waiting for.
 //! It uses the same functions as the decisions of the parent module, so that both agree.
 
-use super::{Instances, ReplacementLimits, next_launch_at};
+use super::instances::Instances;
+use super::{Planner, ReplacementLimits};
 use crate::decide::settling::{Settling, is_outdated};
 use crate::model::instance::Instance;
 use crate::model::task::TaskState;
@@ -58,8 +59,8 @@ pub enum WaitsFor {
     Reconnection,
 }
 
-/// The replacements of an app: first the complete ones, last those that have not started. `restart_pause`: as for
-/// [`decide`](super::decide).
+/// The replacements of an app: first the complete ones, last those that have not started. `restart_pause`: that of the
+/// [scheduler](crate::leader::Scheduler::new).
 pub fn replacements<'a>(
     state: &'a ClusterState,
     record: &AppRecord,
@@ -67,7 +68,7 @@ pub fn replacements<'a>(
     now: Timestamp,
 ) -> Vec<InstanceReplacement<'a>> {
     let app = &record.app;
-    let instances = Instances::of(state, app, now);
+    let instances = Instances::of(state, app, now.into());
     let desired = app.instances as usize;
     let is_waiting = state.deployments_of(&app.id).any(|deployment| deployment.is_waiting(&app.id));
 
@@ -81,8 +82,8 @@ pub fn replacements<'a>(
     remaining.sort_by_key(|&instance| instances.kill_order(app, instance));
     old.extend(remaining);
 
-    let launchable = desired.min(instances.new_max(app));
-    let until = next_launch_at(record, restart_pause, now);
+    let launchable = instances.new_max(desired, ReplacementLimits::of(app).max_capacity);
+    let until = Planner { state, record, restart_pause, clock: now.into() }.back_off(record.failures);
     let settling = Settling::of(state, app);
     let others = WaitsFor::Others { stay_up: ReplacementLimits::of(app).min_healthy };
     let waits_for = |index: usize, old: Option<Instance<'_>>, new: Option<Instance<'_>>| {

@@ -6,19 +6,21 @@ use super::{
     InstanceState, NetworkPeer, OwnNetwork, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode,
     ServicePort, ServiceRoute, Services, TaskAddress,
 };
-use crate::decide::settling::Settling;
+use crate::decide::settling::{FIRST, Settling};
 use crate::model::agent::Agent;
 use crate::model::app::{App, PortDefinition};
 use crate::model::certificate::HostRecord;
+use crate::model::clock::Clock;
 use crate::model::container::Network;
 use crate::model::event::{Event, EventKind};
 use crate::model::health::Probe;
 use crate::model::ids::{AgentId, AppId, JobName, TaskId};
+use crate::model::instance::Instance;
 use crate::model::network::{Subnet, Transport};
 use crate::model::route::Route;
 use crate::model::table::Table;
 use crate::model::task::{Task, TaskState, Workload};
-use crate::model::time::Timestamp;
+use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +33,8 @@ pub struct Tracker {
     services: Services,
     /// Apps with an instance that becomes ready at this time without any event.
     ready_at: Table<AppId, Timestamp>,
+    /// The latest time that it has seen. It is in the future if the clock was set back.
+    latest: Timestamp,
     /// The subnets of agents at the last update.
     subnets: Table<AgentId, Subnet>,
     /// The host names with certificates at the last update, for edges.
@@ -102,12 +106,19 @@ impl Tracker {
             self.record(ServiceChange::SetNetwork { settings }, &mut changes);
         }
         let ChangedObjects { mut apps, mut agents, definitions, mut tasks } = changed;
-        apps.extend(self.ready_at.iter().filter(|(_, at)| **at <= now).map(|(app, _)| app.clone()));
+        // A time that is further away than any settling time is from before the clock was set back.
+        let is_due = |(app, at): &(&AppId, &Timestamp)| Clock::from(now).end(app.as_str(), **at, FIRST) <= now;
+        apps.extend(self.ready_at.iter().filter(is_due).map(|(app, _)| app.clone()));
         let has_service = |app: &App| settings.is_some() || !app.ports.is_empty() || !app.routes.is_empty();
+        self.latest = self.latest.max(now);
         for app in apps {
             self.ready_at.remove(&app);
+            let started_at = state.instances_of_app(&app).filter_map(Instance::running_since).max();
+            self.latest = started_at.filter(|at| *at > now + FIRST).map_or(self.latest, |at| self.latest.max(at + FIRST));
+            // A ready instance does not settle again when the clock reaches its start for the second time.
+            let before = self.services.apps.get(&app).filter(|_| now < self.latest).cloned();
             let mut service = state.apps.get(&app).filter(|record| has_service(&record.app)).map(|record| {
-                let (service, ready_at) = service_of(state, record, now);
+                let (service, ready_at) = service_of(state, record, before.as_deref(), now);
                 if let Some(at) = ready_at {
                     self.ready_at.insert(app.clone(), at);
                 }
@@ -277,16 +288,23 @@ fn instance_of(task: &Task, address: IpAddr, ports: Vec<u16>, state: InstanceSta
     ServiceInstance { address, ports, state, own, number: task.spec.instance_number() }
 }
 
-/// Returns the service of an app, and when an instance becomes ready without any event.
-fn service_of(state: &ClusterState, record: &AppRecord, now: Timestamp) -> (Service, Option<Timestamp>) {
+/// Returns the service of an app, and when an instance becomes ready without any event. The ready instances of `before` have settled.
+fn service_of(
+    state: &ClusterState,
+    record: &AppRecord,
+    before: Option<&Service>,
+    now: Timestamp,
+) -> (Service, Option<Timestamp>) {
     let app = &record.app;
-    let settling = Settling::for_traffic(app);
     let mut service = Service { definition: ServiceDefinition::of(app), instances: BTreeMap::new() };
     let (mut ready_at, mut unreachable) = (None, Vec::new());
     for instance in state.instances_of_app(&app.id).filter(|instance| instance.has_started()) {
         let task = instance.task();
         let Some(address) = task.address else { continue };
         let is_down = || state.agents.get(&task.agent).is_some_and(|agent| agent.is_down());
+        let entry = before.and_then(|service| service.instances.get(&task.id)).filter(|_| task.restarts.is_none());
+        let was_ready = entry.is_some_and(|entry| entry.state == InstanceState::Ready);
+        let settling = if was_ready { Settling(Millis(0)) } else { Settling::for_traffic(app) };
         if let Some(at) = settling.settling_until(instance, now) {
             ready_at = Some(ready_at.map_or(at, |earlier: Timestamp| earlier.min(at)));
         }

@@ -180,12 +180,20 @@ impl Scheduler {
         }
     }
 
-    /// Offers the free resources of agents that have changed. Must be called after apps and jobs were launched.
-    pub(in crate::leader) fn make_offers(&mut self, state: &ClusterState, now: Now, new_id: &mut dyn FnMut() -> String) {
+    /// Offers the free resources of agents that have changed or are `swept`. Must be called after apps and jobs were launched.
+    pub(in crate::leader) fn make_offers(
+        &mut self,
+        state: &ClusterState,
+        swept: BTreeSet<AgentId>,
+        now: Now,
+        new_id: &mut dyn FnMut() -> String,
+    ) {
         if self.may_offer_withheld() {
             self.frameworks.rounds.withheld.clear();
             self.frameworks.rounds.add_all();
         }
+        let is_only_sweep = !self.frameworks.rounds.is_needed();
+        self.frameworks.rounds.agents.extend(swept);
         // Otherwise an offer on another agent could use what the quotas allow again after offers were rescinded for a launch.
         if !self.quotas.is_empty() && !self.frameworks.returned.is_empty() {
             return;
@@ -231,7 +239,10 @@ impl Scheduler {
         let withheld: Vec<(Role, Limit)> = withheld.map(|role| (role.clone(), self.allowance(&role))).collect_vec();
         let rounds = &mut self.frameworks.rounds;
         rounds.withheld.extend(withheld);
-        rounds.next_at = now.monotonic + INTERVAL;
+        // The sweep does not delay the next offers.
+        if !(is_only_sweep && offers.is_empty()) {
+            rounds.next_at = now.monotonic + INTERVAL;
+        }
         rounds.next_agent = agents.as_slice().first().cloned();
         rounds.agents.extend(agents);
         for (framework, offers) in offers {

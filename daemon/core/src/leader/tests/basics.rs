@@ -312,6 +312,7 @@ fn a_clock_that_is_set_makes_nobody_wait_and_nobody_silent() {
     sim.running.values_mut().for_each(BTreeMap::clear);
     sim.now = right;
     sim.settle();
+    sim.pass_with_decisions(1);
     assert_eq!(sim.really_running(), 1, "no back-off of an hour");
 }
 

@@ -19,7 +19,7 @@ impl Sim {
     }
 
     /// Starts the only run of the job `report`.
-    fn start_report(&mut self) {
+    pub(super) fn start_report(&mut self) {
         let definition = job("report", "R1//PT1S", self.now);
         let Trigger::Schedule(schedule) = &definition.trigger else { panic!("it has a schedule") };
         let (next, remaining) = runs::first_slot(schedule, runs::PastStart::Runs, self.now);

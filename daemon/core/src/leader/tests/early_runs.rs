@@ -21,7 +21,7 @@ fn with_early_run() -> Sim {
     let mut sim = Sim::new(&["a1"]);
     define(&mut sim, "PT1H");
     sim.now = DUE - LEAD_MAX;
-    let mut start = runs::decide(&sim.state, std::iter::once(&name()), DUE).commands.remove(0);
+    let mut start = runs::decide(&sim.state, std::iter::once(&name()), DUE.into()).commands.remove(0);
     let Command::StartRun { run, at, .. } = &mut start else { panic!("the slot is due") };
     (run.state, *at) = (RunState::Queued { not_before: sim.now }, sim.now);
     sim.state.apply(&start).result.unwrap();

@@ -177,7 +177,7 @@ fn one_failed_check_holds_up_no_deployment() {
     sim.settle();
     assert!(sim.state.deployments.is_empty());
     assert!(
-        !crate::decide::scaling::is_fully_up(&sim.state, &AppId::parse("/web").unwrap(), sim.now),
+        !crate::decide::deployment_steps::is_fully_up(&sim.state, &AppId::parse("/web").unwrap(), sim.now),
         "people are told all the same"
     );
 }

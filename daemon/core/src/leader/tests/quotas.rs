@@ -144,6 +144,23 @@ fn what_is_reserved_for_a_role_counts_and_can_be_used_at_its_limit() {
 }
 
 #[test]
+fn an_app_at_its_quota_is_placed_when_a_cordon_leaves_fewer_groups() {
+    let mut sim = Sim::new(&["a1", "b1"]);
+    let mut info = sim.state.agents["a1"].info.as_ref().clone();
+    info.resources.scalars.insert(Pool::of_role(Role::new("eng")), amounts(2000, 4));
+    assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
+    sim.set_quota("eng", limit(2000));
+    let by_rack = vec![Constraint { field: "rack".into(), operator: Operator::GroupBy, value: None }];
+    sim.put(|app| (app.role, app.instances, app.constraints) = (Role::new("eng"), 2, by_rack));
+    sim.settle();
+    assert_eq!(sim.hosts(), ["a1"]);
+    let cordon = Some(Box::new(crate::model::agent::Cordon { since: sim.now, drain: None }));
+    assert_eq!(sim.apply(Command::CordonAgent { agent: AgentId::new("b1"), cordon, at: sim.now }).result, Ok(()));
+    sim.settle();
+    assert_eq!(sim.hosts(), ["a1", "a1"]);
+}
+
+#[test]
 fn a_role_at_its_limit_uses_reserved_room_that_is_held_for_its_app() {
     let mut sim = Sim::new(&["a1"]);
     let mut info = sim.state.agents["a1"].info.as_ref().clone();

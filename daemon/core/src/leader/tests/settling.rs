@@ -78,8 +78,8 @@ fn no_instance_settles_for_an_hour_because_a_clock_was_set() {
         let record = Command::RecordStatus { agent: task.agent.clone(), status: Box::new(status), at };
         assert_eq!(sim.apply(record).result, Ok(()));
         sim.running.get_mut(&task.agent).expect("it is there").insert(task.id, 1);
-        sim.pass(1_000);
         sim.settle();
+        sim.pass_with_decisions(1);
         assert!(sim.state.deployments.is_empty(), "{leader_is_ahead} {agent_is_ahead}");
     }
 }
@@ -103,9 +103,7 @@ fn a_deployment_ends_although_the_clock_reaches_the_start_of_an_instance_again()
     sim.running.get_mut(&first.agent).expect("it is there").insert(first.id, 1);
     sim.pass_with_decisions(3);
     sim.cut.clear();
-    sim.pass_with_decisions(30);
-    assert_eq!(sim.state.deployments.len(), 1);
-    sim.pass_with_decisions(31);
+    sim.pass_with_decisions(2);
     assert!(sim.state.deployments.is_empty());
 }
 

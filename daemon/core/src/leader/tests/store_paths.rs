@@ -101,14 +101,8 @@ fn check_launch_timeout(define: impl Fn(&mut crate::model::app::App)) {
     ] {
         let task = sim.state.tasks.get_mut(&id).unwrap();
         (task.state, task.seq, task.staged_at) = (state, seq, sim.now);
-        let decision = crate::decide::scaling::decide(
-            &sim.state,
-            sim.state.apps.iter().map(|(id, record)| (id, Some(record))),
-            &BTreeSet::new(),
-            &mut BTreeMap::new(),
-            RESTART_PAUSE,
-            sim.now + Millis::from_secs(600),
-        );
+        let later = clock_at(sim.now + Millis::from_secs(600));
+        let (decision, _) = sim.decide(&mut Scheduler::new(AGENT_TIMEOUT, RESTART_PAUSE, later), later);
         let ends = decision.commands.iter().any(|command| matches!(command, Command::KillTask { task, .. } if *task == id));
         assert_eq!(ends, is_overdue, "{state:?} {seq}");
     }

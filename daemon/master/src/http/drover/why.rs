@@ -98,7 +98,7 @@ pub(super) fn of_app(
         )
     } else if let Some(unhealthy) = unhealthy(state, app) {
         unhealthy
-    } else if scaling::is_fully_up(state, id, now) {
+    } else if drover_core::decide::deployment_steps::is_fully_up(state, id, now) {
         let runs = match app.instances {
             n if app.every_node => format!("it runs on every node that fits its constraints ({n})"),
             0 => "it is scaled to 0 instances".to_owned(),
@@ -150,7 +150,7 @@ fn one_off_wait(state: &ClusterState, queue: &LaunchQueue, record: &AppRecord, n
     let task = &record.one_offs.iter().find(|one| record.may_launch(one))?.task;
     match ExplainedLaunch::find(state, queue, LaunchKey::OneOff(record.app.id.clone(), task.clone()), now) {
         Some(launch) => Some(format!("{task} waits for a node: {}", launch.explanation())),
-        None => drover_core::decide::one_off_steps::dependency_down(state, &record.app, now)
+        None => drover_core::decide::one_off_steps::dependency_down(state, &record.app, now.into())
             .map(|app| format!("it waits for {app} to be up")),
     }
 }

@@ -125,7 +125,7 @@ const TIMEOUT: Millis = Millis::from_secs(15);
 /// The state in which the cluster's task is expunged at `now`, if it is. The last contact with its agent was at zero.
 fn expunged(cluster: &TestCluster, now: Now) -> Option<TaskState> {
     let task = cluster.state.tasks.values().next()?;
-    match liveness::decide(&cluster.state, task, task.unreachable_since?, Duration::ZERO, TIMEOUT, now) {
+    match liveness::decide(&cluster.state, task, Duration::ZERO, TIMEOUT, now, now.time.into()) {
         Expunge::Now(Command::ExpungeTask { state, .. }) => Some(state),
         _ => None,
     }

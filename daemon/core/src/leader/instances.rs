@@ -1,0 +1,98 @@
+//! Executes the [plans](Plan) of apps. It follows the launches of the decision, because whether an instance is replaced can depend on
+//! what is free then, and on what has fitted nowhere.
+
+use super::Scheduler;
+use super::capacities::AgentCapacities;
+use super::drains::{place, place_replacements};
+use super::launch::LaunchKey;
+use super::placement::reasons_against;
+use crate::decide::scaling::{Fate, Group, Plan, Replacement};
+use crate::model::ids::{AgentId, AppId};
+use crate::model::quota::unreserved_part;
+use crate::model::resources::Scalars;
+use crate::model::task::Task;
+use crate::model::time::Timestamp;
+use crate::state::{ClusterState, Command};
+use itertools::Itertools;
+use std::collections::BTreeMap;
+
+/// What the replacements of the instances that are killed in this decision will take.
+#[derive(Default)]
+struct Taken<'a> {
+    /// What those that stay on their node need there in addition.
+    growth: BTreeMap<&'a AgentId, Scalars>,
+    /// What is free once those run that move. Most decisions do not need it.
+    after_moves: Option<AgentCapacities>,
+}
+
+impl Scheduler {
+    /// The commands that resize and kill instances.
+    pub(super) fn execute_plans(
+        &mut self,
+        state: &ClusterState,
+        plans: Vec<(AppId, Plan<'_>)>,
+        now: Timestamp,
+    ) -> Vec<Command> {
+        let (mut commands, mut taken) = (Vec::new(), Taken::default());
+        for (app, plan) in plans {
+            let before = commands.len();
+            for mut group in plan.groups {
+                let mut movable = self.movable(state, &app, &group, &mut taken, now);
+                let mut unhealthy = None;
+                for (instance, fate) in group.fates {
+                    let is_due = match fate {
+                        Fate::Resize(_) | Fate::Stop(_) | Fate::Replace(Replacement::Outdated | Replacement::Moved) => true,
+                        Fate::Replace(Replacement::InPlace) => self.fits_in_place(state, &app, instance.task(), &mut taken),
+                        Fate::Replace(Replacement::Moving) => take_one(&mut movable),
+                        Fate::Replace(Replacement::Unhealthy) => {
+                            take_one(unhealthy.get_or_insert_with(|| group.budget.unhealthy_max(self.unplaced(&app))))
+                        }
+                    };
+                    if is_due && matches!(fate, Fate::Replace(_)) {
+                        group.budget.record_kill();
+                    }
+                    commands.extend(is_due.then(|| fate.command(state, instance, now)));
+                }
+            }
+            self.recheck.apps.extend((commands.len() > before).then_some(app));
+        }
+        commands
+    }
+
+    /// Whether the replacement of an instance will fit on its node.
+    fn fits_in_place<'a>(&self, state: &ClusterState, app: &AppId, task: &'a Task, taken: &mut Taken<'a>) -> bool {
+        let growth = taken.growth.entry(&task.agent).or_default();
+        let fits = reasons_against(state, &self.capacities, &self.quotas, &self.released_ports, task, growth).is_empty();
+        if fits {
+            *growth = growth.plus(&state.apps[app].app.template().room().minus(&task.allocation.total()));
+        }
+        fits
+    }
+
+    /// For how many of the instances that must stop to move a replacement will fit on another node, as far as the quotas allow it.
+    fn movable(&self, state: &ClusterState, app: &AppId, group: &Group<'_>, taken: &mut Taken<'_>, now: Timestamp) -> usize {
+        // The role uses less once they have terminated. But their resources are on an agent that takes no new tasks.
+        let released = group.replaced(Replacement::Moving).map(|task| unreserved_part(&task.allocation.scalars)).collect_vec();
+        if released.is_empty() {
+            return 0;
+        }
+        let capacities = taken.after_moves.get_or_insert_with(|| {
+            let mut capacities = self.capacities.clone();
+            for (app, count) in &self.moving {
+                place(state, &mut capacities, app, *count, &self.released_ports, now);
+            }
+            capacities
+        });
+        place_replacements(state, capacities, &self.quotas, app, &released, &self.released_ports, now)
+    }
+
+    /// Number of missing instances of an app that fit on no agent.
+    fn unplaced(&self, app: &AppId) -> u32 {
+        let entry = self.queue_state.entries.get(&LaunchKey::App(app.clone()));
+        entry.filter(|entry| entry.fits_nowhere).map_or(0, |entry| entry.count)
+    }
+}
+
+fn take_one(left: &mut usize) -> bool {
+    std::mem::replace(left, left.saturating_sub(1)) > 0
+}
