@@ -1,6 +1,6 @@
 """`python3 -m tests.fields` writes the tables of docs/reference/fields.md.
 
-Their source is `daemon/api/src/schema.rs`. This reads its schemas from `openapi.json`, which a golden test keeps current, so it needs no build.
+Their source is `daemon/api/src/schema.rs`, with the tables that it names. This reads the schemas from `openapi.json`, which a golden test keeps current, so it needs no build.
 A table stands between `<!-- fields: NAME -->` and `<!-- end -->`. NAME is `both`, `app`, `job`, or a path such as `app.rollout`."""
 
 import json
