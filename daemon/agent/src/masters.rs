@@ -65,6 +65,9 @@ pub(crate) struct Unsaved {
 impl Unsaved {
     /// Writes and syncs the list. After a failure the next start may only take longer to find the leader.
     pub(crate) fn save(self) {
+        // Saves run in the background, and share their draft.
+        static SAVING: std::sync::Mutex<()> = std::sync::Mutex::new(());
+        let _only_writer = SAVING.lock();
         let (text, draft) = (self.masters.join("\n") + "\n", self.path.with_extension("new"));
         if let Err(error) = drover_files::replace(&self.path, &draft, 0o666, Durability::Content, text.as_bytes()) {
             warn!("cannot save the masters to {}: {error}", self.path.display());
