@@ -142,6 +142,7 @@ struct SessionHandle {
 }
 
 /// An agent that has sent a Hello to this leader. Kept after its session was closed.
+#[cfg_attr(test, derive(Default))]
 struct Contact {
     /// Time of the last message, by the monotonic clock.
     last_contact: Duration,
@@ -150,6 +151,8 @@ struct Contact {
     /// Number of the current session.
     session: u64,
     to_agent: Option<mpsc::Sender<ToAgent>>,
+    /// Whether the session has sent its Welcome. Before that the agent cannot open a stream, so it would not reply.
+    is_welcomed: bool,
     answers_queries: bool,
 }
 
@@ -330,8 +333,16 @@ impl Agents {
 
     /// Sends a message to an agent. Returns `false` if it is not connected or its channel is full.
     pub(crate) fn send(&self, agent: &AgentId, message: MasterMessage) -> bool {
-        let to_agent = self.contacts().get(agent).and_then(|contact| contact.to_agent.clone());
+        let to_agent = self.contacts().get(agent).filter(|contact| contact.is_welcomed).and_then(|it| it.to_agent.clone());
         to_agent.is_some_and(|to_agent| to_agent.try_send(message.into()).is_ok())
+    }
+
+    /// Records that a session has sent its Welcome, and wakes those who wait for an agent.
+    fn record_welcome(&self, agent: &AgentId, session: u64) {
+        if let Some(contact) = self.contacts().get_mut(agent).filter(|contact| contact.session == session) {
+            contact.is_welcomed = true;
+        }
+        self.agent_connected.send_modify(|count| *count += 1);
     }
 
     /// Creates a stream. Only this agent can open it, by its name.
@@ -453,8 +464,7 @@ mod tests {
         let agents = Agents::new(Millis(1000), 1 << 20, 1000);
         let connect = |numbers: std::ops::Range<usize>, second| {
             let at = Duration::from_secs(second);
-            let contact =
-                || Contact { last_contact: at, last_contact_in_session: at, session: 1, to_agent: None, answers_queries: true };
+            let contact = || Contact { last_contact: at, last_contact_in_session: at, session: 1, ..Contact::default() };
             numbers.for_each(|number| agents.add_contact(AgentId::new(number.to_string()), contact()));
             agents.timeout_start(&AgentId::new("waiting")).map(|at| at.as_secs())
         };
@@ -468,13 +478,26 @@ mod tests {
     }
 
     #[test]
+    fn an_agent_gets_no_request_before_its_welcome() {
+        let (agents, agent) = (Agents::new(Millis(1000), 1 << 20, 10), AgentId::new("a"));
+        let (to_agent, messages) = mpsc::channel(8);
+        agents.add_contact(agent.clone(), Contact { session: 2, to_agent: Some(to_agent), ..Contact::default() });
+        let request = || agents.send(&agent, MasterMessage::CloseStream { stream: "s".to_owned() });
+        assert!(!request());
+        agents.record_welcome(&agent, 1);
+        assert!(!request(), "that was its former session");
+        let connected = agents.agent_connected();
+        agents.record_welcome(&agent, 2);
+        assert!(connected.has_changed().unwrap() && request());
+        assert_eq!(messages.len(), 1);
+    }
+
+    #[test]
     fn an_agent_whose_session_stays_open_keeps_its_last_contact_in_a_new_term() {
         let agents = Agents::new(Millis(1000), 1 << 20, 10);
         let (to_agent, _messages) = mpsc::channel(1);
         for (id, to_agent) in [("connected", Some(to_agent)), ("gone", None)] {
-            let (last_contact, last_contact_in_session) = (Duration::ZERO, Duration::ZERO);
-            let contact = Contact { last_contact, last_contact_in_session, session: 1, to_agent, answers_queries: true };
-            agents.contacts().insert(AgentId::new(id), contact);
+            agents.contacts().insert(AgentId::new(id), Contact { session: 1, to_agent, ..Contact::default() });
         }
         agents.remove_old_contacts();
         let connected = AgentId::new("connected");

@@ -399,8 +399,9 @@ impl Session {
             SessionOutput::Acknowledge(statuses) => MasterMessage::Acknowledge { statuses },
             SessionOutput::Goodbye(absence) => MasterMessage::Goodbye { absence },
             SessionOutput::Welcome => {
-                self.agents.agent_connected.send_modify(|count| *count += 1);
-                self.welcome()
+                self.send_welcome()?;
+                self.agents.record_welcome(self.logic.agent(), self.number);
+                return Ok(());
             }
         };
         let Some(hold) = &mut self.hold else { return self.send(message.into()) };
@@ -408,11 +409,11 @@ impl Session {
         Ok(())
     }
 
-    fn welcome(&mut self) -> MasterMessage {
+    fn send_welcome(&mut self) -> Result<(), CloseReason> {
         self.sent_membership = self.consensus.membership_index();
         let masters = self.consensus.members().into_iter().map(|member| member.address).collect_vec();
         let (protocol, heartbeat) = (self.protocol, self.agents.heartbeat);
-        MasterMessage::Welcome { protocol, heartbeat, masters, usage_every: Some(USAGE_EVERY) }
+        self.send(MasterMessage::Welcome { protocol, heartbeat, masters, usage_every: Some(USAGE_EVERY) }.into())
     }
 
     fn send(&self, message: ToAgent) -> Result<(), CloseReason> {
@@ -430,8 +431,7 @@ impl Session {
         }
         // The agent needs masters that have joined meanwhile to find the next leader, and its own address.
         if self.sent_membership.is_some_and(|sent| Some(sent) != self.consensus.membership_index()) {
-            let welcome = self.welcome();
-            self.send(welcome.into())?;
+            self.send_welcome()?;
         }
         let (mut gets_services, mut can_reply) = (false, false);
         let message = match message {
@@ -477,6 +477,7 @@ impl Session {
                 last_contact_in_session: now,
                 session: self.number,
                 to_agent: Some(self.to_agent.clone()),
+                is_welcomed: self.sent_membership.is_some(),
                 answers_queries: can_reply,
             };
             self.agents.add_contact(self.logic.agent().clone(), contact);

@@ -313,9 +313,8 @@ mod tests {
     impl Node {
         fn connect(agents: &Arc<Agents>, host: &str) -> Self {
             let (to_agent, messages) = mpsc::channel(8);
-            let (at, to_agent) = (Duration::ZERO, Some(to_agent));
-            let contact =
-                Contact { last_contact: at, last_contact_in_session: at, session: 1, to_agent, answers_queries: true };
+            let to_agent = Some(to_agent);
+            let contact = Contact { session: 1, to_agent, is_welcomed: true, answers_queries: true, ..Contact::default() };
             agents.add_contact(AgentId::new(host), contact);
             let place = Place { agent: AgentId::new(host), host: host.to_owned(), volume: VolumeId::new("v") };
             Self { agents: Arc::clone(agents), place, messages }
