@@ -1,4 +1,4 @@
-//! Decides what happens to each instance of an app, and how many are launched. A [`Plan`] depends only on the state and the time, so a new
+//! Decides what happens to each instance of an app, and how many are launched. A `Plan` depends only on the state and the time, so a new
 //! leader continues an upgrade at the same point. The leader executes it.
 //!
 //! ```text
@@ -10,7 +10,7 @@
 //! number, back-off and budget, and only a drain or a failure replaces one of its instances.
 //!
 //! Instances that leave their node are replaced like those of an older version. Only the end of a drain ignores the minimum:
-//! [`draining`](crate::decide::draining) kills what is left at its deadline, and [`drains`](crate::leader::drains) what cannot move.
+//! [`draining`] kills what is left at its deadline, and [`drains`](crate::leader::drains) what cannot move.
 
 use crate::decide::draining::{self, DRAINED, kill_drained};
 use crate::decide::settling::{Settling, is_current};
