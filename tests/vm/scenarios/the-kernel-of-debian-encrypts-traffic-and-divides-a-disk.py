@@ -27,17 +27,6 @@ with subtest("the kernel's WireGuard has carried it"):
         [link] = json.loads(machine.succeed("nsenter --net=/run/drover-network/router ip -json -stats link show type wireguard"))[-1:]
         assert link["stats64"]["rx"]["packets"] >= 5 and link["stats64"]["tx"]["packets"] >= 5, link
 
-with subtest("five tasks allocate and fork: no daemon restarts, and the page is still served"):
-    others = f"systemctl show --property=MainPID droverd-master droverd-agent droverd-resolver {running('/shop/web')[0]['unit']}"
-    before, [client] = n1.succeed(others), running("/shop/client")
-    greedy = "import os\nhoard = []\nwhile True:\n  hoard.append(b'x' * (16 << 20))\n  os.fork()"
-    deploy(sleeper("/greedy", 5, cmd=None, args=["python3", "-c", greedy], resourceLimits={"mem": "unlimited"}, **on(n1)))
-    while int(n1.succeed("grep oom_group_kill /sys/fs/cgroup/drover.slice/memory.events").split()[1]) < 5:
-        assert inside(client, "curl --silent --show-error --max-time 60 web") == (0, "welcome")
-    ask("DELETE", "/v2/apps/greedy?force=true")
-    assert n1.succeed(others) == before
-    assert "CONSTRAINT_NONE" not in n1.succeed("dmesg | grep constraint="), "the whole machine has run out of memory"
-
 with subtest("two apps that read as fast as they can divide the disk 1:8"):
     # The kernel divides a disk whose speed it knows. This one is declared to be slow.
     disk = n2.succeed("cat /sys/block/nvme0n1/dev").strip()
@@ -60,3 +49,18 @@ with subtest("two apps that read as fast as they can divide the disk 1:8"):
         return light > 0 and 0.8 <= heavy / light / 8 <= 1.2
 
     eventually("the ratio is 1:8", is_divided, timeout=90)
+    n2.succeed(f"echo {disk} enable=0 > /sys/fs/cgroup/io.cost.qos")
+    for app in ("/a/light", "/b/heavy"):
+        ask("DELETE", f"/v2/apps{app}?force=true")
+    eventually("they have stopped", lambda: len(task_units(n2)) == 1)
+
+# Last: with its share of an emulated processor, the master would take minutes to stop these tasks.
+with subtest("five tasks allocate and fork: no daemon restarts, and the page is still served"):
+    others = f"systemctl show --property=MainPID droverd-master droverd-agent droverd-resolver {running('/shop/web')[0]['unit']}"
+    before, [client] = n1.succeed(others), running("/shop/client")
+    greedy = "import os\nhoard = []\nwhile True:\n  hoard.append(b'x' * (16 << 20))\n  os.fork()"
+    deploy(sleeper("/greedy", 5, cmd=None, args=["python3", "-c", greedy], resourceLimits={"mem": "unlimited"}, **on(n1)))
+    while int(n1.succeed("grep oom_group_kill /sys/fs/cgroup/drover.slice/memory.events").split()[1]) < 5:
+        assert inside(client, "curl --silent --show-error --max-time 60 web") == (0, "welcome")
+    assert n1.succeed(others) == before
+    assert "CONSTRAINT_NONE" not in n1.succeed("dmesg | grep constraint="), "the whole machine has run out of memory"
