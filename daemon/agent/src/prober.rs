@@ -122,12 +122,11 @@ impl Prober {
         self.own_addresses = checked.filter_map(|(id, task)| Some((id.clone(), task.spec.cluster_address()?.into()))).collect();
         self.command_contexts.retain(|id, _| ledger.tasks.get(id).is_some_and(|task| !task.is_terminal()));
         for (id, task) in ledger.tasks.iter().filter(|(_, task)| has_command(task)) {
-            if !self.command_contexts.contains_key(id)
-                && let Some(unit) = units.get(&unit_name(id)).filter(|unit| unit.is_loaded && !unit.slice.is_empty())
-            {
+            if let Some(unit) = units.get(&unit_name(id)).filter(|unit| unit.is_loaded && !unit.slice.is_empty()) {
+                let facts = self.command_contexts.get(id).map_or(&self.facts, |known| &known.facts).clone();
+                // A restart chooses these again.
                 let (slice, devices) = (unit.slice.clone(), unit.devices.clone());
-                let context = CommandContext { spec: task.spec.clone(), slice, devices, facts: self.facts.clone() };
-                self.command_contexts.insert(id.clone(), context);
+                self.command_contexts.insert(id.clone(), CommandContext { spec: task.spec.clone(), slice, devices, facts });
             }
         }
     }

@@ -161,3 +161,17 @@ async fn without_systemd_a_command_probe_has_no_result() {
     prober.start(request(Probe::Command("true".into()), 1000));
     assert_eq!(prober.results.1.recv().await.unwrap().report.result, ProbeResult::NotRun);
 }
+
+#[tokio::test]
+async fn a_command_gets_the_slice_and_the_devices_of_the_present_invocation() {
+    let mut prober = Prober::new(facts(), watch::channel(Ipv4Addr::LOCALHOST.into()).1);
+    let ledger = ledger(1, &Probe::Command("true".into()));
+    let task = ledger.tasks.keys().next().unwrap();
+    for (slice, device) in [("web-1.slice", "/dev/nvidia1"), ("web.slice", "/dev/nvidia0")] {
+        let unit =
+            ObservedUnit { is_loaded: true, slice: slice.into(), devices: vec![device.into()], ..ObservedUnit::default() };
+        prober.update(&ledger, &[(unit_name(task), unit)].into());
+        let context = &prober.command_contexts[task];
+        assert_eq!([&context.slice, &context.devices[0]], [slice, device]);
+    }
+}

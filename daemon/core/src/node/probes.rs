@@ -92,6 +92,9 @@ struct CheckedTask {
     status: Option<CheckStatus>,
     /// State of the health checks in their order, then of the readiness check, then of the status check.
     states: Vec<CheckState>,
+    /// The checks whose running probe was started for an earlier invocation. Its result does not count, but the next probe waits for it:
+    /// the unit of a command has the same name each time.
+    outdated: BTreeSet<usize>,
     response: Option<Box<Response>>,
     reported: Health,
     /// Rate limit (GCRA): each report moves this [`REPORT_INTERVAL`] ahead. It may be `REPORTS_BURST - 1` intervals ahead of now.
@@ -128,9 +131,13 @@ impl ProbeSchedule {
         };
         let Some(status) = &task.status else { return };
         let running_for = now.time.since(status.at);
-        let checked = CheckedTask::new(id, app.into(), &task.spec, &status.health, running_for, now);
+        let mut checked = CheckedTask::new(id, app.into(), &task.spec, &status.health, running_for, now);
         for check in 0..checked.states.len() {
-            self.schedule(id, check, &checked);
+            if self.queue(checked.is_command(check)).running.contains_key(&(id.clone(), check)) {
+                checked.outdated.insert(check);
+            } else {
+                self.schedule(id, check, &checked);
+            }
         }
         self.tasks.insert(id.clone(), checked);
     }
@@ -173,7 +180,9 @@ impl ProbeSchedule {
         let key = (task.clone(), check);
         let Some(started_at) = self.network.finish(&key).or_else(|| self.commands.finish(&key)) else { return };
         let Some(mut checked) = self.tasks.remove(task) else { return };
-        checked.record(check, report.into(), now.monotonic.saturating_sub(started_at), now);
+        if !checked.outdated.remove(&check) {
+            checked.record(check, report.into(), now.monotonic.saturating_sub(started_at), now);
+        }
         self.schedule(task, check, &checked);
         if !checked.has_pending_report && !checked.health().has_same_results(&checked.reported) {
             checked.has_pending_report = true;
@@ -272,6 +281,7 @@ impl CheckedTask {
         let mut checked = Self {
             app,
             states: health.chain(readiness).chain(status).collect(),
+            outdated: BTreeSet::new(),
             status_check: status_check.clone(),
             status: last.status_check,
             checks: Checks::clone(checks),

@@ -212,3 +212,23 @@ fn a_status_check_is_reported_when_it_changes_and_has_no_verdict() {
         assert_eq!(reports, Vec::from_iter(expect), "{result:?}");
     }
 }
+
+#[test]
+fn a_probe_from_before_a_restart_does_not_count_and_the_next_one_follows_it() {
+    for (probe, pass) in [(tcp().probe, ProbeResult::Connected), (Probe::Command("true".into()), ProbeResult::Exited(0))] {
+        let (mut schedule, running) = (ProbeSchedule::default(), ledger(1, &HealthCheck { probe, ..tcp() }));
+        schedule.update(&running, at(0));
+        let task = schedule.take_due(at(1000)).remove(0).task;
+        schedule.update(&Ledger::default(), at(1100));
+        schedule.update(&running, at(1200));
+        assert_eq!(schedule.take_due(at(2500)), []);
+        schedule.record(&task, 0, pass.clone(), at(2500));
+        assert_eq!(schedule.take_changes(at(2500)), []);
+
+        assert_eq!(schedule.take_due(at(2500)).len(), 1);
+        schedule.record(&task, 0, pass, at(2500));
+        assert_eq!(schedule.take_changes(at(2500))[0].1.verdict(), Verdict::Healthy);
+        assert_eq!(schedule.network.due.len() + schedule.commands.due.len(), 1);
+        assert!(schedule.network.shares.is_empty() && schedule.commands.shares.is_empty());
+    }
+}
