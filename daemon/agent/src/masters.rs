@@ -50,8 +50,8 @@ impl LearnedMasters {
         if learned == *self.masters.borrow() {
             return None;
         }
-        self.masters.send_replace(learned.clone());
-        Some(Unsaved { path: self.path.clone(), masters: learned })
+        self.masters.send_replace(learned);
+        Some(Unsaved { path: self.path.clone(), masters: self.subscribe() })
     }
 }
 
@@ -59,16 +59,16 @@ impl LearnedMasters {
 #[derive(Debug)]
 pub(crate) struct Unsaved {
     path: PathBuf,
-    masters: Vec<String>,
+    masters: watch::Receiver<Vec<String>>,
 }
 
 impl Unsaved {
-    /// Writes and syncs the list. After a failure the next start may only take longer to find the leader.
+    /// Writes and syncs the newest list. After a failure the next start may only take longer to find the leader.
     pub(crate) fn save(self) {
-        // Saves run in the background, and share their draft.
+        // Saves run in the background, in any order, and share their draft.
         static SAVING: std::sync::Mutex<()> = std::sync::Mutex::new(());
         let _only_writer = SAVING.lock();
-        let (text, draft) = (self.masters.join("\n") + "\n", self.path.with_extension("new"));
+        let (text, draft) = (self.masters.borrow().join("\n") + "\n", self.path.with_extension("new"));
         if let Err(error) = drover_files::replace(&self.path, &draft, 0o666, Durability::Content, text.as_bytes()) {
             warn!("cannot save the masters to {}: {error}", self.path.display());
         }
@@ -104,5 +104,15 @@ mod tests {
 
         std::fs::write(directory.path().join("masters"), "n1:7071\n\0\0\nn2:70").unwrap();
         assert_eq!(LearnedMasters::open(directory.path()).addresses(), ["n1:7071", "n2:70"]);
+    }
+
+    #[test]
+    fn a_late_save_does_not_bring_an_older_list_back() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut learned = LearnedMasters::open(directory.path());
+        let late = learned.learn("n1:7071", &[]).unwrap();
+        learned.learn("n2:7071", &[]).unwrap().save();
+        late.save();
+        assert_eq!(LearnedMasters::open(directory.path()).addresses(), ["n2:7071"]);
     }
 }
