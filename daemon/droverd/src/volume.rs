@@ -175,7 +175,7 @@ fn release(views: &Path) -> anyhow::Result<()> {
 }
 
 fn delete(directory: &Path, rm: &Path) -> anyhow::Result<()> {
-    let sync = || File::open(directory.parent().unwrap_or(directory))?.sync_all();
+    let sync = || drover_files::sync_parent(directory);
     // Unlike `remove_dir_all`, rm(1) can remove a tree of any depth, and the task has chosen the depth.
     let remove = |suffixes: &[&str]| {
         let paths = suffixes.iter().map(|suffix| beside(directory, suffix));

@@ -7,7 +7,6 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use tempfile::TempPath;
 
 /// What a power failure can do to a file after [`replace`] has returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,12 +46,11 @@ pub fn replace_with(
         _ => {}
     }
     let mut file = File::options().read(true).write(true).create_new(true).mode(mode).open(draft)?;
-    let draft = TempPath::try_from_path(draft)?;
-    write(&mut file)?;
-    if durability != Durability::Unsynced {
-        file.sync_all()?;
-    }
-    draft.persist(path)?;
+    // Not tempfile's `TempPath`: it makes the path absolute, and after `sudo -u` the user may not search the directories above.
+    write(&mut file)
+        .and_then(|()| if durability == Durability::Unsynced { Ok(()) } else { file.sync_all() })
+        .and_then(|()| fs::rename(draft, path))
+        .inspect_err(|_| _ = fs::remove_file(draft))?;
     if durability == Durability::ContentAndName {
         sync_parent(path)?;
     }
@@ -119,6 +117,18 @@ mod tests {
         let error = replace_with(&path.join("below"), &draft, 0o600, Durability::Unsynced, |_| Ok(())).unwrap_err();
         assert_eq!((error.kind(), draft.exists()), (ErrorKind::NotADirectory, false));
         assert_eq!(fs::read_to_string(&path).unwrap(), "old");
+    }
+
+    #[test]
+    fn a_relative_path_needs_no_way_from_the_root() {
+        let directory = tempfile::tempdir().unwrap();
+        let [before, after] = ["before", "after"].map(|name| directory.path().join(name));
+        fs::create_dir(&before).unwrap();
+        // No other test here uses the working directory. Root may search any directory, so this one is renamed instead.
+        std::env::set_current_dir(&before).unwrap();
+        let rename = |_: &mut File| fs::rename(&before, &after);
+        replace_with(Path::new("key"), Path::new("key.new"), 0o600, Durability::ContentAndName, rename).unwrap();
+        assert!(after.join("key").exists());
     }
 
     #[test]

@@ -197,8 +197,7 @@ impl Output {
         let Some(partial) = &self.partial else { return Ok(()) };
         self.file.sync_all()?;
         fs::rename(partial, &self.path)?;
-        let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
+        drover_files::sync_parent(&self.path)
     }
 }
 

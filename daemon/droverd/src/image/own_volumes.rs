@@ -58,7 +58,7 @@ fn seed(node: &NodeImages, image: &Image, volume: &PlannedVolume) -> anyhow::Res
     let covered =
         volume.path.strip_prefix('/').and_then(|path| OpenVolume::open(&image.root, Path::new(path), false, &[]).ok());
     let source = covered.map(|covered| covered.path().read_link()).transpose()?.filter(|source| source.is_dir());
-    let sync_parent = || File::open(directory.parent().unwrap_or(directory))?.sync_all();
+    let sync_parent = || drover_files::sync_parent(directory);
     if let Some(source) = source {
         if source.read_dir()?.next().is_some() {
             File::create(&marker)?;
