@@ -239,6 +239,7 @@ mod tests {
             let found = certificates.refresh(directory.path(), &directory.path().join("copies"), now).unwrap();
             assert_eq!(found.iter().map(|found| found.is_new).collect::<Vec<_>>(), expect);
             assert_eq!(std::fs::read_to_string(&found.last().unwrap().path).unwrap(), content);
+            assert_eq!(std::os::unix::fs::MetadataExt::mode(&std::fs::metadata(&found[0].path).unwrap()) & 0o777, 0o600);
         }
     }
 

@@ -5,11 +5,11 @@ use ring::digest::{SHA256, digest};
 use std::io;
 use std::path::Path;
 
-/// Writes a file atomically: HAProxy never reads a partial file.
+/// Writes a file atomically: HAProxy never reads a partial file. Only its owner can read it, because it may have a key.
 pub(crate) fn write(path: &Path, content: &[u8]) -> io::Result<()> {
     // Not `.new`: `haproxy.cfg.new` is the configuration that is being validated.
     let draft = path.with_file_name("unfinished");
-    drover_files::replace(path, &draft, 0o666, Durability::Unsynced, content)
+    drover_files::replace(path, &draft, 0o600, Durability::Unsynced, content)
 }
 
 /// The first 16 hexadecimal digits of the SHA-256 of the content.
