@@ -33,9 +33,6 @@ use std::collections::BTreeMap;
 /// Longest time span, in seconds: a century.
 pub(crate) const SECONDS_MAX: f64 = 3_153_600_000.0;
 
-/// The kernel always accepts 28 times as much, which is more than drover makes of any text.
-const SMALL_BYTES: usize = 4 << 10;
-
 /// The shared members of a definition, without its resources and most of its options. `None`: the member is missing or invalid, or asks
 /// for the default.
 pub(crate) struct SharedMembers {
@@ -57,7 +54,7 @@ pub(crate) struct SharedMembers {
 type ReadContainer = for<'a> fn(&JsonField<'a>, Option<JsonField<'a>>, &mut ValidationErrors) -> Option<Container>;
 
 impl SharedMembers {
-    /// `at` is the app or job. What it has of `reserved` and `options` replaces that; the rest of them stays.
+    /// `at` is the app or job. What it has of `reserved` and `options` replaces that; the rest of them stays, except the group.
     pub(crate) fn read(
         at: &JsonField<'_>,
         reserved: &mut Scalars,
@@ -107,17 +104,6 @@ impl SharedMembers {
         options.group = options::read_group(at, errors);
         members
     }
-}
-
-/// Whether a program is so small that it exceeds no limit of the kernel, whatever drover adds. `others`: the remaining texts that get into
-/// its environment. The exact check describes a whole task, which takes as long as reading a usual definition.
-pub(crate) fn is_small(program: &Program, env: &BTreeMap<String, String>, others: &mut dyn Iterator<Item = &str>) -> bool {
-    let words = match program {
-        Program::Shell(command) => std::slice::from_ref(command),
-        Program::Argv(words) => words,
-    };
-    let own = words.iter().chain(env.keys()).chain(env.values()).map(String::len);
-    own.chain(others.map(str::len)).map(|bytes| bytes + 16).sum::<usize>() < SMALL_BYTES
 }
 
 /// Reads a time span in seconds.

@@ -198,9 +198,6 @@ impl<'a> Reader<'a, '_> {
         if let Some(why) = store_paths::check(&store_paths::of_run(job, &[])) {
             self.errors.push("", why);
         }
-        if is_small(job) {
-            return;
-        }
         for too_large in kernel_limits::check(&largest_spec(job)) {
             match too_large {
                 // Already reported by `SharedMembers::read`.
@@ -344,33 +341,4 @@ impl<'a> Reader<'a, '_> {
 fn read_name(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<JobName> {
     let name = if at.value.is_number() { at.word(errors)? } else { at.text(errors)?.to_owned() };
     JobName::parse(&name).map_err(|bad| at.error(errors, bad.0)).ok()
-}
-
-fn is_small(job: &Job) -> bool {
-    crate::template::is_small(&job.program, &job.env, &mut std::iter::once(job.contact.as_str()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn small_programs_exceed_no_limit_of_the_kernel() {
-        // systemd rejects these names, so drover passes each of them in an argument, too.
-        let env: Vec<Value> = (0..109).map(|number| json!({ "name": format!("a.{number:03}"), "value": "" })).collect();
-        for (member, value) in [
-            ("environmentVariables", json!(env)),
-            ("arguments", json!(vec!["x"; 230])),
-            // systemd's file has four bytes for each of these.
-            ("command", json!("$".repeat(4000))),
-        ] {
-            let mut document = json!({ "name": "x".repeat(180), "command": "true", "schedule": "R/2030-01-01T00:00:00Z/PT1H" });
-            document[member] = value;
-            let job = read_job(&document, Kind::Scheduled, Timestamp(0)).unwrap();
-            assert!(is_small(&job) && !is_small(&Job { contact: "x".repeat(410), ..job.clone() }), "{member}");
-            let job = Job { properties: [("LimitSTACK".to_owned(), "1K".to_owned())].into(), ..job };
-            assert_eq!(kernel_limits::check(&largest_spec(&job)), [], "{member}");
-        }
-    }
 }

@@ -259,7 +259,7 @@ fn read_version(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Tim
 
 type Read = fn(&JsonField<'_>, &mut App, &mut ValidationErrors);
 
-/// The fields that only apps have, and that are read independently of other members.
+/// The fields that only apps have. They are read in this order: `upgradeStrategy` depends on `everyNode`.
 #[rustfmt::skip]
 pub(crate) const FIELDS: &[Field<Read>] = &[
     ("requirePorts", boolean, "Whether the ports on the node are the service ports.",
@@ -483,9 +483,6 @@ fn check_combinations(app: &App, path: &str, errors: &mut ValidationErrors) {
     if let Some(why) = store_paths::check(&store_paths::of_app(app)) {
         errors.push(path, why);
     }
-    if is_small(app) {
-        return;
-    }
     for too_large in kernel_limits::check(&app_spec::largest_spec(app)) {
         let bytes =
             |strings: &BTreeMap<String, String>| strings.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
@@ -503,13 +500,6 @@ fn check_combinations(app: &App, path: &str, errors: &mut ValidationErrors) {
             TooLarge::Arguments(why) => errors.push(&format!("{path}/{arguments}"), format!("must be smaller: {why}")),
         }
     }
-}
-
-fn is_small(app: &App) -> bool {
-    let labels = app.labels.keys().chain(app.labels.values()).map(String::as_str);
-    let ports = app.ports.iter().map(|port| port.name.as_deref().unwrap_or_default());
-    let image = app.container.iter().map(|container| container.source.reference.as_str());
-    crate::template::is_small(&app.program, &app.env, &mut labels.chain(ports).chain(image).chain([app.id.as_str()]))
 }
 
 /// Validates the labels for edges. Labels that were accepted before this validation existed do not prevent other changes of the
@@ -544,33 +534,4 @@ fn read_dependencies(at: &JsonField<'_>, group: &GroupId, errors: &mut Validatio
         }
     }
     Some(dependencies)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn small_apps_exceed_no_limit_of_the_kernel() {
-        let texts = |count: usize| (0..count).map(|number| (format!("a.{number:03}"), json!(""))).collect::<Value>();
-        let ports: Vec<Value> = (0..190).map(|number| json!({ "name": format!("a-{number:03}") })).collect();
-        for (member, value) in [
-            ("env", texts(107)),
-            ("labels", texts(107)),
-            ("portDefinitions", json!(ports)),
-            ("ports", json!(vec![0; 250])),
-            ("cmd", json!("$".repeat(4000))),
-        ] {
-            let mut document = json!({ "id": "/a", "cmd": "true" });
-            document[member] = value;
-            let unit = [("LimitSTACK".to_owned(), "1K".to_owned())].into();
-            let update = read_app(&document, None, Mode::Full, |_| None, &mut Search::default()).unwrap();
-            let AppUpdate::Definition(app) = update else { panic!("{update:?}") };
-            let mut app = App { properties: unit, ..*app };
-            assert!(is_small(&app), "{member}");
-            assert_eq!(kernel_limits::check(&app_spec::largest_spec(&app)), [], "{member}");
-            app.env.insert("MORE".to_owned(), "x".repeat(200));
-            assert!(!is_small(&app), "{member}");
-        }
-    }
 }
