@@ -98,7 +98,6 @@ use drover_core::node::unit::{NodeFacts, NodeMemory};
 use drover_pki::client::error_chain;
 use drover_pki::{Credentials, Role};
 use drover_systemd::{Systemd, cgroup, runtime};
-use futures_util::future::BoxFuture;
 use itertools::Itertools;
 use last_contact::LastContact;
 use ledger::LedgerFile;
@@ -119,7 +118,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// The node has no agent identity, its ledger cannot be read or written, or the kernel does not report the boot id.
-pub fn run(
+pub async fn run(
     config: AgentConfig,
     permissions: watch::Receiver<Permissions>,
     discovery: Option<Discovery>,
@@ -127,127 +126,123 @@ pub fn run(
     executor_socket: Option<std::net::TcpListener>,
     ready: watch::Sender<bool>,
     shutdown: CancellationToken,
-) -> BoxFuture<'static, anyhow::Result<()>> {
-    // Boxed, so that it is compiled in this crate.
-    Box::pin(async move {
-        let credentials = Credentials::load(&config.data_dir, Role::Agent).context("this node is not an agent of a cluster")?;
-        let id = AgentId::new(credentials.identity.id.clone());
-        let ledger = LedgerFile::open(&config.data_dir.join("agent"), &id)?;
-        let metrics_socket = listeners::metrics_listener::open(&config.metrics_listen).await?;
-        let api_socket = listeners::api_listener::open(config.api_listen, api_socket).await?;
-        let api = match (&api_socket, config.api_listen) {
-            (Some(socket), _) => Some(socket.local_addr()?),
-            (None, ApiListen::AtMaster(address)) => Some(address),
-            (None, _) => None,
-        };
-        let executor_socket = listeners::executor_listener::open(executor_socket).await;
-        let executor_api = executor_socket.as_ref().and_then(|socket| socket.local_addr().ok());
-        let is_edge = discovery.as_ref().is_some_and(|discovery| discovery.applied.is_some());
-        let other_metrics = discovery.as_ref().map_or(&[][..], |discovery| discovery.metrics);
-        let nodes = discovery.as_ref().map(|discovery| discovery.services.subscribe());
-        // Available immediately: a node without a connection to the masters uses the services it knew last.
-        let (service_copy, services) =
-            discovery.map(|discovery| services::open(discovery, &config.data_dir.join("agent"))).unzip();
-        let Some(systemd) = find_systemd(config.manager, &shutdown).await else { return Ok(()) };
-        let (store, nix_store) = prepare::store::find(config.manager).unzip();
-        let runtime_dir = last_contact::directory(config.data_dir.join("agent"));
-        let resources = machine::facts::resources(&config);
-        let mut facts = NodeFacts {
-            name: Some(config.name.clone()),
-            // Set once systemd is connected. Nothing is decided before that.
-            manager_run: String::new(),
-            systemd,
-            is_nixos: Path::new("/etc/NIXOS").exists(),
-            manager: config.manager,
-            task_slice: config.task_slice.clone(),
-            state_root: machine::facts::state_root(config.manager, systemd)?,
-            runtime: to_text(&runtime_dir)?,
-            contents: to_text(&prepare::contents::directory(&runtime_dir, config.manager, &id))?,
-            data_dir: to_text(&config.data_dir)?,
-            enforces: cgroup::enforced_controllers(machine::facts::manager_cgroup(config.manager).as_deref()),
-            memory: NodeMemory { offered_bytes: resources.total().mem_bytes, total_bytes: machine::facts::machine_memory() },
-            devices: config.devices.clone(),
-            failed_devices: Vec::new(),
-            permissions: config.permissions.clone(),
-            nix_store,
-            cat: prepare::programs::find("cat", None).ok().map(|path| path.to_string_lossy().into_owned()),
-            images: None,
-            api: api.map(|address| address.to_string()),
-            executor_api: executor_api.map(|address| address.to_string()),
-        };
-        runtime::prepare(&facts).context("cannot prepare the directory that hides systemd's sockets from tasks")?;
-        facts.enforces.extend(prepare::volumes::has_project_quotas(&facts.state_root).then(|| "disk".to_owned()));
-        let images = prepare::images::Images::open(config.images.as_ref(), &mut facts);
-        // Cancelled after the driver has stopped, because the driver still informs the leader of the shutdown.
-        let stop_helpers = CancellationToken::new();
-        let helpers_guard = stop_helpers.clone().drop_guard();
-        let learned = LearnedMasters::open(&config.data_dir.join("agent"));
-        let masters = config.masters.iter().chain(&credentials.identity.peers).cloned().collect_vec();
-        let of_edge = nodes.clone().filter(|_| is_edge);
-        let network = network::Network::start(&config.network, id.clone(), &facts, nodes.clone());
-        let address = machine::address::follow(config.address, masters, learned.subscribe(), nodes, stop_helpers.clone()).await;
-        let mut info = AgentInfo {
-            id,
-            host: config.name.clone(),
-            boot_id: machine::facts::boot_id().context("cannot read the boot id of the kernel")?,
-            resources,
-            attributes: config.attributes.clone(),
-            systemd,
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            enforces: facts.enforces.clone(),
-            tasks_max: config.limits.tasks,
-            used_ports: UsedPorts::default(),
-            permissions: Some(config.permissions.clone()),
-            runs_checks: true,
-            is_edge,
-            address: Some(*address.borrow()),
-            has_nix: Some(store.is_some()),
-            runs_framework_tasks: true,
-            supports_volumes: true,
-            runs_executors: executor_api.is_some(),
-            runs_executor_groups: executor_api.is_some(),
-            runs_images: images.is_some(),
-            supports_container_options: images.is_some(),
-            has_bridge: facts.images.as_ref().is_some_and(|images| images.has_bridge),
-            abilities: Ability::names_of_this_release(),
-            network: network.report(),
-        };
-        info.abilities.retain(|name| config.allows_exec || name != Ability::Exec.as_str());
-        info.abilities.extend(config.upgrade.abilities());
-        let mesos_state = drover_api::mesos::operator::state_of_agent(&info);
-        // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
-        let span = info_span!("agent", agent_id = %info.id);
-        let known = ledger.1.tasks.len();
-        info!(agent_id = %info.id, host = info.host, address = %*address.borrow(), systemd, enforces = ?info.enforces, known, "agent started");
-        metrics::TASKS_MAX.set([], i64::from(config.limits.tasks));
-        if let Some(listener) = metrics_socket {
-            tokio::spawn(listeners::metrics_listener::run(listener, other_metrics, stop_helpers.clone()));
-        }
-        let last_contact = LastContact::open(&runtime_dir, &info.boot_id, last_contact::since_boot())
-            .context("cannot save the time of last contact with a master")?;
-        let (masters, line_bytes_max) = (config.masters.clone(), config.limits.message);
-        let session = session::start(credentials, masters, learned, info, services, line_bytes_max, stop_helpers.clone());
-        let service_copy =
-            service_copy.map(|copy| tokio::spawn(copy.run(session.to_leader.clone(), session.leader_address.clone())));
-        certificates::start(&config.data_dir, of_edge, session.streams.clone(), stop_helpers.clone());
-        if let Some(listener) = api_socket {
-            tokio::spawn(listeners::api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
-        }
-        let mut driver =
-            Driver::new(ledger, last_contact, (facts, store, images, network), session, (address, permissions), ready, &config);
-        if let Some(listener) = executor_socket {
-            let (to_driver, requests) = mpsc::channel(64);
-            driver.serve_executors(requests);
-            tokio::spawn(listeners::executor_listener::run(listener, mesos_state.into(), to_driver, stop_helpers.clone()));
-        }
-        let result = driver.run(shutdown).instrument(span).await;
-        drop(helpers_guard);
-        if let Some(service_copy) = service_copy {
-            // Waits until the last update is saved.
-            service_copy.await.ok();
-        }
-        result
-    })
+) -> anyhow::Result<()> {
+    let credentials = Credentials::load(&config.data_dir, Role::Agent).context("this node is not an agent of a cluster")?;
+    let id = AgentId::new(credentials.identity.id.clone());
+    let ledger = LedgerFile::open(&config.data_dir.join("agent"), &id)?;
+    let metrics_socket = listeners::metrics_listener::open(&config.metrics_listen).await?;
+    let api_socket = listeners::api_listener::open(config.api_listen, api_socket).await?;
+    let api = match (&api_socket, config.api_listen) {
+        (Some(socket), _) => Some(socket.local_addr()?),
+        (None, ApiListen::AtMaster(address)) => Some(address),
+        (None, _) => None,
+    };
+    let executor_socket = listeners::executor_listener::open(executor_socket).await;
+    let executor_api = executor_socket.as_ref().and_then(|socket| socket.local_addr().ok());
+    let is_edge = discovery.as_ref().is_some_and(|discovery| discovery.applied.is_some());
+    let other_metrics = discovery.as_ref().map_or(&[][..], |discovery| discovery.metrics);
+    let nodes = discovery.as_ref().map(|discovery| discovery.services.subscribe());
+    // Available immediately: a node without a connection to the masters uses the services it knew last.
+    let (service_copy, services) = discovery.map(|discovery| services::open(discovery, &config.data_dir.join("agent"))).unzip();
+    let Some(systemd) = find_systemd(config.manager, &shutdown).await else { return Ok(()) };
+    let (store, nix_store) = prepare::store::find(config.manager).unzip();
+    let runtime_dir = last_contact::directory(config.data_dir.join("agent"));
+    let resources = machine::facts::resources(&config);
+    let mut facts = NodeFacts {
+        name: Some(config.name.clone()),
+        // Set once systemd is connected. Nothing is decided before that.
+        manager_run: String::new(),
+        systemd,
+        is_nixos: Path::new("/etc/NIXOS").exists(),
+        manager: config.manager,
+        task_slice: config.task_slice.clone(),
+        state_root: machine::facts::state_root(config.manager, systemd)?,
+        runtime: to_text(&runtime_dir)?,
+        contents: to_text(&prepare::contents::directory(&runtime_dir, config.manager, &id))?,
+        data_dir: to_text(&config.data_dir)?,
+        enforces: cgroup::enforced_controllers(machine::facts::manager_cgroup(config.manager).as_deref()),
+        memory: NodeMemory { offered_bytes: resources.total().mem_bytes, total_bytes: machine::facts::machine_memory() },
+        devices: config.devices.clone(),
+        failed_devices: Vec::new(),
+        permissions: config.permissions.clone(),
+        nix_store,
+        cat: prepare::programs::find("cat", None).ok().map(|path| path.to_string_lossy().into_owned()),
+        images: None,
+        api: api.map(|address| address.to_string()),
+        executor_api: executor_api.map(|address| address.to_string()),
+    };
+    runtime::prepare(&facts).context("cannot prepare the directory that hides systemd's sockets from tasks")?;
+    facts.enforces.extend(prepare::volumes::has_project_quotas(&facts.state_root).then(|| "disk".to_owned()));
+    let images = prepare::images::Images::open(config.images.as_ref(), &mut facts);
+    // Cancelled after the driver has stopped, because the driver still informs the leader of the shutdown.
+    let stop_helpers = CancellationToken::new();
+    let helpers_guard = stop_helpers.clone().drop_guard();
+    let learned = LearnedMasters::open(&config.data_dir.join("agent"));
+    let masters = config.masters.iter().chain(&credentials.identity.peers).cloned().collect_vec();
+    let of_edge = nodes.clone().filter(|_| is_edge);
+    let network = network::Network::start(&config.network, id.clone(), &facts, nodes.clone());
+    let address = machine::address::follow(config.address, masters, learned.subscribe(), nodes, stop_helpers.clone()).await;
+    let mut info = AgentInfo {
+        id,
+        host: config.name.clone(),
+        boot_id: machine::facts::boot_id().context("cannot read the boot id of the kernel")?,
+        resources,
+        attributes: config.attributes.clone(),
+        systemd,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        enforces: facts.enforces.clone(),
+        tasks_max: config.limits.tasks,
+        used_ports: UsedPorts::default(),
+        permissions: Some(config.permissions.clone()),
+        runs_checks: true,
+        is_edge,
+        address: Some(*address.borrow()),
+        has_nix: Some(store.is_some()),
+        runs_framework_tasks: true,
+        supports_volumes: true,
+        runs_executors: executor_api.is_some(),
+        runs_executor_groups: executor_api.is_some(),
+        runs_images: images.is_some(),
+        supports_container_options: images.is_some(),
+        has_bridge: facts.images.as_ref().is_some_and(|images| images.has_bridge),
+        abilities: Ability::names_of_this_release(),
+        network: network.report(),
+    };
+    info.abilities.retain(|name| config.allows_exec || name != Ability::Exec.as_str());
+    info.abilities.extend(config.upgrade.abilities());
+    let mesos_state = drover_api::mesos::operator::state_of_agent(&info);
+    // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
+    let span = info_span!("agent", agent_id = %info.id);
+    let known = ledger.1.tasks.len();
+    info!(agent_id = %info.id, host = info.host, address = %*address.borrow(), systemd, enforces = ?info.enforces, known, "agent started");
+    metrics::TASKS_MAX.set([], i64::from(config.limits.tasks));
+    if let Some(listener) = metrics_socket {
+        tokio::spawn(listeners::metrics_listener::run(listener, other_metrics, stop_helpers.clone()));
+    }
+    let last_contact = LastContact::open(&runtime_dir, &info.boot_id, last_contact::since_boot())
+        .context("cannot save the time of last contact with a master")?;
+    let (masters, line_bytes_max) = (config.masters.clone(), config.limits.message);
+    let session = session::start(credentials, masters, learned, info, services, line_bytes_max, stop_helpers.clone());
+    let service_copy =
+        service_copy.map(|copy| tokio::spawn(copy.run(session.to_leader.clone(), session.leader_address.clone())));
+    certificates::start(&config.data_dir, of_edge, session.streams.clone(), stop_helpers.clone());
+    if let Some(listener) = api_socket {
+        tokio::spawn(listeners::api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
+    }
+    let mut driver =
+        Driver::new(ledger, last_contact, (facts, store, images, network), session, (address, permissions), ready, &config);
+    if let Some(listener) = executor_socket {
+        let (to_driver, requests) = mpsc::channel(64);
+        driver.serve_executors(requests);
+        tokio::spawn(listeners::executor_listener::run(listener, mesos_state.into(), to_driver, stop_helpers.clone()));
+    }
+    let result = driver.run(shutdown).instrument(span).await;
+    drop(helpers_guard);
+    if let Some(service_copy) = service_copy {
+        // Waits until the last update is saved.
+        service_copy.await.ok();
+    }
+    result
 }
 
 fn to_text(path: &Path) -> anyhow::Result<String> {

@@ -24,7 +24,6 @@ use drover_core::node::unit::{
 use drover_core::node::{CallError, Completion, Effect, FetchOutcome, STARTS_MAX, StartOutcome};
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, LogFieldFiles, StartResult, Systemd, UnitChangeReceiver, journal};
-use futures_util::future::BoxFuture;
 use itertools::Itertools;
 use nix::sys::signal::Signal;
 use std::collections::BTreeSet;
@@ -475,11 +474,7 @@ impl Operations {
 
     /// Starts an operation when `limit` has room. Fetches have limits of their own, because one may take an hour.
     fn run(&self, limit: Option<&Arc<Semaphore>>, operation: impl Future<Output = OperationResult> + Send + 'static) {
-        self.run_boxed(limit.cloned(), Box::pin(operation));
-    }
-
-    fn run_boxed(&self, limit: Option<Arc<Semaphore>>, operation: BoxFuture<'static, OperationResult>) {
-        let results = self.results.clone();
+        let (limit, results) = (limit.cloned(), self.results.clone());
         tokio::spawn(async move {
             let permit = match limit {
                 Some(limit) => Some(limit.acquire_owned().await.expect("the semaphores are never closed")),

@@ -149,12 +149,12 @@ impl ServiceCopy {
                     }
                 }
                 () = tokio::time::sleep_until(self.synced_at + sync_interval), if !self.is_synced => {
-                    self.with_file(Box::new(ServicesFile::sync)).await;
+                    self.with_file(ServicesFile::sync).await;
                     (self.is_synced, self.synced_at) = (true, Instant::now());
                 }
             }
         }
-        self.with_file(Box::new(ServicesFile::close)).await;
+        self.with_file(ServicesFile::close).await;
     }
 
     /// Applies an update and all that are queued or belong to it, publishes the result and writes it. Returns `None` if the agent
@@ -185,10 +185,10 @@ impl ServiceCopy {
         self.services = Arc::new(services);
         self.discovery.services.send_replace(ServicesRevision { number: self.revision, services: Arc::clone(&self.services) });
         self.is_synced = false;
-        self.with_file(Box::new(|file, services| file.write(services, difference))).await;
+        self.with_file(|file, services| file.write(services, difference)).await;
     }
 
-    async fn with_file(&mut self, write: Write) {
+    async fn with_file(&mut self, write: impl FnOnce(&mut ServicesFile, &Services) -> io::Result<()> + Send + 'static) {
         let (file, services) = (Arc::clone(&self.file), Arc::clone(&self.services));
         let written =
             tokio::task::spawn_blocking(move || write(&mut file.lock().expect("writing does not panic"), &services)).await;
@@ -197,8 +197,6 @@ impl ServiceCopy {
         }
     }
 }
-
-type Write = Box<dyn FnOnce(&mut ServicesFile, &Services) -> io::Result<()> + Send>;
 
 /// Returns what the edge applies next, or `None` once it has stopped. Pending for ever without an edge. Cancel safe.
 async fn next_applied(applied: &mut Option<watch::Receiver<EdgeReport>>) -> Option<EdgeReport> {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use drover_core::state::{ClusterState, Command, TooNew};
 use drover_pki::Credentials;
-use futures_util::future::BoxFuture;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{oneshot, watch};
@@ -157,8 +156,8 @@ impl Consensus {
 
     /// Makes the next [`Consensus::read`] linearizable: checks with a majority that this master still leads, and waits until everything
     /// acknowledged before is applied. Returns the index up to which that is. Concurrent callers share one round trip.
-    pub fn read_index(&self) -> BoxFuture<'_, Result<u64, ReadIndexError>> {
-        Box::pin(read_index(&self.inner.raft, self.inner.settings.peer_timeout()))
+    pub async fn read_index(&self) -> Result<u64, ReadIndexError> {
+        read_index(&self.inner.raft, self.inner.settings.peer_timeout()).await
     }
 
     /// The reason for a fatal error, once there is one. The process should then exit with it.

@@ -7,7 +7,6 @@
 //! A learner does not count towards a majority, and can be removed like any other member. There is only one change at a time.
 
 use drover_core::model::feature::Feature;
-use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -192,10 +191,9 @@ impl Consensus {
     }
 
     /// Changes the membership. A voter that is removed leaves it: with `retain`, openraft would keep it as a learner.
-    #[inline(never)]
-    fn change_members(&self, change: ChangeMembers<u64, MasterNode>) -> BoxFuture<'_, Result<(), MembershipError>> {
+    async fn change_members(&self, change: ChangeMembers<u64, MasterNode>) -> Result<(), MembershipError> {
         let retain = false;
-        Box::pin(async move { self.inner.raft.change_membership(change, retain).await.map(drop).map_err(membership_error) })
+        self.inner.raft.change_membership(change, retain).await.map(drop).map_err(membership_error)
     }
 
     /// Whether a member may be removed because another master wants its name or address. Only an unreachable learner may.

@@ -7,7 +7,6 @@ use drover_core::state::TooNew;
 use drover_pki::PeerIdentity;
 use drover_pki::batch::Lines;
 use drover_pki::client::{self, Body};
-use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -50,22 +49,20 @@ impl RpcError {
 impl Consensus {
     /// Handles a request below [`RAFT_PREFIX`](crate::RAFT_PREFIX). `sender` is the peer's identity from its certificate. `closing` ends
     /// a stream of entries, which does not end by itself.
-    pub fn serve<'a>(
-        &'a self,
-        sender: &'a PeerIdentity,
+    pub async fn serve(
+        &self,
+        sender: &PeerIdentity,
         request: Request<Incoming>,
-        closing: &'a CancellationToken,
-    ) -> BoxFuture<'a, Response<Body>> {
-        Box::pin(async move {
-            let (status, body) = match self.route(sender, request, closing).await {
-                Ok(body) => (StatusCode::OK, body),
-                Err(RpcError(status, reason)) => (status, client::full(reason)),
-            };
-            let mut response = Response::new(body);
-            *response.status_mut() = status;
-            wire::write_headers(response.headers_mut());
-            response
-        })
+        closing: &CancellationToken,
+    ) -> Response<Body> {
+        let (status, body) = match self.route(sender, request, closing).await {
+            Ok(body) => (StatusCode::OK, body),
+            Err(RpcError(status, reason)) => (status, client::full(reason)),
+        };
+        let mut response = Response::new(body);
+        *response.status_mut() = status;
+        wire::write_headers(response.headers_mut());
+        response
     }
 
     async fn route(

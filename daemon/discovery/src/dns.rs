@@ -199,29 +199,27 @@ impl InheritedSockets {
 }
 
 /// Serves the names of `services` until `shutdown`. If another program uses the port, waits until it is free.
-pub fn run(
+pub async fn run(
     config: DnsConfig,
     mut sockets: InheritedSockets,
     services: watch::Receiver<ServicesRevision>,
     shutdown: CancellationToken,
-) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        let source = Source::new(&config, Role::Server(services));
-        // Dropping it stops the tasks.
-        let mut tasks = JoinSet::new();
-        let is_kept = sockets.keep_only_at(Some(config.listen));
-        match sockets.open() {
-            Ok((packets, streams)) => source.serve(&mut tasks, packets, streams),
-            Err(error) => warn!("cannot use the DNS sockets that systemd has opened: {error}"),
+) {
+    let source = Source::new(&config, Role::Server(services));
+    // Dropping it stops the tasks.
+    let mut tasks = JoinSet::new();
+    let is_kept = sockets.keep_only_at(Some(config.listen));
+    match sockets.open() {
+        Ok((packets, streams)) => source.serve(&mut tasks, packets, streams),
+        Err(error) => warn!("cannot use the DNS sockets that systemd has opened: {error}"),
+    }
+    if !is_kept && let Some((packets, streams)) = shutdown.run_until_cancelled(listen(config.listen)).await {
+        if let Err(error) = kept_sockets::keep(KEPT, &packets).and_then(|()| kept_sockets::keep(KEPT, &streams)) {
+            warn!("while the agent restarts, names will not resolve: {error}");
         }
-        if !is_kept && let Some((packets, streams)) = shutdown.run_until_cancelled(listen(config.listen)).await {
-            if let Err(error) = kept_sockets::keep(KEPT, &packets).and_then(|()| kept_sockets::keep(KEPT, &streams)) {
-                warn!("while the agent restarts, names will not resolve: {error}");
-            }
-            source.serve(&mut tasks, vec![packets], vec![streams]);
-        }
-        shutdown.cancelled().await;
-    })
+        source.serve(&mut tasks, vec![packets], vec![streams]);
+    }
+    shutdown.cancelled().await;
 }
 
 /// Resolves all names for the node's tasks on `sockets`, until the future is dropped. It calls `services` for each query, so a
@@ -229,22 +227,20 @@ pub fn run(
 ///
 /// # Errors
 /// The sockets cannot be used, or there is none for UDP.
-pub fn resolve(
+pub async fn resolve(
     config: DnsConfig,
     sockets: InheritedSockets,
     services: ReadServices,
     servers: NameServers,
-) -> BoxFuture<'static, io::Result<()>> {
-    Box::pin(async move {
-        let (packets, streams) = sockets.open()?;
-        let own = packets.first().ok_or_else(|| io::Error::other("systemd has passed no socket for UDP"))?.local_addr()?;
-        let upstream = Upstream::new(servers.file, servers.port, own);
-        let source = Source::new(&config, Role::Resolver(Arc::new(Mutex::new(services)), Arc::new(upstream)));
-        let mut tasks = JoinSet::new();
-        source.serve(&mut tasks, packets, streams);
-        info!("the resolver listens on {own}");
-        tasks.join_next().await.transpose().map(drop).map_err(io::Error::other)
-    })
+) -> io::Result<()> {
+    let (packets, streams) = sockets.open()?;
+    let own = packets.first().ok_or_else(|| io::Error::other("systemd has passed no socket for UDP"))?.local_addr()?;
+    let upstream = Upstream::new(servers.file, servers.port, own);
+    let source = Source::new(&config, Role::Resolver(Arc::new(Mutex::new(services)), Arc::new(upstream)));
+    let mut tasks = JoinSet::new();
+    source.serve(&mut tasks, packets, streams);
+    info!("the resolver listens on {own}");
+    tasks.join_next().await.transpose().map(drop).map_err(io::Error::other)
 }
 
 async fn listen(address: SocketAddr) -> (UdpSocket, TcpListener) {
@@ -281,7 +277,7 @@ async fn serve_packets(socket: UdpSocket, source: Source) {
             Some(Reply::Own(answer)) => drop(socket.send_to(&answer, client).await),
             Some(Reply::Forwarded(answer)) => {
                 let socket = Arc::clone(&socket);
-                forwarded.spawn(async move { drop(socket.send_to(&answer.await, client).await) }.boxed());
+                forwarded.spawn(async move { drop(socket.send_to(&answer.await, client).await) });
             }
             None => {}
         }
@@ -303,7 +299,7 @@ async fn serve_streams(listener: TcpListener, source: Source) {
         {
             oldest.abort();
         }
-        oldest_first.push_back(connections.spawn(serve_connection(stream, client.ip().to_canonical(), source.clone()).boxed()));
+        oldest_first.push_back(connections.spawn(serve_connection(stream, client.ip().to_canonical(), source.clone())));
     }
 }
 
@@ -348,8 +344,8 @@ impl Source {
     }
 
     fn serve(&self, tasks: &mut JoinSet<()>, packets: Vec<UdpSocket>, streams: Vec<TcpListener>) {
-        packets.into_iter().for_each(|socket| drop(tasks.spawn(serve_packets(socket, self.clone()).boxed())));
-        streams.into_iter().for_each(|listener| drop(tasks.spawn(serve_streams(listener, self.clone()).boxed())));
+        packets.into_iter().for_each(|socket| drop(tasks.spawn(serve_packets(socket, self.clone()))));
+        streams.into_iter().for_each(|listener| drop(tasks.spawn(serve_streams(listener, self.clone()))));
     }
 
     /// `None`: the client gets no response.

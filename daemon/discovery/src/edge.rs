@@ -33,7 +33,6 @@ use drover_core::decide::services::{
 use drover_core::model::ids::{AppId, TaskId};
 use drover_core::model::sandbox::Manager;
 use drover_systemd::Systemd;
-use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::net::SocketAddr;
@@ -93,43 +92,39 @@ pub type ListeningPorts = fn() -> io::Result<BTreeSet<u16>>;
 
 /// Applies `services` to HAProxy until `shutdown`. Reports in `applied` the revision whose instances HAProxy uses; new apps may
 /// still wait for a reload. HAProxy keeps running afterwards.
-pub fn run(
+pub async fn run(
     config: EdgeConfig,
     listening_ports: ListeningPorts,
     mut services: watch::Receiver<ServicesRevision>,
     applied: watch::Sender<EdgeReport>,
     shutdown: CancellationToken,
-) -> BoxFuture<'static, ()> {
-    Box::pin(async move {
-        let mut edge = Edge::new(config, listening_ports);
-        tokio::select! {
-            () = edge.run(&mut services, &applied) => {}
-            () = shutdown.cancelled() => {}
-        }
-        if let Err(error) = edge.save_instances() {
-            warn!("cannot save the newest instances for HAProxy's next start: {error:#}");
-        }
-    })
+) {
+    let mut edge = Edge::new(config, listening_ports);
+    tokio::select! {
+        () = edge.run(&mut services, &applied) => {}
+        () = shutdown.cancelled() => {}
+    }
+    if let Err(error) = edge.save_instances() {
+        warn!("cannot save the newest instances for HAProxy's next start: {error:#}");
+    }
 }
 
 /// Stops HAProxy and removes its configuration on a node that is no longer an edge. Does nothing if there is no configuration.
 ///
 /// # Errors
 /// systemd is unreachable, or the files cannot be removed.
-pub fn remove(config: &EdgeConfig) -> BoxFuture<'_, anyhow::Result<()>> {
-    Box::pin(async move {
-        if !config.directory.join(FILE).exists() {
-            return Ok(());
+pub async fn remove(config: &EdgeConfig) -> anyhow::Result<()> {
+    if !config.directory.join(FILE).exists() {
+        return Ok(());
+    }
+    if let Some(unit) = &config.unit {
+        let (systemd, _changes) = Systemd::connect(Manager::System).await?;
+        match systemd.stop(unit).await {
+            Err(error) if !error.is_no_such_unit() => return Err(error).with_context(|| format!("cannot stop {unit}")),
+            _ => info!("this node is no longer an edge, stopped {unit}"),
         }
-        if let Some(unit) = &config.unit {
-            let (systemd, _changes) = Systemd::connect(Manager::System).await?;
-            match systemd.stop(unit).await {
-                Err(error) if !error.is_no_such_unit() => return Err(error).with_context(|| format!("cannot stop {unit}")),
-                _ => info!("this node is no longer an edge, stopped {unit}"),
-            }
-        }
-        std::fs::remove_dir_all(&config.directory).with_context(|| format!("cannot remove {}", config.directory.display()))
-    })
+    }
+    std::fs::remove_dir_all(&config.directory).with_context(|| format!("cannot remove {}", config.directory.display()))
 }
 
 /// Result of an iteration.

@@ -3,11 +3,10 @@
 use crate::command_log::CommandLog;
 use drover_consensus::{Consensus, ProposeError};
 use drover_core::state::Command;
-use futures_util::future::BoxFuture;
 use std::time::Duration;
 
 /// Starts `work` when this master leads, and drops it when it no longer does. Returns `false` if consensus has stopped first.
-pub(crate) async fn lead_once(consensus: &Consensus, work: BoxFuture<'_, ()>) -> bool {
+pub(crate) async fn lead_once(consensus: &Consensus, work: impl Future<Output = ()>) -> bool {
     let mut leadership = consensus.leadership();
     if leadership.wait_for(|leadership| leadership.is_me).await.is_err() {
         return false;

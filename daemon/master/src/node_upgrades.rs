@@ -61,7 +61,7 @@ impl NodeUpgrades {
 
     /// Works whenever this master is the leader.
     pub(crate) async fn run(self: Arc<Self>) {
-        while lead_once(&self.consensus, Box::pin(self.lead())).await {}
+        while lead_once(&self.consensus, self.lead()).await {}
     }
 
     async fn lead(&self) {

@@ -44,15 +44,7 @@ use tracing::info;
 /// # Errors
 /// There is no usable identity (see `drover cluster init`, `drover node join`), the log or a listener cannot be opened, or consensus has a
 /// fatal error, such as a full or broken disk. No acknowledged entry is lost.
-pub fn run(
-    config: MasterConfig,
-    ready: watch::Sender<bool>,
-    shutdown: CancellationToken,
-) -> BoxFuture<'static, anyhow::Result<()>> {
-    Box::pin(run_master(config, ready, shutdown))
-}
-
-async fn run_master(config: MasterConfig, ready: watch::Sender<bool>, shutdown: CancellationToken) -> anyhow::Result<()> {
+pub async fn run(config: MasterConfig, ready: watch::Sender<bool>, shutdown: CancellationToken) -> anyhow::Result<()> {
     let mut credentials = Credentials::load(&config.data_dir, Role::Master)?.renew_master();
     check_identity(&config, &mut credentials)?;
     let settings = Settings {

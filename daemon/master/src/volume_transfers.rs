@@ -83,7 +83,7 @@ impl VolumeTransfers {
 
     /// Works whenever this master is the leader.
     pub(crate) async fn run(self: Arc<Self>) {
-        while lead_once(&self.consensus, Box::pin(self.lead())).await {}
+        while lead_once(&self.consensus, self.lead()).await {}
     }
 
     /// Waits until `find` returns something.

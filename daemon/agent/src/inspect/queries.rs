@@ -20,7 +20,6 @@ use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
 use drover_systemd::cgroup::{Process, Tree};
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use itertools::Itertools;
 use std::collections::HashMap;
 use std::future::ready;
@@ -111,11 +110,11 @@ impl NodeQueries {
                 NodeReply::NoFile { error: FileError::NoSandbox }
             }
             NodeQuery::Files { task, path, query } => {
-                return send(self.opener.clone(), name, self.files.clone().reply(task, path, query, is_journal_late).boxed());
+                return send(self.opener.clone(), name, self.files.clone().reply(task, path, query, is_journal_late));
             }
             NodeQuery::Images => match &self.images {
                 None => no_images(),
-                Some(images) => return send(self.opener.clone(), name, images.list(ledger).boxed()),
+                Some(images) => return send(self.opener.clone(), name, images.list(ledger)),
             },
             NodeQuery::PullImage { id, image } => match (&self.images, &self.systemd) {
                 (None, _) => no_images(),
@@ -126,12 +125,12 @@ impl NodeQueries {
             NodeQuery::ImageOperation { id } => self.images.as_ref().map_or_else(no_images, |images| images.operation(&id)),
             NodeQuery::DeleteVolume { .. } => failed("it has not read its units yet"),
             NodeQuery::Upgrade { order } => {
-                return send(self.opener.clone(), name, self.upgrader.clone().reply(order, self.systemd.clone()).boxed());
+                return send(self.opener.clone(), name, self.upgrader.clone().reply(order, self.systemd.clone()));
             }
             NodeQuery::PullProgress { task } => Images::progress(&task, ledger),
             NodeQuery::Transfer(transfer) => return self.transfers.start(name, transfer, ledger, self.systemd.clone()),
             NodeQuery::ProbeNetwork { routers } => {
-                return send(self.opener.clone(), name, self.network.clone().probe(routers).boxed());
+                return send(self.opener.clone(), name, self.network.clone().probe(routers));
             }
             NodeQuery::Exec(_) | NodeQuery::Unknown => failed("its version of drover does not support this query"),
             NodeQuery::Unit { task, arguments } => match &self.systemd {
@@ -141,7 +140,7 @@ impl NodeQueries {
                     let opener = self.opener.clone();
                     let send_reply = move |streams: Vec<String>, reply: NodeReply| {
                         for name in streams {
-                            send(opener.clone(), name, ready(reply.clone()).boxed());
+                            send(opener.clone(), name, ready(reply.clone()));
                         }
                     };
                     match self.lookups.join((task, arguments), name.clone()) {
@@ -155,7 +154,7 @@ impl NodeQueries {
                 }
             },
         };
-        send(self.opener.clone(), name, ready(reply).boxed());
+        send(self.opener.clone(), name, ready(reply));
     }
 }
 
@@ -225,7 +224,7 @@ impl StartedLookup {
 }
 
 /// Sends a reply as the stream `name` when it is ready.
-fn send(opener: StreamOpener, name: String, reply: BoxFuture<'static, NodeReply>) {
+fn send(opener: StreamOpener, name: String, reply: impl Future<Output = NodeReply> + Send + 'static) {
     tokio::spawn(async move {
         let mut line = Vec::new();
         write_line(&reply.await, &mut line);

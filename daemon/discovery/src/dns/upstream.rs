@@ -2,7 +2,6 @@
 //! the node would get, and no task can influence the responses to another.
 
 use super::message;
-use futures_util::future::BoxFuture;
 use hickory_proto::op::ResponseCode;
 use std::collections::BTreeMap;
 use std::io;
@@ -47,7 +46,7 @@ impl Upstream {
         query: &[u8],
         is_stream: bool,
         client: IpAddr,
-    ) -> Option<BoxFuture<'static, Option<Vec<u8>>>> {
+    ) -> Option<impl Future<Output = Option<Vec<u8>>> + Send + use<>> {
         let mut counts = self.pending();
         if counts.get(&client) >= Some(&PENDING_OF_CLIENT_MAX) || counts.values().sum::<usize>() >= PENDING_MAX {
             return None;
@@ -58,7 +57,7 @@ impl Upstream {
         // A missing file means the default, as for the node's programs.
         let mut servers = servers_in(&std::fs::read_to_string(&self.resolv_conf).unwrap_or_default(), self.port);
         servers.retain(|server| *server != self.own);
-        Some(Box::pin(async move {
+        Some(async move {
             let _pending = pending;
             for server in &servers {
                 let response = tokio::time::timeout(TIMEOUT / servers.len() as u32, ask(*server, &query, is_stream)).await;
@@ -69,7 +68,7 @@ impl Upstream {
                 }
             }
             None
-        }))
+        })
     }
 
     fn pending(&self) -> MutexGuard<'_, BTreeMap<IpAddr, usize>> {

@@ -69,7 +69,7 @@ impl Acme {
 
     /// Works whenever this master is the leader.
     pub(crate) async fn run(self: Arc<Self>) {
-        while lead_once(&self.consensus, Box::pin(self.lead())).await {}
+        while lead_once(&self.consensus, self.lead()).await {}
     }
 
     /// Never returns.

@@ -93,7 +93,7 @@ impl Deliveries {
 
     /// Works whenever this master is the leader.
     pub(crate) async fn run(self: Arc<Self>, explain: Explain) {
-        while lead_once(&self.consensus, Box::pin(self.lead(&explain))).await {
+        while lead_once(&self.consensus, self.lead(&explain)).await {
             self.records().clear();
         }
     }

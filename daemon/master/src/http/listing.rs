@@ -158,25 +158,15 @@ impl ListQuery {
             states: T::STATES.iter().zip(in_state).filter(|(_, n)| *n > 0).map(|(state, n)| ((*state).to_owned(), n)).collect(),
         };
         let end = self.limit.map_or(found.len(), |limit| self.offset.saturating_add(limit).min(found.len()));
-        let Some(order) = self.order else {
-            return (found.into_iter().take(end).skip(self.offset).map(|(_, item)| item).collect_vec(), counts);
-        };
-        let positions = first_positions(found.len(), end, &|a, b| order.compare(&found[a], &found[b]));
-        let mut found = found.into_iter().map(Some).collect_vec();
-        (positions.iter().skip(self.offset).filter_map(|at| Some(found[*at].take()?.1)).collect_vec(), counts)
+        if let Some(order) = self.order {
+            // Only the first `end` items are sorted, out of possibly a hundred thousand.
+            if 0 < end && end < found.len() {
+                found.select_nth_unstable_by(end - 1, |a, b| order.compare(a, b));
+            }
+            found[..end].sort_unstable_by(|a, b| order.compare(a, b));
+        }
+        (found.into_iter().take(end).skip(self.offset).map(|(_, item)| item).collect_vec(), counts)
     }
-}
-
-/// The positions of the first `end` of `len` items, in their order. Only these are sorted, out of possibly a hundred thousand.
-fn first_positions(len: usize, end: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
-    let mut positions: Vec<usize> = (0..len).collect_vec();
-    let compare = |a: &usize, b: &usize| compare(*a, *b);
-    if 0 < end && end < len {
-        positions.select_nth_unstable_by(end - 1, compare);
-    }
-    positions.truncate(end);
-    positions.sort_unstable_by(compare);
-    positions
 }
 
 impl Order {
