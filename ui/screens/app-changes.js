@@ -198,15 +198,15 @@ const readVersion = (id, version) => request("GET", pathTo("/v2/apps/{id}/versio
 
 /**
  * Rolls back to a version, by default to the newest one whose configuration differs.
- * @param {Asked & { versions: string[], to?: string }} props  versions: newest first
+ * @param {Asked & { versions: string[], to?: string, healthy?: string }} props  versions: newest first. healthy: the search starts there
  */
-export function RollBack({ versions, to, ...props }) {
+export function RollBack({ versions, to, healthy = "", ...props }) {
   const { id } = props.app;
   const [found, setFound] = useState(/** @type {{ version?: string, changes?: import("../lib/definition.js").Difference[], problem?: any } | null} */ (null));
   useEffect(() => {
     const find = async () => {
       const present = await readVersion(id, versions[0]);
-      for (const version of to ? [to] : versions.slice(1)) {
+      for (const version of to ? [to] : versions.slice(Math.max(1, versions.indexOf(healthy)))) {
         const changes = differences(present, await readVersion(id, version)).filter(({ path }) => path !== "instances");
         if (to || changes.length) return setFound({ version, changes });
       }

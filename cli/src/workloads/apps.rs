@@ -458,12 +458,10 @@ async fn rollback(
     wait: &WaitArgs,
 ) -> Result<Exit, Failure> {
     let id = names::exact_app(&context.client, name).await?;
+    let app = if wanted.is_none() { context.client.find(wait::app_target(&id)).await? } else { None };
+    let status = app.and_then(|app| wait::AppProgress::from_app(&app.json["app"]).rollout).map(|(status, _)| status);
     // The version before the current one is the one that has failed.
-    if wanted.is_none()
-        && let Some(app) = context.client.find(wait::app_target(&id)).await?
-        && let Some((status, _)) =
-            wait::AppProgress::from_app(&app.json["app"]).rollout.filter(|(it, _)| it.state == "rolled-back")
-    {
+    if let Some(status) = status.as_ref().filter(|status| status.state == "rolled-back") {
         context.screen.notice(&format!("{id} has been rolled back already: {}", status.summary));
         context.screen.hint(&format!("to go back further, name a version from: drover apps history {id}"));
         return finish(context, Watch::open(context, wait).await, Change { apps: vec![id], ..Change::default() }, wait).await;
@@ -474,7 +472,9 @@ async fn rollback(
     };
     let current = version(context, &id, newest).await?;
     let mut target = None;
-    for candidate in listed.iter().skip(1) {
+    // A rollback has no canaries, so it passes over the versions that have not proved themselves.
+    let healthy = status.and_then(|status| listed.iter().position(|version| json!(status.healthy_version) == **version));
+    for candidate in listed.iter().skip(healthy.unwrap_or(1)) {
         if wanted.as_ref().is_some_and(|wanted| !candidate.starts_with(wanted.as_str())) {
             continue;
         }

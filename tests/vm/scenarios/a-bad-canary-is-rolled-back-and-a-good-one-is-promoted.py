@@ -44,6 +44,13 @@ with subtest("a good canary waits for its promotion"):
     second = task_ids()
     assert len(second) == 2 and not second & first, second
 
+with subtest("a rollback passes over a canary that was never promoted"):
+    apply_web(124, env={"VERSION": "rejected"})
+    ask("PATCH", "/v2/apps/web?force=true", {"env": {"VERSION": "no better"}})
+    drover("apps rollback /web")
+    assert ask("GET", "/v2/apps/web")["app"]["env"] == {"VERSION": "2"}
+    wait_until_only(second)
+
 with subtest("a version that fits nowhere fails at its deadline"):
     output = apply_web(6, rollback=False, env={"VERSION": "3"}, constraints=[["hostname", "IS", "nowhere"]])
     assert "no progress for 8 s" in output, output

@@ -64,6 +64,9 @@ pub struct RolloutStatus {
     /// The task whose log shows the cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_task: Option<String>,
+    /// The last version of which all instances came up, until the rollout has succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub healthy_version: Option<Time>,
 }
 
 impl RolloutStatus {
@@ -82,6 +85,7 @@ impl RolloutStatus {
             continue_with: None,
             failed_version: None,
             failed_task: None,
+            healthy_version: record.healthy_version().map(|app| app.version.into()),
         };
         let waiting = |state: &str, summary: &str, verb: &str| Self {
             continue_with: Some(format!("drover apps {verb} {id}")),
