@@ -88,6 +88,8 @@ pub struct Backend {
     /// Apps, each with its port. The first app defines how requests are handled. Further ones
     /// belong to the same deployment group.
     pub apps: Vec<(AppId, Target)>,
+    /// Whether routes lead to it, and not labels.
+    is_route: bool,
     /// Identifies the port across changes of the backend's name, which has its service port or its index: the app or the
     /// deployment group, and the port's name or the routes' host names with paths. `None` for an unnamed port among several.
     pub(crate) identity: Option<String>,
@@ -195,8 +197,8 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
         let Entry { app, group, rule, name, identity, port, hosts, .. } = entry;
         let identity = if rule.is_route() { Some(format!("{app} {}", hosts.join(" "))) } else { identity };
         let apps: Vec<_> = std::iter::once((app, rule.target)).chain(group).map(|(app, port)| (app.clone(), port)).collect();
-        let instances = Arc::new(Instances::of(services, &apps));
-        (name, Backend { apps, identity, port, hosts, instances, text: text.0 })
+        let instances = Arc::new(Instances::of(services, &apps, rule.is_route()));
+        (name, Backend { apps, is_route: rule.is_route(), identity, port, hosts, instances, text: text.0 })
     };
     let backends: BTreeMap<String, Backend> = entries.into_iter().map(backend).collect();
     if !ports.iter().any(is_free) {
@@ -245,7 +247,7 @@ impl Configuration {
         }
         let changed: BTreeSet<&AppId> = changed.into_iter().map(|((app, _), _)| app).collect();
         for backend in self.backends.values_mut().filter(|backend| backend.apps.iter().any(|(app, _)| changed.contains(app))) {
-            let instances = Instances::of(services, &backend.apps);
+            let instances = Instances::of(services, &backend.apps, backend.is_route);
             if instances != *backend.instances {
                 backend.instances = Arc::new(instances);
             }
@@ -277,12 +279,12 @@ pub(crate) fn successor<'a>(
 }
 
 impl Instances {
-    fn of(services: &Services, apps: &[(AppId, Target)]) -> Self {
+    fn of(services: &Services, apps: &[(AppId, Target)], is_route: bool) -> Self {
         let mut instances = Self::default();
         let found = apps.iter().filter_map(|(app, target)| Some((services.apps.get(app)?, *target)));
         for (instance, target) in found.flat_map(|(service, target)| service.instances.values().map(move |one| (one, target))) {
             // The instance may be of a version without this port.
-            let Some(address) = instance.socket(target, services.subnet.is_some()) else { continue };
+            let Some(address) = instance.socket_for_edge(target, is_route, services.subnet.is_some()) else { continue };
             let is_ready = instance.state == InstanceState::Ready;
             let addresses = if is_ready { &mut instances.ready } else { &mut instances.not_ready };
             addresses.insert(address);

@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+mod earlier_versions;
 pub mod labels;
 mod ports;
 mod resolv_conf;
@@ -193,6 +194,19 @@ pub struct ServiceInstance {
     /// Its [number](crate::model::instance::Instance::number).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u32>,
+    /// Where its version differs from the definition. Only edges get that.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reroutes: Vec<Reroute>,
+}
+
+/// What edges do with a target for one instance, while its app has several versions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reroute {
+    /// The target in the definition.
+    pub target: Target,
+    /// The port in the instance's network to which its own version has led these routes. 0: it gets no traffic for this target, because
+    /// it speaks another protocol.
+    pub port: u16,
 }
 
 /// The network of an instance that has its own.
@@ -412,12 +426,21 @@ impl ServiceChange {
 impl ServiceInstance {
     /// An instance in its node's network.
     pub fn new(address: IpAddr, ports: Vec<u16>, state: InstanceState) -> Self {
-        Self { address, ports, state, own: None, number: None }
+        Self { address, ports, state, own: None, number: None, reroutes: Vec::new() }
     }
 
     /// Its address on the cluster network, if it is on that.
     pub fn cluster_address(&self) -> Option<Ipv4Addr> {
         self.own.as_ref()?.address
+    }
+
+    /// As [`Self::socket`], for a route or a service port of an edge.
+    pub fn socket_for_edge(&self, target: Target, is_route: bool, is_on_network: bool) -> Option<SocketAddr> {
+        match self.reroutes.iter().find(|reroute| reroute.target == target).map(|reroute| reroute.port) {
+            Some(0) => None,
+            Some(port) if is_route => self.socket(Target::Number(port), is_on_network),
+            _ => self.socket(target, is_on_network),
+        }
     }
 
     /// Where a client reaches one of its ports. A client that `is_on_network` ([`Services::subnet`]) uses the address on the cluster

@@ -17,7 +17,8 @@ pub(super) fn draining(services: &Services, workers: &BTreeMap<u32, Worker>) -> 
     for (app, service) in &services.apps {
         for (task, instance) in service.instances.iter().filter(|(_, instance)| instance.state == InstanceState::Draining) {
             let published = instance.ports.iter().map(|port| SocketAddr::new(instance.address, *port));
-            let routed = service.definition.routes.iter().filter_map(|route| instance.socket(route.target, false));
+            let routed =
+                service.definition.routes.iter().filter_map(|route| instance.socket_for_edge(route.target, true, false));
             draining.insert(task.clone(), published.chain(routed).collect::<BTreeSet<_>>());
             match instance.cluster_address() {
                 Some(address) => by_address.entry(address.into()).or_default().push((task, String::new())),

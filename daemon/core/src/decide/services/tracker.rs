@@ -1,5 +1,6 @@
 //! Derives the services from the cluster's state, and updates them by examining only what has changed.
 
+use super::earlier_versions::adapt;
 use super::ports::{host_ports, in_present_order};
 use super::routes::target;
 use super::{
@@ -126,6 +127,9 @@ impl Tracker {
             });
             if self.is_for_edges {
                 add_closing_ports(state, &app, &mut service);
+                if let Some((record, service)) = state.apps.get(&app).zip(service.as_mut()) {
+                    adapt(state, record, service);
+                }
             }
             let service = service.map(Arc::new);
             changes.extend(Service::changes(&app, self.services.apps.get(&app), service.as_ref()));
@@ -205,6 +209,7 @@ impl ChangedObjects {
         match &event.kind {
             EventKind::AppChanged(app) => self.add_definition(&app.id),
             EventKind::AppRemoved(app) => self.add_definition(app),
+            EventKind::RolloutChanged { app, .. } => drop(self.apps.insert(app.clone())),
             EventKind::JobChanged(job) | EventKind::JobRemoved(job) => drop(self.definitions.1.insert(job.clone())),
             EventKind::TaskChanged(task) | EventKind::HealthChanged { task, .. } => {
                 if let Workload::App { app, .. } = &task.spec.workload {
@@ -218,7 +223,6 @@ impl ChangedObjects {
             | EventKind::DeploymentStepSucceeded(_)
             | EventKind::DeploymentSucceeded(_)
             | EventKind::DeploymentFailed(_)
-            | EventKind::RolloutChanged { .. }
             | EventKind::OneOffQueued { .. }
             | EventKind::AgentCordoned { .. }
             | EventKind::UpgradeChanged { .. }
@@ -285,7 +289,7 @@ fn instance_of(task: &Task, address: IpAddr, ports: Vec<u16>, state: InstanceSta
         let ports = ports.iter().map(|port| inner(port).map_or(0, |mapping| mapping.container_port)).collect();
         OwnNetwork { address: task.spec.cluster_address(), ports }
     });
-    ServiceInstance { address, ports, state, own, number: task.spec.instance_number() }
+    ServiceInstance { address, ports, state, own, number: task.spec.instance_number(), reroutes: Vec::new() }
 }
 
 /// Returns the service of an app, and when an instance becomes ready without any event. The ready instances of `before` have settled.
