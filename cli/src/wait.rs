@@ -68,6 +68,8 @@ pub(crate) struct Change {
     pub(crate) removed: Vec<String>,
     /// The jobs that it deletes.
     pub(crate) removed_jobs: Vec<String>,
+    /// Whether it asks for no configuration. If it only scales a held rollout, it is then complete with instances of any version.
+    pub(crate) may_scale: bool,
 }
 
 impl Change {
@@ -137,6 +139,12 @@ pub(crate) struct AppProgress {
     pub(crate) tasks: BTreeMap<String, String>,
     /// Tasks of an earlier configuration.
     outdated: BTreeSet<String>,
+    /// Those of them that are up, with their host.
+    outdated_up: BTreeMap<String, String>,
+    /// Whether only the number of instances is awaited, because its rollout is held.
+    is_scaled_in_hold: bool,
+    /// When its configuration was last changed.
+    configured_at: String,
     /// The version of the app.
     pub(crate) version: String,
     /// The last failure: the task, and its host with the message.
@@ -155,6 +163,7 @@ impl AppProgress {
             wanted: app.get("instances").and_then(Value::as_u64).unwrap_or(0),
             is_on_its_nodes: app["everyNode"] == true && app["deployments"].as_array().is_some_and(Vec::is_empty),
             version: text(app, "version"),
+            configured_at,
             rollout: app
                 .get("rolloutStatus")
                 .and_then(|status| Some((serde_json::from_value(status.clone()).ok()?, text(status, "failedVersion")))),
@@ -167,8 +176,9 @@ impl AppProgress {
             let alive = |result: &Value| result.get("alive").and_then(Value::as_bool).unwrap_or(false);
             let is_healthy = !has_checks || (!results.is_empty() && results.iter().all(alive));
             // Versions are timestamps in one format, so their text sorts by time.
-            if text(task, "version") < configured_at {
+            if text(task, "version") < progress.configured_at {
                 progress.outdated.insert(id.clone());
+                progress.outdated_up.extend((is_up && is_healthy).then(|| (id.clone(), host.clone())));
             } else if is_up && is_healthy {
                 progress.current.insert(id.clone(), host.clone());
             }
@@ -182,7 +192,23 @@ impl AppProgress {
         progress
     }
 
+    /// Reads an app as far as it concerns a change.
+    fn of_change(app: &Value, change: &Change) -> Self {
+        let mut progress = Self::from_app(app);
+        let is_scaled = change.may_scale && change.version.as_ref().is_some_and(|version| progress.configured_at < *version);
+        if progress.rollout.take_if(|(status, _)| is_scaled && status.keeps_old).is_some() {
+            progress.current.append(&mut progress.outdated_up);
+            progress.is_scaled_in_hold = true;
+        }
+        progress
+    }
+
     fn is_deployed(&self) -> bool {
+        // Canaries may run in addition.
+        let largest = self.outdated.len().max(self.tasks.len() - self.outdated.len());
+        if self.is_scaled_in_hold {
+            return (largest as u64..=self.current.len() as u64).contains(&self.wanted);
+        }
         (self.is_on_its_nodes && (self.wanted == 0 || !self.current.is_empty()))
             || (self.current.len() as u64 >= self.wanted && self.tasks.len() as u64 == self.wanted)
     }
@@ -518,7 +544,10 @@ impl<'a> WaitState<'a> {
         if self.change.all_apps().count() <= SINGLE_READS_MAX {
             for id in self.change.all_apps() {
                 let found = client.find(app_target(id)).await?;
-                apps.insert(id.clone(), found.as_ref().and_then(|found| found.json.get("app")).map(AppProgress::from_app));
+                apps.insert(
+                    id.clone(),
+                    found.as_ref().and_then(|found| found.json.get("app")).map(|app| AppProgress::of_change(app, self.change)),
+                );
             }
             return Ok(apps);
         }
@@ -526,7 +555,7 @@ impl<'a> WaitState<'a> {
         let all = client.call(routes::GetApps::at().with_all("embed", embed)).await?;
         let all: BTreeMap<&str, &Value> = all.items("apps").iter().filter_map(|app| Some((app["id"].as_str()?, app))).collect();
         for id in self.change.all_apps() {
-            apps.insert(id.clone(), all.get(id.as_str()).map(|app| AppProgress::from_app(app)));
+            apps.insert(id.clone(), all.get(id.as_str()).map(|app| AppProgress::of_change(app, self.change)));
         }
         Ok(apps)
     }

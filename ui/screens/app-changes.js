@@ -197,16 +197,17 @@ export function Undo({ app, rollout, close }) {
 const readVersion = (id, version) => request("GET", pathTo("/v2/apps/{id}/versions/{version}", { id, version }), { query: { embed: ["unit", "settling"] } });
 
 /**
- * Rolls back to a version, by default to the newest one whose configuration differs.
- * @param {Asked & { versions: string[], to?: string, healthy?: string }} props  versions: newest first. healthy: the search starts there
+ * Rolls back to a version, by default to the newest one whose configuration differs and has come up.
+ * @param {Asked & { versions: string[], to?: string }} props  versions: newest first
  */
-export function RollBack({ versions, to, healthy = "", ...props }) {
+export function RollBack({ versions, to, ...props }) {
   const { id } = props.app;
   const [found, setFound] = useState(/** @type {{ version?: string, changes?: import("../lib/definition.js").Difference[], problem?: any } | null} */ (null));
   useEffect(() => {
     const find = async () => {
       const present = await readVersion(id, versions[0]);
-      for (const version of to ? [to] : versions.slice(Math.max(1, versions.indexOf(healthy)))) {
+      const unproven = new Set((await request("GET", pathTo("/v2/apps/{id}/versions", { id }))).unproven);
+      for (const version of to ? [to] : versions.slice(1).filter((one) => !unproven.has(one))) {
         const changes = differences(present, await readVersion(id, version)).filter(({ path }) => path !== "instances");
         if (to || changes.length) return setFound({ version, changes });
       }
@@ -221,7 +222,7 @@ export function RollBack({ versions, to, healthy = "", ...props }) {
     go(withQuery({ version: null }), { replace: true });
     return answer;
   };
-  const why = !found ? "Searching for the version" : problem ? problem.message : !version && "There is no older version with a different configuration";
+  const why = !found ? "Searching for the version" : problem ? problem.message : !version && "There is no older version with a different configuration that has come up";
   return html`<${Change} ...${props} title=${when ? `Roll back to the version of ${when}?` : `Roll back ${id}`} confirm="Roll back" what=${`Rollback to the version of ${when}`} disabled=${why}
     command=${`drover apps rollback ${id}${to ? ` ${to}` : ""}`} send=${send}>
     ${why ? html`<p class="dim" role="status">${why}.</p>` : html`<dl class="facts">${changes.map(({ path, before, after }) => html`

@@ -47,7 +47,7 @@ export default function App({ id, query }) {
       <${Headline} data=${data} />
       <${LastChange} id=${id} data=${data} />
       <${Reasons} warnings=${data.warnings} actions=${(/** @type {Api["Warning"]} */ { state }) => html`
-        ${state === "bad" && versions.length > 1 && html`<${Button} kind="main" allowed=${mayWrite(id)} onClick=${open(RollBack, { versions, healthy: data.rolloutStatus?.healthyVersion })}>Roll back<//>`}
+        ${state === "bad" && versions.length > 1 && html`<${Button} kind="main" allowed=${mayWrite(id)} onClick=${open(RollBack, { versions })}>Roll back<//>`}
         ${isDelayed(data) && html`<${Button} allowed=${mayWrite(id)} onClick=${() => endBackoff(id).then(app.reload)}>Try now<//>`}
         ${mayWrite(id) && html`<a class="btn" href=${href("edit", id)}>Edit</a>`}`} />
       ${data.app.cells.waiting > 0 && html`<${Why} app=${id} command=${`drover why ${id}`} />`}

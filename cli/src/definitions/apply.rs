@@ -221,7 +221,8 @@ pub(crate) async fn apply_documents(
         context.screen.object(&value, &jobs.join("\n"), text)?;
         return Ok(Exit::Ok);
     }
-    let change = Change { deployment: applied.deployment, version: applied.version, apps, removed, removed_jobs };
+    let change =
+        Change { deployment: applied.deployment, version: applied.version, apps, removed, removed_jobs, may_scale: false };
     finish(context, watch, change, &wait).await
 }
 

@@ -19,6 +19,7 @@ use crate::wait::{self, Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
 use drover_api::drover::{AppItem, AppState, ApplyRequest, RolloutAction, changed_fields};
 use drover_api::routes;
+use drover_api::v2::envelope::Versions;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -252,7 +253,7 @@ async fn change<T>(
     let text = |key: &str| reply.json[key].as_str().map(str::to_owned);
     let deployment = reply.header("marathon-deployment-id").map(str::to_owned).or_else(|| text("deploymentId"));
     let (apps, removed) = if removes { (Vec::new(), apps) } else { (apps, Vec::new()) };
-    let change = Change { deployment, version: text("version"), apps, removed, ..Change::default() };
+    let change = Change { deployment, version: text("version"), apps, removed, may_scale: true, ..Change::default() };
     finish(context, watch, change, wait).await
 }
 
@@ -406,9 +407,9 @@ async fn delete(context: &CommandContext, name: &str, yes: bool, wait: &WaitArgs
     change(context, context.client.call(routes::DeleteApp::at(&id)), vec![id], true, wait).await
 }
 
-async fn versions(context: &CommandContext, id: &str) -> Result<Vec<String>, Failure> {
-    let mut listed = context.client.read(routes::GetVersions::at(id)).await?.versions;
-    listed.sort_by(|a, b| b.cmp(a));
+async fn versions(context: &CommandContext, id: &str) -> Result<Versions, Failure> {
+    let mut listed = context.client.read(routes::GetVersions::at(id)).await?;
+    listed.versions.sort_by(|a, b| b.cmp(a));
     Ok(listed)
 }
 
@@ -418,7 +419,7 @@ async fn version(context: &CommandContext, id: &str, version: &str) -> Result<Va
 
 async fn history(context: &CommandContext, name: &str) -> Result<Exit, Failure> {
     let id = names::app(context, name).await?;
-    let listed = versions(context, &id).await?;
+    let listed = versions(context, &id).await?.versions;
     let mut definitions = Vec::new();
     for one in &listed {
         definitions.push(version(context, &id, one).await?);
@@ -461,21 +462,19 @@ async fn rollback(
     let app = if wanted.is_none() { context.client.find(wait::app_target(&id)).await? } else { None };
     let status = app.and_then(|app| wait::AppProgress::from_app(&app.json["app"]).rollout).map(|(status, _)| status);
     // The version before the current one is the one that has failed.
-    if let Some(status) = status.as_ref().filter(|status| status.state == "rolled-back") {
+    if let Some(status) = status.filter(|status| status.state == "rolled-back") {
         context.screen.notice(&format!("{id} has been rolled back already: {}", status.summary));
         context.screen.hint(&format!("to go back further, name a version from: drover apps history {id}"));
         return finish(context, Watch::open(context, wait).await, Change { apps: vec![id], ..Change::default() }, wait).await;
     }
-    let listed = versions(context, &id).await?;
+    let Versions { versions: listed, unproven } = versions(context, &id).await?;
     let Some(newest) = listed.first() else {
         return Err(Failure::new(Exit::NotFound, format!("there are no versions of {id}")));
     };
     let current = version(context, &id, newest).await?;
     let mut target = None;
-    // A rollback has no canaries, so it passes over the versions that have not proved themselves.
-    let healthy = status.and_then(|status| listed.iter().position(|version| json!(status.healthy_version) == **version));
-    for candidate in listed.iter().skip(healthy.unwrap_or(1)) {
-        if wanted.as_ref().is_some_and(|wanted| !candidate.starts_with(wanted.as_str())) {
+    for candidate in listed.iter().skip(1) {
+        if wanted.as_ref().map_or(unproven.contains(candidate), |wanted| !candidate.starts_with(wanted.as_str())) {
             continue;
         }
         let mut changes = changed_fields(&current, &version(context, &id, candidate).await?);
@@ -488,7 +487,7 @@ async fn rollback(
     }
     let Some((to, changes)) = target else {
         let what = wanted.map_or_else(
-            || format!("{id} has no older version whose configuration differs"),
+            || format!("{id} has no older version whose configuration differs and has come up"),
             |wanted| format!("{id} has no older version {wanted}"),
         );
         return Err(Failure::new(Exit::NotFound, what).remedy(format!("drover apps history {id}")));

@@ -326,7 +326,18 @@ async fn change(
     let reply = client.send_if(routes::PutGroup::at(group).with("force", options.force), body, Some(&if_match)).await?;
     warn(screen, &reply.warnings());
     let text = |member: &str| reply.json[member].as_str().map(str::to_owned);
-    finish(context, watch, Change { deployment: text("deploymentId"), version: text("version"), ..change }, &options.wait).await
+    finish(
+        context,
+        watch,
+        Change {
+            deployment: text("deploymentId"),
+            version: text("version"),
+            may_scale: body.get("scaleBy").is_some(),
+            ..change
+        },
+        &options.wait,
+    )
+    .await
 }
 
 async fn delete(context: &CommandContext, id: &str, yes: bool, wait: &WaitArgs) -> Result<Exit, Failure> {

@@ -1,9 +1,9 @@
 //! The state of an app's rollout, and the requests that promote, pause and resume it.
 
 use super::{ApiVersion, Time};
-use drover_core::decide::rollout_steps::{NOT_UPDATED, due_at};
+use drover_core::decide::rollout_steps::due_at;
 use drover_core::model::one_off::OneOffState;
-use drover_core::model::rollout::RolloutPhase;
+use drover_core::model::rollout::{NOT_UPDATED, RolloutPhase};
 use drover_core::state::AppRecord;
 use serde::{Deserialize, Serialize};
 
@@ -43,12 +43,12 @@ pub struct RolloutChanged {
     pub deployment: Option<String>,
 }
 
-/// A rollout that has a policy, waits for `beforeDeploy`, is paused, or has failed.
+/// A rollout that has a policy, is held, or has failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RolloutStatus {
-    /// `before-deploy-queued`, `before-deploy` (it runs), `replacing`, `canary` (not all are up), `canary-up`, `paused`, `failed` or `rolled-back`.
+    /// `waiting` (for an earlier step), `before-deploy-queued`, `before-deploy` (it runs), `replacing`, `canary` (not all are up), `canary-up`, `paused`, `failed` or `rolled-back`.
     pub state: String,
     /// The state as text, with the reason of a failure.
     pub summary: String,
@@ -64,9 +64,9 @@ pub struct RolloutStatus {
     /// The task whose log shows the cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_task: Option<String>,
-    /// The last version of which all instances came up, until the rollout has succeeded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub healthy_version: Option<Time>,
+    /// Whether it is held with instances of the last healthy version. A scaling then changes the number of these.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_old: bool,
 }
 
 impl RolloutStatus {
@@ -85,7 +85,7 @@ impl RolloutStatus {
             continue_with: None,
             failed_version: None,
             failed_task: None,
-            healthy_version: record.healthy_version().map(|app| app.version.into()),
+            keeps_old: record.keeps_old(),
         };
         let waiting = |state: &str, summary: &str, verb: &str| Self {
             continue_with: Some(format!("drover apps {verb} {id}")),
@@ -123,6 +123,10 @@ impl RolloutStatus {
             None => {}
         }
         match (rollout?.phase, due) {
+            (RolloutPhase::Canary, _) if record.app.instances == 0 => Some(Self {
+                continue_with: Some(format!("drover apps scale {id}={}", rollout?.kept.old)),
+                ..status("canary", "it was stopped before its canaries were promoted".to_owned())
+            }),
             (RolloutPhase::Canary, _) => Some(status("canary", format!("its canaries are not up yet{deadline}"))),
             (RolloutPhase::CanaryUp, Some(at)) => {
                 Some(status("canary-up", format!("its canaries are up, and are promoted at {at} if they stay up")))
@@ -130,7 +134,12 @@ impl RolloutStatus {
             (RolloutPhase::CanaryUp, None) => {
                 Some(waiting("canary-up", "its canaries are up, and wait to be promoted", "promote"))
             }
-            _ => record.app.rollout.deadline.map(|_| status("replacing", format!("its rollout is in progress{deadline}"))),
+            _ if record.app.rollout.deadline.is_some() => {
+                Some(status("replacing", format!("its rollout is in progress{deadline}")))
+            }
+            _ => record
+                .keeps_old()
+                .then(|| status("waiting", "it keeps its old version until an earlier step has finished".to_owned())),
         }
     }
 }

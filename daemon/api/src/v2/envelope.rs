@@ -36,6 +36,9 @@ pub struct OneApp<'a> {
 pub struct Versions {
     /// Newest first.
     pub versions: Vec<String>,
+    /// drover's own: the versions of which all instances have never been up, if the app has others. A rollback should pass over them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unproven: Vec<String>,
 }
 
 /// A list of tasks.

@@ -5,7 +5,7 @@ use crate::decide::every_node::is_deployed;
 use crate::decide::services::{RoutingError, kept_service_ports, labels};
 use crate::decide::settling::is_current;
 use crate::model::app::App;
-use crate::model::deployment::{Action, ActionKind, Deployment};
+use crate::model::deployment::{Action, ActionKind, Deployment, Steps};
 use crate::model::feature::Feature;
 use crate::model::ids::{AppId, DeploymentId, GroupId, TaskId};
 use crate::model::instance::Instance;
@@ -167,11 +167,10 @@ impl Plan {
 
     /// Adds the remaining actions of the deployments that this plan cancels, for apps that it does not change. These apps keep
     /// their position in the order of dependencies. Otherwise all of them would be scaled at the same time, like those of any
-    /// cancelled deployment.
-    pub fn take_over_steps(&mut self, state: &ClusterState) {
-        let cancelled = self.changes.iter().flat_map(|change| state.deployments_of(&change.id));
-        let cancelled: BTreeMap<_, _> = cancelled.map(|cancelled| (&cancelled.id, cancelled)).collect();
-        self.continue_actions(state, &mut cancelled.into_values().flat_map(Deployment::remaining_actions));
+    /// cancelled deployment. [`plan_within`] has done that for those that are held.
+    pub fn take_over_steps(&mut self, state: &ClusterState, is_taken: impl Fn(&AppId) -> bool) {
+        let cancelled = state.locks_of(self.deployment.apps()).into_iter().filter(|other| !state.is_held(other));
+        self.continue_actions(state, &mut cancelled.flat_map(Deployment::remaining_actions).filter(|it| is_taken(&it.app)));
     }
 
     /// Checks that the dependencies of the apps below these groups have no cycle after the change.
@@ -193,13 +192,15 @@ impl Plan {
     /// Adds these actions, for apps that the plan does not change.
     pub(crate) fn continue_actions(&mut self, state: &ClusterState, actions: &mut dyn Iterator<Item = &Action>) {
         let after = self.after();
-        let unchanged = actions.filter(|action| !after.contains_key(&action.app));
-        let remaining: BTreeMap<&AppId, ActionKind> = unchanged.map(|action| (&action.app, action.kind)).collect();
+        let mut remaining: BTreeMap<&AppId, ActionKind> = actions.map(|action| (&action.app, action.kind)).collect();
+        remaining.extend(self.deployment.remaining_actions().map(|action| (&action.app, action.kind)));
+        let with_steps: BTreeSet<&AppId> = remaining.keys().copied().collect();
+        remaining.retain(|id, _| !after.contains_key(*id));
         // A cycle of dependencies has no order.
         if !remaining.is_empty()
             && let Ok(steps) = steps(&Overlay { state, after: &after }, &remaining)
         {
-            self.deployment.steps = steps.into();
+            self.deployment.steps = only_of(steps, |app| with_steps.contains(app));
         }
     }
 }
@@ -208,7 +209,8 @@ impl Plan {
 ///
 /// Scaling down is possible even if another deployment has locked the app: that deployment then uses the new number of
 /// instances. So is scaling up, if the app's instances only wait for their settling time: clients see that all of them run. A
-/// deployment that waits for nothing else is completed by any other change. Otherwise a change of a locked app is an error.
+/// deployment that waits for nothing else is completed by any other change. A held rollout is scaled in both directions, and
+/// continues even with `force`. Otherwise a change of a locked app is an error.
 ///
 /// # Errors
 /// The first problem found.
@@ -217,7 +219,8 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
     let mut after: BTreeMap<AppId, Option<App>> = BTreeMap::new();
     let mut ports = ServicePorts::new(state, &request.edits);
     let mut bad_secrets = Vec::new();
-    let mut rolled_back = BTreeSet::new();
+    // The apps that return to an earlier version, and whether `apply` has to know that.
+    let mut rolled_back = BTreeMap::new();
     for (id, edit) in request.edits {
         let current = state.apps.get(&id).map(|record| &record.app);
         let to = match (edit, current) {
@@ -228,10 +231,8 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
                         None => app.notify.notifiers.retain(|name| state.notifiers.contains_key(name)),
                     }
                     let is_staged = |app: &App| !crate::is_default(&app.rollout) || app.before_deploy.is_some();
-                    rolled_back.extend(
-                        (current.into_iter().chain([&*app]).any(is_staged) || !app.notify.notifiers.is_empty())
-                            .then(|| id.clone()),
-                    );
+                    let matters = current.into_iter().chain([&*app]).any(is_staged) || !app.notify.notifiers.is_empty();
+                    rolled_back.insert(id.clone(), matters);
                 }
                 limit_user(state, &mut app, current);
                 bad_secrets.extend(state.fill_in_secrets(&mut app.options).into_iter().map(|error| (id.clone(), error)));
@@ -263,38 +264,28 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
     if !taken.is_empty() {
         return Err(ChangeError::Taken(taken));
     }
-    let mut steps = steps(&apps, &BTreeMap::new())?;
+    let steps = steps(&apps, &BTreeMap::new())?;
     // A request with kill_first instances needs a deployment of its own, because only a deployment can name them.
-    let may_join = !request.force && request.kill_first.is_empty();
-    let is_scaled = |id: &AppId, to: &Option<App>| match (state.apps.get(id), to) {
-        (Some(record @ AppRecord { app, .. }), Some(to)) => {
-            let is_awaited = |action: &Action| action.app == *id && action.kind != ActionKind::StartApplication;
-            let may_grow = || {
-                state.deployments_of(id).flat_map(Deployment::current_actions).any(is_awaited) && only_settles(state, record)
-            };
-            (to.instances < app.instances || to.instances > app.instances && may_grow()) && app.same_config(to)
-        }
-        _ => false,
-    };
-    let joins = after.iter().filter(|(id, to)| may_join && is_scaled(id, to));
-    let mut joined_by: BTreeMap<&AppId, &DeploymentId> =
-        joins.flat_map(|(id, _)| state.deployments_of(id).map(move |other| (id, &other.id))).collect();
-    let others =
-        after.keys().filter(|id| !request.force && !joined_by.contains_key(*id)).flat_map(|id| state.deployments_of(id));
-    let conflicts: BTreeMap<_, _> = others.map(|other| (&other.id, other)).collect();
-    let locks = conflicts.values().filter(|other| !can_complete(state, other)).map(|other| other.id.clone()).collect_vec();
+    let updates = after.iter().filter(|_| request.kill_first.is_empty());
+    let updates = updates.filter_map(|(id, to)| Some((state.apps.get(id)?, to.as_ref()?)));
+    let (held, others): (Vec<_>, Vec<_>) =
+        updates.partition(|(record, to)| !rolled_back.contains_key(&to.id) && stays_held(state, record, to));
+    let joining = others.into_iter().filter(|(record, to)| !request.force && joins(state, record, to)).collect_vec();
+    let mut without_steps: BTreeSet<&AppId> = held.iter().chain(&joining).map(|(_, to)| &to.id).collect();
+    let conflicts = state.locks_of(after.keys().filter(|id| !without_steps.contains(id)));
+    let completed = if request.force { &[] } else { conflicts.as_slice() };
+    let locks = completed.iter().filter(|other| !can_complete(state, other)).map(|other| other.id.clone()).collect_vec();
     if !locks.is_empty() {
         return Err(ChangeError::Locked(locks));
     }
-    joined_by.retain(|_, other| !conflicts.contains_key(*other));
-    steps.iter_mut().for_each(|step| step.retain(|action| !joined_by.contains_key(&action.app)));
-    steps.retain(|step| !step.is_empty());
-    let joined = joined_by.into_values().cloned().collect::<BTreeSet<_>>();
+    conflicts.iter().flat_map(|other| other.apps()).for_each(|app| _ = without_steps.remove(app));
+    let joining = joining.iter().map(|(_, to)| &to.id).filter(|id| without_steps.contains(id));
+    let joined = joining.flat_map(|id| state.deployments_of(id)).map(|other| other.id.clone()).collect();
     let deployment = Deployment {
         id: request.deployment,
         version,
         started_at: request.now,
-        steps: steps.into(),
+        steps: only_of(steps, |app| !without_steps.contains(app)),
         current: 0,
         originals: after
             .keys()
@@ -302,16 +293,30 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
             .collect::<BTreeMap<_, _>>()
             .into(),
         kill_first: request.kill_first,
-        completes: conflicts.values().map(|other| other.id.clone()).collect(),
+        completes: completed.iter().map(|other| other.id.clone()).collect(),
         failure: None,
     };
     let changes = after.into_iter().map(|(id, to)| {
         let before = state.apps.get(&id).map(|record| &record.app);
         let notifies_rollback =
-            rolled_back.contains(&id) && before.zip(to.as_ref()).is_some_and(|(from, to)| !from.same_config(to));
+            rolled_back.get(&id) == Some(&true) && before.zip(to.as_ref()).is_some_and(|(from, to)| !from.same_config(to));
         AppChange { id, based_on: before.map(|app| app.version), to, ownership: None, notifies_rollback }
     });
     Ok(Plan { changes: changes.collect(), deployment, joined, force: request.force, at: request.now })
+}
+
+/// Whether a change only scales a held rollout. One that has failed and has no old instances tries again instead.
+fn stays_held(state: &ClusterState, record: &AppRecord, to: &App) -> bool {
+    let is_held = if record.has_failed_rollout() { record.keeps_old() } else { record.held().is_some() };
+    state.has(Feature::FirmHolds) && is_held && to.only_scales(&record.app)
+}
+
+/// Whether the deployment that has locked an app can make this change too.
+fn joins(state: &ClusterState, record: &AppRecord, to: &App) -> bool {
+    let is_awaited = |action: &Action| action.app == to.id && action.kind != ActionKind::StartApplication;
+    let may_grow = |other: &Deployment| other.current_actions().iter().any(is_awaited) && only_settles(state, record);
+    to.only_scales(&record.app)
+        && state.locks_of([&to.id]).into_iter().any(|it| to.instances < record.app.instances || may_grow(it))
 }
 
 /// The version of a change that is planned now.
@@ -319,12 +324,14 @@ pub(crate) fn next_version(state: &ClusterState, now: Timestamp) -> Timestamp {
     now.max(state.definitions_changed_at + Millis(1))
 }
 
-/// The edits that revert a deployment. Apps that have changed again since then are left out.
+/// The edits that revert a deployment. Apps that have changed again since then are left out, unless their rollout was only scaled.
 pub fn edits_to_revert(state: &ClusterState, deployment: &Deployment) -> BTreeMap<AppId, Edit> {
     let mut edits = BTreeMap::new();
     for (id, original) in deployment.originals.iter() {
         let current = state.apps.get(id).map(|record| &record.app);
-        if current.is_some_and(|app| app.version != deployment.version) {
+        let is_scaled = state.apps.get(id).and_then(|record| record.rollout.as_ref()).is_some_and(|rollout| rollout.is_scaled);
+        let scaled = current.filter(|app| is_scaled && app.last_config_change_at == deployment.version);
+        if scaled.is_none() && current.is_some_and(|app| app.version != deployment.version) {
             continue;
         }
         match (original, current) {
@@ -332,7 +339,8 @@ pub fn edits_to_revert(state: &ClusterState, deployment: &Deployment) -> BTreeMa
                 edits.insert(id.clone(), Edit::UndoRestart(original.last_config_change_at));
             }
             (Some(original), _) => {
-                edits.insert(id.clone(), Edit::Put(Box::new(original.clone())));
+                let instances = scaled.unwrap_or(original).instances;
+                edits.insert(id.clone(), Edit::Put(Box::new(App { instances, ..original.clone() })));
             }
             (None, Some(_)) => {
                 edits.insert(id.clone(), Edit::Remove);
@@ -502,6 +510,13 @@ fn steps(apps: &Overlay<'_>, remaining: &BTreeMap<&AppId, ActionKind>) -> Result
     }
     let steps = [stops, starts].into_iter().chain(by_layer.into_values());
     Ok(steps.filter(|step| !step.is_empty()).collect_vec())
+}
+
+/// These steps, with only the actions of some apps.
+fn only_of(mut steps: Vec<Vec<Action>>, has_steps: impl Fn(&AppId) -> bool) -> Steps {
+    steps.iter_mut().for_each(|step| step.retain(|action| has_steps(&action.app)));
+    steps.retain(|step| !step.is_empty());
+    steps.into()
 }
 
 /// The layer of each app in the graph of dependencies: 0 if it depends on nothing, else one more than the highest layer that it

@@ -95,6 +95,12 @@ pub fn with_data<'a>(state: &'a ClusterState, app: &App) -> Vec<&'a Agent> {
     all.filter(|id| seen.insert(*id)).filter_map(|id| state.agents.get(id)).collect_vec()
 }
 
+/// Whether the replacement of a running instance has to run on the same node.
+pub(crate) fn returns(state: &ClusterState, app: &App, task: &Task) -> bool {
+    let has_data = task.is_running() && app.is_exclusive() && !WrittenPaths::of_task(&task.spec).is_empty();
+    has_data && state.agents.get(&task.agent).is_some_and(allowed_by_name(app))
+}
+
 /// Returns whether the app's constraints on `hostname` allow a node.
 pub fn allowed_by_name(app: &App) -> impl Fn(&Agent) -> bool + use<> {
     let on_hostname = app.constraints.iter().filter(|constraint| constraint.field == "hostname");

@@ -10,11 +10,12 @@ use crate::decide::settling::{Settling, is_current};
 use crate::model::app::App;
 use crate::model::clock::Clock;
 use crate::model::deployment::Deployment;
+use crate::model::feature::Feature;
 use crate::model::health::{Verdict, replace_output};
 use crate::model::ids::{AppId, DeploymentId, TaskId};
 use crate::model::instance::Instance;
 use crate::model::one_off::{OneOff, OneOffKind, OneOffState};
-use crate::model::rollout::{Held, Rollout, RolloutFailure, RolloutPhase, RolloutStep};
+use crate::model::rollout::{Held, NOT_UPDATED, Rollout, RolloutFailure, RolloutPhase, RolloutStep};
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppRecord, ClusterState, Command};
 use itertools::Itertools;
@@ -22,9 +23,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A rollout fails when its canaries have failed this often.
 pub const CANARY_FAILURES_MAX: u32 = 3;
-
-/// The start of the reason of an app that has only failed because it depends on another one. Clients look for it.
-pub const NOT_UPDATED: &str = "not updated, because";
 
 /// Longest reason of a failure, in bytes.
 const REASON_BYTES_MAX: usize = 1000;
@@ -74,6 +72,16 @@ pub(crate) fn decide(
     (Some(fail(state, record, &reason, task, restore, DeploymentId::new(new_id()), clock.now)), None)
 }
 
+/// Finishes the rollouts that only wait for the step of a held deployment, so that their apps can be changed again.
+pub(crate) fn finish_early(state: &ClusterState, deployment: &Deployment, clock: Clock<'_>) -> Vec<Command> {
+    let records = deployment.current_actions().iter().filter_map(|action| state.apps.get(&action.app));
+    if !state.has(Feature::FirmHolds) || records.clone().all(|record| record.held().is_none()) {
+        return Vec::new();
+    }
+    let finished = records.filter(|record| record.rollout.is_some() && has_come_up(state, &record.app.id, clock));
+    finished.map(|record| command(record, RolloutStep::Finish, clock.now)).collect_vec()
+}
+
 /// The command for a step of an app's rollout.
 pub fn command(record: &AppRecord, step: RolloutStep, at: Timestamp) -> Command {
     Command::ChangeRollout { app: record.app.id.clone(), version: record.app.version, step, at }
@@ -92,7 +100,7 @@ pub fn fail(
     now: Timestamp,
 ) -> Command {
     let deployment = state.deployments_of(&record.app.id).next();
-    let dependents = deployment.map(|deployment| dependents(state, deployment, &record.app.id)).unwrap_or_default();
+    let dependents = deployment.map(|deployment| dependents(state, deployment, &[&record.app.id])).unwrap_or_default();
     let stopped: Vec<&AppRecord> = [record].into_iter().chain(dependents).collect_vec();
     // An app with no version to return to only waits for a `beforeDeploy` as long as that counts as failed.
     let is_awaited = record.app.instances == 0 && stopped.iter().any(|one| version_to_restore(one).is_none());
@@ -140,7 +148,7 @@ pub fn due_at(record: &AppRecord) -> Option<Timestamp> {
 /// The time of the policy that runs now.
 fn running_time(record: &AppRecord, rollout: &Rollout) -> Option<Millis> {
     match rollout.phase {
-        _ if is_idle(rollout) => None,
+        _ if is_idle(record, rollout) => None,
         // A `beforeDeploy` has its own timeout.
         _ if record.one_offs.iter().any(|one| one.kind == OneOffKind::BeforeDeploy && one.state == OneOffState::Running) => {
             None
@@ -151,8 +159,9 @@ fn running_time(record: &AppRecord, rollout: &Rollout) -> Option<Millis> {
     }
 }
 
-fn is_idle(rollout: &Rollout) -> bool {
-    rollout.paused.is_some() || rollout.waits
+/// A stopped app has no canaries that could prove its version.
+fn is_idle(record: &AppRecord, rollout: &Rollout) -> bool {
+    rollout.paused.is_some() || rollout.waits || (rollout.phase.has_canaries() && record.app.instances == 0)
 }
 
 fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Clock<'_>, informed_at: Timestamp) -> Next {
@@ -167,7 +176,7 @@ fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Cloc
     if let Some(OneOff { task, state: OneOffState::Ended { message, .. }, .. }) = preparation {
         return Next::Unprepared(format!("beforeDeploy has failed: {message}"), task.clone());
     }
-    if crate::is_default(&policy) || rollout.phase == RolloutPhase::Failed || is_idle(rollout) {
+    if crate::is_default(&policy) || rollout.phase == RolloutPhase::Failed || is_idle(record, rollout) {
         return Next::Wait(None);
     }
     let has_canaries = rollout.phase.has_canaries();
@@ -226,13 +235,17 @@ fn count_new(state: &ClusterState, record: &AppRecord, counts: &dyn Fn(Settling,
 /// The instances that stay after a failure: the old ones that are left, and new ones for those that have been replaced.
 fn kept(state: &ClusterState, record: &AppRecord, now: Timestamp) -> Held {
     match record.rollout.as_deref() {
-        Some(rollout) if rollout.phase.has_canaries() || rollout.waits || record.preparation().is_some() => rollout.kept,
+        Some(rollout) if rollout.phase.has_canaries() || rollout.waits || record.preparation().is_some() => {
+            if rollout.is_scaled { rollout.kept.grown(record.app.instances, rollout.kept.new) } else { rollout.kept }
+        }
         // There is no better version to keep, so it continues.
         Some(rollout) if rollout.is_rollback => Held { new: record.app.instances, old: 0 },
         _ => {
             let up = count_new(state, record, &|settling, it| settling.has_come_up(it, now));
-            let count = record.healthy_version().map_or(0, |healthy| healthy.instances).min(record.app.instances);
+            let count = record.healthy_count().min(record.app.instances);
             match state.present_instances(record).old.min(count) {
+                // If a secret keeps the definition from being restored, at least its instances return.
+                _ if up == 0 && record.app.rollout.rollback && record.fallback().is_some() => Held { new: 0, old: count },
                 0 => Held { new: record.app.instances, old: 0 },
                 old => Held { new: up.max(count - old), old },
             }
@@ -248,11 +261,11 @@ fn version_to_restore(record: &AppRecord) -> Option<&App> {
 }
 
 /// The edit that returns an app to its last healthy version.
-fn restoring(state: &ClusterState, record: &AppRecord) -> Option<Edit> {
+pub(super) fn restoring(state: &ClusterState, record: &AppRecord) -> Option<Edit> {
     let is_rollback = record.rollout.as_ref()?.is_rollback;
     let (app, healthy) = (&record.app, version_to_restore(record).filter(|_| !is_rollback)?);
     // A rollback brings no replaced value of a secret back.
-    let mut restored = healthy.clone();
+    let mut restored = App { instances: record.healthy_count(), ..healthy.clone() };
     state.fill_in_secrets(&mut restored.options);
     if restored.options != healthy.options && restored.same_config(app) {
         return None;
@@ -261,15 +274,15 @@ fn restoring(state: &ClusterState, record: &AppRecord) -> Option<Edit> {
     Some(if is_restart { Edit::UndoRestart(healthy.last_config_change_at) } else { Edit::Put(Box::new(restored)) })
 }
 
-/// The apps of later steps that depend on an app, also through groups and other apps.
-fn dependents<'a>(state: &'a ClusterState, deployment: &Deployment, app: &AppId) -> Vec<&'a AppRecord> {
+/// The apps of later steps that depend on one of these, also through groups and other apps.
+pub(super) fn dependents<'a>(state: &'a ClusterState, deployment: &Deployment, apps: &[&AppId]) -> Vec<&'a AppRecord> {
     let waiting = deployment.waiting_apps();
     let mut found: BTreeSet<&str> = BTreeSet::new();
-    let mut unvisited = vec![app.as_str()];
+    let mut unvisited = apps.iter().map(|app| app.as_str()).collect_vec();
     while let Some(path) = unvisited.pop().filter(|_| !waiting.is_empty()) {
         let direct = state.apps.values().filter(|record| state.depends_on(&record.app, path));
         unvisited.extend(direct.map(|record| record.app.id.as_str()).filter(|id| found.insert(id)));
     }
-    let stopped = waiting.into_iter().filter(|id| *id != app && found.contains(id.as_str()));
+    let stopped = waiting.into_iter().filter(|id| found.contains(id.as_str()) && !apps.contains(id));
     stopped.filter_map(|id| state.apps.get(id)).filter(|record| record.rollout.is_some()).collect_vec()
 }

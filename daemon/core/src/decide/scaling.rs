@@ -12,6 +12,7 @@
 //! Instances that leave their node are replaced like those of an older version. Only the end of a drain ignores the minimum:
 //! [`draining`] kills what is left at its deadline, and [`drains`](crate::leader::drains) what cannot move.
 
+use crate::decide::data_nodes;
 use crate::decide::draining::{self, DRAINED, kill_drained};
 use crate::decide::settling::{Settling, is_current};
 use crate::model::app::{Backoff, Failures};
@@ -93,6 +94,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) missing: u32,
     /// The end of their back-off, if they cannot be launched now.
     pub(crate) delayed_until: Option<Timestamp>,
+    /// Number of [lost old instances](ClusterState::definition_of_lost) to replace now.
+    pub(crate) lost: u32,
     /// With `everyNode`, the nodes on which they are launched.
     pub(crate) due_nodes: BTreeSet<AgentId>,
     /// Number of instances that are being killed to move. Their replacements are launched when they have terminated.
@@ -185,8 +188,13 @@ impl<'a> Planner<'a, '_> {
         match held {
             // Which instances are old is known after these commands.
             _ if !fates.is_empty() => plan.groups.push(Group { fates, ..Group::default() }),
-            // A later step of its deployment launches and kills its instances, or the next step of its rollout makes old ones current.
-            None if is_waiting() || !state.equal_instances(record).is_empty() => {}
+            // A later step of its deployment launches and kills its instances.
+            None if is_waiting() => {
+                let instances = Instances::of(state, app, self.clock);
+                self.replace_lost(&mut plan, &instances, self.old_needed(&instances));
+            }
+            // The next step of its rollout makes old instances current.
+            None if !state.equal_instances(record).is_empty() => {}
             _ if app.every_node => self.plan_every_node(&mut plan),
             None => {
                 let wanted = Wanted { count: app.instances, failures: record.failures, may_launch: true };
@@ -212,7 +220,8 @@ impl<'a> Planner<'a, '_> {
         let mut instances = Instances::held(state, &record.app, members, settling, clock);
         let is_healthy = |it: Instance<'_>| record.healthy_version().is_some_and(|app| it.version() <= Some(app.version));
         let mut staying = std::mem::take(&mut instances.new);
-        staying.sort_by_key(|&it| (!instances.is_up(it), !is_healthy(it), it.staged_at(), it.id()));
+        let is_selected = |it: Instance<'_>| state.deployments_of(&record.app.id).any(|own| own.kill_first.contains(it.id()));
+        staying.sort_by_key(|&it| (is_selected(it), !instances.is_up(it), !is_healthy(it), it.staged_at(), it.id()));
         let excess = staying.split_off(staying.len().min(wanted.count as usize));
         (instances.new, instances.new_killed) = (staying, instances.new_killed + excess.len());
         let mut group = Group::default();
@@ -232,14 +241,25 @@ impl<'a> Planner<'a, '_> {
 
         let mut old = instances.old.clone();
         old.sort_by_key(|&instance| instances.kill_order(app, instance));
-        old.retain(|&instance| group.budget.take_old(instances.service(instance)));
+        let needed = self.old_needed(&instances).min(limits.min_healthy);
+        // Replacements of lost ones stay while they start.
+        let is_needed =
+            |it: Instance<'_>| instances.old.len() <= needed && it.version() == record.fallback().map(|app| app.version);
+        old.retain(|&it| {
+            !(is_needed(it) && it.is_active() && !state.is_leaving(it.task())) && group.budget.take_old(instances.service(it))
+        });
+        let others = instances.new.len() + instances.new_killed + instances.old_killed;
+        self.replace_lost(plan, &instances, needed.min(limits.max_capacity.saturating_sub(others)));
         let (leaving, outdated): (Vec<Instance<'_>>, Vec<Instance<'_>>) =
             old.into_iter().partition(|instance| state.is_leaving(instance.task()));
         // Their replacements may fit on no other agent, so they stay at least until these have been launched.
         let remaining = instances.new.len().min(count) + instances.old.len() - outdated.len();
         let (moved, moving) = leaving.split_at(remaining.saturating_sub(count).min(leaving.len()));
         for instance in outdated {
-            let is_bound = app.has_own_volumes() && instance.number().is_some();
+            let is_bound = match app.has_own_volumes() {
+                true => instance.number().is_some(),
+                false => instances.new.len() + instances.old.len() <= count && data_nodes::returns(state, app, instance.task()),
+            };
             group.replace([instance], if is_bound { Replacement::InPlace } else { Replacement::Outdated });
         }
         group.replace(moved.iter().copied(), Replacement::Moved);
@@ -250,7 +270,8 @@ impl<'a> Planner<'a, '_> {
             self.replace_unhealthy(plan, &instances, &mut group, count.saturating_sub(instances.present()));
         }
 
-        let missing = instances.new_max(count, limits.max_capacity).saturating_sub(instances.new.len());
+        let new_max = instances.new_max(count, limits.max_capacity).min(limits.max_capacity - needed);
+        let missing = new_max.saturating_sub(instances.new.len());
         if wanted.may_launch {
             let unreplaced = count.saturating_sub(instances.new.len() + instances.old.len() + missing);
             plan.moving = number(unreplaced.min(instances.leaving));
@@ -261,6 +282,25 @@ impl<'a> Planner<'a, '_> {
         plan.wake(instances.wake_at);
         plan.is_settled = instances.are_settled() && instances.new.len() == count;
         plan.groups.push(group);
+    }
+
+    /// How many old instances the app needs, because no new one has come up.
+    fn old_needed(self, instances: &Instances<'_>) -> usize {
+        let app = &self.record.app;
+        let has_come_up = || {
+            let settling = Settling::of(self.state, app);
+            instances.new.iter().any(|&instance| settling.has_come_up(instance, self.clock))
+        };
+        let is_needed = self.state.definition_of_lost(&app.id).is_some() && !has_come_up();
+        if is_needed { self.record.healthy_count().min(app.instances) as usize } else { 0 }
+    }
+
+    fn replace_lost(self, plan: &mut Plan<'a>, instances: &Instances<'_>, needed: usize) {
+        let lost = needed.saturating_sub(instances.old.len());
+        match self.back_off(self.record.old_failures()).filter(|_| lost > 0) {
+            None => plan.lost = number(lost),
+            until => plan.wake(until),
+        }
     }
 
     /// `being_replaced`: the number of instances that are missing or starting.

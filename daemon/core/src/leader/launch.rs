@@ -18,6 +18,17 @@ pub enum LaunchKey {
     Run(RunId),
     /// A one-off task of an app.
     OneOff(AppId, TaskId),
+    /// Replacements for the [lost old instances](ClusterState::definition_of_lost) of an app.
+    Lost(AppId),
+}
+
+/// The definition of a launch of instances.
+pub(super) fn definition_of<'a>(state: &'a ClusterState, key: &LaunchKey) -> Option<&'a App> {
+    match key {
+        LaunchKey::App(id) => state.definition_to_launch(id),
+        LaunchKey::Lost(id) => state.definition_of_lost(id),
+        LaunchKey::Run(_) | LaunchKey::OneOff(..) => None,
+    }
 }
 
 /// The role to which the resources of an app's tasks are charged; `apps` if the app has the role `*`.
@@ -33,7 +44,7 @@ pub fn role_of_jobs() -> Role {
 /// The agents on which tasks of the app, or attempts of the run's job, have failed recently. Other agents are preferred to them.
 pub fn recent_failures(state: &ClusterState, key: &LaunchKey, now: Timestamp) -> BTreeMap<AgentId, Failures> {
     match key {
-        LaunchKey::App(id) | LaunchKey::OneOff(id, _) => {
+        LaunchKey::App(id) | LaunchKey::Lost(id) | LaunchKey::OneOff(id, _) => {
             state.apps.get(id).map(|record| record.failures_by_agent.recent(now, record.app.backoff.max)).unwrap_or_default()
         }
         LaunchKey::Run(id) => {
@@ -52,13 +63,13 @@ pub(super) fn pools_of(state: &ClusterState, key: &LaunchKey) -> Vec<(PoolId, u3
 
 /// Whether the tasks of a launch need host ports.
 pub(super) fn has_ports(state: &ClusterState, key: &LaunchKey) -> bool {
-    matches!(key, LaunchKey::App(id) if state.definition_to_launch(id).is_some_and(|app| !app.ports.is_empty()))
+    definition_of(state, key).is_some_and(|app| !app.ports.is_empty())
 }
 
 /// The role to which the resources of a launch are charged.
 pub(super) fn role_of(state: &ClusterState, key: &LaunchKey) -> Option<Role> {
     match key {
-        LaunchKey::App(id) => Some(role_of_app(state.definition_to_launch(id)?)),
+        LaunchKey::App(_) | LaunchKey::Lost(_) => definition_of(state, key).map(role_of_app),
         LaunchKey::Run(_) => Some(role_of_jobs()),
         LaunchKey::OneOff(id, _) => Some(role_of_app(&state.apps.get(id)?.app)),
     }
@@ -67,7 +78,7 @@ pub(super) fn role_of(state: &ClusterState, key: &LaunchKey) -> Option<Role> {
 /// The resources that each task of a launch needs.
 pub(super) fn scalars_of(state: &ClusterState, key: &LaunchKey) -> Option<Scalars> {
     match key {
-        LaunchKey::App(id) => Some(state.definition_to_launch(id)?.template().room()),
+        LaunchKey::App(_) | LaunchKey::Lost(_) => Some(definition_of(state, key)?.template().room()),
         LaunchKey::Run(id) => Some(state.jobs.get(&state.runs.get(id)?.job)?.job.template().room()),
         LaunchKey::OneOff(id, task) => Some(state.definition_of_one_off(id, task)?.0.template().room()),
     }

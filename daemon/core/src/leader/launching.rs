@@ -8,7 +8,7 @@ use super::queue::QueuePosition;
 use super::{LAUNCHES_MAX, Scheduler};
 use crate::decide::volume_places::VolumePlaces;
 use crate::model::framework::Launch;
-use crate::model::ids::{AgentId, Role};
+use crate::model::ids::{AgentId, AppId, Role};
 use crate::model::job_policies::PoolId;
 use crate::model::json::json_bytes;
 use crate::model::quota::Limit;
@@ -81,6 +81,8 @@ impl Scheduler {
         let mut partly_launched = PartlyLaunched::default();
         // The owners of the volumes that the launched tasks write.
         let mut written: BTreeSet<VolumeOwner> = BTreeSet::new();
+        // The apps of the launched instances. The constraints of their other version would not count these.
+        let mut apps: BTreeSet<AppId> = BTreeSet::new();
         // The number of launched runs in each pool.
         let mut pooled: BTreeMap<PoolId, u32> = BTreeMap::new();
         while launched.commands.len() < LAUNCHES_MAX && bytes < self.launch_bytes_max {
@@ -105,7 +107,9 @@ impl Scheduler {
             let Some((mut position, mut request)) = next else { continue };
             let writes: Vec<VolumeOwner> =
                 request.requirements.volumes.iter().flat_map(VolumePlaces::written).cloned().collect_vec();
-            if !request.has_launched() && writes.iter().any(|owner| written.contains(owner)) {
+            let app = if let LaunchKey::App(id) | LaunchKey::Lost(id) = &position.key { Some(id.clone()) } else { None };
+            let is_second = app.iter().any(|id| apps.contains(id)) || writes.iter().any(|owner| written.contains(owner));
+            if is_second && !request.has_launched() {
                 self.queue_state.mark_unplaced(role, position);
                 continue;
             }
@@ -135,6 +139,7 @@ impl Scheduler {
             };
             let (workload, resources) = (request.workload(), launch.allocation.total());
             written.extend(writes);
+            apps.extend(app);
             pools.into_iter().for_each(|(pool, _)| *pooled.entry(pool).or_default() += 1);
             self.change_usage(workload.clone(), &role, &resources, &Scalars::ZERO);
             self.quotas.record_launch(&role, &launch.allocation);
@@ -236,7 +241,7 @@ mod tests {
     use super::*;
     use crate::model::app::App;
     use crate::model::app_spec::task_spec;
-    use crate::model::ids::{AppId, TaskId};
+    use crate::model::ids::TaskId;
     use crate::model::resources::{Allocation, Pool};
     use crate::model::task::Program;
     use std::sync::Arc;

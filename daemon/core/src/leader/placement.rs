@@ -3,7 +3,7 @@
 use super::capacities::{AgentCapacities, AgentCapacity};
 use super::changes::WorkloadId;
 use super::fetch_locations::Fetched;
-use super::launch::{LaunchKey, role_of_app, role_of_jobs};
+use super::launch::{LaunchKey, definition_of, role_of_app, role_of_jobs};
 use super::quotas::Quotas;
 use crate::decide::data_nodes::{DataNodes, with_data};
 use crate::decide::matcher::{NoMatchReason, Offered, Rank, Requirements, allocate, count_tasks, fits, no_match_reasons};
@@ -129,14 +129,13 @@ impl<'a> LaunchRequest<'a> {
         is_gone: impl Fn(&Task) -> bool,
     ) -> Option<Self> {
         let (source, role, requirements) = match key {
-            LaunchKey::App(id) => {
-                let app = state.definition_to_launch(id)?;
+            LaunchKey::App(id) | LaunchKey::Lost(id) => {
+                // A rollout may launch an old instance, but the new version decides how many there are, and whether each node needs one.
+                let (app, current) = (definition_of(state, key)?, &state.apps.get(id)?.app);
                 let data_nodes = DataNodes::of(state, app, &is_gone);
                 let is_own_gone = |task: &Task| task.spec.workload.name() == id.as_str() && is_gone(task);
                 let volumes =
-                    VolumePlaces::of(state, &VolumeOwner::App(id.clone()), app.template(), app.instances, &is_own_gone);
-                // A held rollout may launch an old instance, but the new version decides whether each node needs one.
-                let current = &state.apps.get(id)?.app;
+                    VolumePlaces::of(state, &VolumeOwner::App(id.clone()), app.template(), current.instances, &is_own_gone);
                 let mut requirements = Requirements::of_app(app, data_nodes, Arc::clone(released_ports)).of_instance(current);
                 if app.every_node && !current.every_node {
                     let unique = Constraint { field: "hostname".to_owned(), operator: Operator::Unique, value: None };

@@ -46,7 +46,7 @@ pub struct QueuedLaunch {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LaunchQueue {
     pub(super) entries: Table<LaunchKey, QueuedLaunch>,
-    /// The instances with volumes that are killed as soon as their replacements will fit.
+    /// The instances with data on their nodes that are killed as soon as their replacements will fit.
     pub(super) outdated: Table<AppId, Vec<TaskId>>,
     pub(super) capacities: AgentCapacities,
     pub(super) released_ports: Arc<ReleasedPorts>,
@@ -82,7 +82,7 @@ impl LaunchQueue {
         self.quotas.reason(&role_of(state, key)?, &scalars_of(state, key).filter(is_possible)?, &self.capacities.unreserved())
     }
 
-    /// An instance with volumes that a new version does not replace yet, and why the replacement would not fit on its agent.
+    /// An instance with data on its node that a new version does not replace yet, and why the replacement would not fit on its agent.
     pub fn kept_instance<'a>(&self, state: &'a ClusterState, app: &AppId) -> Option<(&'a Task, Vec<NoMatchReason>)> {
         let tasks = self.outdated.get(app)?.iter().filter_map(|id| state.tasks.get(id)).filter(|task| task.kill.is_none());
         let reasons = |task| reasons_against(state, &self.capacities, &self.quotas, &self.released_ports, task, &Scalars::ZERO);
@@ -213,10 +213,10 @@ impl QueueState {
 
     /// The queued instances and one-off tasks of an app.
     pub(super) fn launches_of(&self, app: &AppId) -> Vec<LaunchKey> {
-        let instances = self.entries.get_key_value(&LaunchKey::App(app.clone()));
+        let instances = [LaunchKey::App, LaunchKey::Lost].map(|key| self.entries.get_key_value(&key(app.clone())));
         let later = self.entries.range(LaunchKey::OneOff(app.clone(), TaskId::new(""))..);
         let one_offs = later.take_while(|(key, _)| matches!(key, LaunchKey::OneOff(own, _) if own == app));
-        instances.into_iter().chain(one_offs).map(|(key, _)| key.clone()).collect_vec()
+        instances.into_iter().flatten().chain(one_offs).map(|(key, _)| key.clone()).collect_vec()
     }
 
     /// The queued runs of a job.

@@ -36,6 +36,7 @@ mod explain;
 mod fairness;
 mod frameworks;
 mod health;
+mod holds;
 mod network;
 mod notices;
 mod one_offs;

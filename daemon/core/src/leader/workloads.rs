@@ -13,7 +13,7 @@ use crate::model::ids::{AppId, JobName, Role, TaskId};
 use crate::model::notice::Subject;
 use crate::model::resources::Scalars;
 use crate::model::time::Timestamp;
-use crate::state::{ClusterState, Command};
+use crate::state::{AppRecord, ClusterState, Command};
 use itertools::Itertools;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -49,6 +49,7 @@ impl Scheduler {
             let Some(deployment) = state.deployments.get(id) else { continue };
             if let Some(action) = deployment_steps::incomplete_action(state, deployment, last, clock) {
                 self.unfinished.insert(id.clone(), action);
+                examined.rollouts.extend(rollout_steps::finish_early(state, deployment, clock));
             } else {
                 examined.steps.push(Command::AdvanceDeployment {
                     id: id.clone(),
@@ -110,7 +111,7 @@ impl Scheduler {
             examined.rollouts.extend(step);
             examined.steps.extend(one_offs.commands.into_iter().chain(alarm));
             wakes.extend(one_offs.wakes.into_iter().chain(step_at).chain(alarm_at));
-            self.enqueue_app(&record.app, &plan, one_offs.due, &mut unwanted);
+            self.enqueue_app(record, &plan, one_offs.due, &mut unwanted);
             is_waiting |= record.rollout.is_some() || record.one_offs.iter().any(|one| !one.has_ended());
             plan
         } else {
@@ -183,8 +184,9 @@ impl Scheduler {
     }
 
     /// Puts into the queue what an app wants to launch, and takes that out of `unwanted`.
-    fn enqueue_app(&mut self, app: &App, plan: &Plan<'_>, one_offs: Vec<TaskId>, unwanted: &mut BTreeSet<LaunchKey>) {
-        let mut put = |key: LaunchKey, count, delayed_until: Option<Timestamp>, instances| {
+    fn enqueue_app(&mut self, record: &AppRecord, plan: &Plan<'_>, one_offs: Vec<TaskId>, unwanted: &mut BTreeSet<LaunchKey>) {
+        let app = &record.app;
+        let mut put = |key: LaunchKey, app: &App, count, delayed_until: Option<Timestamp>, instances| {
             unwanted.remove(&key);
             let position =
                 QueuePosition { is_high_priority: Reverse(false), instances, queued_at: Timestamp(0), key: key.clone() };
@@ -192,9 +194,19 @@ impl Scheduler {
             self.queue_state.put(key, entry, delayed_until.is_none().then(|| (role_of_app(app), position)));
         };
         if plan.missing > 0 {
-            put(LaunchKey::App(app.id.clone()), plan.missing, plan.delayed_until, app.instances.saturating_sub(plan.missing));
+            put(
+                LaunchKey::App(app.id.clone()),
+                app,
+                plan.missing,
+                plan.delayed_until,
+                app.instances.saturating_sub(plan.missing),
+            );
         }
-        one_offs.into_iter().for_each(|task| put(LaunchKey::OneOff(app.id.clone(), task), 1, None, 0));
+        if let Some(healthy) = record.fallback().filter(|_| plan.lost > 0) {
+            // After the new instances: the old version may be the broken one, and must not take their only place.
+            put(LaunchKey::Lost(app.id.clone()), healthy, plan.lost, None, app.instances);
+        }
+        one_offs.into_iter().for_each(|task| put(LaunchKey::OneOff(app.id.clone(), task), app, 1, None, 0));
     }
 
     /// Replaces the runs of these jobs in the queue.

@@ -333,6 +333,11 @@ impl App {
         self.has_config_of(other.clone())
     }
 
+    /// Whether this version only changes the number of instances of the one `before`.
+    pub(crate) fn only_scales(&self, before: &App) -> bool {
+        self.last_config_change_at == before.last_config_change_at && self.instances != before.instances
+    }
+
     /// [`App::same_config`] for a caller that has a copy already.
     fn has_config_of(&self, mut copy: App) -> bool {
         copy.instances = self.instances;

@@ -166,6 +166,8 @@ pub enum Feature {
     OptionalUsers,
     /// Apps in drover's own formats have other defaults than Marathon's. An older master would undo them when it reads the same file.
     OwnDefaults,
+    /// A held rollout stays held when its app is scaled, or its deployment cancelled. Apps record which versions have never come up.
+    FirmHolds,
 }
 
 impl Feature {
@@ -195,7 +197,7 @@ impl Feature {
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,
-            EarlyCompletion | OptionalUsers | OwnDefaults => 13,
+            EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds => 13,
         }
     }
 }

@@ -4,13 +4,16 @@
 //! ```text
 //! a change ─▶ Canary ── promote ─▶ Replacing ── all instances are up ─▶ no rollout
 //!               └──────────┬──────────┘
-//!                        Failed ── any change, or a rollback ─▶ the next rollout
+//!                        Failed ── a change other than a scaling ─▶ the next rollout
 //! ```
 //! A rollout belongs to its app, so it continues when its deployment is cancelled or replaced.
 
 use crate::model::ids::{DeploymentId, TaskId};
 use crate::model::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
+
+/// The start of the reason of an app that has only failed because it has waited for another one. Clients look for it.
+pub const NOT_UPDATED: &str = "not updated, because";
 
 /// The member `rollout` of a definition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +43,9 @@ pub struct Rollout {
     pub waits: bool,
     /// Whether it returns to an earlier version.
     pub is_rollback: bool,
+    /// Whether the app was scaled meanwhile. Then its number of instances also applies to the healthy version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_scaled: bool,
     /// The time of the last progress. In [`RolloutPhase::CanaryUp`], since when the canaries have been up.
     pub since: Timestamp,
     /// The highest number of new instances that were up together. Only counted with a deadline.
@@ -116,7 +122,7 @@ pub enum RolloutStep {
         /// The instances that stay.
         kept: Held,
     },
-    /// All instances have come up, after its deployment has failed or was cancelled.
+    /// All instances have come up, and its deployment is held, has failed or was cancelled.
     Finish,
 }
 
@@ -124,6 +130,25 @@ impl RolloutPhase {
     /// Whether the canaries have not been promoted yet.
     pub fn has_canaries(self) -> bool {
         matches!(self, Self::Canary | Self::CanaryUp)
+    }
+}
+
+impl Held {
+    /// With as many more as make up `instances` together with `new` new ones. They are old ones, if it has any.
+    pub(crate) fn grown(self, instances: u32, new: u32) -> Self {
+        match self {
+            Self { new: 0, old: 0 } => self,
+            Self { old: 0, .. } => Self { new: self.new.max(instances), old: 0 },
+            _ => Self { old: self.old.max(instances.saturating_sub(new)), ..self },
+        }
+    }
+
+    /// Without the new ones that are neither canaries nor needed for `instances`. The number of the old ones stays for a later growth.
+    pub(crate) fn shrunk(self, instances: u32, canaries: u32) -> Self {
+        match self.old {
+            0 => self,
+            old => Self { new: self.new.min(instances.saturating_sub(old).max(canaries)), old },
+        }
     }
 }
 

@@ -23,7 +23,7 @@
 //! before they are proposed. A handler therefore cannot write anything that its caller may not write.
 
 use crate::model::deployment::Deployment;
-use crate::model::ids::{AppId, DeploymentId, GroupId, JobName, Role, SecretName, VolumeId};
+use crate::model::ids::{AppId, GroupId, JobName, Role, SecretName, VolumeId};
 use crate::model::job::Job;
 use crate::model::notifier::Notify;
 use crate::model::permissions::is_within;
@@ -35,7 +35,7 @@ use crate::model::volume_change::VolumeChange;
 use crate::requests::job_change::parents_of;
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// An operation on an object.
@@ -241,9 +241,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
             apps.extend(deployment.apps());
             // With `force` it cancels conflicting deployments, including their changes of other apps.
             if *force {
-                let cancelled = apps.iter().flat_map(|app| state.deployments_of(app)).map(|other| (&other.id, other));
-                let cancelled: BTreeMap<&DeploymentId, &Deployment> = cancelled.collect();
-                apps.extend(cancelled.values().flat_map(|other| other.apps()));
+                apps.extend(state.locks_of(deployment.apps()).into_iter().flat_map(Deployment::apps));
             }
             let roles = changes.iter().filter_map(|change| Some(Object::Role(&change.to.as_ref()?.role)));
             let defined = changes.iter().filter_map(|change| change.to.as_ref());

@@ -217,12 +217,10 @@ fn plan_apps(
     // An app that does not exist is being removed by the deployment, and the new one continues that.
     let is_own = |app: &AppId| state.apps.get(app).is_none_or(|record| declaration.owns(&record.ownership));
     let mut forced = change::plan_within(state, limits, change::Request { force: true, ..change })?;
-    let replaced = forced.deployment.apps().into_iter().flat_map(|app| state.deployments_of(app));
-    let replaced: BTreeMap<_, _> = replaced.map(|deployment| (&deployment.id, deployment)).collect();
-    if !replaced.values().flat_map(|deployment| deployment.apps()).all(is_own) {
+    if !state.locks_of(forced.deployment.apps()).iter().flat_map(|deployment| deployment.apps()).all(is_own) {
         return planned;
     }
-    forced.take_over_steps(state);
+    forced.take_over_steps(state, |_| true);
     Ok(forced)
 }
 

@@ -112,10 +112,7 @@ pub fn plan(state: &ClusterState, limits: Limits, request: Request) -> Result<Pl
     };
     let request = change::Request { edits, force, kill_first: BTreeSet::new(), deployment, now };
     let (mut plan, regrouped) = plan_together(state, limits, groups, request)?;
-    let cancelled = plan.apps.deployment.apps().into_iter().flat_map(|app| state.deployments_of(app));
-    let cancelled: BTreeMap<_, _> = cancelled.map(|cancelled| (&cancelled.id, cancelled)).collect();
-    let remaining = cancelled.into_values().flat_map(Deployment::remaining_actions);
-    plan.apps.continue_actions(&regrouped, &mut remaining.filter(|action| id.contains(&action.app)));
+    plan.apps.take_over_steps(&regrouped, |app| id.contains(app));
     Ok(plan)
 }
 

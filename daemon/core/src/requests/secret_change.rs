@@ -58,7 +58,7 @@ pub fn plan(
     let edits = edits_of_apps(&after, name).collect::<BTreeMap<_, _>>();
     let mut apps =
         preparations::plan(&after, change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now })?;
-    apps.take_over_steps(&after);
+    apps.take_over_steps(&after, |_| true);
     commands.extend((!apps.changes.is_empty()).then(|| apps.command()));
     commands.extend(after.users_of_secret(name).1.into_iter().filter_map(|job| update_job(&after, &job.name, now)));
     Ok(Plan { commands: state.atomic(commands), apps })

@@ -44,10 +44,9 @@ impl ClusterState {
         if deployment.version <= self.definitions_changed_at {
             return Err(Rejection::Stale("the set of apps".into()));
         }
-        let locked_by: BTreeSet<&DeploymentId> =
-            deployment.apps().iter().filter_map(|app| self.index.locked_by.get(*app)).collect();
-        let conflicts: Vec<DeploymentId> =
-            locked_by.into_iter().filter(|id| !deployment.completes.contains(*id)).cloned().collect_vec();
+        let deployed = deployment.apps();
+        let locks = self.locks_of(deployed.iter().copied()).into_iter().map(|other| other.id.clone());
+        let conflicts: Vec<DeploymentId> = locks.filter(|id| !deployment.completes.contains(id)).collect_vec();
         if !conflicts.is_empty() && !force {
             return Err(Rejection::Locked(conflicts));
         }
@@ -59,13 +58,14 @@ impl ClusterState {
             measured.iter().map(|(change, bytes)| counts.bytes_added_by_app(&change.id, *bytes)).sum()
         })?;
         for id in &conflicts {
-            self.fail_deployment(id, None, events).expect("it was found among the deployments");
+            self.cancel_deployment(id, |app| deployed.contains(app), events).expect("it was found among the deployments");
         }
         // The rollouts of their apps continue: a version that has not settled is none to roll back to.
         for settling in deployment.completes.iter().filter_map(|id| self.deployments.share(id)).collect_vec() {
             self.end_waits(&settling, events.at);
             self.complete_deployment(&settling.id, events);
         }
+        self.leave_deployments(&deployed);
         for (change, bytes) in measured {
             self.index.byte_counts.replace_app_files(self.apps.get(&change.id).map(|record| &record.app), change.to.as_ref());
             match change.to.as_ref().zip(bytes) {
@@ -94,7 +94,7 @@ impl ClusterState {
                     if change.ownership.is_some() {
                         record.ownership.clone_from(&change.ownership);
                     }
-                    self.start_rollout(&mut record, change, events.at);
+                    self.start_rollout(&mut record, change, deployed.contains(&app.id), events.at);
                     self.queue_before_deploy(&mut record, change);
                     // A failed rollout has had its notice.
                     let notifies_rollback = change.notifies_rollback && record.failed_rollout.is_none();
@@ -246,6 +246,7 @@ impl AppRecord {
             failed_rollout: None,
             one_offs: before.map(|record| record.one_offs.clone()).unwrap_or_default(),
             unprepared: before.map(|record| record.unprepared.clone()).unwrap_or_default(),
+            unproven: before.map(|record| record.unproven.clone()).unwrap_or_default(),
         }
     }
 }

@@ -36,6 +36,7 @@ mod repairs;
 mod replaced;
 mod reservations;
 mod resizes;
+mod rollout_starts;
 mod rollouts;
 mod run_policies;
 mod runs;
@@ -48,6 +49,7 @@ mod version;
 mod volume_changes;
 mod volume_sites;
 mod volumes;
+mod waits;
 
 #[cfg(test)]
 mod tests;
@@ -161,6 +163,9 @@ pub struct AppRecord {
     /// The versions whose `beforeDeploy` has not succeeded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unprepared: Vec<Timestamp>,
+    /// The versions of which all instances have never been up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unproven: Vec<Timestamp>,
 }
 
 /// A job with its record.
@@ -422,7 +427,7 @@ impl ClusterState {
                 Ok(())
             }
             Command::AdvanceDeployment { id, from_step, at: _ } => self.advance_deployment(id, *from_step, events),
-            Command::CancelDeployment { id, at: _ } => self.fail_deployment(id, None, events),
+            Command::CancelDeployment { id, at: _ } => self.cancel_deployment(id, |_| false, events),
             Command::ChangeRollout { app, version, step, at: _ } => self.change_rollout(app, *version, step, events),
             Command::QueueOneOff { app, task, command, at: _ } => self.queue_one_off(app, task, command, events),
             Command::CancelOneOff { app, task, why, at: _ } => self.cancel_one_off(app, task, why, events),

@@ -1,12 +1,10 @@
 //! Records the [rollouts](crate::model::rollout) of apps, and answers what they hold back.
 
-use super::resizes::can_grow;
-use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
+use super::{AppRecord, ClusterState, EventSink, Rejection};
 use crate::model::app::{App, Failures};
-use crate::model::deployment::{Action, ActionKind, Deployment};
+use crate::model::deployment::{Action, ActionKind};
 use crate::model::event::EventKind;
-use crate::model::feature::Feature;
-use crate::model::ids::{AppId, DeploymentId, TaskId};
+use crate::model::ids::{AppId, TaskId};
 use crate::model::instance::Instance;
 use crate::model::notice::{Cause, Notice, Subject};
 use crate::model::rollout::{Held, Rollout, RolloutPhase, RolloutStep};
@@ -44,6 +42,31 @@ impl AppRecord {
         self.versions.get(&self.rollout.as_ref()?.healthy?)
     }
 
+    /// The healthy version, while the current one has another configuration that has never come up.
+    pub fn fallback(&self) -> Option<&App> {
+        self.healthy_version().filter(|_| self.unproven.contains(&self.app.version))
+    }
+
+    /// The number of instances that the healthy version would have.
+    pub(crate) fn healthy_count(&self) -> u32 {
+        let is_scaled = self.rollout.as_ref().is_some_and(|rollout| rollout.is_scaled);
+        self.healthy_version().map_or(0, |healthy| if is_scaled { self.app.instances } else { healthy.instances })
+    }
+
+    /// Whether all instances of a version have been up. Before cluster version 13, only an unfinished rollout shows that they have not.
+    pub fn is_proven(&self, version: Timestamp) -> bool {
+        match self.healthy_version().filter(|healthy| healthy.version <= version) {
+            Some(healthy) => healthy.version == version,
+            None => !self.unproven.contains(&version),
+        }
+    }
+
+    /// Whether its rollout is held with instances of the healthy version, so that a scaling changes the number of these.
+    pub fn keeps_old(&self) -> bool {
+        let has_old = self.rollout.as_ref().is_some_and(|rollout| rollout.paused.unwrap_or(rollout.kept).old > 0);
+        has_old && self.held().is_some() && self.healthy_version().is_some()
+    }
+
     /// Whether its rollout has failed, and no other has started since.
     pub fn has_failed_rollout(&self) -> bool {
         self.rollout.as_ref().is_some_and(|rollout| rollout.phase == RolloutPhase::Failed)
@@ -71,7 +94,7 @@ impl AppRecord {
     }
 
     /// Whether its rollout is held, or may be held or fail later.
-    fn may_wait(&self) -> bool {
+    pub(super) fn may_wait(&self) -> bool {
         self.rollout.is_some() && (!crate::is_default(&self.app.rollout) || self.held().is_some())
     }
 
@@ -111,6 +134,16 @@ impl ClusterState {
         active.new >= held.new || present.old < held.old
     }
 
+    /// The definition that replaces lost old instances while a rollout is not held. An app that stops first has none: the new version may
+    /// have converted the data that the old one would get.
+    pub fn definition_of_lost(&self, id: &AppId) -> Option<&App> {
+        let record = self.apps.get(id)?;
+        let has_values = |app: &App| app.options.secrets().all(|secret| self.sealed_value(secret).is_some());
+        record
+            .fallback()
+            .filter(|app| record.held().is_none() && !app.stops_first() && !record.app.stops_first() && has_values(app))
+    }
+
     /// The instances for [`RolloutStep::KeepEqual`]. None while the rollout is held, because it counts them as old ones.
     pub fn equal_instances(&self, record: &AppRecord) -> Vec<TaskId> {
         let Some(version) = record.equal_version().filter(|_| record.held().is_none()) else { return Vec::new() };
@@ -138,9 +171,13 @@ impl ClusterState {
     /// Rejects the launch of an instance that was planned before its rollout was held, or that another leader has launched.
     /// Returns whether it is an old one.
     pub(super) fn check_held(&self, record: &AppRecord, version: Timestamp) -> Result<bool, Rejection> {
-        let Some(held) = record.held() else { return Ok(false) };
-        let active = self.count_instances(record, Instance::is_active);
         let is_old = version != record.app.version;
+        let held = match record.held() {
+            Some(held) => held,
+            None if is_old && self.definition_of_lost(&record.app.id).is_some() => Held { new: 0, old: record.healthy_count() },
+            None => return Ok(false),
+        };
+        let active = self.count_instances(record, Instance::is_active);
         let is_needed = match is_old {
             // A node that joins needs one more.
             true if record.app.every_node => held.old > 0,
@@ -153,102 +190,8 @@ impl ClusterState {
 
     /// Whether a rollout may still launch instances with this value of a secret. Looks at all apps.
     pub(super) fn is_pinned(&self, secret: &SecretRef) -> bool {
-        self.apps.values().filter_map(AppRecord::pinned_version).any(|app| app.options.secrets().any(|own| own == secret))
-    }
-
-    /// Gives the record with a new definition its rollout. To be called while the state has the record before, and after instances
-    /// were moved to the new version.
-    pub(super) fn start_rollout(&self, record: &mut AppRecord, change: &AppChange, at: Timestamp) {
-        if !self.has(Feature::Rollouts) {
-            return;
-        }
-        let (app, before) = (&record.app, self.apps.get(&change.id));
-        let keeps_instances = |earlier: &App| {
-            earlier.last_config_change_at == app.last_config_change_at
-                || (earlier.can_keep_instances(app) && !earlier.same_config(app))
-        };
-        let is_rollback = change.notifies_rollback;
-        let unfinished = before.and_then(|before| before.rollout.as_deref());
-        let healthy = match (before, unfinished) {
-            (Some(before), None) => Some(&before.app).filter(|app| app.instances > 0),
-            (before, _) => before.and_then(AppRecord::healthy_version),
-        };
-        // The same instances are on their way.
-        let continued = unfinished.filter(|rollout| {
-            !is_rollback && rollout.phase != RolloutPhase::Failed && before.is_some_and(|before| keeps_instances(&before.app))
-        });
-        let present = self.present_instances(record);
-        let count = healthy.map_or(present.old, |healthy| healthy.instances).min(app.instances);
-        let kept = match healthy {
-            Some(healthy) if keeps_instances(healthy) && present.old == 0 => Held { new: count, old: 0 },
-            _ => Held { new: present.new, old: count.min(present.old.max(count.saturating_sub(present.new))) },
-        };
-        // More resources are no risk, and instances get them without a restart.
-        let is_tried = |healthy: &App| {
-            let only_grows = healthy.runs_same_program(app) && can_grow(&healthy.resources, healthy.options.limits, app);
-            let returns = healthy.can_keep_instances(app) && before.is_some_and(|before| !before.app.can_keep_instances(app));
-            keeps_instances(healthy) || returns || (only_grows && !healthy.same_config(app))
-        };
-        let has_canaries = app.rollout.canary > 0
-            && !is_rollback
-            && !app.stops_first()
-            && kept.old > 0
-            && healthy.is_some_and(|healthy| !is_tried(healthy))
-            && continued.is_none_or(|rollout| rollout.phase.has_canaries());
-        let rollout = Rollout {
-            healthy: healthy.map(|healthy| healthy.version),
-            phase: if has_canaries { RolloutPhase::Canary } else { RolloutPhase::Replacing },
-            kept: match continued.filter(|rollout| rollout.phase.has_canaries()) {
-                Some(rollout) => rollout.kept,
-                None => kept,
-            },
-            paused: continued.and_then(|rollout| rollout.paused),
-            waits: false,
-            is_rollback: continued.map_or(is_rollback, |rollout| rollout.is_rollback),
-            since: at,
-            up: 0,
-            breaks: 0,
-            old_failures: 0,
-            old_failed_at: Timestamp::default(),
-        };
-        record.rollout = Some(Box::new(rollout));
-        let Some(before) = before else { return };
-        if before.has_failed_rollout() {
-            record.failures = Failures::default();
-        }
-        // After a scaling or a restart, the last other configuration is still the one that has failed.
-        let is_kept = |restored: bool| restored && (before.has_failed_rollout() || before.app.same_config(&record.app));
-        record.failed_rollout = before.failed_rollout.clone().filter(|failure| is_kept(failure.restored.is_some()));
-    }
-
-    /// Must be called when a deployment has started, and when one of its apps is changed or paused. While an earlier step may
-    /// take any time, the apps of later steps keep their instances, and their deadlines do not run.
-    pub(super) fn update_waits(&mut self, id: &DeploymentId, at: Timestamp) {
-        let Some(deployment) = self.deployments.share(id).filter(|deployment| deployment.steps.len() > 1) else { return };
-        let apps = deployment.apps();
-        if apps.iter().any(|app| self.apps.get(*app).is_some_and(AppRecord::may_wait)) {
-            apps.into_iter().for_each(|app| self.set_waits(app, deployment.is_waiting(app), at));
-        }
-    }
-
-    /// Must be called when a deployment has made a step.
-    pub(super) fn end_waits_of_step(&mut self, id: &DeploymentId, at: Timestamp) {
-        let Some(deployment) = self.deployments.share(id) else { return };
-        let started = deployment.current_actions().iter().filter(|action| !deployment.is_waiting(&action.app));
-        started.for_each(|action| self.set_waits(&action.app, false, at));
-    }
-
-    /// Must be called when a deployment is cancelled.
-    pub(super) fn end_waits(&mut self, deployment: &Deployment, at: Timestamp) {
-        deployment.apps().into_iter().for_each(|app| self.set_waits(app, false, at));
-    }
-
-    fn set_waits(&mut self, app: &AppId, waits: bool, at: Timestamp) {
-        let differs = self.apps.get(app).and_then(|record| record.rollout.as_ref()).is_some_and(|now| now.waits != waits);
-        if differs && let Some(record) = self.apps.get_mut(app) {
-            record.rollout.iter_mut().for_each(|rollout| rollout.waits = waits);
-            record.restart_deadline(at);
-        }
+        let mut launched = self.apps.values().filter_map(|record| record.pinned_version().or(record.fallback()));
+        launched.any(|app| app.options.secrets().any(|own| own == secret))
     }
 
     /// Must be called when a step of a deployment is complete.
@@ -269,6 +212,9 @@ impl ClusterState {
             record.failed_rollout = None;
         }
         record.rollout = None;
+        if record.app.instances > 0 {
+            record.unproven.retain(|version| *version < record.app.last_config_change_at);
+        }
         secrets.iter().for_each(|secret| self.drop_value_if_unused(secret));
         self.remove_old_versions(id);
     }

@@ -55,7 +55,7 @@ impl ClusterState {
         Self::check_address(agent, launch)?;
         // An old instance that a rollout keeps is replaced with the values that it had.
         let is_old = matches!(&launch.spec.workload, Workload::App { app, version }
-            if self.apps.get(app).is_some_and(|record| record.held().is_some() && record.app.version != *version));
+            if self.apps.get(app).is_some_and(|record| (record.held().is_some() || record.fallback().is_some()) && record.app.version != *version));
         if !is_old {
             self.check_secrets(&launch.spec.options)?;
         }

@@ -178,6 +178,7 @@ impl World {
                 let takes_it = |agent| has_room(state, agent, id.as_str(), app);
                 fits_one_more(state, app) && (!app.every_node || every_node::vacant_nodes(state, app).any(takes_it))
             }),
+            LaunchKey::Lost(id) => state.definition_of_lost(id).is_some_and(|app| fits_one_more(state, app)),
             LaunchKey::OneOff(id, task) => fits_a_one_off(state, id, task),
             LaunchKey::Run(id) => state.runs.get(id).is_some_and(|run| fits_a_run(state, run)),
         };

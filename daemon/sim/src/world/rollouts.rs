@@ -25,6 +25,7 @@ impl World {
             };
             let action = match rollout.phase {
                 _ if rollout.paused.is_some() => RolloutAction::Resume,
+                phase if phase.has_canaries() && record.app.instances == 0 => RolloutAction::Insist,
                 RolloutPhase::CanaryUp if policy.promote.is_none() => RolloutAction::Promote,
                 _ if must_launch && policy.deadline.is_none() && !fits() => RolloutAction::Insist,
                 RolloutPhase::Failed if has_its_old_instances(state, record) => RolloutAction::Insist,

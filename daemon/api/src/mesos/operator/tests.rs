@@ -74,6 +74,7 @@ pub(super) fn cluster() -> ClusterState {
         failed_rollout: None,
         one_offs: Vec::new(),
         unprepared: Vec::new(),
+        unproven: Vec::new(),
     };
     state.apps.insert(web.id, record);
     add_task(&mut state, "shop_web.1", json!({ "app": { "app": "/shop/web", "version": NOW } }), &[31000]);

@@ -36,7 +36,7 @@ fn request(sim: &mut Sim, step: RolloutStep) {
 }
 
 /// The program of each task of an app.
-fn programs(sim: &Sim, app: &str) -> String {
+pub(super) fn programs(sim: &Sim, app: &str) -> String {
     let name = |task: &Task| match &task.spec.program {
         Program::Shell(line) => line.clone(),
         Program::Argv(words) => words.join(" "),

@@ -100,7 +100,7 @@ fn a_scaling_neither_repeats_it_nor_passes_it() {
     assert_eq!(programs(&sim), "v1 v1");
     deploy(&mut sim, "v2");
     change(&mut sim, |app| app.instances = 3);
-    assert_eq!(programs(&sim), "m v1 v1");
+    assert_eq!(programs(&sim), "m v1 v1 v1");
     end(&mut sim, TaskState::Finished);
     assert_eq!(programs(&sim), "v2 v2 v2");
 }

@@ -286,3 +286,15 @@ fn scaling_a_writer_up_is_warned_of() {
         assert_eq!(crate::decide::data_nodes::warn_if_unprotected(&sim.state, &[command]).is_some(), is_warned);
     }
 }
+
+#[test]
+fn a_writer_keeps_running_until_its_replacement_fits() {
+    let mut sim = database();
+    let before = sim.state.tasks.clone();
+    sim.put(|app| (app.program, app.resources.cpus_milli) = (Program::Shell("v2".into()), 100_000));
+    sim.settle();
+    assert_eq!(sim.state.tasks, before);
+    sim.put_by_force(|app| app.resources.cpus_milli = 4000);
+    sim.settle();
+    assert_eq!((sim.hosts(), super::canaries::programs(&sim, "/web").as_str()), (vec!["b1"], "v2"));
+}

@@ -3,7 +3,7 @@
 
 use super::fits::{Fits, distance};
 use super::other_writers::Writers;
-use crate::decide::data_nodes::{allowed_by_name, names, warn_if_shared, with_data};
+use crate::decide::data_nodes::{allowed_by_name, names, returns, warn_if_shared, with_data};
 use crate::decide::services::renamed_port;
 use crate::model::app::{App, PortDefinition, Program};
 use crate::model::feature::Feature;
@@ -129,6 +129,9 @@ fn stays_down(state: &ClusterState, app: &App, fits: &mut Fits) -> Option<String
         return Some(format!(
             "{id} keeps running its old version until the new one fits beside its volumes ({host}: {reason})"
         ));
+    }
+    if state.tasks_of_app(id).any(|task| returns(state, app, task)) {
+        return Some(format!("{id} keeps running its old version until the new one fits beside its data ({host}: {reason})"));
     }
     Some(format!("{id} stops and cannot start again ({host}: {reason}). To undo that: drover apps rollback {id}"))
 }

@@ -89,8 +89,11 @@ pub(super) fn of_app(
         [Some(launch.explanation()), last_failure].into_iter().flatten().collect_vec().join("; ")
     } else if let Some((task, reasons)) = queue.kept_instance(state, id) {
         let reasons = reasons.iter().map(ToString::to_string).collect_vec().join("; ");
-        let (because, way_out) =
-            if app.every_node { ("", String::new()) } else { (", which has its volumes", format!(" {VOLUME_WAY_OUT}")) };
+        let (because, way_out) = match () {
+            () if app.every_node => ("", String::new()),
+            () if app.has_own_volumes() => (", which has its volumes", format!(" {VOLUME_WAY_OUT}")),
+            () => (", which has its data", format!(" {DATA_WAY_OUT}")),
+        };
         format!(
             "{} keeps running the old version, because the new one does not fit on {}{because} ({reasons}).{way_out} \
                  `drover apps rollback {id}` undoes the change.",
@@ -116,11 +119,12 @@ pub(super) fn of_app(
     let is_idle = record.held().is_some_and(|held| state.present_instances(record) == held);
     let summary = match RolloutStatus::of(record) {
         Some(RolloutStatus { summary, continue_with: Some(command), .. }) if is_idle => format!("{summary}: `{command}`"),
-        Some(status) if is_idle && status.state != "canary" => status.summary,
+        Some(status) if is_idle && !matches!(status.state.as_str(), "canary" | "waiting") => status.summary,
         Some(status) => format!("{}; {}", summary.trim_end_matches('.'), status.summary),
         None => summary,
     };
-    let notes = [one_off_wait(state, queue, record, now), state.tasks_of_app(id).find_map(other_user)];
+    let notes =
+        [one_off_wait(state, queue, record, now), state.tasks_of_app(id).find_map(other_user), new_secret(state, record)];
     let summary = notes.iter().flatten().fold(summary, |summary, note| format!("{}; {note}", summary.trim_end_matches('.')));
     Why {
         api_version: ApiVersion,
@@ -133,6 +137,14 @@ pub(super) fn of_app(
         warnings: Vec::new(),
         summary,
     }
+}
+
+/// The secret whose new value may be why a new version fails.
+fn new_secret(state: &ClusterState, record: &AppRecord) -> Option<String> {
+    let healthy = record.healthy_version().filter(|_| record.failures.count > 0 || record.has_failed_rollout())?;
+    let name =
+        state.replaced_secrets(&healthy.options).find(|name| record.app.options.secrets().any(|own| own.name == **name))?;
+    Some(format!("the secret {name} has a new value, which `drover secrets rollback {name}` undoes"))
 }
 
 /// That a task runs as its image's user instead of its own. A running container has no other status text, because it cannot notify systemd.

@@ -69,8 +69,12 @@ pub(super) fn list_below(request: &ParsedRequest, context: &RequestContext<'_>, 
 
 /// The versions of an app, newest first.
 pub(super) fn versions(context: &RequestContext<'_>, id: &AppId) -> HandlerResult {
-    let versions: Vec<String> = find_app(context, id)?.versions.keys().rev().map(Timestamp::to_string).collect_vec();
-    ok(&Versions { versions }).into()
+    let record = find_app(context, id)?;
+    let versions = || record.versions.keys().rev();
+    let has_proven = versions().any(|version| record.is_proven(*version));
+    let unproven =
+        versions().filter(|version| has_proven && !record.is_proven(**version)).map(Timestamp::to_string).collect_vec();
+    ok(&Versions { versions: versions().map(Timestamp::to_string).collect_vec(), unproven }).into()
 }
 
 pub(super) fn show_version(request: &ParsedRequest, context: &RequestContext<'_>, id: &AppId, version: &str) -> HandlerResult {

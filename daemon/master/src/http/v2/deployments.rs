@@ -66,7 +66,7 @@ pub(super) fn cancel(request: &ParsedRequest, context: &RequestContext<'_>, id: 
     return_to_owner(context.state, deployment, &mut plan.apps.changes);
     let mut commands = vec![plan.command()];
     // The new deployment replaces the old one only if both change the same app.
-    if plan.apps.deployment.apps().is_disjoint(&deployment.apps()) {
+    if context.state.locks_of(plan.apps.deployment.apps()).iter().all(|other| other.id != deployment.id) {
         commands.push(stop);
     }
     Ok(Decision::Propose { commands, response: deployment_started(StatusCode::OK, &plan.apps) })

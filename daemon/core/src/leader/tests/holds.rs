@@ -1,0 +1,358 @@
+//! Only the event that a rollout waits for releases it, and the old version serves until the new one has come up.
+
+use super::canaries::programs;
+use super::*;
+use crate::decide::services::{InstanceState, Tracker};
+use crate::decide::{preparations, rollout_steps};
+use crate::model::ids::{GroupId, SecretKeyId, SecretName};
+use crate::model::one_off::OneOffCommand;
+use crate::model::rollout::{RolloutPolicy, RolloutStep};
+use crate::model::route::{Route, RoutePort};
+use crate::model::secret::{SealedValue, SecretRef};
+use crate::model::volume::VolumeRequest;
+use crate::requests::secret_change;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Hold {
+    Migration,
+    Canary,
+    Pause,
+}
+
+const HOLDS: [Hold; 3] = [Hold::Migration, Hold::Canary, Hold::Pause];
+
+type Operation = fn(&mut Sim);
+
+fn id(app: &str) -> AppId {
+    AppId::parse(app).unwrap()
+}
+
+fn propose(sim: &mut Sim, edits: impl IntoIterator<Item = (AppId, Edit)>, force: bool) {
+    sim.pass(1000);
+    let (edits, deployment) = (edits.into_iter().collect(), DeploymentId::new(sim.now.to_string()));
+    let request = change::Request { edits, force, kill_first: BTreeSet::new(), deployment, now: sim.now };
+    assert_eq!(sim.apply(preparations::plan(&sim.state, request).unwrap().command()).result, Ok(()));
+}
+
+fn edited(sim: &Sim, app: &str, edit: impl FnOnce(&mut App)) -> (AppId, Edit) {
+    let mut to = sim.state.apps.get(app).map_or_else(|| web(&id(app)), |record| record.app.clone());
+    edit(&mut to);
+    (id(app), Edit::Put(Box::new(to)))
+}
+
+fn update(sim: &mut Sim, app: &str, force: bool, edit: impl FnOnce(&mut App)) {
+    propose(sim, [edited(sim, app, edit)], force);
+    sim.settle();
+}
+
+fn scale(sim: &mut Sim, app: &str, instances: u32) {
+    update(sim, app, false, |app| app.instances = instances);
+}
+
+fn run(program: &str) -> Program {
+    Program::Shell(program.into())
+}
+
+/// Gives the secret of an app a new value.
+fn set_secret(sim: &mut Sim, app: &str) -> SecretRef {
+    sim.pass(1000);
+    let name = SecretName::resolve(&format!("{app}-key"), &GroupId::root()).unwrap();
+    let value = SealedValue { key: SecretKeyId::new("k"), sealed: "c2VhbGVk".into(), is_binary: false };
+    for command in
+        secret_change::plan(&sim.state, &name, value, DeploymentId::new(sim.now.to_string()), sim.now).unwrap().commands
+    {
+        assert_eq!(sim.apply(command).result, Ok(()));
+    }
+    SecretRef { name, version: 0 }
+}
+
+fn step(sim: &mut Sim, step: RolloutStep) {
+    assert_eq!(sim.apply(rollout_steps::command(&sim.state.apps["/web"], step, sim.now)).result, Ok(()));
+    sim.settle();
+}
+
+/// Terminates one task, if there is such a one.
+fn terminate(sim: &mut Sim, is_it: impl Fn(&Task) -> bool, state: TaskState) -> bool {
+    let Some(task) = sim.state.tasks.values().find(|task| is_it(task)).cloned() else { return false };
+    sim.report(&task.agent, &task.id, task.seq + 1, state);
+    sim.settle();
+    true
+}
+
+/// Each app has two instances of `v1` and a secret. `/worker` depends on `/web`.
+fn running(apps: &[&str]) -> Sim {
+    let mut sim = Sim::new(&["a1", "b1"]);
+    for name in apps {
+        let secret = set_secret(&mut sim, name);
+        update(&mut sim, name, false, |app| {
+            (app.program, app.instances, app.resources.cpus_milli) = (run("v1"), 2, 100);
+            app.options.secret_env.insert("KEY".into(), secret);
+            app.dependencies.extend((*name == "/worker").then(|| "/web".to_owned()));
+        });
+    }
+    sim
+}
+
+/// One deployment updates all apps to `v2`, and is held by `/web`.
+fn held(hold: Hold) -> Sim {
+    let apps = ["/web", "/worker", "/third"];
+    let mut sim = running(&apps);
+    let next = |app: &mut App| {
+        app.program = run("v2");
+        match (app.id.as_str(), hold) {
+            ("/web", Hold::Migration) => {
+                app.before_deploy = Some(Box::new(OneOffCommand { program: run("m"), timeout: Millis(1) }))
+            }
+            ("/web", Hold::Canary) => app.rollout.canary = 1,
+            _ => {}
+        }
+    };
+    let edits = apps.map(|app| edited(&sim, app, next));
+    propose(&mut sim, edits, false);
+    if hold == Hold::Pause {
+        step(&mut sim, RolloutStep::Pause);
+    }
+    sim.settle();
+    sim
+}
+
+fn release(sim: &mut Sim, hold: Hold) {
+    match hold {
+        Hold::Migration => while terminate(sim, |task| task.spec.program == run("m"), TaskState::Finished) {},
+        Hold::Canary => step(sim, RolloutStep::Promote),
+        Hold::Pause => step(sim, RolloutStep::Resume),
+    }
+}
+
+/// The numbers of old and new instances.
+fn counts(sim: &Sim, app: &str) -> [usize; 2] {
+    ["v1", "v2"].map(|program| programs(sim, app).matches(program).count())
+}
+
+fn cancel(sim: &mut Sim) {
+    let id = sim.state.deployments.keys().next().unwrap().clone();
+    assert_eq!(sim.apply(Command::CancelDeployment { id, at: sim.now }).result, Ok(()));
+}
+
+#[test]
+fn no_other_change_releases_a_hold() {
+    let operations: [(&str, Operation); 12] = [
+        ("scale it by force", |sim| update(sim, "/web", true, |app| app.instances = 3)),
+        ("stop and start it", |sim| [0, 2].into_iter().for_each(|count| scale(sim, "/web", count))),
+        ("restart it", |sim| propose(sim, [(id("/web"), Edit::Restart)], true)),
+        ("its secret", |sim| _ = set_secret(sim, "/web")),
+        ("its secret while it is stopped", |sim| {
+            scale(sim, "/web", 0);
+            set_secret(sim, "/web");
+            scale(sim, "/web", 2);
+        }),
+        ("scale the dependent by force", |sim| update(sim, "/worker", true, |app| app.instances = 3)),
+        ("restart the dependent", |sim| propose(sim, [(id("/worker"), Edit::Restart)], true)),
+        ("the dependent's secret", |sim| _ = set_secret(sim, "/worker")),
+        ("restart a neighbour by force", |sim| propose(sim, [(id("/third"), Edit::Restart)], true)),
+        ("delete a neighbour", |sim| propose(sim, [(id("/third"), Edit::Remove)], false)),
+        ("a neighbour's secret", |sim| _ = set_secret(sim, "/third")),
+        ("cancel, and restart the dependent", |sim| {
+            cancel(sim);
+            sim.settle();
+            propose(sim, [(id("/worker"), Edit::Restart)], false);
+        }),
+    ];
+    for (hold, (name, operation)) in HOLDS.into_iter().cartesian_product(operations) {
+        let mut sim = held(hold);
+        operation(&mut sim);
+        sim.new_leader();
+        sim.settle();
+        let [web, worker] = ["/web", "/worker"].map(|app| counts(&sim, app));
+        assert_eq!([web[1], worker[1]], [usize::from(hold == Hold::Canary), 0], "{hold:?}: {name}");
+        assert!(web[0] >= 2 && worker[0] >= 2, "{hold:?}: {name}");
+        release(&mut sim, hold);
+        for app in ["/web", "/worker"] {
+            assert_eq!(counts(&sim, app), [0, sim.state.apps[app].app.instances as usize], "{hold:?}: {name}");
+        }
+        assert!(sim.state.deployments.is_empty(), "{hold:?}: {name}");
+    }
+}
+
+#[test]
+fn a_dependent_stays_old_if_the_version_is_taken_back() {
+    let operations: [(&str, Operation); 4] = [
+        ("rollback", |sim| {
+            let healthy = sim.state.apps["/web"].healthy_version().unwrap().clone();
+            update(sim, "/web", true, |app| *app = healthy);
+        }),
+        ("the old file", |sim| update(sim, "/web", true, |app| (app.program, app.before_deploy) = (run("v1"), None))),
+        ("delete", |sim| propose(sim, [(id("/web"), Edit::Remove)], true)),
+        ("scale and revert", |sim| {
+            scale(sim, "/worker", 1);
+            let edits = change::edits_to_revert(&sim.state, sim.state.deployments.values().next().unwrap());
+            propose(sim, edits, true);
+        }),
+    ];
+    for (hold, (name, operation)) in HOLDS.into_iter().cartesian_product(operations) {
+        let mut sim = held(hold);
+        operation(&mut sim);
+        sim.settle();
+        scale(&mut sim, "/worker", 3);
+        assert_eq!((counts(&sim, "/worker"), counts(&sim, "/web")[1]), ([3, 0], 0), "{hold:?}: {name}");
+        assert_eq!(sim.state.apps["/worker"].app.program, run("v1"), "{hold:?}: {name}");
+        assert!(sim.state.deployments.is_empty(), "{hold:?}: {name}");
+    }
+}
+
+#[test]
+fn a_held_app_is_scaled_without_force() {
+    for (hold, is_cancelled) in HOLDS.into_iter().cartesian_product([false, true]) {
+        let (mut sim, canaries) = (held(hold), usize::from(hold == Hold::Canary));
+        if is_cancelled {
+            cancel(&mut sim);
+        }
+        let deployments = sim.state.deployments.clone();
+        for (instances, web) in [(5, [5 - canaries, canaries]), (1, [1, canaries]), (0, [0, 0])] {
+            ["/web", "/worker"].into_iter().for_each(|app| scale(&mut sim, app, instances));
+            assert_eq!([counts(&sim, "/web"), counts(&sim, "/worker")], [web, [instances as usize, 0]], "{hold:?}");
+        }
+        assert_eq!(sim.state.deployments, deployments);
+    }
+}
+
+#[test]
+fn a_failure_keeps_the_number_of_a_scaling() {
+    for (hold, program) in [(Hold::Migration, "m"), (Hold::Canary, "v2")] {
+        let mut sim = held(hold);
+        scale(&mut sim, "/web", 4);
+        while terminate(
+            &mut sim,
+            |task| task.spec.program == run(program) && task.spec.workload.name() == "/web",
+            TaskState::Failed,
+        ) {
+            sim.pass_with_decisions(5);
+        }
+        assert_eq!([counts(&sim, "/web"), counts(&sim, "/worker")], [[4, 0], [2, 0]], "{hold:?}");
+    }
+}
+
+#[test]
+fn a_canary_outlives_the_changes_of_other_apps() {
+    let mut sim = held(Hold::Canary);
+    let tasks = |sim: &Sim| sim.state.tasks_of_app(&id("/web")).map(|task| task.id.clone()).collect_vec();
+    let before = tasks(&sim);
+    update(&mut sim, "/third", false, |app| app.program = run("v3"));
+    let edits = [edited(&sim, "/new", |_| {}), (id("/worker"), Edit::Restart)];
+    propose(&mut sim, edits, true);
+    sim.settle();
+    assert_eq!((tasks(&sim), programs(&sim, "/third").as_str()), (before, "v3 v3"));
+}
+
+#[test]
+fn a_rollback_to_a_version_that_was_never_promoted_has_canaries() {
+    let mut sim = held(Hold::Canary);
+    let [first, second] = [0, 1].map(|at| sim.state.apps["/web"].versions.values().nth(at).unwrap().clone());
+    update(&mut sim, "/web", true, |app| app.clone_from(&first));
+    assert_eq!([first.version, second.version].map(|version| sim.state.apps["/web"].is_proven(version)), [true, false]);
+    update(&mut sim, "/web", false, |app| app.clone_from(&second));
+    assert_eq!(counts(&sim, "/web"), [2, 1]);
+    release(&mut sim, Hold::Canary);
+    [first, second].into_iter().for_each(|version| update(&mut sim, "/web", false, |app| *app = version));
+    assert_eq!(counts(&sim, "/web"), [0, 2]);
+}
+
+fn is_good(task: &Task) -> bool {
+    task.spec.program == run("v1") && task.spec.options.secrets().all(|secret| secret.version == 1)
+}
+
+/// Each instance of another version than the first exits before it has settled.
+fn pass_with_crashes(sim: &mut Sim, seconds: u64) {
+    for _ in 0..seconds {
+        sim.pass_with_decisions(1);
+        while terminate(sim, |task| !is_good(task), TaskState::Failed) {}
+    }
+}
+
+#[test]
+fn a_lost_instance_is_replaced_by_the_healthy_version_until_a_new_one_has_come_up() {
+    let operations: [(&str, Operation); 4] = [
+        ("a command", |sim| update(sim, "/web", false, |app| app.program = run("v2"))),
+        ("two wrong secrets", |sim| (0..2).for_each(|_| _ = set_secret(sim, "/web"))),
+        ("too large", |sim| update(sim, "/web", false, |app| app.resources.cpus_milli = 100_000)),
+        ("with the dependent", |sim| {
+            propose(sim, ["/web", "/worker"].map(|app| edited(sim, app, |app| app.program = run("v2"))), false)
+        }),
+    ];
+    for (name, operation) in operations {
+        let mut sim = running(&["/web", "/worker"]);
+        update(&mut sim, "/web", false, |app| app.settling = Some(Millis(500)));
+        let first = sim.state.tasks.clone();
+        operation(&mut sim);
+        while terminate(&mut sim, |task| first.contains_key(&task.id) || !is_good(task), TaskState::Failed) {}
+        pass_with_crashes(&mut sim, 5);
+        assert_eq!(["/web", "/worker"].map(|app| counts(&sim, app)), [[2, 0]; 2], "{name}");
+        update(&mut sim, "/web", true, |app| (app.program, app.resources.cpus_milli) = (run("v3"), 100));
+        sim.pass_with_decisions(2);
+        assert_eq!(programs(&sim, "/web"), "v3 v3", "{name}");
+    }
+}
+
+#[test]
+fn the_new_version_gets_the_only_place_before_the_old_one() {
+    let mut sim = Sim::new(&["a1"]);
+    let unique = Constraint { field: "hostname".into(), operator: Operator::Unique, value: None };
+    update(&mut sim, "/web", false, |app| (app.instances, app.constraints, app.settling) = (1, vec![unique], None));
+    sim.pass_with_decisions(2);
+    update(&mut sim, "/web", false, |app| app.program = run("v2"));
+    sim.stop_on("a1");
+    sim.settle();
+    assert_eq!(programs(&sim, "/web"), "v2");
+}
+
+#[test]
+fn an_app_with_a_volume_returns_to_its_former_secret_at_the_deadline() {
+    let mut sim = running(&["/web"]);
+    update(&mut sim, "/web", false, |app| {
+        app.options.volumes = vec![VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() }];
+        app.rollout = RolloutPolicy { deadline: Some(Millis(15_000)), rollback: true, ..RolloutPolicy::default() };
+        (app.instances, app.settling) = (1, Some(Millis(500)));
+    });
+    sim.pass_with_decisions(2);
+    set_secret(&mut sim, "/web");
+    pass_with_crashes(&mut sim, 20);
+    assert_eq!(programs(&sim, "/web"), "v1");
+    scale(&mut sim, "/web", 2);
+    assert_eq!(sim.state.tasks.values().filter(|task| is_good(task)).count(), 2);
+}
+
+/// The program and the port of each instance that gets requests of the first route. 0 stands for its host port.
+fn served(sim: &Sim) -> Vec<(Program, u16)> {
+    let service = Tracker::for_edges(&sim.state, sim.now).services().apps["/web"].clone();
+    let ready = service.instances.iter().filter(|(_, instance)| instance.state == InstanceState::Ready);
+    let ready = ready.map(|(task, instance)| (&sim.state.tasks[task], instance)).sorted_by_key(|(task, _)| task.staged_at);
+    let reached = ready
+        .filter_map(|(task, it)| Some((task, it.socket_for_edge(service.definition.routes[0].target, true, false)?.port())));
+    reached.map(|(task, port)| (task.spec.program.clone(), if task.allocation.ports == [port] { 0 } else { port })).collect()
+}
+
+fn route(port: u16) -> Vec<Route> {
+    vec![Route { port: (port > 0).then_some(RoutePort::Number(port)), ..Route::new("a.example".into()) }]
+}
+
+#[test]
+fn an_instance_is_reached_at_the_port_of_its_own_version() {
+    for (old, new) in [(8000, 8080), (0, 8080), (8000, 0)] {
+        let mut sim = running(&["/web"]);
+        update(&mut sim, "/web", false, |app| (app.instances, app.routes) = (1, route(old)));
+        update(&mut sim, "/web", false, |app| (app.program, app.routes, app.rollout.canary) = (run("v2"), route(new), 1));
+        assert_eq!(served(&sim), [(run("v1"), old), (run("v2"), new)]);
+    }
+}
+
+#[test]
+fn another_protocol_is_spoken_after_the_promotion() {
+    const LABEL: &str = "HAPROXY_0_INSTANCE_PROTOCOL";
+    let mut sim = running(&["/web"]);
+    let protocol = |sim: &Sim| Tracker::for_edges(&sim.state, sim.now).services().apps["/web"].definition.labels[LABEL].clone();
+    update(&mut sim, "/web", false, |app| (app.instances, app.routes, app.rollout.canary) = (1, route(0), 1));
+    update(&mut sim, "/web", false, |app| (app.program, app.labels) = (run("v2"), [(LABEL.into(), "h2".into())].into()));
+    assert_eq!((served(&sim), protocol(&sim).as_str()), (vec![(run("v1"), 0)], "http"));
+    release(&mut sim, Hold::Canary);
+    assert_eq!((served(&sim), protocol(&sim).as_str()), (vec![(run("v2"), 0)], "h2"));
+}
