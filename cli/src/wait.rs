@@ -403,7 +403,12 @@ impl<'a> WaitState<'a> {
     fn handle_event(&mut self, event: &Event) {
         match event.kind {
             EventType::DeploymentFailed if event.deployment == self.change.deployment => self.cancelled = true,
-            EventType::TaskChanged if event.one_off.is_some() => {
+            EventType::TaskChanged
+                if event
+                    .one_off
+                    .as_ref()
+                    .is_some_and(|kind| kind != "prefetch" || event.state.as_deref() != Some("failed")) =>
+            {
                 if let (Some("before-deploy"), Some(state @ ("running" | "finished"))) =
                     (event.one_off.as_deref(), event.state.as_deref())
                 {

@@ -119,7 +119,7 @@ pub(crate) async fn pull_before_change(context: &CommandContext, pull: PlannedPu
             }
             Ok(None) => {}
             Err(Failure { error, .. }) => {
-                warn(&context.screen, &[format!("an instance on {} stops before {image} is pulled: {error}", node.name)]);
+                warn(&context.screen, &[format!("{} was not asked for {image} before the change: {error}", node.name)]);
             }
         }
         Ok::<_, Failure>(())

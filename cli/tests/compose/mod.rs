@@ -120,7 +120,7 @@ fn an_app_that_stops_first_is_only_changed_when_its_node_has_the_image() {
         ("db:1", false, pulled(None), 1, 0, "n1: pulling docker.io/library/db:2"),
         (image, false, pulled(Some("no registry")), 0, 0, ""),
         (image, true, pulled(Some("no registry")), 1, 1, "nothing was changed"),
-        ("db:1", false, forbidden, 1, 0, "warning: an instance on n1 stops before"),
+        ("db:1", false, forbidden, 1, 0, "warning: n1 was not asked for"),
     ] {
         for (_, path) in &files {
             let server = server();

@@ -12,6 +12,7 @@ pub mod matcher;
 pub mod one_off_steps;
 pub mod outbox;
 pub(crate) mod preparations;
+pub(crate) mod prefetches;
 pub mod released_ports;
 pub mod repairs;
 pub mod rollout_steps;

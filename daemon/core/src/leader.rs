@@ -363,7 +363,7 @@ impl Scheduler {
         commands.extend(self.drains.kill_unmoved_tasks(state, &changes, clock));
         let examined = self.examine(state, &changes, clock, new_id);
         let launched = self.launch(state, &agents_to_retry, now.time, new_id);
-        commands.extend(self.execute_plans(state, examined.plans, now.time));
+        commands.extend(self.execute_plans(state, examined.plans, now.time, new_id));
         self.rescind_for_queue(state, now);
         self.make_offers(state, swept.agents, now, new_id);
         self.clock = memory;

@@ -54,7 +54,7 @@ pub struct Event {
     /// Task id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<String>,
-    /// `before-deploy` or `requested`, if that is a one-off task.
+    /// `before-deploy`, `prefetch` or `requested`, if that is a one-off task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_off: Option<String>,
     /// Host name of the node, or name of the master.

@@ -70,6 +70,7 @@ pub fn kind_name(kind: OneOffKind) -> String {
     match kind {
         OneOffKind::BeforeDeploy => "before-deploy",
         OneOffKind::Requested => "requested",
+        OneOffKind::Prefetch => "prefetch",
     }
     .to_owned()
 }

@@ -29,7 +29,7 @@ pub struct Task {
     /// App, if the task is an instance or a one-off task of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app: Option<String>,
-    /// `before-deploy` or `requested`, if it is a one-off task.
+    /// `before-deploy`, `prefetch` or `requested`, if it is a one-off task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_off: Option<String>,
     /// Version of the app. If a later version has the same configuration, it is the later one.

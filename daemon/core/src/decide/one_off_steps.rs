@@ -36,6 +36,7 @@ pub(crate) fn decide(state: &ClusterState, record: &AppRecord, clock: Clock<'_>)
             OneOffKind::BeforeDeploy => {
                 decided.due.extend(dependency_down(state, &record.app, clock).is_none().then_some(task))
             }
+            OneOffKind::Prefetch => {}
             // It must not start by surprise, long after its client has gone.
             OneOffKind::Requested => match clock.running_until(task.as_str(), one.queued_at, LAUNCH_TIMEOUT) {
                 Some(until) => {

@@ -96,6 +96,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) delayed_until: Option<Timestamp>,
     /// Number of [lost old instances](ClusterState::definition_of_lost) to replace now.
     pub(crate) lost: u32,
+    /// Whether the back-off allows [prefetches](crate::decide::prefetches) for the instances that are replaced in place.
+    pub(crate) may_prefetch: bool,
     /// With `everyNode`, the nodes on which they are launched.
     pub(crate) due_nodes: BTreeSet<AgentId>,
     /// Number of instances that are being killed to move. Their replacements are launched when they have terminated.
@@ -261,6 +263,11 @@ impl<'a> Planner<'a, '_> {
                 false => instances.new.len() + instances.old.len() <= count && data_nodes::returns(state, app, instance.task()),
             };
             group.replace([instance], if is_bound { Replacement::InPlace } else { Replacement::Outdated });
+        }
+        if group.replaced(Replacement::InPlace).next().is_some() {
+            let until = self.back_off(wanted.failures);
+            plan.may_prefetch = until.is_none();
+            plan.wake(until);
         }
         group.replace(moved.iter().copied(), Replacement::Moved);
         if limits.max_capacity <= count && wanted.may_launch {

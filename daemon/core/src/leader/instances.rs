@@ -6,15 +6,18 @@ use super::capacities::AgentCapacities;
 use super::drains::{place, place_replacements};
 use super::launch::LaunchKey;
 use super::placement::reasons_against;
+use crate::decide::prefetches;
 use crate::decide::scaling::{Fate, Group, Plan, Replacement};
-use crate::model::ids::{AgentId, AppId};
+use crate::model::framework::Launch;
+use crate::model::ids::{AgentId, AppId, TaskId};
 use crate::model::quota::unreserved_part;
-use crate::model::resources::Scalars;
-use crate::model::task::Task;
+use crate::model::resources::{Allocation, Scalars};
+use crate::model::task::{Task, TaskSpec};
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// What the replacements of the instances that are killed in this decision will take.
 #[derive(Default)]
@@ -26,23 +29,36 @@ struct Taken<'a> {
 }
 
 impl Scheduler {
-    /// The commands that resize and kill instances.
+    /// The commands that resize and kill instances, and launch the prefetches that kills wait for.
     pub(super) fn execute_plans(
         &mut self,
         state: &ClusterState,
         plans: Vec<(AppId, Plan<'_>)>,
         now: Timestamp,
+        new_id: &mut dyn FnMut() -> String,
     ) -> Vec<Command> {
         let (mut commands, mut taken) = (Vec::new(), Taken::default());
         for (app, plan) in plans {
             let before = commands.len();
+            let mut missing: BTreeMap<&AgentId, TaskSpec> = BTreeMap::new();
             for mut group in plan.groups {
                 let mut movable = self.movable(state, &app, &group, &mut taken, now);
                 let mut unhealthy = None;
                 for (instance, fate) in group.fates {
                     let is_due = match fate {
                         Fate::Resize(_) | Fate::Stop(_) | Fate::Replace(Replacement::Outdated | Replacement::Moved) => true,
-                        Fate::Replace(Replacement::InPlace) => self.fits_in_place(state, &app, instance.task(), &mut taken),
+                        Fate::Replace(Replacement::InPlace)
+                            if !self.fits_in_place(state, &app, instance.task(), &mut taken) =>
+                        {
+                            false
+                        }
+                        Fate::Replace(Replacement::InPlace) => {
+                            missing.extend(
+                                prefetches::missing(state, &state.apps[&app], instance.task())
+                                    .map(|spec| (instance.agent(), spec)),
+                            );
+                            !missing.contains_key(instance.agent())
+                        }
                         Fate::Replace(Replacement::Moving) => take_one(&mut movable),
                         Fate::Replace(Replacement::Unhealthy) => {
                             take_one(unhealthy.get_or_insert_with(|| group.budget.unhealthy_max(self.unplaced(&app))))
@@ -52,6 +68,13 @@ impl Scheduler {
                         group.budget.record_kill();
                     }
                     commands.extend(is_due.then(|| fate.command(state, instance, now)));
+                }
+            }
+            for (agent, spec) in missing.into_iter().filter(|_| plan.may_prefetch) {
+                if state.prefetch_on(agent, &state.apps[&app].app).is_none() {
+                    let (task, agent) = (TaskId::of_app(&app, &new_id()), agent.clone());
+                    let launch = Launch { task, agent, allocation: Allocation::default(), spec: Arc::new(spec) };
+                    commands.push(Command::LaunchTask { launch: Box::new(launch), at: now });
                 }
             }
             self.recheck.apps.extend((commands.len() > before).then_some(app));

@@ -50,6 +50,8 @@ pub enum Ability {
     Exec,
     /// It runs the `beforeDeploy` of apps.
     OneOffs,
+    /// It takes tasks that only fetch an image or store paths.
+    Prefetches,
     /// It runs the `init` and the `sidecars` of apps, and makes scratch directories.
     Sidecars,
     /// It connects tasks to the [cluster network](crate::model::network).
@@ -82,7 +84,7 @@ macro_rules! named {
     };
 }
 
-named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats");
+named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -127,6 +129,7 @@ impl fmt::Display for Ability {
             Self::Secrets => ("secrets", "them"),
             Self::Exec => return f.write_str("commands in tasks: it has `exec = false` in [agent], or its drover is too old"),
             Self::OneOffs => ("beforeDeploy", "it"),
+            Self::Prefetches => ("pulls before a stop", "them"),
             Self::Sidecars => ("init, sidecars and scratch", "them"),
             Self::Files => ("files", "them"),
             Self::SteadyHeartbeats => ("steady heartbeats", "them"),

@@ -168,6 +168,8 @@ pub enum Feature {
     OwnDefaults,
     /// A held rollout stays held when its app is scaled, or its deployment cancelled. Apps record which versions have never come up.
     FirmHolds,
+    /// A node fetches what the replacement of an instance needs before that instance stops.
+    Prefetches,
 }
 
 impl Feature {
@@ -197,7 +199,7 @@ impl Feature {
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,
-            EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds => 13,
+            EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | Prefetches => 13,
         }
     }
 }

@@ -8,9 +8,10 @@
 //! ```
 //! A rollout belongs to its app, so it continues when its deployment is cancelled or replaced.
 
-use crate::model::ids::{DeploymentId, TaskId};
+use crate::model::ids::{AgentId, DeploymentId, TaskId};
 use crate::model::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// The start of the reason of an app that has only failed because it has waited for another one. Clients look for it.
 pub const NOT_UPDATED: &str = "not updated, because";
@@ -56,6 +57,9 @@ pub struct Rollout {
     pub old_failures: u32,
     /// Time of the last of these.
     pub old_failed_at: Timestamp,
+    /// What nodes have [prefetched](crate::model::task::TaskSpec::prefetched) for the new version.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub prefetched: BTreeSet<(AgentId, String)>,
 }
 
 /// How far a rollout is.

@@ -14,7 +14,7 @@ use crate::model::network::Scope;
 use crate::model::reservation::VolumeKey;
 use crate::model::resources::{Allocation, Scalars};
 use crate::model::sparse::Sparse;
-use crate::model::task_options::TaskOptions;
+use crate::model::task_options::{OneOffKind, TaskOptions};
 use crate::model::time::{Millis, Timestamp};
 use crate::model::variables::Variables;
 use serde::{Deserialize, Serialize};
@@ -419,6 +419,12 @@ impl TaskSpec {
     /// Whether its agent runs any check for it.
     pub fn is_probed(&self) -> bool {
         !self.checks.is_empty() || self.options.status_check.is_some()
+    }
+
+    /// What it fetches, if that is [all it does](OneOffKind::Prefetch): the reference of an image, or store paths.
+    pub fn prefetched(&self) -> Option<&str> {
+        let what = || self.image.as_ref().map_or("store paths", |image| image.source.reference.as_str());
+        (self.options.one_off == Some(OneOffKind::Prefetch)).then(what)
     }
 
     /// The app of which it is an instance. A [one-off task](crate::model::one_off) is none.

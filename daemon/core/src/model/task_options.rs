@@ -97,6 +97,8 @@ pub enum OneOffKind {
     BeforeDeploy,
     /// A client has requested it.
     Requested,
+    /// It runs no program, and finishes when its node has its image or store paths. Its app keeps no record of it.
+    Prefetch,
 }
 
 impl TaskOptions {
@@ -139,6 +141,7 @@ impl TaskOptions {
             (network.is_some() || *has_cluster_names, Feature::ClusterNetwork, Ability::ClusterNetwork),
             (*one_off == Some(OneOffKind::BeforeDeploy), Feature::OneOffs, Ability::OneOffs),
             (*one_off == Some(OneOffKind::Requested), Feature::OneOffs, Ability::Exec),
+            (*one_off == Some(OneOffKind::Prefetch), Feature::Prefetches, Ability::Prefetches),
             (self.has_steps() || step_of.is_some(), Feature::Sidecars, Ability::Sidecars),
             (!self.has_steps() && (!scratch.is_empty() || scratch_of.is_some()), Feature::Sidecars, Ability::Sidecars),
         ];

@@ -3,7 +3,7 @@
 use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
 use crate::model::app::App;
 use crate::model::event::EventKind;
-use crate::model::ids::{AppId, TaskId};
+use crate::model::ids::{AgentId, AppId, TaskId};
 use crate::model::one_off::{ONE_OFFS_MAX, OneOff, OneOffCommand, OneOffKind, OneOffState};
 use crate::model::rollout::RolloutPhase;
 use crate::model::task::{Task, TaskState, Workload};
@@ -81,6 +81,12 @@ impl ClusterState {
         let command = app.before_deploy.as_ref()?;
         let is_due = |before: &AppRecord| before.needs_preparation(app, change.notifies_rollback) && !before.is_preparing(app);
         self.apps.get(&app.id).is_none_or(is_due).then(|| self.define_one_off(app, OneOffKind::BeforeDeploy, command))
+    }
+
+    /// The task that fetches something for the current version of an app on a node.
+    pub fn prefetch_on(&self, agent: &AgentId, app: &App) -> Option<&Task> {
+        let workload = Workload::App { app: app.id.clone(), version: app.version };
+        self.tasks_of_agent(agent).find(|task| task.spec.prefetched().is_some() && task.spec.workload == workload)
     }
 
     fn define_one_off(&self, app: &App, kind: OneOffKind, command: &OneOffCommand) -> App {
@@ -174,8 +180,16 @@ impl ClusterState {
 
     /// Must be called when a task was launched, runs, or has terminated.
     pub(super) fn record_one_off(&mut self, task: &Task, events: &EventSink) {
-        let (Workload::App { app, .. }, Some(_)) = (&task.spec.workload, task.spec.options.one_off) else { return };
+        let (Workload::App { app, version }, Some(_)) = (&task.spec.workload, task.spec.options.one_off) else { return };
         let Some(record) = self.apps.get_mut(app) else { return };
+        if let Some(what) = task.spec.prefetched() {
+            if let Some(rollout) =
+                record.rollout.as_mut().filter(|_| task.state == TaskState::Finished && *version == record.app.version)
+            {
+                rollout.prefetched.insert((task.agent.clone(), what.to_owned()));
+            }
+            return;
+        }
         let state = match task.state {
             TaskState::Staging | TaskState::Starting => OneOffState::Launched,
             state if state.is_terminal() => {

@@ -6,6 +6,7 @@ use crate::model::app::{App, Failures};
 use crate::model::feature::Feature;
 use crate::model::rollout::{Held, Rollout, RolloutPhase};
 use crate::model::time::Timestamp;
+use std::collections::BTreeSet;
 
 impl ClusterState {
     /// Gives the record with a new definition its rollout. To be called while the state has the record before, and after instances
@@ -77,6 +78,7 @@ impl ClusterState {
             breaks: 0,
             old_failures: 0,
             old_failed_at: Timestamp::default(),
+            prefetched: BTreeSet::new(),
         };
         record.rollout = Some(Box::new(rollout));
         let Some(before) = before else { return };

@@ -11,6 +11,7 @@ use crate::model::ids::{AgentId, TaskId};
 use crate::model::job::{Attempt, RunState};
 use crate::model::json::json_bytes;
 use crate::model::notice::Cause;
+use crate::model::one_off::OneOffKind;
 use crate::model::quota::unreserved_part;
 use crate::model::reservation::VolumeKey;
 use crate::model::task::{KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
@@ -33,7 +34,9 @@ impl ClusterState {
             let why = if agent.is_up() { "cordoned" } else { "unreachable" };
             return Err(Rejection::LimitReached(format!("agent {} is {why}", launch.agent)));
         }
-        if agent.free_task_count(self.task_count_of_agent(&launch.agent)) == 0 {
+        // A prefetch has no unit and no resources.
+        let counts = launch.spec.prefetched().is_none();
+        if counts && agent.free_task_count(self.task_count_of_agent(&launch.agent)) == 0 {
             return Err(Rejection::LimitReached(format!("agent {} already has its maximum number of tasks", launch.agent)));
         }
         let free = self.free_on(&launch.agent);
@@ -92,7 +95,9 @@ impl ClusterState {
             group: group.cloned().map(Box::new),
             health: Health::default(),
         };
-        self.check_limit(task.role(), &unreserved_part(&task.allocation.scalars))?;
+        if counts {
+            self.check_limit(task.role(), &unreserved_part(&task.allocation.scalars))?;
+        }
         if let Workload::Run { run, .. } = &task.spec.workload {
             self.record_run_launch(run);
             let run = self.runs.get_mut(run).expect("checked above");
@@ -126,7 +131,10 @@ impl ClusterState {
             Workload::App { app: id, version } => {
                 let record = self.apps.get(id).ok_or_else(|| Rejection::NotFound(format!("app {id}")))?;
                 if let Some(kind) = launch.spec.options.one_off {
-                    let is_due = record.one_off(&launch.task).is_some_and(|one| one.kind == kind && record.may_launch(one));
+                    let is_due = match kind {
+                        OneOffKind::Prefetch => self.prefetch_on(&launch.agent, &record.app).is_none(),
+                        _ => record.one_off(&launch.task).is_some_and(|one| one.kind == kind && record.may_launch(one)),
+                    };
                     return if is_due && record.app.version == *version {
                         Ok(())
                     } else {
@@ -412,7 +420,16 @@ impl ClusterState {
         self.raise_generation(&task.agent);
         self.record_data_node(&task);
         match &task.spec.workload {
-            Workload::App { .. } if task.spec.options.one_off.is_some() => self.record_one_off(&task, events),
+            // A prefetch that fails counts like an instance that does, with the same back-off.
+            Workload::App { .. }
+                if task
+                    .spec
+                    .options
+                    .one_off
+                    .is_some_and(|kind| kind != OneOffKind::Prefetch || state == TaskState::Finished) =>
+            {
+                self.record_one_off(&task, events)
+            }
             Workload::App { app, version } => {
                 let version = task.app_version().unwrap_or(*version);
                 if counts_as_failure(&task)

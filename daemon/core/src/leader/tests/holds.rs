@@ -5,6 +5,7 @@ use super::*;
 use crate::decide::services::{InstanceState, Tracker};
 use crate::decide::{preparations, rollout_steps};
 use crate::model::ids::{GroupId, SecretKeyId, SecretName};
+use crate::model::image::{Container, ContainerKind, ImageSource};
 use crate::model::one_off::OneOffCommand;
 use crate::model::rollout::{RolloutPolicy, RolloutStep};
 use crate::model::route::{Route, RoutePort};
@@ -319,6 +320,30 @@ fn an_app_with_a_volume_returns_to_its_former_secret_at_the_deadline() {
     assert_eq!(programs(&sim, "/web"), "v1");
     scale(&mut sim, "/web", 2);
     assert_eq!(sim.state.tasks.values().filter(|task| is_good(task)).count(), 2);
+}
+
+#[test]
+fn the_only_instance_stops_when_its_node_has_what_the_replacement_needs() {
+    let image: fn(&mut App) = |app| {
+        let source = ImageSource { reference: "postgress:17".into(), force_pull: false };
+        app.container = Some(Box::new(Container { source, kind: ContainerKind::Docker, options: Default::default() }));
+    };
+    let closure: fn(&mut App) = |app| app.program = run("/nix/store/0123456789abcdfghijklmnpqrsvwxyz-db/bin/db");
+    for (edit, what) in [(image, "postgress:17"), (closure, "store paths")] {
+        let mut sim = Sim::new(&["a1"]);
+        let info = AgentInfo { runs_images: true, has_nix: Some(true), ..sim.state.agents["a1"].info.as_ref().clone() };
+        assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
+        let volume = VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() };
+        update(&mut sim, "/web", false, |app| (app.instances, app.options.volumes) = (1, vec![volume]));
+        let old = sim.state.tasks.clone();
+        update(&mut sim, "/web", false, edit);
+        assert!(terminate(&mut sim, |task| task.spec.prefetched() == Some(what), TaskState::Failed));
+        assert_eq!((&sim.state.tasks, sim.state.apps["/web"].failures.count), (&old, 1));
+        sim.new_leader();
+        sim.pass_with_decisions(1);
+        assert!(terminate(&mut sim, |task| task.spec.prefetched() == Some(what), TaskState::Finished));
+        assert!(sim.state.deployments.is_empty() && sim.state.tasks.keys().all(|task| !old.contains_key(task)));
+    }
 }
 
 /// The program and the port of each instance that gets requests of the first route. 0 stands for its host port.

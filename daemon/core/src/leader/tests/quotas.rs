@@ -173,6 +173,8 @@ fn a_role_at_its_limit_uses_reserved_room_that_is_held_for_its_app() {
     sim.settle();
     sim.pass(1000);
     sim.put_in_role("/web", "eng", 1, 2000);
+    let task = sim.state.tasks.values().find(|task| task.spec.workload.name() == "/web").unwrap().id.clone();
+    assert_eq!(sim.apply(Command::KillTask { task, why: "requested".into(), at: sim.now }).result, Ok(()));
     sim.settle();
     assert_eq!(sim.count("/web"), 0);
     sim.put_in_role("/batch", "eng", 0, 1500);

@@ -244,6 +244,11 @@ impl<'a> TaskInput<'a> {
     fn start_with_paths(&self, starts: &mut Vec<StartCandidate<'a>>, actions: &mut Vec<UnitAction>) {
         let image = self.task.spec.image.as_ref().map(|image| &image.source.reference);
         match self.input.fetches.get(self.id) {
+            None | Some(Fetch::Present) if let Some(what) = self.task.spec.prefetched() => {
+                actions.extend(
+                    self.report(&DerivedStatus::new(TaskState::Finished, Reason::Normal, format!("fetched {what}")), None),
+                );
+            }
             None | Some(Fetch::Present) => {
                 starts.push(StartCandidate { task_input: *self, reason: "it is assigned to this node" })
             }

@@ -111,7 +111,9 @@ pub(super) fn of_app(
         [runs].into_iter().chain(last_restart(state, app)).collect_vec().join("; ")
     } else {
         let is_recent = record.failures.count > 0 && now.since(record.failures.last_at) < RECENT;
-        let reason = staging(state.tasks_of_app(id), named).or_else(|| stopping_or_unreachable(state, app));
+        let nodes = state.tasks_of_app(id).take_while(|_| app.stops_first() && !app.every_node);
+        let prefetches = nodes.filter_map(|task| state.prefetch_on(&task.agent, app));
+        let reason = staging(state.tasks_of_app(id).chain(prefetches), named).or_else(|| stopping_or_unreachable(state, app));
         let reason = reason.or_else(|| old_instance_first(state, record));
         reason.or_else(|| last_failure(record).filter(|_| is_recent)).unwrap_or_else(|| in_progress(state, app, up))
     };

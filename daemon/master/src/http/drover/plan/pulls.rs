@@ -1,5 +1,5 @@
-//! The images that a client should have pulled before it applies a change. An app that stops first is otherwise down during the pull, and
-//! stays down if that fails.
+//! The images that a client should have pulled before it applies a change. Then a mistyped one changes nothing, and an app that stops first is
+//! also protected where the leader cannot prefetch yet.
 
 use drover_api::drover::PlannedPull;
 use drover_core::model::app::App;
