@@ -19,10 +19,11 @@ mod tests;
 pub fn decide(state: &ClusterState, now: Timestamp) -> Vec<Command> {
     let mut commands = Vec::new();
     for (repair, slot) in state.repairs.values().filter_map(|repair| Some((repair, repair.current()?))) {
+        let results = state.with_ruled_out(&repair.chain, slot);
         let pending = repair.chain.iter().filter(|(name, _)| !slot.steps.contains_key(*name));
         let released = pending.filter_map(|(name, parents)| {
             let entry = state.jobs.get(name).filter(|entry| !entry.job.disabled || *name == repair.tag.job)?;
-            slot.releases(parents, entry.job.policies.run_on).then_some(entry)
+            results.releases(parents, entry.job.policies.run_on).then_some(entry)
         });
         let released: Vec<&JobEntry> = released.collect_vec();
         if released.is_empty() && !slot.has(Step::Started) {

@@ -170,6 +170,8 @@ pub enum Feature {
     FirmHolds,
     /// A node fetches what the replacement of an instance needs before that instance stops.
     Prefetches,
+    /// A job that the results of its parents rule out counts for the `runOn` of its children.
+    RuledOutJobs,
 }
 
 impl Feature {
@@ -199,7 +201,7 @@ impl Feature {
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,
-            EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | Prefetches => 13,
+            EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | Prefetches | RuledOutJobs => 13,
         }
     }
 }

@@ -188,7 +188,7 @@ pub struct JobRecord {
     /// [`RunOn`], the results count that the job follows.
     #[serde(rename = "edges")]
     pub parent_successes: BTreeMap<JobName, u32>,
-    /// The slot of the last run that was counted for each parent.
+    /// The slot of the last run that was counted for each parent. With [`RunOn::Failure`], also of one that has not failed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub parent_slots: Sparse<BTreeMap<JobName, Timestamp>>,
     /// Number of successful runs.

@@ -152,6 +152,16 @@ impl RepairSlot {
         counted == parents.len() || (counted > 0 && run_on == RunOn::Failure)
     }
 
+    /// What a job counts as for its children, if the results of these parents can no longer start it.
+    pub(crate) fn rules_out(&self, parents: &BTreeSet<JobName>, run_on: RunOn) -> Option<Step> {
+        let results = parents.iter().filter_map(|parent| self.steps.get(parent).copied());
+        let against = results.filter(|step| *step >= Step::Succeeded && !step.counts_for(run_on));
+        match run_on {
+            RunOn::Failure => (!parents.is_empty() && against.count() == parents.len()).then_some(Step::Cancelled),
+            RunOn::Success | RunOn::Always => against.max(),
+        }
+    }
+
     /// Whether a job is in this state.
     pub(crate) fn has(&self, step: Step) -> bool {
         self.steps.values().any(|other| *other == step)

@@ -410,6 +410,8 @@ fn preview(chain: &Chain, order: &[&JobEntry], planned: &RepairSlot) -> (RepairS
             is_known &= usual.is_some();
             let start = parents.iter().filter_map(|parent| ends.get(parent)).max().copied().unwrap_or(0);
             ends.insert(&job.name, start.saturating_add(usual.unwrap_or_default().0));
+        } else if let Some(step) = played.rules_out(parents, job.policies.run_on) {
+            played.steps.insert(job.name.clone(), step);
         }
     }
     (preview, is_known.then(|| Millis(ends.into_values().max().unwrap_or(0))))

@@ -38,6 +38,7 @@ mod reservations;
 mod resizes;
 mod rollout_starts;
 mod rollouts;
+mod ruled_out;
 mod run_policies;
 mod runs;
 mod secrets;

@@ -248,6 +248,9 @@ impl ClusterState {
             for child in self.index.children.get(parent).cloned().unwrap_or_default() {
                 self.count_for_child(&child, parent, slot, release, result == RunResult::Failed);
             }
+            if self.has(Feature::RuledOutJobs) {
+                self.count_ruled_out(parent, slot, release, result == RunResult::Failed);
+            }
         }
     }
 

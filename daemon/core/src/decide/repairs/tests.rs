@@ -448,3 +448,28 @@ fn a_success_for_an_older_slot_is_no_recovery() {
     story.tell("rerun,a ...");
     assert_eq!((record(&story).success_count, record(&story).errors_since_success), (3, 0));
 }
+
+#[test]
+fn a_parent_that_cannot_run_has_ended() {
+    let (line, branches) = ("a b=a c=b e=c:always f=c:failure", "a b=a f=a:failure e=b+f:always");
+    check(&[
+        (line, "-a ... night -a ...", "a10 f10 e10 a11 f11 e11: none"),
+        (line, "!a ...", "a10 e10: none"),
+        (line, "... backfill,a,9,9 -a ...", "a10 b10 c10 e10 A9 E9 F9: a failed"),
+        (line, "... rerun,a,9 !a ...", "a10 b10 c10 e10 A9 E9: a failed"),
+        (line, "-a ... rerun,a ...", "a10 f10 e10 A10 B10 C10: succeeded"),
+        (branches, "+a ? ... night -a ? ...", "a10 b10 [b] e10 a11 f11 [f] e11: none"),
+        (branches, "... backfill,a,8,9 +a +b +e -a ...", "a10 b10 e10 A8 B8 E8 A9 F9 E9: a failed"),
+        // The end of b on the 10th does not count for the 11th.
+        (branches, "put,f=a:failure:off ... put,f=a:failure night +a ? ...", "a10 b10 a11 b11 [b] e11: none"),
+        ("a b=a c=a d=b+c f=d:failure", "+a -b +f -c", "a10 c10 b10 f10: none"),
+        ("a b=a c=a f=b+c:failure e=f:always", "+a +b ? +c", "a10 c10 b10 [c] e10: none"),
+        ("a b=a c=a f=b+c:failure e=f:always", "+a -b +c ? ...", "a10 c10 b10 f10 [f] e10: none"),
+        ("a b=a:off e=b:always", "-a", "a10: none"),
+    ]);
+    let mut story = Story::new(branches);
+    assert_eq!(story.plan("backfill,a,9,9").unwrap().slots[0].steps[&name("e")], Step::Started);
+    story.state.version = crate::state::ClusterVersion(12);
+    story.tell("...");
+    assert_eq!(story.log, ["a10", "b10"]);
+}

@@ -3,6 +3,7 @@
 use super::job_notes;
 use drover_api::drover::JobState;
 use drover_core::decide::runs;
+use drover_core::model::feature::Feature;
 use drover_core::model::ids::JobName;
 use drover_core::model::job::{Run, RunState};
 use drover_core::model::job_policies::RunOn;
@@ -118,7 +119,10 @@ fn held_up(state: &ClusterState) -> BTreeMap<&JobName, (Timestamp, &JobName)> {
     let mut held_up = BTreeMap::new();
     while let Some(Reverse((since, parent, failed))) = open.pop() {
         for child in state.children_of(parent) {
-            if state.jobs.get(child).is_some_and(|entry| awaits(entry, parent, parent == failed))
+            if state
+                .jobs
+                .get(child)
+                .is_some_and(|entry| awaits(entry, parent, parent == failed || state.has(Feature::RuledOutJobs)))
                 && !held_up.contains_key(child)
             {
                 held_up.insert(child, (since, failed));
@@ -134,7 +138,7 @@ fn holds_up(entry: &JobEntry) -> Option<Timestamp> {
     entry.record.failing_since().filter(|_| !entry.job.soft_error)
 }
 
-/// Whether a job waits for `parent`, which `has_failed` or else cannot start.
+/// Whether a job waits for `parent`, which `has_failed` or counts as failed, or else cannot start.
 fn awaits(entry: &JobEntry, parent: &JobName, has_failed: bool) -> bool {
     let needs_more = match entry.job.policies.run_on {
         RunOn::Success => true,
@@ -197,9 +201,12 @@ mod tests {
             state.jobs.get_mut(name).unwrap().job.policies.run_on = run_on;
         }
         fail(&mut state, "load");
-        let states = JobStates::new(&state, NOW);
-        let labels = ["alarm", "tidy", "report", "end"].map(|name| states.of(&state.jobs[name]).label());
-        assert_eq!(labels, ["idle", "idle", "waiting", "waiting"]);
+        for (version, end) in [(12, "waiting"), (13, "idle")] {
+            state.version = drover_core::state::ClusterVersion(version);
+            let states = JobStates::new(&state, NOW);
+            let labels = ["alarm", "tidy", "report", "end"].map(|name| states.of(&state.jobs[name]).label());
+            assert_eq!(labels, ["idle", "idle", "waiting", end]);
+        }
     }
 
     #[test]
