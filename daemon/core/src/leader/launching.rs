@@ -92,7 +92,8 @@ impl Scheduler {
             // Round-robin: each app and run of the role gets one task before any of them gets a second one.
             let position = self.queue_state.next(&role);
             let pools = position.as_ref().map(|position| pools_of(state, &position.key)).unwrap_or_default();
-            let full = pools.iter().find(|(pool, size)| state.pool_use(pool) + pooled.get(pool).unwrap_or(&0) >= *size);
+            let used = |pool: &PoolId| state.pool_use(pool) + pooled.get(pool).unwrap_or(&0);
+            let full = position.as_ref().and_then(|position| self.closed_pool(state, position, &pools, &used, now));
             if let Some((full, position)) = full.zip(position.as_ref()) {
                 self.queue_state.mark_pooled(full.clone(), position.key.clone());
                 continue;
@@ -163,6 +164,33 @@ impl Scheduler {
             requests.into_iter().for_each(|(position, _)| self.queue_state.mark_untried(role.clone(), position));
         }
         launched
+    }
+
+    /// One of the `pools` of a run that is full, or whose last place an earlier run needs as soon as all its pools admit it.
+    fn closed_pool<'p>(
+        &self,
+        state: &ClusterState,
+        position: &QueuePosition,
+        pools: &'p [(PoolId, u32)],
+        used: &dyn Fn(&PoolId) -> u32,
+        now: Timestamp,
+    ) -> Option<&'p (PoolId, u32)> {
+        let is_full = |(pool, size): &(PoolId, u32)| used(pool) >= *size;
+        let fits = |key: &LaunchKey| {
+            self.request(state, key, now).is_some_and(|mut request| {
+                request.uses_unreserved = self.allowance(&request.role).allows(&request.requirements.scalars);
+                self.capacities.iter().any(|(_, capacity)| request.fits_on(capacity))
+            })
+        };
+        let is_kept = |pool: &PoolId| {
+            self.queue_state.pooled_before(position, used).any(|earlier| {
+                let needed = pools_of(state, earlier);
+                let is_last = needed.iter().any(|(own, size)| own == pool && used(pool) + 1 >= *size);
+                is_last && needed.iter().any(is_full) && fits(earlier)
+            })
+        };
+        let kept = || pools.iter().find(|(pool, _)| is_kept(pool)).filter(|_| fits(&position.key));
+        pools.iter().find(|pool| is_full(pool)).or_else(kept)
     }
 
     /// The role that gets the next task.

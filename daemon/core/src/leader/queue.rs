@@ -269,7 +269,17 @@ impl QueueState {
         refused.launches.insert(position, wanted);
     }
 
-    /// A pool of the run is full.
+    /// The runs before this position that wait for a full pool. `used`: the number of runs in a pool.
+    pub(super) fn pooled_before(
+        &self,
+        position: &QueuePosition,
+        used: impl Fn(&PoolId) -> u32,
+    ) -> impl Iterator<Item = &LaunchKey> {
+        let keys = self.pooled.iter().filter(move |((pool, size), _)| used(pool) >= *size).flat_map(|(_, keys)| keys);
+        keys.filter(move |key| self.positions.get(*key).is_some_and(|(_, own)| own < position))
+    }
+
+    /// A pool of the run is full, or keeps its place for another run.
     pub(super) fn mark_pooled(&mut self, pool: (PoolId, u32), key: LaunchKey) {
         if let Some(entry) = self.entries.get_mut(&key) {
             (entry.is_blocked, entry.fits_nowhere) = (true, false);

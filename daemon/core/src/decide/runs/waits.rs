@@ -3,6 +3,7 @@
 use super::{callbacks, nodes};
 use crate::model::ids::{RunId, TaskId};
 use crate::model::job::{Job, Run, RunState, StopReason};
+use crate::model::job_policies::PoolId;
 use crate::model::run_spec::task_id;
 use crate::model::time::Timestamp;
 use crate::state::ClusterState;
@@ -17,7 +18,7 @@ const HOLDERS_SHOWN: usize = 5;
 /// The reason for which a run makes no progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wait {
-    /// A pool is full.
+    /// A pool is full, or keeps a place.
     Pool {
         /// Its name.
         name: String,
@@ -25,6 +26,8 @@ pub enum Wait {
         size: u32,
         /// The active runs in it.
         holders: Vec<RunId>,
+        /// The earlier run for which it keeps a place, provided that both fit on a node.
+        kept_for: Option<RunId>,
     },
     /// Its process has succeeded, and its callback is missing.
     Callback {
@@ -67,8 +70,26 @@ pub fn wait_of(state: &ClusterState, run: &Run) -> Option<Wait> {
     if let Some(first) = blockers(job, &unfinished).get(&run.id) {
         return replaced(first).or_else(|| Some(Wait::Run(first.id.clone())));
     }
-    let (pool, size) = job.pools().find(|(pool, size)| state.pool_use(pool) >= *size)?;
-    Some(Wait::Pool { holders: state.pool_holders(&pool).cloned().collect_vec(), name: pool.name, size })
+    let kept = || job.pools().find_map(|pool| kept_for(state, job, run, &pool.0).map(|first| (pool, Some(first))));
+    let ((pool, size), kept_for) = full_pool(state, job).map(|pool| (pool, None)).or_else(kept)?;
+    Some(Wait::Pool { holders: state.pool_holders(&pool).cloned().collect_vec(), name: pool.name, size, kept_for })
+}
+
+fn full_pool(state: &ClusterState, job: &Job) -> Option<(PoolId, u32)> {
+    job.pools().find(|(pool, size)| state.pool_use(pool) >= *size)
+}
+
+/// A run before `run` that waits for a full pool, and would have no place in this one after one more launch.
+fn kept_for(state: &ClusterState, job: &Job, run: &Run, pool: &PoolId) -> Option<RunId> {
+    let needs_place = |other: &&Run| {
+        state.jobs.get(&other.job).map(|entry| &entry.job).is_some_and(|theirs| {
+            (!theirs.high_priority, other.queued_at, &other.id) < (!job.high_priority, run.queued_at, &run.id)
+                && theirs.pools().any(|(own, size)| own == *pool && state.pool_use(pool) + 1 >= size)
+                && full_pool(state, theirs).is_some()
+        })
+    };
+    let mut queued = state.runs.values().filter(|other| matches!(other.state, RunState::Queued { .. }));
+    queued.find(needs_place).map(|other| other.id.clone())
 }
 
 /// For each queued run that must not overlap with another one, that run.
@@ -92,7 +113,10 @@ pub(super) fn blockers<'a>(job: &Job, unfinished: &[&'a Run]) -> BTreeMap<&'a Ru
 impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Pool { name, size, holders } => {
+            Self::Pool { name, kept_for: Some(run), .. } => {
+                write!(f, "it waits for the pool {name}, which keeps a place for {run}")
+            }
+            Self::Pool { name, size, holders, kept_for: None } => {
                 let shown: Vec<&str> = holders.iter().take(HOLDERS_SHOWN).map(RunId::as_str).collect_vec();
                 let more = if holders.len() > shown.len() { ", …" } else { "" };
                 write!(f, "it waits for the pool {name} of size {size}, which has {}{more}", shown.join(", "))

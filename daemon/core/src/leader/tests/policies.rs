@@ -108,7 +108,7 @@ fn a_pool_admits_the_longest_waiting_run_that_fits() {
     let huge = sim.queue.get(&LaunchKey::Run(sim.run_of("huge").id.clone())).unwrap();
     assert!(huge.is_blocked && !huge.fits_nowhere, "{huge:?}");
     let holders = vec![sim.run_of("c").id.clone(), sim.run_of("d").id.clone()];
-    assert_eq!(wait_of(&sim.state, sim.run_of("a")), Some(Wait::Pool { name: "db".into(), size: 2, holders }));
+    assert_eq!(wait_of(&sim.state, sim.run_of("a")), Some(Wait::Pool { name: "db".into(), size: 2, holders, kept_for: None }));
     sim.end_on("c", "a1", TaskState::Failed);
     assert_eq!(sim.job_tasks(), "b@a1 d@a1 foreign@a1");
     // An active run leaves the pool with its job.
@@ -255,4 +255,31 @@ fn the_notice_of_the_last_failure_says_that_the_job_is_disabled() {
     let notices = sim.state.outbox.queues.values().flat_map(|queue| queue.notices.values());
     let says_so: Vec<bool> = notices.map(|notice| notice.detail.contains("disabled after 2 consecutive failures")).collect();
     assert_eq!(says_so, [false, true]);
+}
+
+#[test]
+fn later_runs_leave_a_place_in_each_pool_of_a_waiting_run() {
+    let (db, one, other) = (("db", 2), ("one", 1), ("other", 1));
+    for (a, b, needed, cpus, after_a, after_b) in [
+        (db, db, &[("db", 1)][..], 1, "b@a1", "waiting@a1"),
+        (one, other, &[one, other], 1, "b@a1", "waiting@a1"),
+        // One place is enough.
+        (db, other, &[db, other], 1, "a@a1 b@a1", "waiting@a1"),
+        // It fits on no node.
+        (db, db, &[("db", 1)], 99, "a@a1 b@a1", "a@a1"),
+    ] {
+        let mut sim = Sim::new(&["a1"]);
+        sim.define(after("a", &[], pools(&[a])));
+        sim.define(after("b", &[], pools(&[b])));
+        sim.define(with_cpus(cpus, after("waiting", &[], pools(needed))));
+        ["a", "b", "waiting", "a"].into_iter().for_each(|job| sim.request_run(job));
+        sim.settle();
+        sim.end_on("a", "a1", TaskState::Finished);
+        assert_eq!(sim.job_tasks(), after_a, "{needed:?}");
+        let wait = wait_of(&sim.state, sim.run_of("a")).map(|wait| wait.to_string());
+        let kept = format!("it waits for the pool {}, which keeps a place for {}", a.0, sim.run_of("waiting").id);
+        assert_eq!(wait, (after_a == "b@a1").then_some(kept));
+        sim.end_on("b", "a1", TaskState::Finished);
+        assert!(sim.job_tasks().ends_with(after_b), "{needed:?}: {}", sim.job_tasks());
+    }
 }

@@ -459,6 +459,7 @@ impl<'a> ExplainedLaunch<'a> {
         let recent_failures = if is_bound { BTreeMap::new() } else { recent_failures(state, &key, now) };
         let run = if let LaunchKey::Run(id) = &key { state.runs.get(id) } else { None };
         let wait = run.and_then(|run| runs::wait_of(state, run)).filter(|wait| !matches!(wait, Wait::Run(_)));
+        let wait = wait.filter(|wait| entry.is_blocked || !matches!(wait, Wait::Pool { kept_for: Some(_), .. }));
         Some(Self { state, entry, wait, quota_reason, no_match_reasons, recent_failures })
     }
 

@@ -483,6 +483,7 @@ pub(super) fn add_runs(state: &ClusterState, queue: &LaunchQueue, now: Timestamp
         let closest = ClosestMatch::new(state, &reasons);
         let LaunchKey::Run(run) = key else { return None };
         let wait = state.runs.get(run).and_then(|run| runs::wait_of(state, run));
+        let wait = wait.filter(|wait| queued.is_blocked || !matches!(wait, Wait::Pool { kept_for: Some(_), .. }));
         let by_policy = awaited(wait.as_ref());
         let (what, because, next) = match (&closest, queued.is_blocked) {
             _ if matches!(wait, Some(Wait::Pool { .. } | Wait::Nodes)) => {
