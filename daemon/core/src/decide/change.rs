@@ -201,7 +201,34 @@ impl Plan {
             && let Ok(steps) = steps(&Overlay { state, after: &after }, &remaining)
         {
             self.deployment.steps = only_of(steps, |app| with_steps.contains(app));
+            self.stop_dependents_first(state);
         }
+    }
+
+    /// Moves the stops of apps that depend on others in `state` before all other steps, highest layer first. So they precede the stops
+    /// of their dependencies, and wait for nothing that has to come up.
+    pub(crate) fn stop_dependents_first(&mut self, state: &ClusterState) {
+        let stops = |action: &&Action| {
+            let Some(record) = state.apps.get(&action.app) else { return false };
+            let to = self.app(&action.app).unwrap_or(&record.app);
+            let is_running = record.app.instances > 0 || state.instance_count_of_app(&to.id) > 0;
+            // Its step would also wait for a rollout, or for a command that needs the dependencies.
+            let may_wait = || record.held().is_some() || (to.before_deploy.is_some() && !to.same_config(&record.app));
+            action.kind == ActionKind::StopApplication || (to.instances == 0 && is_running && !may_wait())
+        };
+        let stops = self.deployment.remaining_actions().filter(stops).collect_vec();
+        let before = Overlay { state, after: &BTreeMap::new() };
+        let Ok(mut layers) = layers(&before, stops.iter().map(|action| &action.app)) else { return };
+        layers.retain(|_, layer| *layer > 0);
+        if layers.is_empty() {
+            return;
+        }
+        let mut by_layer: BTreeMap<usize, Vec<Action>> = BTreeMap::new();
+        for (layer, action) in stops.iter().filter_map(|&action| Some((*layers.get(action.app.as_str())?, action))) {
+            by_layer.entry(layer).or_default().push(action.clone());
+        }
+        let others = only_of(self.deployment.steps.to_vec(), |app| !layers.contains_key(app.as_str()));
+        self.deployment.steps = by_layer.into_values().rev().chain(others.iter().cloned()).collect_vec().into();
     }
 }
 
@@ -265,12 +292,12 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
         return Err(ChangeError::Taken(taken));
     }
     let steps = steps(&apps, &BTreeMap::new())?;
-    // A request with kill_first instances needs a deployment of its own, because only a deployment can name them.
-    let updates = after.iter().filter(|_| request.kill_first.is_empty());
-    let updates = updates.filter_map(|(id, to)| Some((state.apps.get(id)?, to.as_ref()?)));
+    let updates = after.iter().filter_map(|(id, to)| Some((state.apps.get(id)?, to.as_ref()?)));
     let (held, others): (Vec<_>, Vec<_>) =
         updates.partition(|(record, to)| !rolled_back.contains_key(&to.id) && stays_held(state, record, to));
-    let joining = others.into_iter().filter(|(record, to)| !request.force && joins(state, record, to)).collect_vec();
+    // A request with kill_first instances needs a deployment of its own, because only a deployment can name them.
+    let may_join = !request.force && request.kill_first.is_empty();
+    let joining = others.into_iter().filter(|(record, to)| may_join && joins(state, record, to)).collect_vec();
     let mut without_steps: BTreeSet<&AppId> = held.iter().chain(&joining).map(|(_, to)| &to.id).collect();
     let conflicts = state.locks_of(after.keys().filter(|id| !without_steps.contains(id)));
     let completed = if request.force { &[] } else { conflicts.as_slice() };
@@ -302,7 +329,9 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
             rolled_back.get(&id) == Some(&true) && before.zip(to.as_ref()).is_some_and(|(from, to)| !from.same_config(to));
         AppChange { id, based_on: before.map(|app| app.version), to, ownership: None, notifies_rollback }
     });
-    Ok(Plan { changes: changes.collect(), deployment, joined, force: request.force, at: request.now })
+    let mut plan = Plan { changes: changes.collect(), deployment, joined, force: request.force, at: request.now };
+    plan.stop_dependents_first(state);
+    Ok(plan)
 }
 
 /// Whether a change only scales a held rollout. One that has failed and has no old instances tries again instead.

@@ -17,6 +17,7 @@ use crate::decide::draining::{self, DRAINED, kill_drained};
 use crate::decide::settling::{Settling, is_current};
 use crate::model::app::{Backoff, Failures};
 use crate::model::clock::Clock;
+use crate::model::deployment::Deployment;
 use crate::model::health::replace_output;
 use crate::model::ids::{AgentId, AppId};
 use crate::model::instance::Instance;
@@ -70,7 +71,7 @@ pub(crate) enum Replacement {
     /// The same, but its replacement can only run on its node, and must fit there. Otherwise the app would be down until an operator
     /// notices it.
     InPlace,
-    /// It leaves its node, and its replacement has been launched.
+    /// It leaves its node, and its replacement has been launched or it has never served.
     Moved,
     /// It leaves its node, and its app allows no additional instance. Its replacement must fit on another node.
     Moving,
@@ -164,11 +165,13 @@ impl<'a> Group<'a> {
 }
 
 impl<'a> Plan<'a> {
-    /// Stops the instances of a deleted app.
+    /// Stops the instances of a deleted app, unless it waits for an earlier step.
     pub(crate) fn of_deleted(state: &'a ClusterState, id: &AppId, clock: Clock<'_>) -> Self {
         let is_left = |it: &Instance<'_>| !it.is_being_killed() && !draining::is_overdue(state, it.task(), clock);
         let mut group = Group::default();
-        group.stop(state.instances_of_app(id).filter(is_left), "its app was deleted");
+        if !state.deployments_of(id).any(|deployment| deployment.is_waiting(id)) {
+            group.stop(state.instances_of_app(id).filter(is_left), "its app was deleted");
+        }
         Self { groups: vec![group], is_settled: state.tasks_of_app(id).next().is_none(), ..Self::default() }
     }
 
@@ -185,7 +188,13 @@ impl<'a> Planner<'a, '_> {
         let resizable = if held.is_none() { state.instances_to_resize(record, app) } else { Vec::new() };
         let resized = |task: &'a Task| Some((Instance::of(task), Fate::Resize(Box::new(resize(task)?))));
         let fates = resizable.into_iter().filter_map(resized).collect_vec();
-        let is_waiting = || state.deployments_of(&app.id).any(|deployment| deployment.is_waiting(&app.id));
+        // A stop only waits for other stops, because an app may never come up.
+        let only_stops = |deployment: &Deployment| {
+            let mut records = deployment.current_actions().iter().filter_map(|action| state.apps.get(&action.app));
+            records.all(|other| other.app.instances == 0)
+        };
+        let is_waiting =
+            || state.deployments_of(&app.id).any(|it| it.is_waiting(&app.id) && (app.instances > 0 || only_stops(it)));
         let mut plan = Plan::default();
         match held {
             // Which instances are old is known after these commands.
@@ -238,6 +247,7 @@ impl<'a> Planner<'a, '_> {
         let limits = ReplacementLimits::of_group(app, wanted.count);
         group.budget = Budget::new(&instances, count, limits);
         group.stop(instances.overdue.iter().copied(), NOT_STARTED);
+        group.replace(instances.unserved.iter().copied(), Replacement::Moved);
         group.stop(instances.surplus.iter().copied(), SCALED_DOWN);
         group.stop(instances.victims(state, app, instances.new.len().saturating_sub(count)), SCALED_DOWN);
 

@@ -211,7 +211,9 @@ fn expected_status(task: &Task, at: Timestamp) -> Option<TaskStatus> {
     let (state, reason) = match () {
         () if task.unreachable_since.is_some() => return None,
         () if task.kill.is_some() => (TaskState::Killed, Reason::KillRequested),
-        () if task.spec.options.one_off.is_some_and(|kind| kind != OneOffKind::Requested) => (TaskState::Finished, Reason::Normal),
+        () if task.spec.options.one_off.is_some_and(|kind| kind != OneOffKind::Requested) => {
+            (TaskState::Finished, Reason::Normal)
+        }
         () if task.spec.instance_of().is_some() && is_starting => (TaskState::Running, Reason::Normal),
         () => return None,
     };

@@ -113,6 +113,8 @@ pub fn plan(state: &ClusterState, limits: Limits, request: Request) -> Result<Pl
     let request = change::Request { edits, force, kill_first: BTreeSet::new(), deployment, now };
     let (mut plan, regrouped) = plan_together(state, limits, groups, request)?;
     plan.apps.take_over_steps(&regrouped, |app| id.contains(app));
+    // The dependencies of deleted groups count too.
+    plan.apps.stop_dependents_first(state);
     Ok(plan)
 }
 
@@ -140,7 +142,9 @@ pub fn plan_revert(
             groups.insert(group.id.clone(), Some(group.dependencies.clone()));
         }
     }
-    Ok(plan_together(state, limits, groups, request)?.0)
+    let (mut plan, _) = plan_together(state, limits, groups, request)?;
+    plan.apps.stop_dependents_first(state);
+    Ok(plan)
 }
 
 /// Also returns the state with the new groups and the old apps.

@@ -462,3 +462,20 @@ fn an_optional_user_has_the_meaning_of_the_clusters_version() {
         assert!(state.supports(&planned.command()));
     }
 }
+
+#[test]
+fn dependents_stop_first() {
+    let state = state_with(["/db", "/api<-/db", "/web<-/api", "/other"].map(app));
+    let stop = |text| put(App { instances: 0, ..app(text) });
+    let remove = |text| (id(text), Edit::Remove);
+    for (edits, expect) in [
+        (vec![stop("/db"), stop("/api<-/db"), stop("/web<-/api")], "Scale /web | Scale /api | Scale /db"),
+        (vec![remove("/db"), remove("/web")], "Stop /web | Stop /db"),
+        (vec![remove("/db"), stop("/api<-/db"), remove("/web")], "Stop /web | Scale /api | Stop /db"),
+        // The database may never come up.
+        (vec![(id("/db"), Edit::Restart), stop("/api<-/db")], "Scale /api | Restart /db"),
+        (vec![remove("/db"), stop("/other"), put(app("/new"))], "Stop /db | Start /new | Scale /new /other"),
+    ] {
+        assert_eq!(describe(&plan(&state, request(edits, "d")).unwrap()), expect);
+    }
+}

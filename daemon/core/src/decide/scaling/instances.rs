@@ -47,6 +47,8 @@ pub(super) struct Instances<'a> {
     pub(super) leaving: usize,
     /// Instances that did not start within the launch timeout.
     pub(super) overdue: Vec<Instance<'a>>,
+    /// Instances on draining nodes that have never passed their checks. Their replacements may never do so either.
+    pub(super) unserved: Vec<Instance<'a>>,
     /// Instances with volumes whose number is no longer wanted.
     pub(super) surplus: Vec<Instance<'a>>,
     /// Instances of `new` and `old` that are in their settling time.
@@ -116,6 +118,9 @@ impl<'a> Instances<'a> {
             } else if is_overdue {
                 *killed += 1;
                 sorted.overdue.push(instance);
+            } else if state.drain_of(task).is_some() && has_never_served(instance) && !app.every_node {
+                *killed += 1;
+                sorted.unserved.push(instance);
             } else {
                 staying.push(instance);
                 let settled_at = settling_until(instance);
@@ -242,6 +247,12 @@ fn start_deadline(instance: Instance<'_>, clock: Clock<'_>) -> Option<Timestamp>
     let has_slow_fetch = task.seq > u64::from(instance.state() == TaskState::Starting);
     let fetches = if has_slow_fetch { store_paths::fetch_time(&task.spec) } else { Millis(0) };
     Some(clock.start(task.id.as_str(), task.staged_at) + LAUNCH_TIMEOUT + own + fetches + store_paths::steps_time(&task.spec))
+}
+
+/// A restart on its node resets the results of the checks, so such an instance may have served.
+fn has_never_served(instance: Instance<'_>) -> bool {
+    let has_passed = instance.verdict() != Verdict::Unknown && instance.has_been_healthy() && instance.is_ready();
+    instance.is_running() && !instance.passes_checks() && !has_passed && instance.task().restarts.is_none()
 }
 
 fn has_failed(instance: Instance<'_>) -> bool {

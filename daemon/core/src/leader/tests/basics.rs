@@ -384,3 +384,40 @@ fn one_kill_is_told_as_one() {
         assert_eq!(states, expect, "killed while {before:?}");
     }
 }
+
+#[test]
+fn the_dependents_in_a_deleted_group_stop_first() {
+    use crate::model::ids::GroupId;
+    use crate::requests::group_change::{GroupEdit, Request, plan};
+    let mut sim = Sim::new(&["a1"]);
+    ["/shop/db", "/shop/back/worker"].into_iter().for_each(|path| sim.put_app(path, |app| app.instances = 1, false));
+    sim.pass_with_decisions(1);
+    let changes = [(GroupId::parse("/shop/back").unwrap(), Some(["/shop/db".to_owned()].into()))].into();
+    assert_eq!(sim.apply(Command::ChangeGroups { changes, version: sim.now, at: sim.now }).result, Ok(()));
+    sim.pass(1000);
+    let (id, deployment) = (GroupId::parse("/shop").unwrap(), DeploymentId::new("delete"));
+    let limits = change::Limits { apps: 9, instances: 9, instances_total: 9, kill_grace: Millis(0) };
+    let request = Request { id, edit: GroupEdit::Remove, force: false, deployment, now: sim.now };
+    assert_eq!(sim.apply(plan(&sim.state, limits, request).unwrap().command()).result, Ok(()));
+    while sim.decide_and_apply() {}
+    let killed = sim.state.tasks.values().filter(|task| task.kill.is_some()).map(|task| task.spec.workload.name());
+    assert_eq!(killed.collect::<Vec<_>>(), ["/shop/back/worker"]);
+    sim.settle();
+    assert!(sim.state.tasks.is_empty() && sim.state.deployments.is_empty());
+}
+
+#[test]
+fn a_stop_does_not_wait_for_a_dependency_that_cannot_come_up() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.put_app("/db", |_| {}, false);
+    sim.put(|app| app.dependencies = ["/db".to_owned()].into());
+    sim.settle();
+    sim.crashing = true;
+    let edits = sim.state.apps.keys().map(|id| (id.clone(), Edit::Restart)).collect();
+    let deployment = DeploymentId::new("restart");
+    let request = change::Request { edits, force: false, kill_first: BTreeSet::new(), deployment, now: sim.now };
+    assert_eq!(sim.apply(change::plan(&sim.state, request).unwrap().command()).result, Ok(()));
+    sim.put(|app| app.instances = 0);
+    sim.settle();
+    assert_eq!(sim.state.instance_count_of_app(&AppId::parse("/web").unwrap()), 0);
+}

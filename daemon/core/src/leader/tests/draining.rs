@@ -318,3 +318,18 @@ fn instances_on_several_drained_agents_are_killed_one_after_the_other() {
     }
     assert_eq!(sim.hosts(), ["a2", "b2"]);
 }
+
+#[test]
+fn a_drain_does_not_wait_for_an_instance_that_never_served() {
+    use crate::model::health::Verdict::{Failing, Healthy};
+    for (verdicts, hosts) in [(&[][..], "b1"), (&[Failing], "b1"), (&[Healthy], "a1 b1"), (&[Healthy, Failing], "a1 b1")] {
+        let mut sim = Sim::new(&["a1"]);
+        sim.put(|app| (app.instances, app.checks.health) = (1, vec![health::tcp()]));
+        sim.settle();
+        verdicts.iter().for_each(|verdict| sim.check(|_| *verdict));
+        sim.connect("b1");
+        sim.drain("a1", Some(MINUTE));
+        sim.settle();
+        assert_eq!(sim.hosts().join(" "), hosts, "{verdicts:?}");
+    }
+}

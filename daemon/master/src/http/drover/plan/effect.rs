@@ -141,7 +141,7 @@ impl<'a> Effects<'a> {
             _ => {}
         }
         let earlier: Vec<&str> = self.state.dependencies_of(app).filter(|path| self.is_changed_at_or_below(path)).collect_vec();
-        if !earlier.is_empty() {
+        if !earlier.is_empty() && (has > 0 || had == 0) {
             effect.push(format!("that begins once {} {} up", list(&earlier), if earlier.len() == 1 { "is" } else { "are" }));
         }
         if replaced > 0 || has > had {
