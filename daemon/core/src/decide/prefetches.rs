@@ -6,12 +6,14 @@ use crate::model::app::App;
 use crate::model::app_spec::task_spec;
 use crate::model::container::ContainerOptions;
 use crate::model::feature::Feature;
+use crate::model::ids::SecretName;
 use crate::model::image::Container;
 use crate::model::job::LEASE_DEFAULT;
 use crate::model::one_off::OneOffKind;
 use crate::model::resources::Scalars;
 use crate::model::store_paths;
 use crate::model::task::{Program, Task, TaskSpec};
+use crate::model::task_options::TaskOptions;
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 
@@ -34,7 +36,15 @@ pub(crate) fn missing(state: &ClusterState, record: &AppRecord, old: &Task) -> O
     let of_paths = (!paths.is_empty()).then(|| prefetch(format!(": {paths}"), None, None));
     let others = app.options.all_sidecars().filter_map(|one| Some((one.container.as_ref()?, &one.pull_secret)));
     let images = app.container.as_deref().map(|own| (own, &app.options.pull_secret)).into_iter().chain(others);
-    let new = images.filter(|(it, _)| it.source.force_pull || !old.spec.template().images().contains(&it.source));
+    // A node keeps an image for the secret that has pulled it.
+    let has_same_secrets = pull_secrets(&app.options).eq(pull_secrets(&old.spec.options));
+    let new = images
+        .filter(|(it, _)| it.source.force_pull || !has_same_secrets || !old.spec.template().images().contains(&it.source));
     let mut all = of_paths.into_iter().chain(new.map(|(it, secret)| prefetch(":".to_owned(), Some(it), secret.clone())));
     all.find(|spec| spec.prefetched().is_some_and(|what| !rollout.prefetched.contains(&(old.agent.clone(), what.to_owned()))))
+}
+
+fn pull_secrets(options: &TaskOptions) -> impl Iterator<Item = Option<&SecretName>> {
+    let all = options.all_sidecars().map(|one| &one.pull_secret).chain([&options.pull_secret]);
+    all.map(|secret| secret.as_ref().map(|secret| &secret.name))
 }

@@ -47,7 +47,8 @@ fn continue_held(state: &ClusterState, mut request: Request) -> Result<Plan, Cha
     let mut plan = change::plan(state, request).unwrap_or(alone);
     let stopped: BTreeSet<&AppId> = stopped.iter().map(|record| &record.app.id).collect();
     let remaining = held.iter().flat_map(|other| other.remaining_actions());
-    plan.continue_actions(state, &mut remaining.filter(|action| !stopped.contains(&action.app)));
+    let continues = |app: &AppId| !stopped.contains(app) && state.apps.get(app).is_none_or(|record| record.rollout.is_some());
+    plan.continue_actions(state, &mut remaining.filter(|action| continues(&action.app)));
     Ok(plan)
 }
 

@@ -203,7 +203,7 @@ impl Scheduler {
             );
         }
         if let Some(healthy) = record.fallback().filter(|_| plan.lost > 0) {
-            // After the new instances: the old version may be the broken one, and must not take their only place.
+            // New instances get the first try, because the old version may be the broken one.
             put(LaunchKey::Lost(app.id.clone()), healthy, plan.lost, None, app.instances);
         }
         one_offs.into_iter().for_each(|task| put(LaunchKey::OneOff(app.id.clone(), task), app, 1, None, 0));

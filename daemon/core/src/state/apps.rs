@@ -67,6 +67,7 @@ impl ClusterState {
         }
         self.leave_deployments(&deployed);
         for (change, bytes) in measured {
+            self.kill_prefetches(&change.id, events);
             self.index.byte_counts.replace_app_files(self.apps.get(&change.id).map(|record| &record.app), change.to.as_ref());
             match change.to.as_ref().zip(bytes) {
                 None => {
@@ -117,6 +118,13 @@ impl ClusterState {
         }
         if changes.iter().any(|change| change.to.is_none()) {
             self.limit_former();
+        }
+        for id in &deployment.kill_first {
+            // The scaling of a held rollout has no step that would kill it. It may have a kill request already.
+            let app = self.tasks.get(id).and_then(|task| task.spec.instance_of());
+            if self.has(Feature::FirmHolds) && app.is_some_and(|app| !deployed.contains(app)) {
+                _ = self.kill_task(id, "the app was scaled down", events.at, events);
+            }
         }
         self.definitions_changed_at = deployment.version;
         // A change that joins a deployment may have started a new rollout of an app that waits in it.

@@ -103,7 +103,7 @@ impl ClusterState {
             return;
         }
         record.unprepared.push(app.version);
-        if !before.is_some_and(|before| before.is_preparing(app)) {
+        if !record.has_failed_rollout() && !before.is_some_and(|before| before.is_preparing(app)) {
             // Clients show the first eight characters, so these are the ones that differ most.
             let unique = format!("{:08x}-{:x}-before-deploy", app.version.0 & 0xffff_ffff, app.version.0 >> 32);
             record.one_offs.push(OneOff {
@@ -130,6 +130,17 @@ impl ClusterState {
         for task in cancelled {
             // It may have a kill request already.
             _ = self.cancel_one_off(id, &task, "its version is no longer rolled out", events);
+        }
+    }
+
+    /// Must be called before an app gets another version, or is removed.
+    pub(super) fn kill_prefetches(&mut self, id: &AppId, events: &mut EventSink) {
+        let may_have = |record: &&AppRecord| record.rollout.is_some() && record.app.stops_first() && !record.app.every_node;
+        let Some(record) = self.apps.get(id).filter(may_have) else { return };
+        let found = self.tasks_of_app(id).filter_map(|task| self.prefetch_on(&task.agent, &record.app));
+        for task in found.map(|task| task.id.clone()).collect_vec() {
+            // It may have a kill request already.
+            _ = self.kill_task(&task, "its version is no longer rolled out", events.at, events);
         }
     }
 

@@ -117,6 +117,8 @@ impl AppRecord {
         let may_start = !rollout.waits && rollout.paused.is_none() && before.preparation().is_none();
         let scaled = |held: Held| match instances > before.app.instances {
             true => held.grown(instances, if may_start { held.new.max(canaries) } else { held.new }),
+            // Otherwise the old version would later get the data of a new instance.
+            false if self.app.stops_first() => held,
             false => held.shrunk(instances, canaries),
         };
         // A pause of an app without instances has had none to count.

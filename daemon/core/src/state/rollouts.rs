@@ -267,6 +267,8 @@ impl ClusterState {
             }
             RolloutStep::Resume if is_paused => {
                 rollout.paused = None;
+                // Nodes may have collected it meanwhile.
+                rollout.prefetched.clear();
                 ("resumed", String::new())
             }
             RolloutStep::FailRollout { failure, kept } => {

@@ -9,6 +9,7 @@ use crate::model::rollout::{NOT_UPDATED, Rollout, RolloutFailure, RolloutStep};
 use crate::model::time::Timestamp;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 impl ClusterState {
     /// Whether the rollout of an app is held that the deployment has yet to update.
@@ -39,6 +40,7 @@ impl ClusterState {
             let mut steps = deployment.steps.to_vec();
             steps.iter_mut().for_each(|step| step.retain(|action| !apps.contains(&action.app)));
             deployment.steps = steps.into();
+            Arc::make_mut(&mut deployment.originals).retain(|app, _| !apps.contains(app));
             self.index.byte_counts.add_deployment(deployment);
         }
     }
@@ -88,11 +90,11 @@ impl ClusterState {
 
     fn set_waits(&mut self, app: &AppId, waits: bool, at: Timestamp) {
         let Some(record) = self.apps.get(app) else { return };
-        // A deployment that continues another one can have new steps before canaries that run already.
-        let keeps_canaries = |now: &Rollout| {
-            self.has(Feature::FirmHolds) && now.phase.has_canaries() && self.present_instances(record).new > now.kept.new
+        // A deployment that continues another one can have new steps before an app whose new instances run already.
+        let has_begun = |now: &Rollout| {
+            self.has(Feature::FirmHolds) && now.kept.old > 0 && self.present_instances(record).new > now.kept.new
         };
-        let differs = record.rollout.as_deref().is_some_and(|now| now.waits != waits && !(waits && keeps_canaries(now)));
+        let differs = record.rollout.as_deref().is_some_and(|now| now.waits != waits && !(waits && has_begun(now)));
         if differs && let Some(record) = self.apps.get_mut(app) {
             record.rollout.iter_mut().for_each(|rollout| rollout.waits = waits);
             record.restart_deadline(at);

@@ -3,6 +3,7 @@
 use super::Violation;
 use drover_core::model::app::App;
 use drover_core::model::ids::TaskId;
+use drover_core::model::one_off::OneOffKind;
 use drover_core::model::task::Workload;
 use drover_core::state::{ClusterState, Command};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +38,9 @@ impl BeforeDeploys {
                 self.awaited.retain(|task| after.apps.contains_key(&self.launched[task].id));
             }
             Command::LaunchTask { launch, .. } => {
-                if let (Workload::App { app, .. }, Some(_)) = (&launch.spec.workload, launch.spec.options.one_off) {
+                if let (Workload::App { app, .. }, Some(OneOffKind::BeforeDeploy)) =
+                    (&launch.spec.workload, launch.spec.options.one_off)
+                {
                     self.launched.insert(launch.task.clone(), after.apps[app].app.clone());
                     self.awaited.insert(launch.task.clone());
                 }

@@ -246,6 +246,37 @@ fn a_canary_outlives_the_changes_of_other_apps() {
 }
 
 #[test]
+fn a_new_step_before_an_app_stops_none_of_its_promoted_instances() {
+    let mut sim = held(Hold::Canary);
+    assert_eq!(sim.apply(rollout_steps::command(&sim.state.apps["/web"], RolloutStep::Promote, sim.now)).result, Ok(()));
+    let canary = sim.state.tasks_of_app(&id("/web")).find(|task| task.spec.program == run("v2")).unwrap().id.clone();
+    let edits = [edited(&sim, "/new", |_| {}), (id("/worker"), Edit::Restart)];
+    propose(&mut sim, edits, true);
+    sim.settle();
+    assert!(sim.state.tasks.contains_key(&canary) && sim.state.deployments.is_empty());
+}
+
+#[test]
+fn a_revert_does_not_bring_back_a_deleted_neighbour() {
+    let mut sim = held(Hold::Canary);
+    propose(&mut sim, [(id("/third"), Edit::Remove)], false);
+    let edits = change::edits_to_revert(&sim.state, sim.state.deployments_of(&id("/web")).next().unwrap());
+    assert_eq!(edits.keys().join(" "), "/web /worker");
+}
+
+#[test]
+fn killing_and_scaling_does_not_start_a_failed_version() {
+    let mut sim = held(Hold::Canary);
+    cancel(&mut sim);
+    let [first, second] = sim.state.tasks_of_app(&id("/worker")).map(|task| task.id.clone()).collect_array().unwrap();
+    let (edits, deployment) = ([edited(&sim, "/worker", |app| app.instances = 1)].into(), DeploymentId::new("kill"));
+    let request = change::Request { edits, force: false, kill_first: [first].into(), deployment, now: sim.now };
+    assert_eq!(sim.apply(change::plan(&sim.state, request).unwrap().command()).result, Ok(()));
+    sim.settle();
+    assert_eq!(sim.state.tasks_of_app(&id("/worker")).map(|task| &task.id).collect_vec(), [&second]);
+}
+
+#[test]
 fn a_rollback_to_a_version_that_was_never_promoted_has_canaries() {
     let mut sim = held(Hold::Canary);
     let [first, second] = [0, 1].map(|at| sim.state.apps["/web"].versions.values().nth(at).unwrap().clone());

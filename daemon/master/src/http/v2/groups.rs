@@ -15,6 +15,7 @@ use drover_api::v2::embed::Embed;
 use drover_api::v2::group::{Group, GroupResult, apps_below};
 use drover_api::v2::group_definition::{GroupUpdate, read_group, unknown_group};
 use drover_api::v2::{Error, Time, ValidationErrors};
+use drover_core::model::deployment::{Action, ActionKind};
 use drover_core::model::ids::{AppId, GroupId};
 use drover_core::model::time::Timestamp;
 use drover_core::requests::group_change::{self, GroupEdit, Plan};
@@ -117,7 +118,12 @@ fn respond(
     created: Option<&GroupId>,
 ) -> Decision<ApiResponse> {
     if is_dry_run(request) {
-        let steps = plan.apps.deployment.steps.iter().map(|step| Step::of(step)).collect_vec();
+        // Held rollouts are scaled without a step, before all others.
+        let deployed = plan.apps.deployment.apps();
+        let held = plan.apps.changes.iter().filter(|change| !deployed.contains(&change.id));
+        let held = held.map(|change| Action { kind: ActionKind::ScaleApplication, app: change.id.clone() }).collect_vec();
+        let steps = [&held].into_iter().filter(|step| !step.is_empty()).chain(plan.apps.deployment.steps.iter());
+        let steps = steps.map(|step| Step::of(step)).collect_vec();
         return Decision::Respond(ok(&GroupResult::Planned { steps }));
     }
     let response = match created {
