@@ -85,11 +85,13 @@ impl Authority {
     /// Continues an order from whatever status it has, and returns the chain of its certificate.
     pub(super) async fn complete(&self, url: &str, signing_request: &[u8]) -> Result<String, Failure> {
         let mut order = self.0.order(url.to_owned()).await.map_err(failure)?;
+        if order.state().status == OrderStatus::Pending {
+            start_challenges(&mut order).await?;
+        }
         for pause in POLL_PAUSES {
             match order.state().status {
-                OrderStatus::Pending => start_challenges(&mut order).await?,
                 OrderStatus::Ready => order.finalize_csr(signing_request).await.map_err(failure)?,
-                OrderStatus::Processing => {}
+                OrderStatus::Pending | OrderStatus::Processing => {}
                 OrderStatus::Valid => return Ok(order.certificate().await.map_err(failure)?.unwrap_or_default()),
                 OrderStatus::Invalid => return Err(why_invalid(&mut order).await),
             }
@@ -123,7 +125,11 @@ async fn start_challenges(order: &mut Order) -> Result<(), Failure> {
                 return Err(Failure::rejected("the authority offers no challenge over HTTP"));
             };
             if challenge.status == ChallengeStatus::Pending {
-                challenge.set_ready().await.map_err(failure)?;
+                match challenge.set_ready().await {
+                    // An earlier attempt has started it. Let's Encrypt leaves a challenge pending while it validates.
+                    Err(Error::Api(problem)) if type_of(&problem) == "conflict" => {}
+                    started => started.map_err(failure)?,
+                }
             }
         }
     }

@@ -22,6 +22,11 @@ fn order(status: &str) -> String {
     json!({ "status": status, "authorizations": ["@/authz"], "finalize": "@/finalize", "certificate": "@/chain" }).to_string()
 }
 
+fn authorization(status: &str, error: serde_json::Value) -> String {
+    let challenges = json!([{ "type": "http-01", "url": "@/challenge", "status": status, "error": error }]);
+    json!({ "identifier": { "type": "dns", "value": "shop.test" }, "status": "pending", "challenges": challenges }).to_string()
+}
+
 fn leaf() -> Leaf {
     Leaf::of(drover_pki::Authority::generate(uuid::Uuid::nil()).unwrap().certificate_pem()).unwrap()
 }
@@ -75,11 +80,6 @@ async fn each_failure_has_its_consequence() {
 
 #[tokio::test]
 async fn an_order_is_continued_without_repeating_a_step() {
-    let authorization = |status: &str, error: serde_json::Value| {
-        let challenges = json!([{ "type": "http-01", "url": "@/challenge", "status": status, "error": error }]);
-        json!({ "identifier": { "type": "dns", "value": "shop.test" }, "status": "pending", "challenges": challenges })
-            .to_string()
-    };
     let steps = [
         ("/it", order("valid")),
         ("/chain", "chain".to_owned()),
@@ -107,4 +107,22 @@ async fn advice_is_read_and_a_renewal_does_without_a_predecessor_that_is_rejecte
     let advice = authority.advice(&leaf()).await.unwrap().unwrap();
     assert_eq!((advice.start, advice.end, advice.holds.as_secs().div_ceil(600)), (Timestamp(1000), Timestamp(2000), 36));
     assert!(authority.place("shop.test", Some(&leaf())).await.unwrap().ends_with("/it"));
+}
+
+#[tokio::test]
+async fn a_challenge_that_stays_pending_is_started_once_and_its_error_is_reported() {
+    let started = json!({ "type": "http-01", "url": "@/challenge", "status": "pending" }).to_string();
+    for (status, body) in [(200, started), (409, problem("conflict"))] {
+        let steps = vec![
+            ("/it", 200, "", order("pending")),
+            ("/authz", 200, "", authorization("pending", json!(null))),
+            ("/challenge", status, "", body),
+            ("/it", 200, "", order("pending")),
+            ("/it", 200, "", order("invalid")),
+            ("/authz", 200, "", authorization("invalid", json!({ "type": "dns", "detail": "no address" }))),
+        ];
+        let authority = authority(steps).await;
+        let failure = Failure { kind: FailureKind::Challenge, message: "the authority reports: no address (dns)".to_owned() };
+        assert_eq!(authority.complete(&authority.identity().0, b"").await, Err(failure));
+    }
 }
