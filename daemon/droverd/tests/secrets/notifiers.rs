@@ -42,7 +42,7 @@ impl Receiver {
         Request { stream, head, body: String::from_utf8(body).unwrap() }
     }
 
-    /// Serves one connection of SMTP, without TLS and without the address `nobody`. Returns all that the client has sent.
+    /// Serves one connection of SMTP, without TLS, the address `nobody` and the job `casino`. Returns all that the client has sent.
     async fn mail(&self) -> String {
         let (mut stream, mut sent, mut is_data) = (self.accept().await, String::new(), false);
         let mut reply = "220 ready\r\n";
@@ -53,6 +53,7 @@ impl Receiver {
             }
             reply = match line.trim_end() {
                 "DATA" => "354 go on\r\n",
+                "." if sent.contains("job casino") => "554 5.7.1 spam\r\n",
                 "." => "250 queued\r\n",
                 _ if is_data => "",
                 "RCPT TO:<nobody@example.org>" => "550 nobody@example.org is unknown\r\n",
@@ -190,4 +191,40 @@ async fn mail_needs_the_tls_that_is_configured_and_survives_a_wrong_address() {
     let (result, sent) = tokio::join!(test(&master, "none"), all_then_each());
     assert_eq!(result, (false, "not all addresses got it: 550 (hidden) is unknown".to_owned()));
     assert_eq!(sent.matches("\r\nSubject: [drover] this is a test\r\n").count(), 1, "{sent}");
+}
+
+#[tokio::test]
+async fn a_notice_that_its_receiver_rejects_does_not_block_the_next() {
+    let (master, chat, server) = (Master::start("").await, Receiver::new().await, Receiver::new().await);
+    let address = server.0.local_addr().unwrap().to_string();
+    let mail = json!({ "server": address, "tls": "none", "from": "drover@example.org", "to": ["ops@example.org"] });
+    let notifiers = json!([{ "name": "chat", "webhook": chat.url(), "format": "slack" }, { "name": "mail", "mail": mail }]);
+    apply(&master, notifiers, &["casino", "report"]).await;
+    let accepted = std::cell::RefCell::new([String::new(), String::new()]);
+    let receive = async |index: usize| loop {
+        let text = if index == 0 {
+            let request = chat.request().await;
+            let text = request.body.clone();
+            request.respond(if text.contains("job casino") { "400 Bad Request" } else { "200 OK" }, "").await;
+            text
+        } else {
+            server.mail().await
+        };
+        if !text.contains("job casino") {
+            accepted.borrow_mut()[index].push_str(&text);
+        }
+    };
+    let check = async {
+        let is_complete = |text: &String| text.contains("job report is late") && text.contains("1 notice dropped");
+        eventually("both have the rest", async || accepted.borrow().iter().all(is_complete).then_some(())).await;
+        for name in ["chat", "mail"] {
+            let error = wait_for(&master, name, "waiting", json!(0)).await["lastError"]["response"].take();
+            assert!(error.as_str().unwrap().starts_with("the notice \"job casino is late\" is dropped: "), "{error}");
+        }
+    };
+    tokio::select! {
+        () = check => {}
+        () = receive(0) => {}
+        () = receive(1) => {}
+    }
 }

@@ -13,6 +13,7 @@ use lettre::transport::smtp::client::{Tls, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
 use lettre::transport::smtp::{self, AsyncSmtpTransportBuilder};
 use lettre::{AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 /// How long the server has for a mail, from the name lookup to its last response.
@@ -27,10 +28,9 @@ pub(super) struct Account<'a> {
     pub(super) login: Option<(String, String)>,
 }
 
-/// `master` is the name with which this master greets the server. `cluster` makes the `Message-ID` unique.
+/// `master` is the name of this master. `cluster` makes the `Message-ID` unique.
 pub(super) async fn send(account: &Account<'_>, master: &str, cluster: uuid::Uuid, message: &Notification) -> Outcome {
     let mail = build(account, cluster, message)?;
-    let transport = transport(account, master).await?;
     let mut mask = Mask::default();
     for mailbox in account.to.iter().chain([&account.from]).filter_map(|text| text.parse::<Mailbox>().ok()) {
         mask.add(mailbox.email.as_ref());
@@ -40,23 +40,24 @@ pub(super) async fn send(account: &Account<'_>, master: &str, cluster: uuid::Uui
         mask.add(password);
     }
     let attempts = async {
-        let (transport, text) = (transport.build::<Tokio1Executor>(), mail.formatted());
+        let (transport, text) = (transport(account, master).await?.build::<Tokio1Executor>(), mail.formatted());
         match attempt(&transport, mail.envelope(), &text, &mask).await {
             // One wrong address must not keep the mail from the others.
-            Err(first) if first.kind == FailureKind::Rejected && account.to.len() > 1 => {
+            Err(first) if first.is_permanent() && account.to.len() > 1 => {
                 // One by one, because lettre would also skip an address that the server only defers.
-                let (mut is_delivered, mut deferred) = (false, None);
+                let (mut is_delivered, mut deferred, mut rejected) = (false, None, None);
                 for address in mail.envelope().to() {
                     let Ok(envelope) = Envelope::new(mail.envelope().from().cloned(), vec![address.clone()]) else { continue };
                     match attempt(&transport, &envelope, &text, &mask).await {
                         Ok(_) => is_delivered = true,
-                        Err(failure) if failure.kind == FailureKind::Rejected => {}
+                        Err(failure) if failure.kind == FailureKind::WrongAddress => {}
+                        Err(failure) if failure.is_permanent() => rejected = Some(failure),
                         Err(failure) => deferred = Some(failure),
                     }
                 }
                 let partial =
                     Failure { message: format!("not all addresses got it: {}", first.message), kind: FailureKind::Partial };
-                Err(deferred.unwrap_or(if is_delivered { partial } else { first }))
+                Err(deferred.unwrap_or(if is_delivered { partial } else { rejected.unwrap_or(first) }))
             }
             outcome => outcome,
         }
@@ -97,7 +98,7 @@ async fn transport(account: &Account<'_>, master: &str) -> Result<AsyncSmtpTrans
     };
     let transport = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(host)
         .port(account.server.port)
-        .hello_name(ClientId::Domain(master.to_owned()))
+        .hello_name(greeting(master, (host, account.server.port)).await)
         // For each address of the host, so that the next one has a chance.
         .timeout(Some(TIMEOUT / 3))
         .tls(tls);
@@ -105,6 +106,24 @@ async fn transport(account: &Account<'_>, master: &str) -> Result<AsyncSmtpTrans
         Some((user, password)) => transport.credentials(Credentials::new(user, password)),
         None => transport,
     })
+}
+
+/// The master's name if that is a full one, otherwise the address from which it reaches the server (RFC 5321, 4.1.4).
+async fn greeting(master: &str, server: (&str, u16)) -> ClientId {
+    if master.contains('.') && master.parse::<IpAddr>().is_err() {
+        return ClientId::Domain(master.to_owned());
+    }
+    // This sends no packet.
+    let source = |server: SocketAddr| {
+        let socket = UdpSocket::bind(if server.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).ok()?;
+        socket.connect(server).and_then(|()| socket.local_addr()).ok()
+    };
+    match tokio::net::lookup_host(server).await.into_iter().flatten().find_map(source) {
+        Some(SocketAddr::V4(own)) => ClientId::Ipv4(*own.ip()),
+        Some(SocketAddr::V6(own)) => ClientId::Ipv6(*own.ip()),
+        // The connection fails too, and reports the reason.
+        None => ClientId::default(),
+    }
 }
 
 /// Reads the certificate authorities of the machine.
@@ -116,8 +135,22 @@ async fn tls_parameters(host: String) -> Result<TlsParameters, Failure> {
 fn failure(error: &smtp::Error, mask: &Mask) -> Failure {
     let cause = mask.line(&root_cause(error), RESPONSE_BYTES_MAX);
     let Some(code) = error.status() else { return Failure::temporary(cause) };
-    // The other permanent codes are about the login or the protocol, which an administrator can correct.
-    let kind =
-        if matches!(u16::from(code), 501 | 550..=559) { FailureKind::Rejected } else { FailureKind::Temporary(Duration::ZERO) };
+    let kind = match u16::from(code) {
+        // The class of addresses in RFC 3463.
+        501 | 550..=559 if cause.starts_with("5.1.") => FailureKind::WrongAddress,
+        501 | 550..=559 => FailureKind::Rejected,
+        // The other permanent codes are about the login or the protocol, which an administrator can correct.
+        _ => FailureKind::Temporary(Duration::ZERO),
+    };
     Failure { message: format!("{code} {cause}"), kind }
+}
+
+#[cfg(test)]
+mod tests {
+    #[tokio::test]
+    async fn the_greeting_is_a_full_name_or_an_address() {
+        for (master, expected) in [("n1.example.org", "n1.example.org"), ("n1", "[127.0.0.1]"), ("127.0.0.1", "[127.0.0.1]")] {
+            assert_eq!(super::greeting(master, ("127.0.0.1", 25)).await.to_string(), expected);
+        }
+    }
 }

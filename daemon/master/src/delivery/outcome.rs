@@ -20,17 +20,24 @@ pub(super) struct Failure {
 pub(super) enum FailureKind {
     /// Another attempt may succeed, but not before this time has passed.
     Temporary(Duration),
-    /// The receiver has rejected the address or the message.
+    /// The receiver accepts no message at this address.
+    WrongAddress,
+    /// The receiver has rejected the message, perhaps for its content.
     Rejected,
     /// The receiver may accept fewer notices.
     TooLarge,
-    /// Some addresses have the mail, and the server has rejected the others permanently.
+    /// A message has arrived, but the receiver has rejected some addresses or a notice permanently.
     Partial,
 }
 
 impl Failure {
     pub(super) fn temporary(message: impl Into<String>) -> Self {
         Self { message: message.into(), kind: FailureKind::Temporary(Duration::ZERO) }
+    }
+
+    /// Whether nothing has arrived, and the same message would fail again.
+    pub(super) fn is_permanent(&self) -> bool {
+        matches!(self.kind, FailureKind::WrongAddress | FailureKind::Rejected | FailureKind::TooLarge)
     }
 
     pub(super) fn timeout(after: Duration) -> Self {

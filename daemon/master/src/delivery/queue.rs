@@ -3,6 +3,7 @@
 
 use super::compose::{self, Details};
 use super::outcome::{Failure, FailureKind, Outcome};
+use super::reduce;
 use super::sender::Sender;
 use crate::clock;
 use crate::config::MasterConfig;
@@ -183,8 +184,8 @@ impl Deliveries {
                 batch.acknowledge(clock::now())
             }
             // The notices of a notifier wait until an administrator has corrected it.
-            Err(Failure { message, kind: FailureKind::Rejected }) if !matches!(to, Recipient::Notifier(_)) => {
-                warn!("{} is rejected, and not repeated: {message}", label(&to));
+            Err(failure) if failure.is_permanent() && !matches!(to, Recipient::Notifier(_)) => {
+                warn!("{} is rejected, and not repeated: {}", label(&to), failure.message);
                 batch.give_up(clock::now())
             }
             Err(failure) => return Err(failure),
@@ -193,7 +194,7 @@ impl Deliveries {
         Ok(())
     }
 
-    /// Sends a batch, or its oldest notices if the receiver finds it too large. Returns the kind of the notifier too.
+    /// Sends a batch, and leaves in it the notices that the outcome is about. Returns the kind of the notifier too.
     async fn send(
         &self,
         name: &NotifierName,
@@ -205,15 +206,11 @@ impl Deliveries {
         let details = join_all(positions.iter().map(|position| explain(batch.notices[*position].clone()))).await;
         let (_, state) = self.consensus.copy();
         let notifier = state.notifiers.get(name).ok_or_else(|| Failure::temporary("the notifier has been deleted"))?;
-        let mut items =
-            self.sender.items(&state, &batch.notices, positions.into_iter().zip(details).collect::<BTreeMap<_, _>>());
-        let outcome = loop {
-            match self.sender.send(&state, notifier, owner, items.clone(), batch.dropped).await {
-                Err(failure) if failure.kind == FailureKind::TooLarge && items.len() > 1 => items.truncate(items.len() / 2),
-                outcome => break outcome,
-            }
-        };
-        batch.notices.truncate(items.len());
+        let items = self.sender.items(&state, &batch.notices, positions.into_iter().zip(details).collect::<BTreeMap<_, _>>());
+        let dropped = batch.dropped;
+        let send = |items, rejected: u64| self.sender.send(&state, notifier, owner, items, dropped + rejected);
+        let (count, outcome) = reduce::until_accepted(items, send).await;
+        batch.notices.truncate(count);
         self.note(name, &outcome);
         Ok((if matches!(notifier.channel, Channel::Mail(_)) { "mail" } else { "webhook" }, outcome))
     }

@@ -4,8 +4,9 @@ use drover_api::drover::{Notification, NotificationItem};
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
-/// Size limit of a text for a chat or ntfy, in bytes. Slack splits a message at 4,000 characters, and ntfy makes a file of it at 4,096 bytes.
-const SHORT_BYTES_MAX: usize = 3800;
+/// Size limits of a text, in bytes. Discord rejects more than 2,000 characters, and ntfy makes a file of 4,096 bytes.
+const CHAT_BYTES_MAX: usize = 1980;
+const NTFY_BYTES_MAX: usize = 3800;
 
 /// Number of lines with which such a text lists its notices.
 const SHORT_LIST_MAX: usize = 10;
@@ -17,18 +18,21 @@ pub(super) fn subject(message: &Notification) -> String {
 
 /// The complete text.
 pub(super) fn for_mail(message: &Notification) -> String {
-    lines(message, usize::MAX).join("\n") + "\n"
+    lines(message, usize::MAX, usize::MAX).join("\n") + "\n"
 }
 
 /// The text below the title.
 pub(super) fn for_ntfy(message: &Notification) -> String {
-    shortened(lines(message, SHORT_LIST_MAX).into_iter())
+    shortened(message, NTFY_BYTES_MAX, |log_max| lines(message, SHORT_LIST_MAX, log_max))
 }
 
 /// The title and the text in one block of code, in which Slack and its like format nothing.
 pub(super) fn for_chat(message: &Notification) -> String {
-    let lines = std::iter::once(subject(message)).chain(lines(message, SHORT_LIST_MAX));
-    format!("```\n{}\n```", shortened(lines.map(|line| escaped(&line))))
+    let render = |log_max| {
+        let lines = std::iter::once(subject(message)).chain(lines(message, SHORT_LIST_MAX, log_max));
+        lines.map(|line| escaped(&line)).collect_vec()
+    };
+    format!("```\n{}\n```", shortened(message, CHAT_BYTES_MAX, render))
 }
 
 /// A line that cannot close the block, and has no link and no mention.
@@ -48,11 +52,13 @@ fn escaped(line: &str) -> String {
     out
 }
 
-/// As many whole lines as fit.
-fn shortened(lines: impl Iterator<Item = String>) -> String {
+/// As many whole lines as fit. Logs lose their oldest lines if that is enough: `render` gets the number that each keeps.
+fn shortened(message: &Notification, bytes_max: usize, render: impl Fn(usize) -> Vec<String>) -> String {
+    let longest = message.notices.iter().map(|notice| notice.log.len()).max().unwrap_or(0);
+    let fitting = (1..=longest).rev().map(&render).find(|lines| lines.join("\n").len() <= bytes_max);
     let mut out = String::new();
-    for line in lines {
-        if out.len() + line.len() > SHORT_BYTES_MAX {
+    for line in fitting.unwrap_or_else(|| render(longest)) {
+        if out.len() + line.len() > bytes_max {
             return out + "…";
         }
         out.push_str(&line);
@@ -62,13 +68,13 @@ fn shortened(lines: impl Iterator<Item = String>) -> String {
 }
 
 /// What matters most is first, because the end may be cut off.
-fn lines(message: &Notification, list_max: usize) -> Vec<String> {
+fn lines(message: &Notification, list_max: usize, log_max: usize) -> Vec<String> {
     let mut lines = Vec::new();
     if message.dropped > 0 {
         lines.push(format!("{} earlier notices were dropped, because they could not be delivered.", message.dropped));
     }
     if let [only] = message.notices.as_slice() {
-        lines.extend(section(only));
+        lines.extend(section(only, log_max));
         return lines;
     }
     // The newest notice of each subject and cause, with its position and their number.
@@ -91,7 +97,7 @@ fn lines(message: &Notification, list_max: usize) -> Vec<String> {
     lines.extend(["Next: drover status".to_owned(), format!("Id: {}", message.id)]);
     for notice in message.notices.iter().rev().filter(|notice| notice.why.is_some() || !notice.log.is_empty()) {
         lines.push(String::new());
-        lines.extend(section(notice));
+        lines.extend(section(notice, log_max));
     }
     lines
 }
@@ -101,7 +107,7 @@ fn detail(notice: &NotificationItem) -> String {
 }
 
 /// Everything about one notice.
-fn section(notice: &NotificationItem) -> Vec<String> {
+fn section(notice: &NotificationItem, log_max: usize) -> Vec<String> {
     let facts = [
         ("Time", Some(notice.at.to_string())),
         (if notice.run.is_some() { "Slot" } else { "Since" }, notice.since.map(|since| since.to_string())),
@@ -115,7 +121,7 @@ fn section(notice: &NotificationItem) -> Vec<String> {
     lines.extend(facts.into_iter().filter_map(|(label, value)| Some(format!("{label}: {}", value?))));
     if !notice.log.is_empty() {
         lines.push("Last lines of the log:".to_owned());
-        lines.extend(notice.log.iter().map(|line| format!("  {line}")));
+        lines.extend(notice.log.iter().skip(notice.log.len().saturating_sub(log_max)).map(|line| format!("  {line}")));
     }
     lines
 }
@@ -138,5 +144,15 @@ mod tests {
             "{text}"
         );
         assert!(text.ends_with("\n  ''' &lt;!channel&gt; @\u{200b}here &lt;http://a|b&gt; &amp;lt;\n…\n```"), "{text}");
+    }
+
+    #[test]
+    fn a_long_log_fits_into_discord_and_keeps_its_end() {
+        let log = (1..=20).map(|number| format!("{number:090}")).collect();
+        let notice = NotificationItem { why: Some("x".repeat(200)), log, ..NotificationItem::default() };
+        for count in [1, 3] {
+            let text = for_chat(&Notification { notices: vec![notice.clone(); count], ..Notification::default() });
+            assert!(text.len() <= 2000 && text.matches("020\n").count() == count, "{text}");
+        }
     }
 }

@@ -41,10 +41,7 @@ impl Webhooks {
         let request = self.client().await?.post(url.clone()).header("Idempotency-Key", header_text(&message.id));
         let request = match format {
             Format::Json => request.header(CONTENT_TYPE, "application/json").body(drover_core::model::json::to_vec(message)),
-            Format::Slack => {
-                let body = serde_json::json!({ "text": message.text, "unfurl_links": false, "unfurl_media": false });
-                request.header(CONTENT_TYPE, "application/json").body(body.to_string())
-            }
+            Format::Slack => request.header(CONTENT_TYPE, "application/json").body(chat_body(url, &message.text).to_string()),
             Format::Ntfy => {
                 let has_problem = message.dropped > 0 || message.notices.iter().any(|notice| notice.problem);
                 request
@@ -123,9 +120,20 @@ async fn send(request: RequestBuilder, url: &Url) -> Outcome {
         StatusCode::PAYLOAD_TOO_LARGE => FailureKind::TooLarge,
         StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => FailureKind::Temporary(pause.unwrap_or_default()),
         _ if status.is_server_error() || pause.is_some() => FailureKind::Temporary(pause.unwrap_or_default()),
+        _ if matches!(status.as_u16(), 300..=399 | 401 | 404 | 405 | 407 | 410) => FailureKind::WrongAddress,
         _ => FailureKind::Rejected,
     };
     Err(Failure { message, kind })
+}
+
+/// Slack would fetch the links of a log. Google Chat rejects the fields that prevent that.
+fn chat_body(url: &Url, text: &str) -> serde_json::Value {
+    match url.host_str() {
+        Some("hooks.slack.com" | "hooks.slack-gov.com") => {
+            serde_json::json!({ "text": text, "unfurl_links": false, "unfurl_media": false })
+        }
+        _ => serde_json::json!({ "text": text }),
+    }
 }
 
 /// Servers repeat the path in their errors, and those of TLS name the host.
@@ -187,5 +195,12 @@ mod tests {
     #[test]
     fn a_header_has_only_printable_ascii() {
         assert_eq!(["a \"b\"", "ä\r\n"].map(header_text), ["a \"b\"", "=?UTF-8?B?w6QNCg==?="]);
+    }
+
+    #[test]
+    fn only_slack_gets_more_than_the_text() {
+        let body = |url| chat_body(&parse_url(url).unwrap(), "a");
+        assert_eq!(body("https://hooks.slack.com/services/x")["unfurl_links"], false);
+        assert_eq!(body("https://chat.example.org/x"), serde_json::json!({ "text": "a" }));
     }
 }
