@@ -9,7 +9,7 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{self, CWD, RenameFlags};
+use rustix::fs::{self, CWD};
 
 use crate::error::{Context, Error, Result};
 use crate::progress::Progress;
@@ -99,7 +99,12 @@ impl Partial {
 
     /// Makes the tree, which was synced, the volume.
     pub(crate) fn publish(self, volume: &Path) -> Result<()> {
-        fs::renameat_with(&self.directory, DATA, CWD, volume, RenameFlags::NOREPLACE).cannot("create", b"")?;
+        // CephFS and ZFS before 2.2 reject `RENAME_NOREPLACE`. The lock keeps other transfers out, and no rename replaces a directory
+        // that has content.
+        if volume.try_exists().cannot("read", b"")? {
+            return Err(ErrorKind::AlreadyExists).cannot("create", b"");
+        }
+        fs::renameat(&self.directory, DATA, CWD, volume).cannot("create", b"")?;
         finish(&self.path)
     }
 }
@@ -139,5 +144,14 @@ mod tests {
         assert!(super::lock(directory.path()).is_err());
         drop(locked);
         assert!(super::lock(directory.path()).is_ok());
+    }
+
+    #[test]
+    fn a_volume_that_has_appeared_meanwhile_is_not_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let volume = directory.path().join("volume");
+        let partial = super::Partial::of(&volume).unwrap().unwrap();
+        std::fs::create_dir(&volume).unwrap();
+        assert!(partial.publish(&volume).unwrap_err().to_string().contains("exists"));
     }
 }
