@@ -118,7 +118,9 @@ impl Tunnel {
         let mut peers = Peers::new();
         router.enter(&mut || {
             self.needs_wireguard_go = read_links()?.iter().any(|link| link.ifname == TUNNEL_LINK && link.kind() == "tun");
-            run("wg", &["set", TUNNEL_LINK, "private-key", &self.key_file.to_string_lossy()], "")?;
+            // Ubuntu's AppArmor profile lets wg open no file outside /etc/wireguard. wg-quick uses a pipe too.
+            let key = fs::read_to_string(&self.key_file).map_err(cannot(&format!("read {}", self.key_file.display())))?;
+            run("wg", &["set", TUNNEL_LINK, "private-key", "/dev/stdin"], &key)?;
             let port = port.to_string();
             let listen = || {
                 ip(&format!("link set {TUNNEL_LINK} mtu {mtu} up\n"))?;
