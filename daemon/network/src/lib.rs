@@ -25,6 +25,7 @@ mod surroundings;
 mod table;
 mod task_links;
 mod tunnel;
+mod warnings;
 
 pub use client::{Status, attach, refresh};
 pub use error::Error;

@@ -14,6 +14,7 @@ use crate::surroundings::{Paths, ROUTE_PROTOCOL, Surroundings, update_paths, wan
 use crate::table::Table;
 use crate::task_links::TaskLinks;
 use crate::tunnel::{Tunnel, public_key, remove_link};
+use crate::warnings;
 use ipnet::Ipv4Net;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -70,15 +71,21 @@ impl Network {
     /// Opens the router, or makes it. If the plan's range collides with the node's network, nothing is changed.
     pub(crate) fn open(plan: &Plan, key_file: &Path) -> Result<Self, Error> {
         let (path, layout) = (Path::new(ROUTER_NAMESPACE), layout(plan));
+        // Unlike the router, this file outlasts a reboot.
+        let (range_file, range) = (key_file.with_extension("range"), plan.range.to_string());
+        let is_new = !fs::read_to_string(&range_file).is_ok_and(|found| found == range);
         let router = match Namespace::open(path).filter(|_| fs::read_to_string(LAYOUT).is_ok_and(|found| found == layout)) {
             Some(router) => router,
             None => {
-                Surroundings::read()?.collision(plan.range).map_or(Ok(()), |why| Err(Error::Problem(why)))?;
+                Surroundings::read()?.collision(plan.range, is_new).map_or(Ok(()), |why| Err(Error::Problem(why)))?;
                 remove()?;
                 fs::write(LAYOUT, &layout).map_err(cannot(&format!("write {LAYOUT}")))?;
                 Namespace::create(path, &ROUTER_SETTINGS)?
             }
         };
+        if is_new && let Err(error) = fs::write(&range_file, range) {
+            eprintln!("ignoring that {} cannot be written: {error}", range_file.display());
+        }
         let mut network = Self {
             tasks: TaskLinks::read(&router)?,
             router,
@@ -134,7 +141,7 @@ impl Network {
         // Without the node's rules, its routes would let tasks in its own network reach every group.
         let node = self.apply_node_rules(plan).and_then(|()| self.apply_routes(plan, mtu));
         let others = [paths, node, self.apply_transport(plan, mtu)];
-        let problem = self.surroundings.collision(plan.range).or(router.clone().err());
+        let problem = self.surroundings.collision(plan.range, false).or(router.clone().err());
         let problem = problem.or(others.into_iter().find_map(Result::err).map(|error| error.to_string()));
         Status {
             has_router: router.is_ok(),
@@ -176,6 +183,7 @@ impl Network {
         has_changed |= opened != self.opened || self.tunnel.is_waiting();
         self.opened = opened;
         let firewall = Firewall::read()?;
+        warnings::report(firewall.warnings(self.surroundings.uplink()).chain(self.surroundings.warning(plan.range)));
         self.node_table.take_if(|table| firewall.own != self.node_table_handle.map(|handle| (handle, table.rule_count())));
         has_changed |= self.node_table.is_none();
         if !has_changed {
@@ -289,6 +297,7 @@ pub(crate) fn remove() -> Result<(), Error> {
     ip_where_possible(&format!("link delete {NODE_LINK}\nroute flush protocol {ROUTE_PROTOCOL}\n"))?;
     forwarding::turn_off()?;
     Firewall::read()?.clear()?;
+    warnings::report([]);
     Namespace::remove(path)
 }
 

@@ -4,6 +4,7 @@ use crate::error::Error;
 use crate::plan::{NODE_LINK, Plan, Subnet, Transport, is_name};
 use crate::programs::{ip_where_possible, parse_list, run};
 use crate::rules::NODE_TTL;
+use crate::warnings::Warning;
 use ipnet::Ipv4Net;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -62,6 +63,8 @@ pub(crate) struct Route {
     dev: String,
     gateway: Option<IpAddr>,
     protocol: String,
+    /// Empty for the main one.
+    table: String,
     metrics: Vec<Metrics>,
 }
 
@@ -89,20 +92,43 @@ impl Surroundings {
         self.routes.iter().filter(|route| route.protocol == ROUTE_PROTOCOL).filter_map(Route::destination)
     }
 
-    /// Why the node cannot use `range`, with the remedy.
-    pub(crate) fn collision(&self, range: Subnet) -> Option<String> {
-        let of_address = self.links.iter().filter(|link| link.ifname != NODE_LINK).find_map(|link| {
-            let block = link.blocks().find(|block| range.overlaps(*block))?;
-            Some(format!("the address {block} of {}", link.ifname))
-        });
-        let mut routes = self.routes.iter().filter(|route| route.protocol != ROUTE_PROTOCOL && route.dev != NODE_LINK);
-        let collides = |block: Ipv4Net| block.prefix_len() >= COLLIDING_PREFIX_MIN && range.overlaps(block);
-        let found = of_address.or_else(|| {
-            Some(format!("the route to {}", routes.find(|route| route.destination().is_some_and(collides))?.dst))
-        })?;
+    /// The link of the default route, or nothing.
+    pub(crate) fn uplink(&self) -> &str {
+        self.routes.iter().find(|route| route.dst == "default" && route.table.is_empty()).map_or("", |route| &route.dev)
+    }
+
+    /// Why the node cannot use `range`, with the remedy. A wider network counts only if the range `is_new` on the node, because it may
+    /// have machines in the range that the node needs.
+    pub(crate) fn collision(&self, range: Subnet, is_new: bool) -> Option<String> {
+        let (found, _) = self.overlaps(range).find(|(_, is_wider)| is_new || !is_wider)?;
         Some(format!(
             "the range {range} collides with {found} on the node: remove that, or set another `range` in [master.network]"
         ))
+    }
+
+    /// Names a wider network, of which `range` hides a part.
+    pub(crate) fn warning(&self, range: Subnet) -> Option<Warning> {
+        self.overlaps(range).find(|(_, is_wider)| *is_wider).map(|(found, _)| Warning {
+            message: format!("{found} includes the range {range}, in which this node reaches only the cluster network"),
+            remedy: "if other machines have addresses in it, set another `range` in [master.network]".to_owned(),
+        })
+    }
+
+    /// The addresses and routes of others that overlap `range`, and whether each is wider, so that drover's route wins. The length of
+    /// a prefix decides only within one table.
+    fn overlaps(&self, range: Subnet) -> impl Iterator<Item = (String, bool)> {
+        let is_wider = move |block: Ipv4Net| block.prefix_len() < range.0.prefix_len();
+        let addresses = self.links.iter().filter(|link| link.ifname != NODE_LINK).flat_map(move |link| {
+            link.blocks().filter(move |block| range.overlaps(*block)).map(move |block| {
+                (format!("the address {block} of {}", link.ifname), is_wider(block) && !range.0.contains(&block.addr()))
+            })
+        });
+        let routes = self.routes.iter().filter(|route| route.protocol != ROUTE_PROTOCOL && route.dev != NODE_LINK);
+        addresses.chain(routes.filter_map(move |route| {
+            let block =
+                route.destination().filter(|block| block.prefix_len() >= COLLIDING_PREFIX_MIN && range.overlaps(*block))?;
+            Some((format!("the route to {}", route.dst), is_wider(block) && route.table.is_empty()))
+        }))
     }
 
     /// The largest packet that fits on the paths to all peers. Without one, the default route stands for them.

@@ -425,14 +425,14 @@ fn firewall(facts: &Facts) -> Vec<Outcome> {
     ruleset.split("\ntable ").filter_map(check).collect()
 }
 
-/// The test of the cluster network: on a master that of all nodes, otherwise that from this one.
+/// The test of the cluster network: on a master that of all nodes, otherwise that from this one. Then the warnings of this node.
 fn network(facts: &Facts) -> Vec<Outcome> {
     let of_warning = |found: &Warning| {
         let status = if found.severity == Some(Severity::Error) { Status::Error } else { Status::Warning };
         let because = found.because.as_ref().map(|because| format!(". {because}")).unwrap_or_default();
         (status, format!("{}{because}", found.message), found.next.clone())
     };
-    match &facts.network {
+    let mut found = match &facts.network {
         Some(Ok(test)) if !test.warnings.is_empty() => test.warnings.iter().map(of_warning).collect(),
         Some(Ok(test)) if !test.paths.is_empty() => vec![ok(crate::operate::network::summary(&test.paths))],
         // Masters of earlier releases do not have the route.
@@ -441,7 +441,10 @@ fn network(facts: &Facts) -> Vec<Outcome> {
             vec![(Status::Ok, format!("not tested: {}", failure.error), Some(remedy.to_owned()))]
         }
         _ => Vec::new(),
-    }
+    };
+    let of_node = facts.network_warnings.lines().filter_map(|line| line.split_once('\t'));
+    found.extend(of_node.map(|(message, remedy)| warning(message, remedy)));
+    found
 }
 
 #[cfg(test)]

@@ -26,6 +26,9 @@ pub(super) const BRIDGE: &str = "drover0";
 /// The link of a node that is on the cluster network.
 const NETWORK_LINK: &str = "/sys/class/net/drover-node";
 
+/// The warnings of droverd-network.service. Each line has a message, a tab and the remedy.
+const NETWORK_WARNINGS: &str = "/run/drover-network/warnings";
+
 /// Everything that the checks need.
 #[derive(Debug)]
 pub(super) struct Facts {
@@ -63,6 +66,8 @@ pub(super) struct Facts {
     pub(super) agent_api: Option<Result<(), Failure>>,
     /// The result of a test from node to node; `None` where neither an API nor the cluster network is expected.
     pub(super) network: Option<Result<NetworkTest, Failure>>,
+    /// The text of [`NETWORK_WARNINGS`].
+    pub(super) network_warnings: String,
     /// Current time.
     pub(super) now: SystemTime,
 }
@@ -151,6 +156,7 @@ impl Facts {
             api,
             agent_api,
             network,
+            network_warnings: std::fs::read_to_string(NETWORK_WARNINGS).unwrap_or_default(),
             now: SystemTime::now(),
         }
     }

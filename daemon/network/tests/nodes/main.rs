@@ -4,8 +4,8 @@ mod lab;
 
 use drover_network::{Peer, Protocol, PublishedPort, ROUTER_NAMESPACE, Task, Transport, attach, refresh};
 use lab::{KEY, Node, PLAN, Place, echoes, subnet, task, wait_until};
-use std::io::Write;
-use std::net::UdpSocket;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -24,6 +24,11 @@ fn pair(switch: &Place, transport: Transport) -> [Node; 2] {
         node.plan.reachable.insert("shop".to_owned(), [[10, 208, 1, 3].into(), [10, 208, 2, 3].into()].into());
     }
     nodes
+}
+
+/// What `drover doctor` reads.
+fn warnings(node: &Node) -> String {
+    node.place.sh("cat /run/drover-network/warnings || true")
 }
 
 fn check_who_reaches_whom(transport: Transport) {
@@ -280,10 +285,10 @@ fn a_container_is_attached_and_the_next_holder_of_its_address_inherits_nothing()
     assert_eq!(attached(&node, "box", of_node), Err(format!("the process {of_node} has no network namespace of its own")));
     assert_eq!(attached(&node, "box", pid), Ok(()));
     // A problem of the network does not stop a restart.
-    node.place.sh("ip route add 10.0.0.0/8 via 192.0.2.9");
+    node.place.sh("ip route add 10.209.0.0/16 via 192.0.2.9");
     wait_until("it has a problem", || node.apply().problem.is_some());
     assert_eq!(attached(&node, "box", pid), Ok(()));
-    node.place.sh("ip route delete 10.0.0.0/8");
+    node.place.sh("ip route delete 10.209.0.0/16");
     wait_until("the problem is gone", || node.apply().problem.is_none());
     let _open = node.place.at(&format!("/proc/{pid}/ns/net")).reaches("10.208.1.3:80", "10.208.1.4");
 
@@ -344,4 +349,118 @@ fn a_node_whose_rules_cannot_be_loaded_gets_no_route_to_tasks() {
     assert!(!has_route());
     drop(owner);
     wait_until("it has the route", has_route);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_firewall_that_ends_in_reject_is_opened_and_keeps_its_other_rules() {
+    let switch = Place::switch();
+    let (mut node, outsider) = (Node::new(&switch, 1, Transport::Routes), switch.machine(9));
+    outsider.listen(80);
+    outsider.listen(25);
+    let chain = "chain c { type filter hook forward priority 0; tcp dport 25 drop; counter reject; }";
+    let before = node.place.sh(&format!("nft 'table inet f {{ {chain}; }}'; nft --stateless list ruleset"));
+    let ports = vec![PublishedPort { protocol: Protocol::Tcp, host_port: 31000, task_port: 80 }];
+    let web = node.add("web", Task { ports, ..task("10.208.1.3", "shop") });
+    web.reaches("192.0.2.9:80", "192.0.2.1");
+    outsider.reaches("192.0.2.1:31000", "192.0.2.9");
+    web.does_not_reach("192.0.2.9:25");
+    assert_eq!(warnings(&node), "");
+    node.place.sh(&format!("rm {PLAN}"));
+    node.place.run(refresh).unwrap();
+    assert_eq!(node.place.sh("nft --stateless list ruleset"), before);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_firewall_that_cannot_be_opened_is_reported_until_it_lets_tasks_pass() {
+    let switch = Place::switch();
+    let outsider = switch.machine(9);
+    outsider.listen(80);
+    for (number, table, flags, end, remedy, rule) in [
+        (1, "firewalld", "flags owner;", "reject", "\tfirewall-cmd --zone=trusted", "iifname drover-node accept"),
+        (2, "firewalld", "", "reject", "\tfirewall-cmd --zone=trusted", "oifname eth0 accept"),
+        (3, "other", "flags owner;", "return", "accept into inet other c", "iifname drover-node accept"),
+    ] {
+        let mut node = Node::new(&switch, number, Transport::Routes);
+        node.place.sh("ip route add default via 192.0.2.9");
+        let mut owner = node.place.spawn(Command::new("nft").arg("--interactive").stdin(Stdio::piped()));
+        let mut nft = |command: String| writeln!(owner.0.stdin.as_mut().unwrap(), "{command}").unwrap();
+        let chain = "chain c { type filter hook forward priority 10; ct state established accept; jump zones; reject; }";
+        nft(format!("table inet {table} {{ {flags} chain zones {{ {end}; }}; {chain}; }}"));
+        wait_until("the table exists", || node.place.sh("nft list tables").contains(table));
+        let web = node.add("web", task(&format!("10.208.{number}.3"), "shop"));
+        web.does_not_reach("192.0.2.9:80");
+        assert!(warnings(&node).contains(remedy), "{number}: {}", warnings(&node));
+        nft(format!("insert rule inet {table} zones {rule}"));
+        wait_until("the warning is gone", || warnings(&node).is_empty());
+        web.reaches("192.0.2.9:80", &format!("192.0.2.{number}"));
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_wider_network_is_only_a_warning_on_a_node_that_has_used_the_range() {
+    let switch = Place::switch();
+    let mut node = Node::new(&switch, 1, Transport::Routes);
+    node.add("web", task("10.208.1.3", "shop"));
+    for (kind, what, works) in [
+        ("route", "10.0.0.0/8 via 192.0.2.9", true),
+        ("address", "10.0.0.5/8 dev eth0", true),
+        ("route", "10.0.0.0/8 via 192.0.2.9 table 52", false),
+        ("address", "10.209.0.5/8 dev eth0", false),
+    ] {
+        // The router is made again, as after a reboot.
+        node.place.sh(&format!("rm {PLAN}"));
+        node.place.run(refresh).unwrap();
+        node.place.sh(&format!("ip {kind} add {what}"));
+        assert_eq!(node.apply().problem.is_none(), works, "{what}");
+        if works {
+            node.add("web", task("10.208.1.3", "shop"));
+            node.place.reaches("10.208.1.3:80", "10.208.1.2");
+            assert!(warnings(&node).starts_with(&format!("the {kind} ")), "{what}");
+        }
+        node.place.sh(&format!("ip {kind} delete {what}"));
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn wg_need_not_open_the_file_of_the_key() {
+    let switch = Place::switch();
+    let mut node = Node::new(&switch, 1, WIREGUARD);
+    // This wg is confined as by Ubuntu's AppArmor profile.
+    let script = format!("#!/bin/sh\ncase $* in *{KEY}*) exit 1; esac\nexec /run/wg \"$@\"");
+    node.place.sh(&format!(
+        "wg=$(command -v wg); cp $wg /run/wg; echo '{script}' >/run/confined; chmod +x /run/confined; mount --bind /run/confined $wg"
+    ));
+    let status = node.apply();
+    assert_eq!(status.problem, None);
+    assert_eq!(status.public_key, Some(node.place.at(ROUTER_NAMESPACE).sh("wg show drover-wg public-key")));
+}
+
+#[test]
+#[ignore = "needs root"]
+fn replies_arrive_at_the_port_of_the_tunnel_and_from_a_task_that_has_lost_its_permission() {
+    let switch = Place::switch();
+    let ([mut one, mut two], outsider) = (pair(&switch, WIREGUARD), switch.machine(9));
+    let (web, db) = (one.add("web", task("10.208.1.3", "shop")), two.add("db", task("10.208.2.3", "shop")));
+    let [client, server] = [&web, &outsider].map(|place| {
+        let socket = place.run(|| UdpSocket::bind("0.0.0.0:7072")).unwrap();
+        socket.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+        socket
+    });
+    client.send_to(b"x", "192.0.2.9:7072").unwrap();
+    server.send_to(b"reply", server.recv_from(&mut [0]).unwrap().1).unwrap();
+    assert_eq!(client.recv(&mut [0; 9]).unwrap(), "reply".len());
+
+    let listener = db.run(|| TcpListener::bind("0.0.0.0:81")).unwrap();
+    let mut client = web.run(|| TcpStream::connect("10.208.2.3:81")).unwrap();
+    let (mut server, _) = listener.accept().unwrap();
+    two.plan.reachable.clear();
+    two.apply();
+    db.does_not_reach("10.208.1.3:80");
+    server.write_all(b"x").unwrap();
+    client.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    assert_eq!(client.read(&mut [0]).unwrap(), 1);
 }

@@ -72,6 +72,7 @@ fn healthy() -> Facts {
         api: members(json!({"role": "follower", "seenAgoMs": 100})),
         agent_api: None,
         network: None,
+        network_warnings: String::new(),
         now: SystemTime::UNIX_EPOCH + Duration::from_secs(1_790_000_000),
     }
 }
@@ -136,6 +137,7 @@ fn each_problem_is_found_with_its_remedy() {
     check(|facts| facts.journal_error = Some("no entry".into()), Warning, "journal", "no entry", "restart droverd-agent");
     let filters = |facts: &mut Facts| facts.ruleset.as_mut().unwrap().push_str(&forward_table("inet nixos-fw", ""));
     check(filters, Warning, "firewall", "the table inet nixos-fw of", "iifname \"drover0\" accept");
+    check(|facts| facts.network_warnings = "cut off\tfirewall-cmd\n".into(), Warning, "network", "cut off", "firewall-cmd");
     check(|facts| facts.has_group = false, Error, "group", "no group drover", "systemd-sysusers");
     check(|facts| facts.free_bytes = Some(1 << 20), Error, "disk", "1M free", "vacuum");
     check(|facts| facts.free_bytes = Some(500 << 20), Warning, "disk", "500M free", "vacuum");
