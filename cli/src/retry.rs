@@ -2,11 +2,15 @@
 
 use crate::exit::Failure;
 use crate::screen::Screen;
+use drover_api::drover::code;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// Between two attempts.
 const INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a request that has met a change of the leader waits for the next one.
+pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Why an attempt failed.
 #[derive(Debug)]
@@ -20,6 +24,16 @@ pub(crate) enum AttemptError {
 impl From<Failure> for AttemptError {
     fn from(failure: Failure) -> Self {
         Self::Permanent(failure)
+    }
+}
+
+impl AttemptError {
+    /// Temporary only if one of the reasons can come from a change of the leader, so that a wrong address fails immediately.
+    pub(crate) fn temporary_if_handover(reasons: Vec<Failure>) -> Self {
+        match reasons.iter().any(|reason| matches!(reason.code.as_deref(), Some(code::NO_LEADER | code::UNKNOWN))) {
+            true => Self::Temporary(reasons),
+            false => Self::Permanent(combine(reasons)),
+        }
     }
 }
 

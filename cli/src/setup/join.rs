@@ -3,17 +3,17 @@
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::operate::token::RoleChoice;
-use crate::retry::{AttemptError, combine, retry};
+use crate::retry::{AttemptError, HANDOVER_TIMEOUT, combine, retry};
 use crate::setup::cluster_secrets;
 use crate::setup::defaults::{API_PORT, CLUSTER_PORT};
 use crate::setup::machine::{Identities, MachineArgs, directory_failure, own_address, print_next, with_port};
+use drover_api::drover::code;
 use drover_pki::client::ClientError;
 use drover_pki::join::{self, JoinError, JoinOptions};
 use drover_pki::token::MalformedToken;
 use drover_pki::{Identity, JoinToken, Role};
 use hyper::StatusCode;
 use std::path::PathBuf;
-use std::time::Duration;
 
 /// Arguments of `drover node join`.
 #[derive(Debug, clap::Args)]
@@ -71,11 +71,15 @@ pub(crate) async fn join(context: &CommandContext, args: JoinArgs) -> Result<Exi
         let token = match args.read_token(role) {
             // The file may be deleted when the machine has joined.
             Err(AttemptError::Temporary(_)) if existing.is_some() => None,
+            Err(AttemptError::Temporary(reasons)) if !args.wait => return Err(combine(reasons).into()),
             token => Some(token?),
         };
-        request(token.as_ref(), &masters, options, with_agent).await
+        match request(token.as_ref(), &masters, options, with_agent).await {
+            Err(AttemptError::Temporary(reasons)) if !args.wait => Err(AttemptError::temporary_if_handover(reasons)),
+            result => result,
+        }
     };
-    let identity = retry(&context.screen, (!args.wait).then_some(Duration::ZERO), attempt).await?;
+    let identity = retry(&context.screen, (!args.wait).then_some(HANDOVER_TIMEOUT), attempt).await?;
     machine.complete(context, &identity, with_agent, &before).await?;
     if !machine.no_start {
         print_next(
@@ -161,14 +165,18 @@ fn join_failure(error: &JoinError, master: &str, role: Role) -> Failure {
                 ClientError::BadAddress(_) | ClientError::NoAddress { .. } | ClientError::Unreachable { .. } => {
                     failure.because(NOTHING_USED)
                 }
+                ClientError::Broken { .. } => failure.code(code::UNKNOWN),
                 _ => failure,
             };
             failure.remedy(reach_remedy(cause, master))
         }
         JoinError::Rejected { status: StatusCode::SERVICE_UNAVAILABLE, why, .. } => {
-            Failure::new(Exit::NotPermitted, not_admitted).because(why).remedy(
+            Failure::new(Exit::NotPermitted, not_admitted).because(why).code(code::NO_LEADER).remedy(
                 "try again in a few seconds; if a majority of the masters is lost permanently: drover cluster recover   # on a remaining one",
             )
+        }
+        JoinError::Rejected { status: StatusCode::GATEWAY_TIMEOUT, why, remedy: Some(remedy), .. } => {
+            Failure::new(Exit::NotPermitted, not_admitted).because(why).code(code::UNKNOWN).remedy(remedy)
         }
         JoinError::Rejected { why, remedy: Some(remedy), .. } => {
             let address = own_address(master).unwrap_or_else(|| "ADDRESS".to_owned());

@@ -79,6 +79,16 @@ fn a_join_that_cannot_work_says_why_and_keeps_the_token() {
     assert_eq!(std::fs::read_dir(machine.path()).unwrap().count(), 0, "a machine that did not join keeps nothing");
 }
 
+#[test]
+fn a_join_is_repeated_only_while_the_leader_changes() {
+    let (cluster, machine) = (Cluster::new(), tempfile::tempdir().unwrap());
+    let answers = [(503, "the leader has just changed"), (504, "it is unknown"), (409, "there is a node n2 already")];
+    let answers = answers.map(|(status, error)| Answer::problem(status, json!({"error": error, "try": "again"})));
+    cluster.master.on("POST /join/v1", answers);
+    join(&cluster.master.address, &cluster.token, machine.path()).expect(77, &["there is a node n2 already"]);
+    assert_eq!(cluster.master.asked_of("POST /join/v1").len(), 3);
+}
+
 /// Stands in for systemctl on a healthy node.
 const SYSTEMCTL: &str = "#!/bin/sh
 case \"$*\" in
