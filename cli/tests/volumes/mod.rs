@@ -1,6 +1,6 @@
 //! Commands about volumes.
 
-use crate::support::{Answer, End, Server};
+use crate::support::{Answer, End, Server, finish};
 use crate::{V1, ok, run};
 use serde_json::{Value, json};
 
@@ -64,6 +64,58 @@ fn an_import_of_a_volume_is_checked_before_the_archive_is_sent() {
     run(&server, &["volumes", "import", "/db:data", path, "--replace"]).expect(0, &["warning: /db:data:0 is orphaned"]);
     let bodies: Vec<Value> = server.asked().into_iter().map(|asked| asked.body).collect();
     assert_eq!(bodies, [Value::Null, Value::Null, json!([1]), json!([1])]);
+}
+
+#[test]
+fn a_killed_export_leaves_no_file() {
+    let (server, directory) = (Server::start(), tempfile::tempdir().unwrap());
+    let (file, export) = (directory.path().join("db.tar"), "GET /drover/v1/volumes/v/export");
+    server.on(&format!("GET {BY_NAME}"), [one("n1", json!({}))]);
+    server.on(export, [Answer::stream("application/x-tar", &["half"], End::Open)]);
+    let mut child = server.drover(&["volumes", "export", "/db:data", file.to_str().unwrap()]).spawn().unwrap();
+    while server.asked_of(export).is_empty() {
+        assert_eq!(child.try_wait().unwrap(), None);
+        std::thread::sleep(std::time::Duration::from_millis(10));
+    }
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
+}
+
+#[test]
+fn an_import_that_meets_a_handover_is_repeated_if_it_had_no_effect() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), "[1]").unwrap();
+    let (path, upload) = (file.path().to_str().unwrap(), format!("PUT {BY_NAME}/import?replace=true"));
+    let same = || one("n1", json!({}));
+    let problem = |status, code, because| Answer::problem(status, json!({"error": "no", "code": code, "because": because}));
+    let (no_leader, unknown) = (|| problem(503, "D1001", "none leads"), || problem(504, "D1012", "it does not lead"));
+    let aborted = problem(409, "D1007", "the upload was interrupted, or the leader has changed");
+    for (source, checks, uploads, shown, code, sent) in [
+        ("-", vec![same(), no_leader(), same()], vec![same()], vec![], 0, 1),
+        (path, vec![same()], vec![unknown(), same()], vec![no_leader(), one("n1", moving("receiving")), same()], 0, 2),
+        (path, vec![same()], vec![aborted, same()], vec![same()], 0, 2),
+        (path, vec![same()], vec![no_leader(), same()], vec![problem(404, "D1004", "it was the first")], 0, 2),
+        (path, vec![same()], vec![unknown()], vec![same()], 69, 3),
+        (
+            path,
+            vec![same()],
+            vec![unknown()],
+            vec![one("n1", moving("receiving")), one("n1", json!({"directory": "v.2"}))],
+            69,
+            1,
+        ),
+        (path, vec![same()], vec![problem(409, "D1007", "anna has cancelled it")], vec![same()], 1, 1),
+        ("-", vec![same()], vec![unknown()], vec![same()], 69, 1),
+    ] {
+        let server = Server::start();
+        server.on(&format!("{upload}&dryRun=true"), checks).on(&upload, uploads).on(&format!("GET {BY_NAME}:0"), shown);
+        let mut command = server.drover(&["volumes", "import", "/db:data", source, "--replace"]);
+        command.stdin(file.reopen().unwrap());
+        finish(command).expect(code, &[]);
+        let bodies: Vec<Value> = server.asked_of(&upload).into_iter().map(|asked| asked.body).collect();
+        assert_eq!(bodies, vec![json!([1]); sent]);
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@ use super::view::amount;
 use crate::client::own_code;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::retry::{AttemptError, HANDOVER_TIMEOUT, retry};
 use crate::text;
 use crate::warning::warn;
 use bytes::Bytes;
@@ -13,8 +14,11 @@ use drover_api::routes;
 use futures_util::stream;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
+use nix::fcntl::{AT_FDCWD, AtFlags, OFlag};
+use nix::unistd::linkat;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IsTerminal, Read, Write};
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,6 +28,12 @@ use tokio::sync::mpsc;
 
 /// Stands for standard input or output.
 const STANDARD: &str = "-";
+
+/// How often an archive is sent at most.
+const UPLOADS_MAX: u32 = 3;
+
+/// The end of the reason with which a new leader aborts an import. The former leader reports that as a conflict.
+const LEADER_CHANGED: &str = "the leader has changed";
 
 /// Bytes of an archive that are read at a time.
 const PIECE_BYTES: usize = 256 << 10;
@@ -82,7 +92,7 @@ pub(super) async fn export(context: &CommandContext, ExportArgs { volume, file }
         }
         Ok::<(), Failure>(())
     };
-    // Without this, ^C would leave the incomplete file.
+    // Without this, ^C could leave the incomplete file.
     tokio::select! {
         result = copy => result?,
         _ = tokio::signal::ctrl_c() => return Err(Failure::new(Exit::Detached, "the export was interrupted")),
@@ -102,26 +112,45 @@ pub(super) async fn import(context: &CommandContext, args: ImportArgs) -> Result
     let target = routes::ImportVolume::at(&volume).with("replace", replace).with_all("node", node);
     // A master that rejects the request while the archive is sent may close the connection before its reason arrives.
     let (dry_run, mut start) = (target.clone().with("dryRun", true), Vec::new());
-    let reference = context.client.read(dry_run.clone()).await?.volume.reference;
-    input.by_ref().take(ARCHIVE_START_BYTES as u64).read_to_end(&mut start).map_err(cannot_read)?;
-    let frame = Ok::<_, io::Error>(Frame::data(Bytes::from(start.clone())));
-    context.client.upload(dry_run, StreamBody::new(stream::iter([frame])).boxed_unsync()).await?;
-    let read = Arc::new(AtomicU64::new(0));
-    let mut pieces = read_in_pieces(Box::new(io::Cursor::new(start).chain(input)), Arc::clone(&read));
-    let body = StreamBody::new(stream::poll_fn(move |context| pieces.poll_recv(context))).boxed_unsync();
-    let mut progress = Progress::new(screen, &reference);
-    let upload = context.client.upload(target, body);
-    tokio::pin!(upload);
-    let reply = loop {
-        tokio::select! {
-            reply = &mut upload => break reply,
-            () = tokio::time::sleep(Duration::from_secs(1)) => progress.report("", || amount(read.load(Ordering::Relaxed), total)),
-        }
+    let mut check = async || {
+        // This also finds a master that responds.
+        let before = context.client.read(dry_run.clone()).await?.volume;
+        let missing = ARCHIVE_START_BYTES - start.len();
+        input.by_ref().take(missing as u64).read_to_end(&mut start).map_err(cannot_read)?;
+        let frame = Ok::<_, io::Error>(Frame::data(Bytes::from(start.clone())));
+        context.client.upload(dry_run.clone(), StreamBody::new(stream::iter([frame])).boxed_unsync()).await.map(|_| before)
     };
-    let reply = reply.map_err(|failure| match failure.is_transient() {
-        true => failure.remedy(format!("drover volumes show {reference}   # whether the import has failed, and why")),
-        false => failure,
-    })?;
+    let attempt = async || check().await.map_err(|failure| AttemptError::temporary_if_handover(vec![failure]));
+    let Volume { reference, directory, .. } = retry(screen, Some(HANDOVER_TIMEOUT), attempt).await?;
+    input = Box::new(io::Cursor::new(start).chain(input));
+    let mut progress = Progress::new(screen, &reference);
+    // A pipe can only be read once.
+    let mut uploads_left = if total.is_some() { UPLOADS_MAX } else { 1 };
+    let (reply, read) = loop {
+        let read = Arc::new(AtomicU64::new(0));
+        let mut pieces = read_in_pieces(input, Arc::clone(&read));
+        let body = StreamBody::new(stream::poll_fn(move |context| pieces.poll_recv(context))).boxed_unsync();
+        let upload = context.client.upload(target.clone(), body);
+        tokio::pin!(upload);
+        let reply = loop {
+            tokio::select! {
+                reply = &mut upload => break reply,
+                () = tokio::time::sleep(Duration::from_secs(1)) => progress.report("", || amount(read.load(Ordering::Relaxed), total)),
+            }
+        };
+        let failure = match reply {
+            Err(failure) if failure.is_transient() || failure.because.iter().any(|why| why.ends_with(LEADER_CHANGED)) => {
+                failure
+            }
+            reply => break (reply?, read),
+        };
+        uploads_left -= 1;
+        if uploads_left == 0 || !is_unchanged(context, &reference, &directory).await {
+            return Err(failure.remedy(format!("drover volumes show {reference}   # whether the import has failed, and why")));
+        }
+        screen.notice(&format!("{reference}: the upload was interrupted; sending the archive again"));
+        input = open(&file).map_err(cannot_read)?.0;
+    };
     let Volume { node, is_orphaned, .. } = reply.decode()?.volume;
     if is_orphaned {
         let warning = format!(
@@ -132,6 +161,20 @@ pub(super) async fn import(context: &CommandContext, args: ImportArgs) -> Result
     }
     let size = text::size(read.load(Ordering::Relaxed));
     screen.object(&reply.json, &reference, || format!("{reference}: imported {size} on {node} in {}\n", progress.elapsed()))
+}
+
+/// Waits until an interrupted import is over, and returns whether it certainly had no effect. After one that has succeeded, a second
+/// would delete what tasks have written since.
+async fn is_unchanged(context: &CommandContext, reference: &str, directory: &str) -> bool {
+    let attempt = async || match context.client.read(routes::ShowVolume::at(reference)).await {
+        Ok(shown) if shown.volume.transfer.is_none() => Ok(shown.volume.directory == directory),
+        Ok(_) => Err(AttemptError::Temporary(vec![Failure::new(Exit::Failed, "the interrupted import is still in progress")])),
+        Err(failure) if failure.is_transient() => Err(AttemptError::Temporary(vec![failure])),
+        // Nothing is left of a first import that was aborted.
+        Err(failure) => Ok(failure.exit == Exit::NotFound),
+    };
+    // The state of a follower may lack the end of the import.
+    !context.client.is_stale() && retry(&context.screen, Some(HANDOVER_TIMEOUT), attempt).await == Ok(true)
 }
 
 /// The archive to import, and its size if that is known.
@@ -177,25 +220,42 @@ fn read_in_pieces(mut input: Box<dyn Read + Send>, count: Arc<AtomicU64>) -> mps
 struct Output {
     file: File,
     path: PathBuf,
-    /// Its name until then. `None` for a device or a pipe.
+    /// The name from which it is renamed. `None` for a device or a pipe.
     partial: Option<PathBuf>,
+    /// Whether it lacks even that name while it is written, so that a killed client leaves nothing.
+    is_unnamed: bool,
 }
 
 impl Output {
     fn create(path: &Path) -> io::Result<Self> {
         if fs::metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
-            return Ok(Self { file: OpenOptions::new().write(true).open(path)?, path: path.to_owned(), partial: None });
+            return Ok(Self {
+                file: OpenOptions::new().write(true).open(path)?,
+                path: path.to_owned(),
+                partial: None,
+                is_unnamed: false,
+            });
         }
         // A link, such as /dev/stdout, stays a link.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let partial = path.with_added_extension(format!("{}.partial", std::process::id()));
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&partial)?;
-        Ok(Self { file, path, partial: Some(partial) })
+        let mut options = OpenOptions::new();
+        options.write(true).mode(0o600);
+        // NFS and FAT have no such files, and only /proc can give one a name.
+        let unnamed = options.clone().custom_flags(OFlag::O_TMPFILE.bits()).open(drover_files::parent_of(&path));
+        let (file, is_unnamed) = match unnamed {
+            Ok(file) if path_in_proc(&file).exists() && matches!(partial.try_exists(), Ok(false)) => (file, true),
+            _ => (options.create_new(true).open(&partial)?, false),
+        };
+        Ok(Self { file, path, partial: Some(partial), is_unnamed })
     }
 
     fn finish(self) -> io::Result<()> {
         let Some(partial) = &self.partial else { return Ok(()) };
         self.file.sync_all()?;
+        if self.is_unnamed {
+            linkat(AT_FDCWD, &path_in_proc(&self.file), AT_FDCWD, partial, AtFlags::AT_SYMLINK_FOLLOW)?;
+        }
         fs::rename(partial, &self.path)?;
         drover_files::sync_parent(&self.path)
     }
@@ -206,4 +266,8 @@ impl Drop for Output {
         // After `finish` there is none.
         self.partial.iter().for_each(|partial| _ = fs::remove_file(partial));
     }
+}
+
+fn path_in_proc(file: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
 }
