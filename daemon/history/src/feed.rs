@@ -1,5 +1,5 @@
-//! What the history takes from applied commands. [`facts`] runs while the state is locked, so it only copies. The writer compares
-//! the definitions.
+//! What the history takes from applied commands. [`facts`] runs while the state is locked, so it only copies and
+//! measures. The writer compares the definitions.
 
 use crate::record::{Record, subject};
 use drover_api::drover::{self as api, ChangeKind, RecordedChange, changed_fields};
@@ -7,7 +7,7 @@ use drover_api::notifier::NotifierDefinition;
 use drover_api::{chronos, secret, v2};
 use drover_core::model::event::{Event, EventKind};
 use drover_core::model::ids::JobName;
-use drover_core::model::json::to_value;
+use drover_core::model::json::{json_bytes, to_value};
 use drover_core::model::notifier::Notifier;
 use drover_core::model::time::Timestamp;
 use drover_core::state::{AppRecord, ClusterState, JobEntry, Replaced};
@@ -17,6 +17,9 @@ use std::sync::Arc;
 /// Most fields that a change names, and the most characters of each.
 const FIELDS_MAX: usize = 50;
 const FIELD_CHARS_MAX: usize = 200;
+
+/// What a fact takes in memory, however short its texts are.
+const FACT_BYTES_MIN: u64 = 512;
 
 /// Something to write. Thousands may wait for the writer, so large variants are boxed.
 pub(crate) enum Fact {
@@ -79,6 +82,22 @@ pub(crate) fn facts(before: Option<&Replaced>, after: &ClusterState, events: &[E
         facts.push(Fact::Change(Box::new(Change { event: event.clone(), definitions })));
     }
     facts
+}
+
+impl Fact {
+    /// Approximately the memory that it keeps in use. The definition before a change does not count: it was in the state, or an earlier
+    /// fact has counted it.
+    pub(crate) fn bytes(&self) -> u64 {
+        FACT_BYTES_MIN.max(match self {
+            Self::Record(record) => json_bytes(record),
+            Self::Change(change) => match &change.definitions {
+                Definitions::Job([_, after]) => json_bytes(&after.as_deref()),
+                Definitions::Notifier([_, after]) => json_bytes(&after.as_deref()),
+                Definitions::App(_) | Definitions::None => change.event.bytes(),
+            },
+            Self::JobRemoved(_) => 0,
+        })
+    }
 }
 
 impl Change {

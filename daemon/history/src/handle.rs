@@ -1,12 +1,12 @@
 //! [`History`], the handle that the master feeds and reads.
 
 use crate::coverage::Gap;
-use crate::feed;
+use crate::feed::{self, Fact};
 use crate::pieces::Piece;
 use crate::queue::{Item, Queue, Shared};
 use crate::reader::Reader;
 use crate::store::Retention;
-use crate::writer::{BATCH_FACTS, Writer};
+use crate::writer::{BATCH_BYTES, Writer};
 use drover_core::model::event::Event;
 use drover_core::model::time::Now;
 use drover_core::state::{ClusterState, Replaced};
@@ -17,8 +17,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use tracing::warn;
 
-/// Most facts in the queue. If the writer falls further behind, they are dropped, and fetched from another master later.
-const FACTS_MAX: usize = 250_000;
+/// Most bytes of facts in the queue. If the writer falls further behind, they are dropped, and fetched from another master later.
+const QUEUE_BYTES_MAX: u64 = 128 << 20;
 
 /// How long a reader waits for the writer.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -59,9 +59,9 @@ impl History {
     pub fn entry_applied(&self, index: u64) {
         let mut queue = self.shared.lock();
         let facts = std::mem::take(&mut queue.current);
-        if queue.facts > FACTS_MAX {
-            warn!("the history is written too slowly; dropping {} records", queue.facts);
-            (queue.items, queue.facts, queue.applied) = (Vec::new(), 0, vec![(index - 1, index)]);
+        if queue.bytes > QUEUE_BYTES_MAX {
+            warn!("the history is written too slowly; dropping {} MiB of records", queue.bytes >> 20);
+            (queue.items, queue.bytes, queue.applied) = (Vec::new(), 0, vec![(index - 1, index)]);
         }
         if let Some((_, last)) = queue.applied.last_mut() {
             *last = index;
@@ -69,9 +69,9 @@ impl History {
         if facts.is_empty() {
             return;
         }
-        queue.facts += facts.len();
+        queue.bytes += facts.iter().map(Fact::bytes).sum::<u64>();
         queue.items.push(Item::Entry(index, facts));
-        if queue.items.len() == 1 || queue.facts >= BATCH_FACTS {
+        if queue.items.len() == 1 || queue.bytes >= BATCH_BYTES {
             self.shared.has_work.notify_one();
         }
     }
@@ -145,6 +145,10 @@ impl Drop for History {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use drover_core::model::app::App;
+    use drover_core::model::event::EventKind;
+    use drover_core::model::ids::AppId;
+    use drover_core::model::task::Program;
     use drover_core::model::time::Timestamp;
     use std::pin::pin;
     use std::sync::atomic::{AtomicBool, Ordering};
@@ -181,5 +185,26 @@ mod tests {
     fn a_store_that_cannot_be_opened_has_failed() {
         let (dir, file) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
         assert_eq!([dir.path(), file.path()].map(|path| start(path.join("history")).has_failed()), [false, true]);
+    }
+
+    #[test]
+    fn large_facts_that_wait_for_the_writer_become_a_gap() {
+        for (length, gaps) in [(1, 0), (1 << 20, 1)] {
+            let (dir, state) = (tempfile::tempdir().unwrap(), ClusterState::default());
+            let mut history = History { shared: Arc::default(), writer: None };
+            history.restored(0, &state);
+            let app = App::new(AppId::parse("/web").unwrap(), Program::Shell("x".repeat(length)));
+            let events = [Event { at: Timestamp(1), by: None, kind: EventKind::AppChanged(Arc::new(app)) }];
+            for index in 1..=200 {
+                history.command_applied(Some(&Replaced::default()), &state, &events);
+                history.entry_applied(index);
+            }
+            let clock = || Now { time: Timestamp(1), monotonic: Duration::ZERO };
+            let writer =
+                Writer::new(Arc::clone(&history.shared), dir.path().to_owned(), "m1".into(), Retention::default(), clock);
+            history.writer = Some(std::thread::spawn(move || writer.run()));
+            history.sync();
+            assert_eq!(history.gaps().len(), gaps);
+        }
     }
 }

@@ -24,8 +24,8 @@ pub(crate) struct Queue {
     /// The facts of the entry that is being applied.
     pub(crate) current: Vec<Fact>,
     pub(crate) items: Vec<Item>,
-    /// Number of facts in `items`.
-    pub(crate) facts: usize,
+    /// The [size](Fact::bytes) of the facts in `items`.
+    pub(crate) bytes: u64,
     /// The entries whose facts are in `items`, as the index before the first and the last index. A snapshot starts another pair.
     pub(crate) applied: Vec<(u64, u64)>,
     /// The number of the last request to write now, and that of the last one that the writer has completed.

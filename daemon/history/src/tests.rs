@@ -335,3 +335,16 @@ fn pages_of_changes_may_end_within_a_record() {
     }
     assert_eq!((jobs, filter.before), ((1..150).step_by(2).rev().map(|n| format!("job-{n}")).collect(), None));
 }
+
+#[test]
+fn large_facts_of_jobs_and_runs_count_with_their_texts() {
+    let (mut state, mut run, text) = (ClusterState::at_newest_version(), run(1), "x".repeat(10_000));
+    state.apply(&put(START, None, &text)).result.unwrap();
+    run.attempts[0].reason = text;
+    for (before, kind) in
+        [(Some(Replaced::default()), EventKind::JobChanged(etl())), (None, EventKind::RunChanged(Box::new(run)))]
+    {
+        let bytes = crate::feed::facts(before.as_ref(), &state, &[Event { at: NOW, by: None, kind }])[0].bytes();
+        assert!((10_000..12_000).contains(&bytes), "{bytes}");
+    }
+}

@@ -16,9 +16,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tracing::{error, info};
 
-/// How long facts are collected, unless there are [`BATCH_FACTS`].
+/// How long facts are collected, unless they have [`BATCH_BYTES`].
 const BATCH_DELAY: Duration = Duration::from_secs(1);
-pub(crate) const BATCH_FACTS: usize = 4096;
+pub(crate) const BATCH_BYTES: u64 = 4 << 20;
 
 /// Interval at which an idle master looks for old records, and at which a store that has failed repeatedly is opened again.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
@@ -84,10 +84,10 @@ impl Writer {
             waited.expect("nothing panics while it holds the queue").0
         };
         let queue = wait(self.shared.lock(), IDLE_INTERVAL, &|queue| may_wait(queue) && queue.items.is_empty());
-        let mut queue = wait(queue, BATCH_DELAY, &|queue| may_wait(queue) && queue.facts < BATCH_FACTS);
+        let mut queue = wait(queue, BATCH_DELAY, &|queue| may_wait(queue) && queue.bytes < BATCH_BYTES);
         let applied = take(&mut queue.applied);
         queue.applied.extend(applied.last().map(|&(_, last)| (last, last)));
-        queue.facts = 0;
+        queue.bytes = 0;
         Queue {
             items: take(&mut queue.items),
             applied,
