@@ -39,6 +39,8 @@ pub(crate) enum Exit {
     TimedOut,
     /// ^C while waiting. The change continues in the cluster.
     Detached,
+    /// The reader of standard output has closed it. A shell reports the same code for SIGPIPE.
+    BrokenPipe,
     /// The exit code of the process that the command waited for.
     Process(u8),
 }
@@ -56,6 +58,7 @@ pub(crate) const TABLE: &str =
  77  permission denied
 124  timeout, or a rollout waits for `apps promote` or `apps resume`; the change continues in the cluster
 130  interrupted by ^C; the change continues in the cluster
+141  the reader of standard output has closed it, as `head` does
 
 `apps run`, `jobs run --wait`, and `logs -f` of a task or a run exit with the code of its process (128 + N for signal N).
 `exec` exits with the code of its command, and with 255 if drover fails.";
@@ -75,6 +78,7 @@ impl Exit {
             Self::NotPermitted => 77,
             Self::TimedOut => 124,
             Self::Detached => 130,
+            Self::BrokenPipe => 141,
             Self::Process(code) => code,
         }
     }
@@ -109,7 +113,7 @@ impl Failure {
 
     /// The reader of standard output has closed it. The command ends without a message.
     pub(crate) fn broken_pipe() -> Self {
-        Self::new(Exit::Failed, "")
+        Self::new(Exit::BrokenPipe, "")
     }
 
     /// Writing to standard output failed.
@@ -222,6 +226,7 @@ mod tests {
             Exit::NotPermitted,
             Exit::TimedOut,
             Exit::Detached,
+            Exit::BrokenPipe,
         ] {
             assert!(TABLE.lines().any(|line| line.starts_with(&format!("{:>3}  ", exit.code()))), "{exit:?}");
         }

@@ -121,7 +121,7 @@ pub(crate) async fn attach(client: &Client, task: &str, command: Vec<String>, te
     let finished = async {
         let code = running.await;
         match written.await {
-            Ok(Err(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(128 + 13),
+            Ok(Err(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Exit::BrokenPipe.code()),
             Ok(Err(error)) => Err(Failure::output_failed(&error)),
             _ => code,
         }
