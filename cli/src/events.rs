@@ -1,6 +1,6 @@
 //! `drover events`: the events of the cluster. A master has the latest ones in memory, and the changes by principals on its disk.
 
-use crate::client::own_code;
+use crate::client::{EventStream, own_code};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::{self, short_task};
@@ -11,7 +11,7 @@ use drover_api::drover::{ChangeKind, Event, EventType, HISTORY_LIMIT_MAX, Record
 use drover_api::members::near;
 use drover_api::routes;
 use jiff::tz::TimeZone;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Delay before a lost stream is opened again.
@@ -74,6 +74,12 @@ struct EventPrinter<'a> {
     last: Option<VecDeque<String>>,
     /// Id of the last event that was read.
     after: Option<String>,
+    /// The events after that id that have been printed: recorded changes, or the start of an entry, whose last event has the id.
+    printed: VecDeque<Event>,
+    /// Those of them that the current stream has yet to send again.
+    repeated: VecDeque<Event>,
+    /// The deployments in progress that are known to include the app.
+    deployments: BTreeSet<String>,
 }
 
 /// `drover events`.
@@ -103,7 +109,20 @@ async fn follow(context: &CommandContext, args: &EventsArgs) -> Result<Exit, Fai
     };
     let (app, job) = if args.app.is_some() { (name, None) } else { (None, name) };
     let after = args.after.map(|index| index.to_string());
-    let mut printer = EventPrinter { context, args, since, app, job, changes: VecDeque::new(), unknown, last: None, after };
+    let mut printer = EventPrinter {
+        context,
+        args,
+        since,
+        app,
+        job,
+        changes: VecDeque::new(),
+        unknown,
+        last: None,
+        after,
+        printed: VecDeque::new(),
+        repeated: VecDeque::new(),
+        deployments: BTreeSet::new(),
+    };
     if !args.follow || args.lines.is_some() || since.is_some() {
         printer.print_old().await?;
     }
@@ -159,6 +178,7 @@ impl EventPrinter<'_> {
     /// Prints the recorded changes whose events the master no longer has in memory.
     fn print_changes_before(&mut self, index: u64) -> Result<(), Failure> {
         while let Some(change) = self.changes.pop_front_if(|change| change.event.index < index) {
+            self.printed.push_back(change.event.clone());
             self.print_change(change)?;
         }
         Ok(())
@@ -172,8 +192,8 @@ impl EventPrinter<'_> {
 
     /// Prints events until an error occurs that does not pass.
     async fn print_new(&mut self) -> Result<Exit, Failure> {
-        let CommandContext { client, screen } = self.context;
-        let mut stream = client.open_events(routes::Events::at(), self.after.as_deref()).await?;
+        let screen = &self.context.screen;
+        let mut stream = self.resume().await?;
         loop {
             match stream.next().await {
                 Ok(Some(raw)) => {
@@ -187,12 +207,17 @@ impl EventPrinter<'_> {
             let mut tries = 0;
             stream = loop {
                 tokio::time::sleep(REOPEN_DELAY).await;
-                match client.open_events(routes::Events::at(), self.after.as_deref()).await {
+                match self.resume().await {
                     Err(failure) if failure.is_transient() && tries < REOPEN_TRIES_MAX => tries += 1,
                     other => break other?,
                 }
             };
         }
+    }
+
+    async fn resume(&mut self) -> Result<EventStream, Failure> {
+        self.repeated.clone_from(&self.printed);
+        self.context.client.open_events(routes::Events::at(), self.after.as_deref()).await
     }
 
     fn print(&mut self, raw: SseEvent) -> Result<(), Failure> {
@@ -217,23 +242,31 @@ impl EventPrinter<'_> {
                 .code(own_code::INVALID_RESPONSE)
         })?;
         self.print_changes_before(event.index)?;
-        // The changes of one entry are listed by their times, which may differ from the order of their events.
-        let of_entry = self.changes.iter().take_while(|change| change.event.index == event.index);
-        match of_entry.map(|change| &change.event).position(|other| *other == event).and_then(|at| self.changes.remove(at)) {
-            Some(change) => self.print_change(change)?,
-            None => self.print_event(&event, &raw.name, &raw.data)?,
+        let index = event.index;
+        if let Some(at) = self.repeated.iter().position(|other| *other == event) {
+            self.repeated.remove(at);
+        } else {
+            // The changes of one entry are listed by their times, which may differ from the order of their events.
+            let mut of_entry = self.changes.iter().take_while(|change| change.event.index == index);
+            match of_entry.position(|change| change.event == event).and_then(|at| self.changes.remove(at)) {
+                Some(change) => self.print_change(change)?,
+                None => self.print_event(&event, &raw.name, &raw.data)?,
+            }
+            self.printed.push_back(event);
         }
         // Set after the event is printed, so that a new connection continues behind it.
         if raw.id.is_some() {
             self.after = raw.id;
+            self.printed.retain(|other| other.index > index);
+            self.repeated.retain(|other| other.index > index);
         }
         Ok(())
     }
 
     fn print_event(&mut self, event: &Event, name: &str, json: &str) -> Result<(), Failure> {
         let screen = &self.context.screen;
-        let is_selected =
-            self.app.as_ref().is_none_or(|app| is_about(event, app)) && (self.job.is_none() || event.job == self.job);
+        let is_selected = self.app.as_ref().is_none_or(|app| is_about(event, app, &mut self.deployments))
+            && (self.job.is_none() || event.job == self.job);
         self.unknown.take_if(|_| is_selected);
         if !is_selected || self.since.is_some_and(|since| event.at < since) || !is_wanted(&self.args.types, event.kind, name) {
             return Ok(());
@@ -263,9 +296,16 @@ fn describe(change: &RecordedChange) -> String {
     [change.event.message.as_str(), what.as_str()].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
 }
 
-/// The event of a deployment of several apps lists them in its message.
-fn is_about(event: &Event, app: &str) -> bool {
-    event.app.as_deref() == Some(app) || (event.deployment.is_some() && event.message.split([',', ' ']).any(|word| word == app))
+/// The event of a deployment of several apps lists them in its message: `step 1 of 2: /db, /web`. A failure has only the app that has
+/// failed, and then any text. So the app's deployments are kept in `known`.
+fn is_about(event: &Event, app: &str, known: &mut BTreeSet<String>) -> bool {
+    let (None, Some(deployment)) = (&event.app, &event.deployment) else { return event.app.as_deref() == Some(app) };
+    let list = event.message.split(": ").find(|part| part.starts_with('/')).unwrap_or_default();
+    let is_about = known.remove(deployment) || list.split(", ").any(|listed| listed == app);
+    if is_about && !matches!(event.kind, EventType::DeploymentSucceeded | EventType::DeploymentFailed) {
+        known.insert(deployment.clone());
+    }
+    is_about
 }
 
 /// Accepts what selects at least one type.

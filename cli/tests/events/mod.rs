@@ -2,7 +2,7 @@
 
 use crate::support::{Answer, End, Server};
 use crate::{SSE, V1, V2, app, ok, run, shown};
-use serde_json::json;
+use serde_json::{Value, json};
 
 #[test]
 fn events_are_selected_by_app_time_and_number() {
@@ -49,4 +49,54 @@ fn events_are_selected_by_app_time_and_number() {
     server.on("GET /drover/v1/events", [Answer::problem(403, json!({"error": "enough", "code": "D1005"}))]);
     assert_eq!(run(&server, &["events", "-f", "-n", "2"]).out.lines().count(), 2);
     assert_eq!(server.asked().last().unwrap().last_event_id.as_deref(), Some("4"), "new events follow without a gap");
+}
+
+fn event(index: u64, kind: &str, message: &str) -> Value {
+    json!({"apiVersion": "drover/v1", "index": index, "at": V2, "type": kind, "message": message})
+}
+
+/// `is_last`: of the events of its entry.
+fn frame(event: &Value, is_last: bool) -> String {
+    let id = if is_last { format!("id: {}\n", event["index"]) } else { String::new() };
+    format!("{id}event: {}\ndata: {event}\n\n", event["type"].as_str().unwrap())
+}
+
+fn indexes(out: &str) -> String {
+    out.lines().filter_map(|line| line.rsplit(' ').next()).collect()
+}
+
+#[test]
+fn a_deployment_is_selected_by_its_apps_and_not_by_the_words_of_its_failure() {
+    let frames = [
+        (1, "started", "d1", None, "/db, /web"),
+        (2, "step-succeeded", "d1", None, "step 1 of 2: /db, /web"),
+        (3, "failed", "d1", None, "/db: exit 1"),
+        (4, "failed", "d2", None, "/db: cannot open: /web"),
+        (5, "failed", "d3", Some("/db"), "/db: GET /web returned 500"),
+        (6, "failed", "d4", None, "/web: exit 1"),
+    ]
+    .map(|(index, kind, deployment, app, message)| {
+        let mut event = event(index, &format!("deployment-{kind}"), message);
+        event["deployment"] = json!(deployment);
+        event["app"] = json!(app);
+        frame(&event, true)
+    });
+    let server = Server::start();
+    server.on("GET /drover/v1/events?follow=0", [Answer::stream(SSE, &[&frames.concat()], End::Orderly)]);
+    server.on("GET /v2/apps/web", [shown(app("/web", 1, V1, &[]))]);
+    assert_eq!(indexes(&run(&server, &["events", "--app", "/web"]).out), "(1)(2)(3)(6)");
+}
+
+#[test]
+fn what_a_later_stream_repeats_is_printed_once() {
+    let server = Server::start();
+    let [change, twin] = [1, 2].map(|index| event(index, "job-changed", ""));
+    let stream = |frames: &[String]| Answer::stream(SSE, &[": events\n\n", &frames.concat()], End::Orderly);
+    server.on("GET /drover/v1/changes", [ok(json!({"apiVersion": "drover/v1", "changes": [change]}))]);
+    // The old events lack the recorded change, and the next stream ends between two equal events of one entry.
+    server.on("GET /drover/v1/events?follow=0", [stream(&[])]);
+    let cut = stream(&[frame(&change, true), frame(&twin, false)]);
+    let whole = stream(&[frame(&twin, false), frame(&twin, true)]);
+    server.on("GET /drover/v1/events", [cut, whole, Answer::problem(403, json!({"error": "enough", "code": "D1005"}))]);
+    assert_eq!(indexes(&run(&server, &["events", "-f", "--since", "2026-11-22 10:30:00"]).out), "(1)(2)(2)");
 }
