@@ -145,6 +145,13 @@ fn prefix_redirects(rule: &Rule, prefix: &str, https: Option<u16>) -> Vec<String
         "acl same_host var(txn.target),strcmp(txn.authority) -m int eq 0".to_owned(),
         "acl same_host var(txn.target),strcmp(txn.name) -m int eq 0".to_owned(),
     ];
+    // The default port of a scheme is the same as none.
+    lines.extend([("http", 80), ("https", 443)].map(|(scheme, port)| {
+        format!(
+            "http-response set-var(txn.target) var(txn.target),host_only \
+             if !same_host {{ {location} -m beg -i {scheme}:// }} {{ var(txn.target) -m end :{port} }}"
+        )
+    }));
     for host in &rule.hosts {
         let with_port = https.map(|port| format!(" {host}:{port}")).unwrap_or_default();
         lines.push(format!("acl own_host var(txn.target) -m str {host}{with_port}"));
