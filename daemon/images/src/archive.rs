@@ -87,7 +87,9 @@ pub(crate) fn add(
         unpacker.add(member(&root, layer)?)?;
     }
     fs::remove_dir_all(&directory).at(&directory)?;
-    store.publish(work, &digest(path), config, unpacker.files_of_nobody, |root, shared| unpacker.write(root, shared))
+    store.publish(work, &digest(path), config, unpacker.files_of_nobody, unpacker.setuid_programs(), |root, shared| {
+        unpacker.write(root, shared)
+    })
 }
 
 /// Opens a store path, and returns its size. The caller may read every file of the node, and whoever writes a definition may have

@@ -29,6 +29,9 @@ pub struct Image {
     pub config: Config,
     /// How many entries of its layers had a user or a group beyond `Settings::id_count`, which became nobody.
     pub files_of_nobody: u64,
+    /// The paths of files that have lost their set-user-id bit, for messages. Empty if an earlier release has unpacked it.
+    #[serde(default)]
+    pub setuid_programs: Vec<String>,
 }
 
 /// The defaults for tasks of an image. The values are as the image's author wrote them, and are not checked.

@@ -4,7 +4,7 @@ use std::cell::{Cell, OnceCell};
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use flate2::bufread::MultiGzDecoder;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
@@ -24,6 +24,9 @@ const MAX_NAME_BYTES: usize = 255;
 const MAX_PATH_BYTES: usize = 4095;
 /// The free room is checked each time that this much was written, counting a block for each entry.
 const ROOM_CHECK_BYTES: u64 = 4 << 20;
+/// Most set-user-id programs that are recorded for an image.
+const MAX_SETUID_PROGRAMS: usize = 256;
+const SETUID: u32 = 0o4000;
 const SETUID_AND_SETGID: u32 = 0o6000;
 /// Replaces an id beyond the node's range. Such ids mostly come from archives that were unpacked while the image was built.
 const NOBODY: u32 = 65_534;
@@ -37,6 +40,8 @@ pub(crate) struct Unpacker<'a> {
     implied: Attributes,
     /// How many entries got [`NOBODY`] as their user or group.
     pub(crate) files_of_nobody: u64,
+    /// The files that had the set-user-id bit. A later layer may have replaced or removed them.
+    setuid: Vec<(String, Weak<Leaf>)>,
     layer: usize,
     buffer: Vec<u8>,
     /// Whether the tree becomes the root of a container. Otherwise it has no whiteouts, and a path that leads out of it is an error.
@@ -105,6 +110,7 @@ impl<'a> Unpacker<'a> {
             root: Directory::new(implied.clone()),
             implied,
             files_of_nobody: 0,
+            setuid: Vec::new(),
             layer: 0,
             buffer: vec![0; BUFFER_BYTES],
             is_root: true,
@@ -139,6 +145,11 @@ impl<'a> Unpacker<'a> {
             Error::Invalid(fault) => Error::Invalid(format!("layer {} cannot be unpacked: {fault}", self.layer)),
             other => other,
         })
+    }
+
+    /// The paths of the files in the tree that have lost their set-user-id bit.
+    pub(crate) fn setuid_programs(&self) -> Vec<String> {
+        self.setuid.iter().filter(|(_, leaf)| leaf.strong_count() > 0).map(|(path, _)| path.clone()).collect()
     }
 
     /// Creates `root`. Returns what [`Store::publish`](crate::Store::publish) needs.
@@ -227,10 +238,17 @@ impl<'a> Unpacker<'a> {
             directory.attributes = attributes.for_directory();
             return Ok(());
         }
+        let is_setuid = attributes.mode & SETUID != 0;
         attributes.mode &= !SETUID_AND_SETGID;
         let leaf = match kind {
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
-                Rc::new(self.stage(content, size, &attributes)?)
+                let leaf = Rc::new(self.stage(content, size, &attributes)?);
+                if is_setuid && self.setuid.len() < MAX_SETUID_PROGRAMS {
+                    let path: Vec<u8> =
+                        parent.iter().chain([&name]).flat_map(|name| b"/".iter().chain(name)).copied().collect();
+                    self.setuid.push((printable(path), Rc::downgrade(&leaf)));
+                }
+                leaf
             }
             EntryType::Fifo => Rc::new(Leaf::Fifo(attributes)),
             EntryType::Symlink if target.is_empty() || target.len() > MAX_PATH_BYTES || target.contains(&0) => {

@@ -217,7 +217,9 @@ impl Pull<'_> {
             for _ in 0..count {
                 unpacker.add(receiver.recv().map_err(|_| stopped())?)?;
             }
-            store.publish(work, &digest, config, unpacker.files_of_nobody, |root, shared| unpacker.write(root, shared))
+            store.publish(work, &digest, config, unpacker.files_of_nobody, unpacker.setuid_programs(), |root, shared| {
+                unpacker.write(root, shared)
+            })
         });
         let downloads = stream::iter(0..count).map(|index| self.download(client, &layers[index]));
         let downloads = downloads.buffered(self.settings.limits.parallel_downloads).try_for_each(|file| {

@@ -86,6 +86,8 @@ struct ImageRecord {
     config: Config,
     #[serde(default)]
     files_of_nobody: u64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    setuid_programs: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -281,6 +283,7 @@ impl Store {
         digest: &Digest,
         config: Config,
         files_of_nobody: u64,
+        setuid_programs: Vec<String>,
         write: impl FnOnce(&Path, &Path) -> Result<(u64, Vec<(PathBuf, PathBuf)>), Error>,
     ) -> Result<(), Error> {
         let lock = self.lock()?;
@@ -288,7 +291,7 @@ impl Store {
         fs::create_dir(&draft).at(&draft)?;
         let (size, new_files) = write(&draft.join("root"), &self.directory.join("files"))?;
         let record = draft.join("image.json");
-        serde_json::to_vec(&ImageRecord { size, config, files_of_nobody })
+        serde_json::to_vec(&ImageRecord { size, config, files_of_nobody, setuid_programs })
             .map_err(io::Error::from)
             .and_then(|json| fs::write(&record, json))
             .at(&record)?;
@@ -329,12 +332,13 @@ impl Store {
 
     fn load(&self, digest: &Digest) -> Result<Option<Image>, Error> {
         let path = self.record_path(digest);
-        let image = |ImageRecord { size, config, files_of_nobody }| Image {
+        let image = |ImageRecord { size, config, files_of_nobody, setuid_programs }| Image {
             digest: digest.clone(),
             root: path.with_file_name("root"),
             size,
             config,
             files_of_nobody,
+            setuid_programs,
         };
         Ok(read(&path)?.map(image))
     }

@@ -6,8 +6,12 @@ use drover_core::model::sandbox::parse_signal;
 use drover_images::Image;
 use std::path::Path;
 
-/// Most directories that a warning names.
+/// Most paths that a warning names.
 const PATHS_MAX: usize = 8;
+
+/// The set-user-id programs of distributions. Nearly every image has some, and services do not run them.
+const USUAL_SETUID: &str = "chage chfn chsh dbus-daemon-launch-helper expiry gpasswd mount newgrp pam_timestamp_check passwd \
+    ssh-keysign su umount unix_chkpwd userhelper";
 
 /// They quote no value of the task's environment, which may be secret.
 pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
@@ -21,6 +25,7 @@ pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
     if let Some(signal) = image.config.stop_signal.as_ref().filter(|text| parse_signal(&text.to_ascii_uppercase()).is_none()) {
         all.push(format!("the image's stop signal {signal:.64} is unknown, so it gets SIGTERM unless `unit` has a KillSignal"));
     }
+    all.extend(without_setuid(&image.setuid_programs, bundle.user.uid));
     let plan = bundle.plan;
     let volumes = plan.volumes.iter().map(|volume| &volume.path);
     let of_node = plan.image.options.volumes.iter().map(|volume| &volume.container_path);
@@ -44,6 +49,15 @@ pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
         }
     }
     all
+}
+
+/// A warning about the programs that Docker would run as their owner.
+fn without_setuid(programs: &[String], uid: u32) -> Option<String> {
+    let is_unusual = |path: &&str| !USUAL_SETUID.split(' ').any(|name| Path::new(path).ends_with(name));
+    let named = programs.iter().map(String::as_str).filter(is_unusual).take(PATHS_MAX).collect::<Vec<_>>().join(", ");
+    (uid != 0 && !named.is_empty()).then(|| {
+        format!("set-user-id has no effect, so user {uid} stays the same in {named}: if the task needs root there, set `user` to root")
+    })
 }
 
 /// A warning for each `VOLUME` of the image that none of the task's mounts covers. Docker would keep its data.
@@ -71,5 +85,12 @@ mod tests {
         ] {
             assert_eq!(unlisted_volumes(&[volume.to_owned()], &["/other", mount]).len(), warnings, "{volume} {mount}");
         }
+    }
+
+    #[test]
+    fn a_user_other_than_root_is_warned_of_unusual_setuid_programs() {
+        let programs = ["/usr/bin/su", "/usr/bin/passwd", "/command/s6-overlay-suexec", "/bin/gosu"].map(str::to_owned);
+        assert!(without_setuid(&programs, 1000).unwrap().contains(" in /command/s6-overlay-suexec, /bin/gosu: "));
+        assert_eq!([without_setuid(&programs, 0), without_setuid(&programs[..2], 1000)], [None, None]);
     }
 }

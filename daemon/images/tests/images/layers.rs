@@ -36,6 +36,14 @@ async fn layers_are_merged_with_whiteouts_in_any_order_and_any_compression() {
 }
 
 #[tokio::test]
+async fn the_setuid_programs_that_remain_are_recorded() {
+    let modes = [("./bin/suexec", 0o4755), ("removed", 0o4755), ("replaced", 0o6755), ("plain", 0o755)];
+    let add = |layer: Layer, (path, mode)| layer.entry(EntryType::Regular, path, b"x", |header| header.set_mode(mode));
+    let layers = [modes.into_iter().fold(layer(), add), layer().file(".wh.removed", "").file("replaced", "")];
+    assert_eq!(Node::new().unpack(&layers).await.setuid_programs, ["/bin/suexec"]);
+}
+
+#[tokio::test]
 async fn attributes_are_kept_except_those_that_grant_privileges() {
     let node = Node::new();
     let with = |mode| {
