@@ -48,6 +48,9 @@ pub(crate) async fn save(context: &CommandContext, file: &Path, data_dir: &Path)
     let snapshot = context.client.download(routes::Snapshot::at()).await?;
     backup::write(file, &credentials, &snapshot).map_err(|error| failure("the backup failed", &error))?;
     context.screen.notice(&format!("{}: keep it secret, it gives full control of this cluster", file.display()));
+    context
+        .screen
+        .notice("it contains neither the history nor the data of volumes; save each volume: drover volumes export VOLUME FILE");
     if backup::has_secrets(&snapshot) {
         context
             .screen
@@ -62,9 +65,11 @@ pub(crate) fn save_key(context: &CommandContext, file: &Path, data_dir: &Path) -
     let on_master = "run the command on a master, as root";
     let keys = sealing::load(data_dir).map_err(|error| failed(Exit::Failed).caused_by(&error).remedy(on_master))?;
     if keys.is_empty() {
+        let is_master = Credentials::load(data_dir, Role::Master).is_ok();
+        let later = "run the command again after the first secret; if `drover secrets list` has some, on another master";
         return Err(failed(Exit::NotFound)
             .because("this machine has none; the masters make it for the first secret")
-            .remedy(on_master));
+            .remedy(if is_master { later } else { on_master }));
     }
     sealing::save(file, &keys).map_err(|error| failed(Exit::Failed).caused_by(&error))?;
     context.screen.notice(&format!("{}: keep it secret, and apart from the backups", file.display()));

@@ -109,6 +109,11 @@ pub(crate) async fn run(context: &CommandContext, command: SecretsCommand) -> Re
         SecretsCommand::Set { name, raw, wait, misplaced: _ } => {
             let target = routes::SetSecret::at(checked(&name)?);
             let value = read_value(context, &name, raw).await?;
+            if let Some(what) = invisible_bytes(&value).filter(|_| !raw) {
+                let advice =
+                    "tasks get it unchanged. If that is a mistake, type it, or pipe it from `printf %s`; otherwise add --raw";
+                warn(&context.screen, &[format!("the value of {name} {what}, and {advice}")]);
+            }
             let watch = Watch::open(context, &wait).await;
             let reply = context.client.send(target, &SecretValue::of(&value)).await?;
             report(context, reply.decode()?, &reply.json, watch, &wait).await
@@ -206,6 +211,21 @@ async fn read_unseen(context: &CommandContext, name: &str) -> io::Result<(Vec<u8
 fn without_newline(bytes: &[u8]) -> &[u8] {
     let line = std::str::from_utf8(bytes).ok().and_then(|text| text.strip_suffix("\r\n").or(text.strip_suffix('\n')));
     line.filter(|line| !line.contains(|letter: char| letter.is_control() && letter != '\t')).map_or(bytes, str::as_bytes)
+}
+
+/// What an editor or a shell has probably added to a value. No command shows the value, so the user could not find that later.
+fn invisible_bytes(value: &[u8]) -> Option<&'static str> {
+    let (pairs, odd) = value.as_chunks::<2>();
+    let is_wide = |high: usize| odd.is_empty() && pairs.iter().all(|pair| pair[high] == 0 && pair[1 - high] != 0);
+    let is_break = |letter: char| matches!(letter, '\r' | '\n');
+    if value.starts_with(b"\xef\xbb\xbf") {
+        Some("starts with a byte order mark")
+    } else if value.starts_with(b"\xff\xfe") || value.starts_with(b"\xfe\xff") || is_wide(0) || is_wide(1) {
+        Some("looks like UTF-16")
+    } else {
+        let text = std::str::from_utf8(value).ok()?;
+        (text.contains(is_break) && !text.trim().contains(is_break)).then_some("is a single line with extra line breaks")
+    }
 }
 
 /// Prints what has changed, and waits for the deployment if there is one.

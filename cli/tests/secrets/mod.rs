@@ -1,7 +1,8 @@
 //! `drover secrets`, and the commands for their key.
 
-use crate::support::{Server, drover, finish};
+use crate::support::{Answer, End, Server, drover, finish};
 use crate::{V1, ok};
+use drover_api::drover::SecretValue;
 use drover_pki::sealing::{self, SealingKey};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, tcgetattr};
@@ -38,6 +39,31 @@ fn a_value_is_read_from_standard_input_and_never_printed() {
         let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(output.status.code() == Some(if sent.is_some() { 0 } else { 2 }) && !printed.contains("s3cret"), "{printed}");
         assert_eq!(server.asked_of(SET).first().and_then(|asked| asked.body["base64"].as_str()), sent, "{words:?}");
+    }
+}
+
+#[test]
+fn invisible_bytes_of_a_value_are_kept_with_a_warning() {
+    let cases: [(&[u8], &[&str], Option<&str>); 11] = [
+        (b"\xef\xbb\xbfpw", &[], Some("byte order mark")),
+        (b"\xff\xfep\0w\0\r\0\n\0", &[], Some("UTF-16")),
+        (b"\xfe\xff\0p\0w", &[], Some("UTF-16")),
+        (b"p\0w\0", &[], Some("UTF-16")),
+        (b"pw\n\n", &[], Some("line breaks")),
+        (b"pw\r\n\r\n", &[], Some("line breaks")),
+        (b"\npw\n", &[], Some("line breaks")),
+        (b"pw\n\n", &["--raw"], None),
+        (b"BEGIN\nkey\nEND\n\n", &[], None),
+        (b"\x80\0\x01\n", &[], None),
+        (b"p", &[], None),
+    ];
+    for (value, options, warning) in cases {
+        let (server, mut file) = (server(), tempfile::tempfile().unwrap());
+        file.write_all(value).and_then(|()| file.rewind()).unwrap();
+        let mut command = server.drover(&["secrets", "set", "--no-block", "/shop/db"]);
+        command.args(options).stdin(file);
+        assert_eq!(finish(command).expect(0, warning.as_slice()).err.contains("warning:"), warning.is_some(), "{value:?}");
+        assert_eq!(server.asked_of(SET)[0].body, json!(SecretValue::of(value)));
     }
 }
 
@@ -87,14 +113,27 @@ fn the_key_is_saved_and_restored() {
     let run = |verb: &str, machine: &tempfile::TempDir| {
         finish(drover(&["cluster", "snapshot", verb, file.to_str().unwrap(), "--data-dir", machine.path().to_str().unwrap()]))
     };
-    run("save-key", &old).expect(4, &["this machine has none"]);
+    run("save-key", &old).expect(4, &["this machine has none", "on a master, as root"]);
     key.store(old.path()).unwrap();
     run("save-key", &old).expect(0, &["apart from the backups"]);
     assert_eq!(std::fs::metadata(&file).unwrap().mode() & 0o777, 0o600);
     run("restore-key", &new).expect(1, &["after drover cluster snapshot restore"]);
     drover_pki::directory::init_cluster(new.path(), "n1", "n1:7071", false).unwrap();
+    run("save-key", &new).expect(4, &["try: run the command again after the first secret"]);
     run("restore-key", &new).expect(0, &[key.id()]);
     assert_eq!(sealing::load(new.path()).unwrap()[0].to_text(), key.to_text());
     std::fs::write(&file, &key.to_text()[..60]).unwrap();
     run("restore-key", &new).expect(1, &["has been changed"]);
+}
+
+#[test]
+fn a_backup_names_what_it_lacks() {
+    let (server, machine) = (Server::start(), tempfile::tempdir().unwrap());
+    drover_pki::directory::init_cluster(machine.path(), "n1", "n1:7071", false).unwrap();
+    let identity = drover_pki::directory::identity(machine.path(), drover_pki::Role::Master).unwrap().unwrap();
+    let snapshot = json!({"owner": {"cluster": identity.cluster}}).to_string();
+    server.on("GET /drover/v1/snapshot", [Answer::stream("application/octet-stream", &[&snapshot], End::Orderly)]);
+    let data_dir = machine.path().to_str().unwrap();
+    finish(server.drover(&["cluster", "snapshot", "save", &format!("{data_dir}/backup"), "--data-dir", data_dir]))
+        .expect(0, &["neither the history nor the data of volumes"]);
 }
