@@ -88,6 +88,10 @@ pub(super) fn of_app(
         let last_failure = last_failure(record).filter(|_| launch.entry.delayed_until.is_some());
         [Some(launch.explanation()), last_failure].into_iter().flatten().collect_vec().join("; ")
     } else if let Some((task, reasons)) = queue.kept_instance(state, id) {
+        let resume = match reasons.contains(&NoMatchReason::Cordoned) {
+            true => format!(" `drover nodes resume {}` ends the cordon.", task.host),
+            false => String::new(),
+        };
         let reasons = reasons.iter().map(ToString::to_string).collect_vec().join("; ");
         let (because, way_out) = match () {
             () if app.every_node => ("", String::new()),
@@ -95,7 +99,7 @@ pub(super) fn of_app(
             () => (", which has its data", format!(" {DATA_WAY_OUT}")),
         };
         format!(
-            "{} keeps running the old version, because the new one does not fit on {}{because} ({reasons}).{way_out} \
+            "{} keeps running the old version, because the new one does not fit on {}{because} ({reasons}).{resume}{way_out} \
                  `drover apps rollback {id}` undoes the change.",
             task.id, task.host
         )

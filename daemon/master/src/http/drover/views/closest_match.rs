@@ -143,6 +143,7 @@ impl<'a> ClosestMatch<'a> {
             NoMatchReason::Cordoned if self.has_data => {
                 Some(format!("`drover nodes resume {}` starts it. {of_data}", self.node))
             }
+            NoMatchReason::Cordoned if self.is_only_reason => Some(format!("`drover nodes resume {}` starts it.", self.node)),
             _ => self.has_data.then(|| of_data.to_owned()),
         }
     }

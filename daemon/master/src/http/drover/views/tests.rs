@@ -13,6 +13,7 @@ use drover_core::decide::change::{self, Edit};
 use drover_core::decide::services::EdgeReport;
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch, Scheduler};
+use drover_core::model::ability::Ability;
 use drover_core::model::agent::{Cordon, Drain, unreserved};
 use drover_core::model::app::{App, Constraint, Operator, UnreachableStrategy, UpgradeStrategy};
 use drover_core::model::health::{AddressKind, CheckResult, Endpoint, Health, HealthCheck, PortRef, Probe, Verdict};
@@ -21,6 +22,7 @@ use drover_core::model::job::{Cause, Run, RunState};
 use drover_core::model::resources::{Ports, Scalars};
 use drover_core::model::task::{Program, Reason, Task, TaskState, TaskStatus, Workload};
 use drover_core::model::time::{Millis, Now, Timestamp};
+use drover_core::model::volume::VolumeRequest;
 use drover_core::state::{ClusterState, Command};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -539,6 +541,29 @@ fn a_cordoned_node_leads_to_a_warning_if_it_is_forgotten_or_not_empty_in_time() 
         "node n1 still has 2 tasks after its drain\nThey take long to stop.\n\
          Each is killed when its grace period is over.\ndrover nodes show n1\n"
     );
+}
+
+#[test]
+fn the_advice_for_a_volume_on_a_cordoned_node_is_to_resume_it() {
+    for (hosts, is_running) in [(&["n1", "n2"][..], true), (&["n1", "n2"], false), (&["n1"], true), (&["n1"], false)] {
+        let mut cluster = Cluster::new(hosts);
+        let mut info = (*cluster.state.agents["n1"].info).clone();
+        info.abilities = Ability::names_of_this_release();
+        cluster.apply(Command::AdmitAgent { info: Box::new(info), at: cluster.now.time });
+        let volume = VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() };
+        cluster.put("/db", |app| (app.instances, app.options.volumes) = (1, vec![volume]));
+        cluster.run(10);
+        if is_running {
+            let cordon = Some(Box::new(Cordon { since: cluster.now.time, drain: None }));
+            cluster.apply(Command::CordonAgent { agent: AgentId::new("n1"), cordon, at: cluster.now.time });
+            cluster.put("/db", |app| app.program = Program::Shell("new".into()));
+        } else {
+            drain(&mut cluster, Millis(0));
+        }
+        cluster.run(20);
+        let why = why::of_app(&cluster.state, &cluster.queue, &cluster.state.apps["/db"], cluster.now.time, &mut None).summary;
+        assert!(why.contains("`drover nodes resume n1`") && why.contains("keeps running") == is_running, "{hosts:?}: {why}");
+    }
 }
 
 #[test]
