@@ -31,6 +31,14 @@ test("a volume shows the progress of its move before other remarks", () => {
   assert.deepEqual([{ ...full, transfer }, full, { ...VOLUME, isOrphaned: true }, VOLUME].map(noteOf), ["to n2: copying the rest, 1 of 2 GiB", "100 % full", "no definition needs it", ""]);
 });
 
+test("a volume that waits for its next task does not look like an orphan", async (test) => {
+  const ofJob = { ...VOLUME, app: undefined, job: "backup" };
+  for (const [volume, text] of [[ofJob, /is kept for the next run/], [VOLUME, /is kept for the next start/], [{ ...ofJob, isOrphaned: true }, /is orphaned/]]) {
+    const { page } = await drawVolume(test, volume);
+    assert.match(page.find("h1").textContent, text);
+  }
+});
+
 test("only those who may write its app can change a volume, and nobody deletes one that is in use", async (test) => {
   for (const [user, volume, buttons] of [
     [{ role: "viewer" }, VOLUME, []], [{ role: "deployer", path: "/mail" }, VOLUME, []],

@@ -17,5 +17,7 @@ test("instances of apps do not succeed, and a cancelled deployment is no failure
 
 test("a shell names its principal only if the event has one", () => {
   const event = { type: "exec-opened", state: "shell", node: "n2" };
-  assert.deepEqual([describe({ ...event, by: "anna" }), describe(event)], ["was entered on n2 by anna: shell", "was entered on n2: shell"]);
+  assert.deepEqual([describe({ ...event, by: "anna" }), describe(event)], ["had a shell opened on n2 by anna", "had a shell opened on n2"]);
+  assert.equal(describe({ ...event, state: "command", command: "ps ax" }), "had a command run on n2: ps ax");
+  assert.equal(describe({ ...event, state: "forward", message: "port 80" }), "had a port forwarded on n2: port 80");
 });

@@ -86,10 +86,13 @@ const VOLUME_TEXTS = {
   aborted: "volume stays", deleted: "volume was deleted",
 };
 
+/** The uses of a stream into a task. @type {Record<string, string>} */
+const EXEC_TEXTS = { shell: "had a shell opened", command: "had a command run", "copy-from": "had files copied out", "copy-to": "had files copied in", forward: "had a port forwarded" };
+
 /** The text of an event, without the name of its subject. @param {Api["Event"]} event */
 export function describe({ type, state = "", message, node, by, app, command, oneOff }) {
   if (type === "exec-opened" && state === "run") return `got a one-off task${by ? ` from ${by}` : ""}${command ? `: ${command}` : ""}`;
-  if (type === "exec-opened") return `was entered on ${node}${by ? ` by ${by}` : ""}: ${state} ${command ?? message ?? ""}`.trim();
+  if (type === "exec-opened") return `${EXEC_TEXTS[state] ?? `was accessed (${state})`} on ${node}${by ? ` by ${by}` : ""}${command || message ? `: ${command || message}` : ""}`;
   if (isFailedDeployment({ type, state })) return `deployment failed: ${message}`;
   if (type === "upgrade-changed") return `${node ? "upgrade" : "upgrade of nodes"}: ${state}${message ? `, ${message}` : ""}${by ? `, by ${by}` : ""}`;
   const what = isExit({ type, state, app, oneOff }) ? "exited" : type === "secret-changed" || type === "notifier-changed" ? `was ${state}` : type === "volume-changed" ? VOLUME_TEXTS[state] ?? `volume is ${state}` : EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[state] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);

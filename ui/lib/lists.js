@@ -9,14 +9,14 @@ import { go, route, withQuery } from "./router.js";
 
 const capital = (/** @type {string} */ word) => word[0].toUpperCase() + word.slice(1);
 
-/** Filters by state with their counts, worst state first. @param {{ kind: string, states: Record<string, number>, total: number }} props */
-export function States({ kind, states, total }) {
+/** Filters by state with their counts, worst state first. @param {{ kind: string, states: Record<string, number>, total: number, names?: Record<string, string> }} props */
+export function States({ kind, states, total, names = {} }) {
   const chosen = route.value.query.get("state");
   const worth = (/** @type {string} */ state) => MARKS.indexOf(markOf(kind, state));
   const shown = Object.keys(states).filter((state) => states[state] > 0 || state === chosen).sort((a, b) => worth(a) - worth(b) || a.localeCompare(b));
   return html`<${Chips} label="Filter by state" items=${[
     [`All ${number(total)}`, withQuery({ state: null }), !chosen],
-    ...shown.map((state) => [`${capital(state)} ${number(states[state])}`, withQuery({ state }), state === chosen, markOf(kind, state)]),
+    ...shown.map((state) => [`${capital(names[state] ?? state)} ${number(states[state])}`, withQuery({ state }), state === chosen, markOf(kind, state)]),
   ]} />`;
 }
 

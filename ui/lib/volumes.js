@@ -35,6 +35,9 @@ export function progressOf({ to, step, bytes: done = 0, totalBytes }) {
   return `to ${to}: ${STEPS[step] ?? step}${amount}`;
 }
 
+/** Its state in words. The API's `unused` only means that no task mounts it now. @param {Api["Volume"]} volume */
+export const stateOf = ({ state, job, isOrphaned }) => (state !== "unused" ? state : isOrphaned ? "orphaned" : `kept for the next ${job ? "run" : "start"}`);
+
 /** What its state does not say. @param {Api["Volume"]} volume */
 export function noteOf(volume) {
   const { transfer, state, lastError, isOrphaned } = volume;
@@ -59,7 +62,7 @@ export function volumeRow(volume) {
   const { id, directory, reference, state, node, hasLeft } = volume, note = !hasLeft && noteOf(volume);
   return html`<tr key=${directory}>
     <th scope="row" title=${reference}>${state === "deleting" ? reference : html`<a href=${href("volume", id)}>${reference}</a>`}</th>
-    <td><${State} mark=${hasLeft ? "off" : markOf("volume", state)}>${hasLeft ? "changed or deleted" : state}<//>${note && html` <span class="dim" title=${note}>${note}</span>`}</td>
+    <td><${State} mark=${hasLeft ? "off" : markOf("volume", state)}>${hasLeft ? "changed or deleted" : stateOf(volume)}<//>${note && html` <span class="dim" title=${note}>${note}</span>`}</td>
     <td class="m"><a href=${href("node", node)}>${node}</a></td>
     <td class="n w"><${Use} volume=${volume} /></td>
   </tr>`;

@@ -9,12 +9,12 @@ import { markOf, worst } from "../lib/marks.js";
 import { href } from "../lib/router.js";
 import { pathTo, request } from "../lib/api.js";
 import { definitionPath } from "../lib/jobs.js";
-import { EVERY, isOfVolumes, NEARLY_FULL, ownerLink, Progress, progressOf, shareOf, Use } from "../lib/volumes.js";
+import { EVERY, isOfVolumes, NEARLY_FULL, ownerLink, Progress, progressOf, shareOf, Use, stateOf } from "../lib/volumes.js";
 import { Delete, Export, Move } from "./volume-changes.js";
 
 /** Descriptions of states. @type {Record<string, string>} */
 const STATE_TEXTS = {
-  "in-use": "is in use", unused: "is not in use", moving: "is being moved", importing: "is being imported", unreachable: "is on an unreachable node",
+  "in-use": "is in use", moving: "is being moved", importing: "is being imported", unreachable: "is on an unreachable node",
   lost: "was lost with its node", deleting: "is being deleted",
 };
 
@@ -55,7 +55,7 @@ function View({ volume, reload }) {
     reload();
   };
   return html`
-    <${Head} mark=${worst([markOf("volume", state), ...reasons.map((reason) => reason.state ?? "warn")])} title=${`${reference} ${STATE_TEXTS[state] ?? `is ${state}`}`}
+    <${Head} mark=${worst([markOf("volume", state), ...reasons.map((reason) => reason.state ?? "warn")])} title=${`${reference} ${STATE_TEXTS[state] ?? `is ${stateOf(volume)}`}`}
       crumbs=${[["Volumes", href("volumes")], [reference, href("volume", id)]]} command=${`drover volumes show ${shell(reference)}`} end=${buttons}>
       ${isOrphaned && "No definition needs it at the moment. "}Its data stays until you delete the volume.<//>
     <${Reasons} warnings=${reasons} />

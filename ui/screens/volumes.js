@@ -11,6 +11,9 @@ import { href } from "../lib/router.js";
 import { EVERY, isOfVolumes, volumeRow } from "../lib/volumes.js";
 import { Volume } from "./volume.js";
 
+/** The names of states that would mislead. @type {Record<string, string>} */
+const NAMES = { unused: "not mounted" };
+
 /** @param {{ path: string[], query: URLSearchParams }} props */
 export default function Volumes({ path, query }) {
   return path.length ? html`<${Volume} key=${path[0]} id=${path[0]} />` : html`<${List} query=${query} />`;
@@ -27,7 +30,7 @@ function List({ query }) {
   return html`
     ${counts && html`<${Headline} counts=${counts} where=${where} />`}
     <${Section} title=${where ? `Volumes${where}` : "All volumes"} end=${where && all}
-      between=${html`${counts && html`<${States} kind="volume" states=${counts.states} total=${counts.total} />`}<${Search} label="Find volumes" />`}>
+      between=${html`${counts && html`<${States} kind="volume" names=${NAMES} states=${counts.states} total=${counts.total} />`}<${Search} label="Find volumes" />`}>
       <table class="long">
         <thead><tr><${SortableHeading} order="name" class="name">Volume<//><${SortableHeading} order="trouble">State<//>
           <${SortableHeading} order="node" class="few m">Node<//><${SortableHeading} order="-used" class="n amounts w">Used<//></tr></thead>
@@ -42,7 +45,7 @@ function Headline({ counts: { total, states }, where }) {
   const title = !total ? `No volumes${where}`
     : away ? `${number(away)} of ${count(total, "volume")}${where} cannot be reached`
     : total === 1 ? `The only volume${where} is available` : `All ${number(total)} volumes${where} are available`;
-  const said = present.filter((state) => state !== "in-use").map((state) => `${number(states[state])} ${state}`);
+  const said = present.filter((state) => state !== "in-use").map((state) => `${number(states[state])} ${NAMES[state] ?? state}`);
   return html`<${Head} mark=${total ? worst(present.map((state) => markOf("volume", state)).filter((mark) => mark !== "off")) : "off"} title=${title} command="drover volumes list">
     ${said.length > 0 && `${list(said)}. `}A volume is named by its app or job, its name and its instance. It stays until you delete it.
   <//>`;
