@@ -111,12 +111,7 @@ fn a_plan_says_what_happens_to_data_and_what_will_wait() {
             "2 instances are replaced",
             "now applies",
         ),
-        (
-            writer(1, "n1"),
-            with(writer(1, "n1"), "mem", json!(256_000)),
-            "until the new one fits beside its data (n1: mem",
-            "behind",
-        ),
+        (writer(1, "n1"), with(writer(1, "n1"), "mem", json!(256_000)), "/web stops and cannot start again (n1: mem", "behind"),
         (writer(1, "n1"), with(writer(1, "n1"), "mem", json!(300)), "it fits", "cannot start"),
         (
             writer(1, "n1"),
