@@ -228,7 +228,7 @@ def dependents(entries: dict[int, list[dict]], job: Job) -> list[str]:
 
 # Apps.
 
-WANTED = re.compile(r"version \S+, (\d+) instances? wanted")
+WANTED = re.compile(r"version (\S+), (\d+) instances? wanted")
 REPLACED = "told to end: a new version replaces it"
 
 
@@ -240,7 +240,7 @@ class AppState:
         # Task -> state, of the active tasks.
         self.tasks: dict[str, str] = {}
         self.ending: set[str] = set()
-        # The tasks launched since the last change of the configuration.
+        # The tasks that were launched with the current configuration.
         self.current: set[str] = set()
 
     def running(self) -> set[str]:
@@ -258,7 +258,7 @@ def health(entries: dict[int, list[dict]], app: str, seconds_of) -> list[str]:
     too many. Instances may be missing because of operators, crashes and unreachable nodes. So a decision is compared with the committed
     states of the last DECISION_SECONDS before its command, without the instances that drover had already decided to kill."""
     faults = []
-    now = AppState()
+    now, version = AppState(), None
     # Time of each entry, and the app's state after it.
     past: list[tuple[float, AppState]] = []
     for index in sorted(entries):
@@ -269,16 +269,19 @@ def health(entries: dict[int, list[dict]], app: str, seconds_of) -> list[str]:
         replaced: dict[float, set[str]] = defaultdict(set)
         for event in events:
             if event["type"] == "app-changed" and (found := WANTED.fullmatch(event.get("message", ""))):
-                if now.instances == int(found[1]):
+                if now.instances == int(found[2]):
                     # The shepherd changes either the number of instances or the configuration.
                     now.current.clear()
-                now.instances = int(found[1])
+                version, now.instances = found[1], int(found[2])
             if event["type"] != "task-changed":
                 continue
             task, state = event["task"], event["state"]
             if state == "staging" and task not in now.tasks:
-                faults += beyond(now, task, app, index)
-                now.current.add(task)
+                # Until a new instance is up, a lost one is replaced by the old version. Earlier releases neither do nor report that.
+                is_current = event.get("appVersion", version) == version
+                faults += beyond(now, task, is_current, app, index)
+                if is_current:
+                    now.current.add(task)
             if state in TERMINAL:
                 now.tasks.pop(task, None)
                 now.ending.discard(task)
@@ -314,9 +317,10 @@ def allows(state: AppState, victims: set[str], ending: set[str]) -> bool:
     return remaining == healthy or len(remaining) >= math.ceil(state.instances * HEALTH_MIN)
 
 
-def beyond(now: AppState, task: str, app: str, index: int) -> list[str]:
-    """Reports an instance of the current configuration that is one too many, as two simultaneous leaders could cause."""
-    active = {each for each in now.current - now.ending if now.tasks.get(each) in ("staging", "starting", "running")}
+def beyond(now: AppState, task: str, is_current: bool, app: str, index: int) -> list[str]:
+    """Reports a new or an old instance that is one too many of its kind, as two simultaneous leaders could cause."""
+    same = now.current if is_current else now.tasks.keys() - now.current
+    active = {each for each in same - now.ending if now.tasks.get(each) in ("staging", "starting", "running")}
     if len(active) < now.instances:
         return []
     return [f"{app}: at index {index} {task} is launched in addition to {sorted(active)}, but the app needs {now.instances} instances"]

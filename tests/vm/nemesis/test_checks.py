@@ -170,6 +170,14 @@ class Health(unittest.TestCase):
         self.assertEqual(self.check(*two, self.change("b", "unreachable", 2.0), self.change("c", "staging", 2.0)), [])
         self.assertEqual(self.check(*two, self.app(2), self.change("c", "staging", 2.0)), [])
 
+    def test_only_a_lost_old_instance_is_replaced_by_the_old_version(self):
+        both = [self.app(1), *self.running("old"), self.app(1), self.change("new", "staging", 2.0)]
+        lost = self.change("old", "failed", 3.0)
+        old, new = ({**self.change("c", "staging", 4.0), "appVersion": version} for version in ("2025", "2026"))
+        self.assertEqual(self.check(*both, lost, old), [])
+        self.assertIn("in addition to ['old']", self.check(*both, old)[0])
+        self.assertIn("in addition to ['new']", self.check(*both, lost, new)[0])
+
 
 def op(begin, end, op, value=None, outcome="ok", key="set", **more):
     return {"begin": begin, "end": end, "op": op, "value": value, "outcome": outcome, "key": key, "client": "c", **more}

@@ -57,6 +57,9 @@ pub struct Event {
     /// `before-deploy`, `prefetch` or `requested`, if that is a one-off task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_off: Option<String>,
+    /// The version of its app that the task runs. During a rollout, a new task can have an earlier one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_version: Option<Time>,
     /// Host name of the node, or name of the master.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -197,6 +200,7 @@ impl Event {
             framework: None,
             task: None,
             one_off: None,
+            app_version: None,
             node: None,
             state: None,
             message: String::new(),
@@ -396,6 +400,7 @@ impl Event {
         self.kind = kind;
         self.task = Some(task.id.to_string());
         self.one_off = task.spec.options.one_off.map(super::one_offs::kind_name);
+        self.app_version = task.app_version().map(Into::into);
         self.node = Some(task.host.clone());
         match &task.spec.workload {
             task::Workload::App { app, .. } => self.app = Some(app.to_string()),
