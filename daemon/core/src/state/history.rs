@@ -4,8 +4,10 @@ use super::{AppRecord, Bounds, ClusterState, JobEntry};
 use crate::model::app::App;
 use crate::model::feature::Feature;
 use crate::model::ids::{AppId, JobName};
+use crate::model::task::Task;
 use crate::model::time::Timestamp;
 use itertools::Itertools;
+use std::collections::BTreeSet;
 
 impl ClusterState {
     /// Lower limits also remove entries that exist already.
@@ -29,14 +31,22 @@ impl ClusterState {
         while self.apps.get(app).is_some_and(|record| record.versions.len() > kept) && self.remove_least_useful_version(app) {}
     }
 
-    /// Removes an old version of an app: one that was only scaled or restarted, else the oldest, but none that its rollout needs.
-    /// Returns whether there was one.
+    /// Removes an old version of an app: one that was only scaled or restarted, else the oldest. Those that are in use go last,
+    /// and the one that its rollout has pinned stays. Returns whether there was one.
     pub(super) fn remove_least_useful_version(&mut self, app: &AppId) -> bool {
-        let Some(record) = self.apps.get_mut(app).filter(|record| record.versions.len() > 1) else { return false };
+        let Some(record) = self.apps.get(app).filter(|record| record.versions.len() > 1) else { return false };
         let superseded = if self.version.has(Feature::SupersededVersions) { record.oldest_superseded() } else { None };
         let (pinned, current) = (record.pinned_version().map(|app| app.version), record.app.version);
         let is_removable = |at: &Timestamp| Some(*at) != pinned && *at != current;
-        let removable = superseded.into_iter().chain(record.versions.keys().copied()).find(is_removable);
+        let fallback = record.fallback().map(|app| app.version);
+        // Instances take their ports and routes from their version, or from the one that has superseded it.
+        let tasks = self.tasks_of_app(app).take_while(|_| self.has(Feature::FirmHolds));
+        let launched: BTreeSet<Timestamp> = tasks.filter_map(Task::app_version).collect();
+        let running = launched.into_iter().filter_map(|at| Some(*record.versions.range(at..).next()?.0)).collect_vec();
+        let all = || record.versions.keys().copied();
+        let unused = superseded.into_iter().chain(all().filter(|at| !running.contains(at))).filter(|at| Some(*at) != fallback);
+        let removable = unused.chain(all()).find(is_removable);
+        let Some(record) = self.apps.get_mut(app) else { return false };
         let removed = removable.and_then(|at| record.versions.remove(&at));
         let successor = removable.and_then(|at| record.versions.keys().copied().find(|next| *next > at));
         removed.iter().for_each(|removed| self.index.byte_counts.remove_version(app, removed));

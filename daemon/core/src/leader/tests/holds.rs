@@ -12,6 +12,7 @@ use crate::model::route::{Route, RoutePort};
 use crate::model::secret::{SealedValue, SecretRef};
 use crate::model::volume::VolumeRequest;
 use crate::requests::secret_change;
+use crate::state::Bounds;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Hold {
@@ -411,4 +412,22 @@ fn another_protocol_is_spoken_after_the_promotion() {
     assert_eq!((served(&sim), protocol(&sim).as_str()), (vec![(run("v1"), 0)], "http"));
     release(&mut sim, Hold::Canary);
     assert_eq!((served(&sim), protocol(&sim).as_str()), (vec![(run("v2"), 0)], "h2"));
+}
+
+#[test]
+fn the_history_keeps_the_versions_that_are_in_use() {
+    let mut sim = running(&["/web"]);
+    let bounds = Bounds { app_versions: 3, ..Bounds::default() };
+    assert_eq!(sim.apply(Command::SetBounds { bounds, at: sim.now }).result, Ok(()));
+    let history = |sim: &Sim| sim.state.apps["/web"].versions.values().map(|app| app.program.clone()).collect_vec();
+    update(&mut sim, "/web", false, |app| (app.program, app.rollout.canary) = (run("v2"), 1));
+    // Without a decision the canary stays, and nothing replaces the old instances.
+    for task in sim.state.tasks.values().filter(|task| is_good(task)).cloned().collect_vec() {
+        sim.report(&task.agent, &task.id, task.seq + 1, TaskState::Failed);
+    }
+    for program in ["v3", "v4", "v5"] {
+        let edit = edited(&sim, "/web", |app| (app.program, app.rollout.canary) = (run(program), 0));
+        propose(&mut sim, [edit], true);
+    }
+    assert_eq!(history(&sim), ["v1", "v2", "v5"].map(run));
 }
