@@ -137,9 +137,13 @@ impl RolloutStatus {
             _ if record.app.rollout.deadline.is_some() => {
                 Some(status("replacing", format!("its rollout is in progress{deadline}")))
             }
-            _ => record
-                .keeps_old()
-                .then(|| status("waiting", "it keeps its old version until an earlier step has finished".to_owned())),
+            _ => record.keeps_old().then(|| {
+                status(
+                    "waiting",
+                    "it keeps its old version until an earlier step or the beforeDeploy of a dependency has finished"
+                        .to_owned(),
+                )
+            }),
         }
     }
 }

@@ -30,8 +30,8 @@ const REASON_BYTES_MAX: usize = 1000;
 enum Next {
     Step(RolloutStep),
     Fail(String),
-    /// Its `beforeDeploy` has failed.
-    Unprepared(String, TaskId),
+    /// Its `beforeDeploy` has failed, or that of a dependency.
+    Unprepared(String, Option<TaskId>),
     Wait(Option<Timestamp>),
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn decide(
         Next::Unprepared(reason, task) => {
             // If that replaces no instance, the definition is restored. Otherwise each scaling would run the command again.
             let stays = |it: Instance<'_>| it.version() <= rollout.healthy || is_current(app, it);
-            (reason, Some(task), app.rollout.rollback || state.instances_of_app(&app.id).all(stays))
+            (reason, task, app.rollout.rollback || state.instances_of_app(&app.id).all(stays))
         }
         Next::Fail(mut reason) => {
             let last = record.last_failure.as_ref().filter(|last| last.version >= app.last_config_change_at);
@@ -174,7 +174,13 @@ fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Cloc
     }
     let preparation = record.preparation().filter(|_| rollout.phase != RolloutPhase::Failed);
     if let Some(OneOff { task, state: OneOffState::Ended { message, .. }, .. }) = preparation {
-        return Next::Unprepared(format!("beforeDeploy has failed: {message}"), task.clone());
+        return Next::Unprepared(format!("beforeDeploy has failed: {message}"), Some(task.clone()));
+    }
+    match state.unprepared_dependency(record) {
+        _ if rollout.phase == RolloutPhase::Failed => {}
+        Some(other) => return Next::Unprepared(format!("{NOT_UPDATED} the beforeDeploy of {other} has not succeeded"), None),
+        None if state.is_wait_over(record) => return Next::Step(RolloutStep::EndWait),
+        None => {}
     }
     if crate::is_default(&policy) || rollout.phase == RolloutPhase::Failed || is_idle(record, rollout) {
         return Next::Wait(None);
@@ -212,7 +218,7 @@ fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Cloc
         _ if now < due => Next::Wait(Some(due)),
         true => Next::Step(RolloutStep::Promote),
         false if let Some(one) = preparation => {
-            Next::Unprepared(format!("beforeDeploy has not started within {} s", time.0.div_ceil(1000)), one.task.clone())
+            Next::Unprepared(format!("beforeDeploy has not started within {} s", time.0.div_ceil(1000)), Some(one.task.clone()))
         }
         false => Next::Fail(format!("no progress for {} s: {up} of {wanted} new instances are up", time.0.div_ceil(1000))),
     }

@@ -117,6 +117,8 @@ pub enum RolloutStep {
     Pause,
     /// The pause is over.
     Resume,
+    /// No `beforeDeploy` of a dependency is in progress any more.
+    EndWait,
     /// The old instances that were launched while it was held have the configuration of the new version, and stay.
     KeepEqual,
     /// It has failed, and so has its deployment.

@@ -10,6 +10,7 @@ use crate::model::feature::{Feature, Newest};
 use crate::model::framework::Launch;
 use crate::model::job::{Job, Trigger};
 use crate::model::resources::CustomResources;
+use crate::model::rollout::RolloutStep;
 use crate::model::task::{Reason, Workload};
 
 impl ClusterState {
@@ -74,6 +75,7 @@ impl Command {
             }
             Self::QueueOneOff { .. } | Self::CancelOneOff { .. } => used.add(Feature::OneOffs),
             Self::ChangeGroups { .. } => used.add(Feature::Groups),
+            Self::ChangeRollout { step: RolloutStep::EndWait, .. } => used.add(Feature::FirmHolds),
             Self::ChangeRollout { .. } => used.add(Feature::Rollouts),
             Self::PutContents { .. } => used.add(Feature::Files),
             Self::LaunchTask { launch, .. } => add_launch(launch, used),

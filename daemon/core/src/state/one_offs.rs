@@ -31,7 +31,7 @@ impl AppRecord {
         one.command().is_some() && (one.kind == OneOffKind::Requested || is_due())
     }
 
-    fn last_before_deploy(&self) -> Option<&OneOff> {
+    pub(super) fn last_before_deploy(&self) -> Option<&OneOff> {
         self.one_offs.iter().rfind(|one| one.kind == OneOffKind::BeforeDeploy)
     }
 

@@ -245,6 +245,10 @@ impl ClusterState {
                 rollout.up = *up;
                 ("", String::new())
             }
+            RolloutStep::EndWait if self.is_wait_over(record) => {
+                rollout.waits = false;
+                ("", String::new())
+            }
             RolloutStep::CanariesUp if phase == RolloutPhase::Canary => {
                 rollout.phase = RolloutPhase::CanaryUp;
                 ("canary", "the canaries are up".to_owned())

@@ -1,10 +1,13 @@
 //! Held deployments. While an earlier step may take any time, the apps of later steps keep their instances, and their deadlines do not run.
 //! Only the end of that step releases them: a deployment that replaces theirs continues the wait, and otherwise their rollouts fail.
+//!
+//! New code waits in the same way for the `beforeDeploy` of a dependency that an earlier request has started.
 
 use super::{AppRecord, ClusterState, EventSink, Rejection};
 use crate::model::deployment::Deployment;
 use crate::model::feature::Feature;
 use crate::model::ids::{AppId, DeploymentId};
+use crate::model::one_off::OneOff;
 use crate::model::rollout::{NOT_UPDATED, Rollout, RolloutFailure, RolloutStep};
 use crate::model::time::Timestamp;
 use itertools::Itertools;
@@ -69,18 +72,78 @@ impl ClusterState {
 
     /// Must be called when a deployment has started, and when one of its apps is changed or paused.
     pub(super) fn update_waits(&mut self, id: &DeploymentId, at: Timestamp) {
-        let Some(deployment) = self.deployments.share(id).filter(|deployment| deployment.steps.len() > 1) else { return };
+        let Some(deployment) = self.deployments.share(id) else { return };
         let apps = deployment.apps();
-        if apps.iter().any(|app| self.apps.get(*app).is_some_and(AppRecord::may_wait)) {
-            apps.into_iter().for_each(|app| self.set_waits(app, deployment.is_waiting(app), at));
+        let holds_others = |app: &AppId| deployment.steps.len() > 1 && self.apps.get(app).is_some_and(AppRecord::may_wait);
+        if apps.iter().any(|app| holds_others(app) || self.awaits_preparation(app)) {
+            apps.into_iter()
+                .for_each(|app| self.set_waits(app, deployment.is_waiting(app) || self.awaits_preparation(app), at));
         }
+    }
+
+    /// Whether an app has new code that must not start before the `beforeDeploy` of a dependency has ended.
+    pub(crate) fn awaits_preparation(&self, id: &AppId) -> bool {
+        let Some(record) = self.apps.get(id) else { return false };
+        // The command that replaces the awaited one is newer than the app.
+        let waits = record.rollout.as_ref().is_some_and(|rollout| rollout.waits);
+        let is_earlier = |one: &OneOff| waits || one.queued_at < record.app.last_config_change_at;
+        self.needed_dependency(record, |other| other.preparation().is_some_and(is_earlier) && !other.has_failed_rollout())
+            .is_some()
+    }
+
+    /// A dependency whose `beforeDeploy` has failed or was taken back while the app has waited for it.
+    pub(crate) fn unprepared_dependency<'a>(&'a self, record: &'a AppRecord) -> Option<&'a AppId> {
+        let (app, since) = (&record.app, record.rollout.as_ref().filter(|rollout| rollout.waits)?.since);
+        self.needed_dependency(record, |other| {
+            let is_taken_back = || {
+                other.preparation().is_none()
+                    && other.app.last_config_change_at > app.last_config_change_at
+                    && !self.deployments_of(&app.id).any(|deployment| deployment.is_waiting(&app.id))
+            };
+            other.last_before_deploy().is_some_and(|one| other.unprepared.contains(&one.queued_at))
+                && (other.failed_rollout.as_ref().is_some_and(|failure| failure.at > since) || is_taken_back())
+        })
+    }
+
+    /// Finds a direct or indirect dependency of an app whose rollout starts other code than that of its healthy version.
+    fn needed_dependency<'a>(&'a self, record: &'a AppRecord, is_it: impl Fn(&AppRecord) -> bool) -> Option<&'a AppId> {
+        let app = &record.app;
+        if app.instances == 0 || record.rollout.as_ref()?.is_rollback || !record.unproven.contains(&app.version) {
+            return None;
+        }
+        let (mut seen, mut unvisited) = (BTreeSet::new(), vec![record]);
+        let found = loop {
+            let next = unvisited.pop()?;
+            if next.app.id != app.id && is_it(next) {
+                break next;
+            }
+            let paths = self.dependencies_of(&next.app).filter(|path| seen.insert(*path));
+            let others = paths.flat_map(|path| self.apps.get(path).into_iter().chain(self.apps_below(path)));
+            // Those of its own request precede it in their deployment.
+            unvisited.extend(others.filter(|other| other.app.last_config_change_at != app.last_config_change_at));
+        };
+        let is_same = record.healthy_version().cloned().is_some_and(|mut healthy| {
+            self.fill_in_secrets(&mut healthy.options);
+            healthy.runs_same_program(app)
+        });
+        (!is_same).then_some(&found.app.id)
+    }
+
+    /// Whether a rollout only waits for [`RolloutStep::EndWait`].
+    pub(crate) fn is_wait_over(&self, record: &AppRecord) -> bool {
+        let id = &record.app.id;
+        self.has(Feature::FirmHolds)
+            && record.rollout.as_ref().is_some_and(|rollout| rollout.waits)
+            && !self.deployments_of(id).any(|deployment| deployment.is_waiting(id))
+            && !self.awaits_preparation(id)
+            && self.unprepared_dependency(record).is_none()
     }
 
     /// Must be called when a deployment has made a step.
     pub(super) fn end_waits_of_step(&mut self, id: &DeploymentId, at: Timestamp) {
         let Some(deployment) = self.deployments.share(id) else { return };
         let started = deployment.current_actions().iter().filter(|action| !deployment.is_waiting(&action.app));
-        started.for_each(|action| self.set_waits(&action.app, false, at));
+        started.for_each(|action| self.set_waits(&action.app, self.awaits_preparation(&action.app), at));
     }
 
     /// Must be called when a deployment is cancelled.

@@ -203,6 +203,35 @@ fn a_dependent_stays_old_if_the_version_is_taken_back() {
 }
 
 #[test]
+fn new_code_of_a_later_request_waits_for_the_migration_of_its_dependency() {
+    let ends: [(Operation, [usize; 2]); 3] = [
+        (|sim| release(sim, Hold::Migration), [0, 2]),
+        (|sim| while terminate(sim, |task| task.spec.program == run("m"), TaskState::Failed) {}, [2, 0]),
+        (|sim| update(sim, "/web", true, |app| (app.program, app.before_deploy) = (run("v1"), None)), [2, 0]),
+    ];
+    for ((end, after), is_mended) in ends.into_iter().cartesian_product([false, true]) {
+        let mut sim = running(&["/web", "/worker", "/third"]);
+        let migration = Box::new(OneOffCommand { program: run("m"), timeout: Millis(1) });
+        update(&mut sim, "/web", false, |app| (app.program, app.before_deploy) = (run("v2"), Some(migration)));
+        set_secret(&mut sim, "/worker");
+        sim.settle();
+        assert!(sim.state.apps["/worker"].rollout.is_none(), "a secret is no new code");
+        update(&mut sim, "/worker", false, |app| app.program = run("v2"));
+        update(&mut sim, "/third", false, |app| (app.program, app.dependencies) = (run("v2"), ["/worker".to_owned()].into()));
+        if is_mended {
+            update(&mut sim, "/web", true, |app| app.labels = [("mended".into(), "yes".into())].into());
+        }
+        sim.new_leader();
+        sim.pass_with_decisions(1);
+        assert_eq!(["/worker", "/third"].map(|app| counts(&sim, app)), [[2, 0]; 2]);
+        end(&mut sim);
+        sim.pass_with_decisions(2);
+        assert_eq!(["/web", "/worker", "/third"].map(|app| counts(&sim, app)), [after; 3]);
+        assert!(sim.state.deployments.is_empty());
+    }
+}
+
+#[test]
 fn a_held_app_is_scaled_without_force() {
     for (hold, is_cancelled) in HOLDS.into_iter().cartesian_product([false, true]) {
         let (mut sim, canaries) = (held(hold), usize::from(hold == Hold::Canary));
