@@ -1,4 +1,4 @@
-//! An instance whose replacement needs its node only stops when that node has the new images and store paths. Otherwise the app would be
+//! An instance that stops before its replacement only does so when the node of that has the new images and store paths. Otherwise the app would be
 //! down during the fetch, and stay down if it fails. For each of them, the leader launches a task that [does nothing else](OneOffKind::Prefetch).
 
 use crate::model::ability::Ability;
@@ -6,7 +6,7 @@ use crate::model::app::App;
 use crate::model::app_spec::task_spec;
 use crate::model::container::ContainerOptions;
 use crate::model::feature::Feature;
-use crate::model::ids::SecretName;
+use crate::model::ids::{AgentId, SecretName};
 use crate::model::image::Container;
 use crate::model::job::LEASE_DEFAULT;
 use crate::model::one_off::OneOffKind;
@@ -17,11 +17,11 @@ use crate::model::task_options::TaskOptions;
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 
-/// The next prefetch that the stop of an `old` instance waits for. With `everyNode` there is none: one node that cannot pull must not keep
+/// The next prefetch on `agent` that the stop of an `old` instance waits for. With `everyNode` there is none: one node that cannot pull must not keep
 /// all others from being updated.
-pub(crate) fn missing(state: &ClusterState, record: &AppRecord, old: &Task) -> Option<TaskSpec> {
+pub(crate) fn missing(state: &ClusterState, record: &AppRecord, old: &Task, agent: &AgentId) -> Option<TaskSpec> {
     let (app, rollout) = (&record.app, record.rollout.as_ref()?);
-    let is_supported = state.has(Feature::Prefetches) && state.agents.get(&old.agent)?.info.can(Ability::Prefetches);
+    let is_supported = state.has(Feature::Prefetches) && state.agents.get(agent)?.info.can(Ability::Prefetches);
     if !is_supported || app.every_node || !old.is_running() {
         return None;
     }
@@ -41,7 +41,7 @@ pub(crate) fn missing(state: &ClusterState, record: &AppRecord, old: &Task) -> O
     let new = images
         .filter(|(it, _)| it.source.force_pull || !has_same_secrets || !old.spec.template().images().contains(&it.source));
     let mut all = of_paths.into_iter().chain(new.map(|(it, secret)| prefetch(":".to_owned(), Some(it), secret.clone())));
-    all.find(|spec| spec.prefetched().is_some_and(|what| !rollout.prefetched.contains(&(old.agent.clone(), what.to_owned()))))
+    all.find(|spec| spec.prefetched().is_some_and(|what| !rollout.prefetched.contains(&(agent.clone(), what.to_owned()))))
 }
 
 fn pull_secrets(options: &TaskOptions) -> impl Iterator<Item = Option<&SecretName>> {

@@ -71,6 +71,8 @@ pub(crate) enum Replacement {
     /// The same, but its replacement can only run on its node, and must fit there. Otherwise the app would be down until an operator
     /// notices it.
     InPlace,
+    /// The same for the only instance of an app that allows none to be up. Its replacement must fit on any node.
+    Only,
     /// It leaves its node, and its replacement has been launched or it has never served.
     Moved,
     /// It leaves its node, and its app allows no additional instance. Its replacement must fit on another node.
@@ -97,7 +99,7 @@ pub(crate) struct Plan<'a> {
     pub(crate) delayed_until: Option<Timestamp>,
     /// Number of [lost old instances](ClusterState::definition_of_lost) to replace now.
     pub(crate) lost: u32,
-    /// Whether the back-off allows [prefetches](crate::decide::prefetches) for the instances that are replaced in place.
+    /// Whether the back-off allows [prefetches](crate::decide::prefetches) for the instances that stop first.
     pub(crate) may_prefetch: bool,
     /// With `everyNode`, the nodes on which they are launched.
     pub(crate) due_nodes: BTreeSet<AgentId>,
@@ -142,7 +144,7 @@ impl Fate {
                 Some(_) => return kill_drained(task, DRAINED, at),
                 None => MOVED,
             },
-            Self::Replace(Replacement::Outdated | Replacement::InPlace) => REPLACED,
+            Self::Replace(Replacement::Outdated | Replacement::InPlace | Replacement::Only) => REPLACED,
             Self::Stop(why) => why,
         };
         Command::KillTask { task, why: why.to_owned(), at }
@@ -161,6 +163,11 @@ impl<'a> Group<'a> {
     /// The tasks that are replaced in this way.
     pub(crate) fn replaced(&self, replacement: Replacement) -> impl Iterator<Item = &'a Task> {
         self.fates.iter().filter(move |(_, fate)| *fate == Fate::Replace(replacement)).map(|(instance, _)| instance.task())
+    }
+
+    /// The tasks that only stop when their replacements have room, images and store paths.
+    pub(crate) fn stopping_first(&self) -> impl Iterator<Item = &'a Task> {
+        self.replaced(Replacement::InPlace).chain(self.replaced(Replacement::Only))
     }
 }
 
@@ -272,9 +279,16 @@ impl<'a> Planner<'a, '_> {
                 true => instance.number().is_some(),
                 false => instances.new.len() + instances.old.len() <= count && data_nodes::returns(state, app, instance.task()),
             };
-            group.replace([instance], if is_bound { Replacement::InPlace } else { Replacement::Outdated });
+            let is_only = count == 1 && instances.old.len() == 1 && instances.is_up(instance) && record.fallback().is_some();
+            let replacement = match is_bound {
+                true => Replacement::InPlace,
+                false if is_only && instances.new.is_empty() => Replacement::Only,
+                false if is_only && !instances.new.iter().any(|new| new.is_running()) => continue,
+                false => Replacement::Outdated,
+            };
+            group.replace([instance], replacement);
         }
-        if group.replaced(Replacement::InPlace).next().is_some() {
+        if group.stopping_first().next().is_some() {
             let until = self.back_off(wanted.failures);
             plan.may_prefetch = until.is_none();
             plan.wake(until);

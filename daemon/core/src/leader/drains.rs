@@ -212,7 +212,7 @@ pub(super) fn place(
     if count == 0 {
         return 0;
     }
-    let Some(mut request) = request(state, capacities, app, count, released_ports, now) else { return 0 };
+    let Some(mut request) = request(state, capacities, app, count, None, released_ports, now) else { return 0 };
     let mut placed = 0;
     while placed < count && request.launch(capacities, &mut String::new).is_some() {
         placed += 1;
@@ -232,7 +232,7 @@ pub(super) fn place_replacements(
     now: Timestamp,
 ) -> usize {
     let count = u32::try_from(released.len()).unwrap_or(u32::MAX);
-    let Some(mut request) = request(state, capacities, app, count, released_ports, now) else { return 0 };
+    let Some(mut request) = request(state, capacities, app, count, None, released_ports, now) else { return 0 };
     let wanted = request.requirements.scalars.clone();
     let mut placed = 0;
     for released in released {
@@ -256,7 +256,7 @@ pub(super) fn place_replacement(
     now: Timestamp,
 ) -> Option<Launch> {
     let app = &state.apps.get(old.spec.workload.name())?.app;
-    let mut request = request(state, capacities, &app.id, 1, &Arc::default(), now)?;
+    let mut request = request(state, capacities, &app.id, 1, Some(old), &Arc::default(), now)?;
     let stops_first = ReplacementLimits::of(app).max_capacity <= app.instances as usize;
     let released = if stops_first { unreserved_part(&old.allocation.scalars) } else { Scalars::ZERO };
     let allowance = quotas.allowance_without(&request.role, &released, &capacities.unreserved());
@@ -269,13 +269,18 @@ fn request<'a>(
     capacities: &AgentCapacities,
     app: &AppId,
     count: u32,
+    replaced: Option<&Task>,
     released_ports: &Arc<ReleasedPorts>,
     now: Timestamp,
 ) -> Option<LaunchRequest<'a>> {
     // Instances do not move without their data.
     let definition = state.apps.get(app).map(|record| &record.app).filter(|app| !app.stays_on_its_nodes())?;
     let stops_first = ReplacementLimits::of(definition).max_capacity <= definition.instances as usize;
-    let is_gone = |task: &Task| stops_first && (task.kill.is_some() || state.is_leaving(task));
+    let is_outdated = |task: &Task| task.app_version() < Some(definition.last_config_change_at);
+    let is_gone = |task: &Task| {
+        replaced.is_some_and(|old| old.id == task.id && definition.instances == 1 && is_outdated(old))
+            || stops_first && (task.kill.is_some() || state.is_leaving(task))
+    };
     let key = LaunchKey::App(app.clone());
     let failures_by_agent = recent_failures(state, &key, now);
     LaunchRequest::new(state, capacities, &key, count, released_ports, failures_by_agent, is_gone)

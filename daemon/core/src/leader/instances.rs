@@ -3,7 +3,7 @@
 
 use super::Scheduler;
 use super::capacities::AgentCapacities;
-use super::drains::{place, place_replacements};
+use super::drains::{place, place_replacement, place_replacements};
 use super::launch::LaunchKey;
 use super::placement::reasons_against;
 use crate::decide::prefetches;
@@ -40,24 +40,28 @@ impl Scheduler {
         let (mut commands, mut taken) = (Vec::new(), Taken::default());
         for (app, plan) in plans {
             let before = commands.len();
-            let mut missing: BTreeMap<&AgentId, TaskSpec> = BTreeMap::new();
+            let mut missing: BTreeMap<AgentId, TaskSpec> = BTreeMap::new();
             for mut group in plan.groups {
                 let mut movable = self.movable(state, &app, &group, &mut taken, now);
                 let mut unhealthy = None;
                 for (instance, fate) in group.fates {
                     let is_due = match fate {
                         Fate::Resize(_) | Fate::Stop(_) | Fate::Replace(Replacement::Outdated | Replacement::Moved) => true,
-                        Fate::Replace(Replacement::InPlace)
-                            if !self.fits_in_place(state, &app, instance.task(), &mut taken) =>
-                        {
-                            false
-                        }
-                        Fate::Replace(Replacement::InPlace) => {
-                            missing.extend(
-                                prefetches::missing(state, &state.apps[&app], instance.task())
-                                    .map(|spec| (instance.agent(), spec)),
-                            );
-                            !missing.contains_key(instance.agent())
+                        Fate::Replace(how @ (Replacement::InPlace | Replacement::Only)) => {
+                            let old = instance.task();
+                            let agent = match self.fits_in_place(state, &app, old, &mut taken) {
+                                true => Some(old.agent.clone()),
+                                false if how == Replacement::Only => {
+                                    let capacities = self.after_moves(state, &mut taken, now);
+                                    place_replacement(state, capacities, &self.quotas, old, "", now).map(|launch| launch.agent)
+                                }
+                                false => None,
+                            };
+                            agent.is_some_and(|agent| {
+                                let spec = prefetches::missing(state, &state.apps[&app], old, &agent);
+                                missing.extend(spec.map(|spec| (agent.clone(), spec)));
+                                !missing.contains_key(&agent)
+                            })
                         }
                         Fate::Replace(Replacement::Moving) => take_one(&mut movable),
                         Fate::Replace(Replacement::Unhealthy) => {
@@ -71,8 +75,8 @@ impl Scheduler {
                 }
             }
             for (agent, spec) in missing.into_iter().filter(|_| plan.may_prefetch) {
-                if state.prefetch_on(agent, &state.apps[&app].app).is_none() {
-                    let (task, agent) = (TaskId::of_app(&app, &new_id()), agent.clone());
+                if state.prefetch_on(&agent, &state.apps[&app].app).is_none() {
+                    let task = TaskId::of_app(&app, &new_id());
                     let launch = Launch { task, agent, allocation: Allocation::default(), spec: Arc::new(spec) };
                     commands.push(Command::LaunchTask { launch: Box::new(launch), at: now });
                 }
@@ -99,14 +103,17 @@ impl Scheduler {
         if released.is_empty() {
             return 0;
         }
-        let capacities = taken.after_moves.get_or_insert_with(|| {
+        place_replacements(state, self.after_moves(state, taken, now), &self.quotas, app, &released, &self.released_ports, now)
+    }
+
+    fn after_moves<'t>(&self, state: &ClusterState, taken: &'t mut Taken<'_>, now: Timestamp) -> &'t mut AgentCapacities {
+        taken.after_moves.get_or_insert_with(|| {
             let mut capacities = self.capacities.clone();
             for (app, count) in &self.moving {
                 place(state, &mut capacities, app, *count, &self.released_ports, now);
             }
             capacities
-        });
-        place_replacements(state, capacities, &self.quotas, app, &released, &self.released_ports, now)
+        })
     }
 
     /// Number of missing instances of an app that fit on no agent.

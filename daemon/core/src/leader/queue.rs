@@ -82,7 +82,7 @@ impl LaunchQueue {
         self.quotas.reason(&role_of(state, key)?, &scalars_of(state, key).filter(is_possible)?, &self.capacities.unreserved())
     }
 
-    /// An instance with data on its node that a new version does not replace yet, and why the replacement would not fit on its agent.
+    /// An instance that stops first and that a new version does not replace yet, and why the replacement would not fit on its agent.
     pub fn kept_instance<'a>(&self, state: &'a ClusterState, app: &AppId) -> Option<(&'a Task, Vec<NoMatchReason>)> {
         let tasks = self.outdated.get(app)?.iter().filter_map(|id| state.tasks.get(id)).filter(|task| task.kill.is_none());
         let reasons = |task| reasons_against(state, &self.capacities, &self.quotas, &self.released_ports, task, &Scalars::ZERO);

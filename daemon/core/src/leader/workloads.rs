@@ -5,7 +5,7 @@ use super::changes::{Changes, WorkloadId};
 use super::queue::QueuePosition;
 use super::{LaunchKey, QueuedLaunch, Scheduler, role_of_app, role_of_jobs};
 use crate::decide::runs::{self, RunDecision};
-use crate::decide::scaling::{Plan, Planner, Replacement};
+use crate::decide::scaling::{Group, Plan, Planner, Replacement};
 use crate::decide::{alarms, deployment_steps, one_off_steps, rollout_steps};
 use crate::model::app::App;
 use crate::model::clock::Clock;
@@ -126,12 +126,11 @@ impl Scheduler {
 
     /// Keeps what launches, other apps and clients need of a plan until the app is examined again.
     fn record_plan(&mut self, id: &AppId, plan: &Plan<'_>) {
-        let replaced = |how| plan.groups.iter().flat_map(move |group| group.replaced(how));
-        match replaced(Replacement::InPlace).map(|task| task.id.clone()).collect_vec() {
+        match plan.groups.iter().flat_map(Group::stopping_first).map(|task| task.id.clone()).collect_vec() {
             tasks if tasks.is_empty() => _ = self.outdated.remove(id),
             tasks => _ = self.outdated.insert(id.clone(), tasks),
         }
-        match plan.moving > 0 || replaced(Replacement::Moving).next().is_some() {
+        match plan.moving > 0 || plan.groups.iter().any(|group| group.replaced(Replacement::Moving).next().is_some()) {
             true => _ = self.moving.insert(id.clone(), plan.moving),
             false => _ = self.moving.remove(id),
         }

@@ -89,6 +89,15 @@ impl ClusterState {
         self.tasks_of_agent(agent).find(|task| task.spec.prefetched().is_some() && task.spec.workload == workload)
     }
 
+    /// The tasks that fetch something for the rollout of an app.
+    pub fn prefetches_of<'a>(&'a self, id: &'a AppId) -> impl Iterator<Item = &'a Task> {
+        let has_rollout = self.apps.get(id).is_some_and(|record| record.rollout.is_some());
+        let prefix = TaskId::of_app(id, "");
+        let tasks = self.tasks.range::<TaskId>(prefix.clone()..).map(|(_, task)| task);
+        let similar = tasks.take_while(move |task| has_rollout && task.id.as_str().starts_with(prefix.as_str()));
+        similar.filter(move |task| task.spec.prefetched().is_some() && task.spec.workload.name() == id.as_str())
+    }
+
     fn define_one_off(&self, app: &App, kind: OneOffKind, command: &OneOffCommand) -> App {
         let owner = crate::model::volume::VolumeOwner::App(app.id.clone());
         app.for_one_off(kind, &command.program, &|name| self.volume_of(&owner, 0, name).is_some_and(|volume| !volume.is_new))
@@ -135,10 +144,7 @@ impl ClusterState {
 
     /// Must be called before an app gets another version, or is removed.
     pub(super) fn kill_prefetches(&mut self, id: &AppId, events: &mut EventSink) {
-        let may_have = |record: &&AppRecord| record.rollout.is_some() && record.app.stops_first() && !record.app.every_node;
-        let Some(record) = self.apps.get(id).filter(may_have) else { return };
-        let found = self.tasks_of_app(id).filter_map(|task| self.prefetch_on(&task.agent, &record.app));
-        for task in found.map(|task| task.id.clone()).collect_vec() {
+        for task in self.prefetches_of(id).map(|task| task.id.clone()).collect_vec() {
             // It may have a kill request already.
             _ = self.kill_task(&task, "its version is no longer rolled out", events.at, events);
         }

@@ -383,6 +383,22 @@ fn an_app_with_a_volume_returns_to_its_former_secret_at_the_deadline() {
     assert_eq!(sim.state.tasks.values().filter(|task| is_good(task)).count(), 2);
 }
 
+fn alone(app: &mut App) {
+    (app.program, app.instances, app.upgrade.min_health_milli, app.upgrade.max_over_milli) = (run("v1"), 1, 0, 0);
+}
+
+#[test]
+fn the_only_instance_stays_until_its_replacement_fits_on_any_node() {
+    let mut sim = Sim::new(&["a1", "b1"]);
+    update(&mut sim, "/web", false, alone);
+    let host = sim.state.tasks.values().next().unwrap().host.clone();
+    for (operator, value, expected) in [(Operator::Like, "nowhere", "v1"), (Operator::Unlike, host.as_str(), "v2")] {
+        let constraint = Constraint { field: "hostname".into(), operator, value: Some(value.into()) };
+        update(&mut sim, "/web", true, |app| (app.program, app.constraints) = (run("v2"), vec![constraint]));
+        assert_eq!(programs(&sim, "/web"), expected);
+    }
+}
+
 #[test]
 fn the_only_instance_stops_when_its_node_has_what_the_replacement_needs() {
     let image: fn(&mut App) = |app| {
@@ -390,12 +406,16 @@ fn the_only_instance_stops_when_its_node_has_what_the_replacement_needs() {
         app.container = Some(Box::new(Container { source, kind: ContainerKind::Docker, options: Default::default() }));
     };
     let closure: fn(&mut App) = |app| app.program = run("/nix/store/0123456789abcdfghijklmnpqrsvwxyz-db/bin/db");
-    for (edit, what) in [(image, "postgress:17"), (closure, "store paths")] {
+    let with_volume: fn(&mut App) = |app| {
+        app.options.volumes = vec![VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() }];
+        app.instances = 1;
+    };
+    let edits = [(image, "postgress:17"), (closure, "store paths")];
+    for ((edit, what), first) in edits.into_iter().cartesian_product([with_volume, alone]) {
         let mut sim = Sim::new(&["a1"]);
         let info = AgentInfo { runs_images: true, has_nix: Some(true), ..sim.state.agents["a1"].info.as_ref().clone() };
         assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
-        let volume = VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() };
-        update(&mut sim, "/web", false, |app| (app.instances, app.options.volumes) = (1, vec![volume]));
+        update(&mut sim, "/web", false, first);
         let old = sim.state.tasks.clone();
         update(&mut sim, "/web", false, edit);
         assert!(terminate(&mut sim, |task| task.spec.prefetched() == Some(what), TaskState::Failed));

@@ -94,7 +94,7 @@ pub(super) fn of_app(
         };
         let reasons = reasons.iter().map(ToString::to_string).collect_vec().join("; ");
         let (because, way_out) = match () {
-            () if app.every_node => ("", String::new()),
+            () if app.every_node || !(app.has_own_volumes() || app.stays_on_its_nodes()) => ("", String::new()),
             () if app.has_own_volumes() => (", which has its volumes", format!(" {VOLUME_WAY_OUT}")),
             () => (", which has its data", format!(" {DATA_WAY_OUT}")),
         };
@@ -115,8 +115,7 @@ pub(super) fn of_app(
         [runs].into_iter().chain(last_restart(state, app)).collect_vec().join("; ")
     } else {
         let is_recent = record.failures.count > 0 && now.since(record.failures.last_at) < RECENT;
-        let nodes = state.tasks_of_app(id).take_while(|_| app.stops_first() && !app.every_node);
-        let prefetches = nodes.filter_map(|task| state.prefetch_on(&task.agent, app));
+        let prefetches = state.prefetches_of(id);
         let reason = staging(state.tasks_of_app(id).chain(prefetches), named).or_else(|| stopping_or_unreachable(state, app));
         let reason = reason.or_else(|| old_instance_first(state, record));
         reason.or_else(|| last_failure(record).filter(|_| is_recent)).unwrap_or_else(|| in_progress(state, app, up))
