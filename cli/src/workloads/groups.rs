@@ -79,7 +79,7 @@ Examples:
     Rollback {
         /// Its path
         group: String,
-        /// A version from `groups history` [default: the previous one]
+        /// A version from `groups history` [default: the previous one, except those of which no change has come up]
         version: Option<String>,
         #[command(flatten)]
         options: ChangeOptions,
@@ -138,7 +138,10 @@ pub(crate) async fn run(context: &CommandContext, command: GroupsCommand) -> Res
         GroupsCommand::Rollback { group, version, options } => {
             let group = path_of(&group)?;
             let versions = context.client.read(routes::GetGroupVersions::at(&group)).await?;
-            let wanted = version.unwrap_or_default();
+            let wanted = match version {
+                Some(version) => version,
+                None => previous(context, &group, &versions).await?,
+            };
             let Some(to) = versions.iter().skip(1).find(|version| version.starts_with(&wanted)) else {
                 let what = format!("{group} has no older version {wanted}");
                 return Err(Failure::new(Exit::NotFound, what.trim_end())
@@ -150,6 +153,30 @@ pub(crate) async fn run(context: &CommandContext, command: GroupsCommand) -> Res
         }
         GroupsCommand::Delete { group, yes, wait } => delete(context, &path_of(&group)?, yes, &wait).await,
     }
+}
+
+/// The previous version of a group. Passes over those of which no change has come up, so that no successful update is undone with them.
+async fn previous(context: &CommandContext, group: &str, versions: &[String]) -> Result<String, Failure> {
+    let client = &context.client;
+    let current = client.call(routes::GetGroup::at(group)).await?.json;
+    let mut unproven = Vec::new();
+    for id in apps_in(&current).into_iter().map(|app| text_of(app, "id")) {
+        unproven.extend(client.read(routes::GetVersions::at(id)).await?.unproven.into_iter().map(|version| (id, version)));
+    }
+    let has_failed = |app: &Value| {
+        app["instances"] != 0 && unproven.iter().any(|(id, version)| app["id"] == *id && app["version"] == *version)
+    };
+    for pair in versions.windows(2).skip(1) {
+        let newer = client.call(routes::GetGroupVersion::at(group, &pair[0])).await?.json;
+        let older = client.call(routes::GetGroupVersion::at(group, &pair[1])).await?.json;
+        let (mut changed, before) = (apps_in(&newer), apps_in(&older));
+        let has_same_apps = changed.len() == before.len();
+        changed.retain(|app| !before.contains(app));
+        if !has_same_apps || changed.is_empty() || !changed.into_iter().all(has_failed) {
+            return Ok(pair[0].clone());
+        }
+    }
+    Ok(versions.last().filter(|_| versions.len() > 1).cloned().unwrap_or_default())
 }
 
 /// The absolute path. Rejects `.`, `..` and an empty name, which could mean all apps by accident.

@@ -54,6 +54,13 @@ with subtest("a new leader restores the first version, and the database has its 
     power_on(old)
     wait_whole()
 
+with subtest("a rollback passes over a version that has never come up"):
+    good = ask("GET", "/v2/apps/shop/front/web")["app"]["cmd"]
+    for cmd in ("exit 1", "exit 2"):
+        deploy_group([data, {**front, "apps": [sleeper("web", 2, cmd=cmd)]}], "--force --no-block")
+    drover_on(client, "groups rollback /shop --force")
+    assert ask("GET", "/v2/apps/shop/front/web")["app"]["cmd"] == good
+
 with subtest("deleting the group stops its apps and keeps the volume"):
     drover_on(client, "groups delete /shop --yes")
     assert not drover_on(client, "groups list -o name")[0] and not ask("GET", "/drover/v1/tasks")["tasks"]
