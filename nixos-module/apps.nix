@@ -428,6 +428,10 @@ let
                 the switch reports that as a failure as soon as they are up.
               '';
             };
+            maxErrors = mkMember (types.strMatching "[0-9.]+ *%") {
+              example = "5%";
+              description = "The rollout fails if a larger share of the canaries' requests at the edges gets a 5xx or no response.";
+            };
             rollback = mkMember types.bool {
               example = true;
               description = "Whether a failed rollout restores the last healthy version.";

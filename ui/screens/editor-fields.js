@@ -405,6 +405,7 @@ const ROLLOUT = [
   time("deadline", "Deadline", "such as 5min: it fails after this time without progress"),
   { ...numeric("canary", "Canaries", "1", { hint: () => "new instances that start first, next to the old ones" }), show: (/** @type {Definition} */ { canary }) => String(canary || "") },
   time("promote", "Promote after", "such as 2min; if empty, canaries wait for you"),
+  { ...time("maxErrors", "Most errors", "such as 5%: it fails if more of the canaries' requests do"), show: (/** @type {Definition} */ { maxErrors }) => String(maxErrors ?? "") },
   choice("rollback", "If it fails", { false: "stop", true: "roll back" }),
 ].map((field) => within("rollout", field));
 

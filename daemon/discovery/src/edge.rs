@@ -26,6 +26,7 @@ use crate::ports;
 use crate::render::{Configuration, NodeConditions, digest_in, render};
 use crate::worker::Worker;
 use anyhow::{Context, bail};
+use counts::Counts;
 use draining::draining;
 use drover_core::decide::services::{
     APPS_WITH_ERRORS_MAX, EdgeReport, RoutingError, ServiceDefinition, Services, ServicesRevision,
@@ -43,6 +44,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use x509_parser::time::ASN1Time;
 
+mod counts;
 mod draining;
 mod reach;
 #[cfg(test)]
@@ -163,6 +165,7 @@ struct Edge {
     down_since: Option<Instant>,
     /// HAProxy's processes by process id: the one that accepts new connections, and those from before a reload.
     workers: BTreeMap<u32, Worker>,
+    counts: Counts,
     /// When the next reload is allowed.
     reload_at: Instant,
     reload: Option<Reload>,
@@ -232,6 +235,7 @@ impl Edge {
             started_at: Instant::now(),
             down_since: None,
             workers: BTreeMap::new(),
+            counts: Counts::default(),
             reload_at: Instant::now(),
             reload: None,
             failed_digest: None,
@@ -355,6 +359,7 @@ impl Edge {
             self.challenges = Arc::clone(&configuration.challenges);
         }
         self.refresh_old_workers(&processes).await?;
+        self.counts.update(&current.services, &self.workers).await;
         // From now on, only ready instances get new connections. New apps are only served after the reload.
         let (drained, are_all_drained) = self.drained(&current.services).await?;
         let report = self.report(current, drained, &configuration);
@@ -558,7 +563,8 @@ impl Edge {
         let addresses: BTreeSet<SocketAddr> = draining.values().flatten().copied().collect();
         let mut busy = BTreeSet::new();
         for worker in self.workers.values() {
-            busy.extend(worker.busy(&addresses).await.context("HAProxy's worker does not respond")?);
+            let servers = worker.statistics(&addresses).await.context("HAProxy's worker does not respond")?;
+            busy.extend(servers.into_iter().filter(|(counted, ..)| counted.connections > 0).map(|(.., address)| address));
         }
         let all = draining.len();
         let is_drained = |addresses: &BTreeSet<SocketAddr>| addresses.is_disjoint(&busy);
@@ -582,6 +588,7 @@ impl Edge {
         EdgeReport {
             revision: current.number,
             drained,
+            requests: self.counts.totals.clone(),
             routing_errors,
             haproxy_groups: self.config.haproxy_groups.clone(),
             certificates: Some(self.challenges.report(&current.services, &self.conditions.certificates)),

@@ -1,6 +1,7 @@
 //! The servers of a running HAProxy: reads their state, and computes the commands that change it.
 
 use crate::render::{Instances, UNUSED_ADDRESS};
+use drover_core::model::rollout::Requests;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 
@@ -23,6 +24,35 @@ pub(crate) struct Changes {
     pub(crate) commands: Vec<String>,
     /// Whether the backend has more instances than servers. It then needs a reload.
     pub(crate) lacks_servers: bool,
+}
+
+/// The names of a backend and of one of its servers.
+pub(crate) type ServerId = (String, String);
+
+/// What a worker has counted for a server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Statistics {
+    /// Present connections, including queued ones.
+    pub(crate) connections: u64,
+    /// `None` in a backend for TCP.
+    pub(crate) http: Option<Counters>,
+}
+
+/// The requests of a server since its worker has started, whichever instances it has had.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Counters {
+    responses: u64,
+    /// Those with a status of 5xx.
+    errors: u64,
+    /// The instance has closed the connection, and HAProxy has repeated the request. A connection that fails, as it may just after a
+    /// start, is not counted here if another instance takes it.
+    repeated: u64,
+    /// Whether HAProxy's own check cannot connect.
+    is_down: bool,
+    /// There was no complete response.
+    broken: u64,
+    /// The client has left, which HAProxy may also count as `broken`.
+    abandoned: u64,
 }
 
 /// Bits of `srv_admin_state` that stop new connections. The excluded bit only describes the server's configuration.
@@ -95,16 +125,38 @@ fn assign(
     }
 }
 
-/// Parses the response to `show stat`: the number of connections of each server, including queued ones, by backend and name.
-pub(crate) fn connections(response: &str) -> HashMap<(String, String), u64> {
-    let mut connections = HashMap::new();
+/// Parses the response to `show stat`. Section 9.1 of HAProxy's management guide fixes the numbers of the columns.
+pub(crate) fn statistics(response: &str) -> HashMap<ServerId, Statistics> {
+    let mut statistics = HashMap::new();
     for line in response.lines().filter(|line| !line.starts_with('#')) {
-        let fields: Vec<&str> = line.splitn(6, ',').collect();
-        let [backend, server, queued, _, sessions, _] = fields[..] else { continue };
-        let count = queued.parse::<u64>().unwrap_or(0) + sessions.parse::<u64>().unwrap_or(0);
-        connections.insert((backend.to_owned(), server.to_owned()), count);
+        let fields: Vec<&str> = line.split(',').collect();
+        let [backend, server, ..] = fields[..] else { continue };
+        let column = |number: usize| fields.get(number).and_then(|field| field.parse::<u64>().ok());
+        let [qcur, scur, eresp, wretr, cli_abrt] = [2, 4, 14, 15, 49].map(|number| column(number).unwrap_or(0));
+        let http = column(43).map(|errors| Counters {
+            responses: (39..=44).filter_map(column).sum(),
+            errors,
+            repeated: wretr,
+            is_down: fields[17].starts_with("DOWN"),
+            broken: eresp,
+            abandoned: cli_abrt,
+        });
+        statistics.insert((backend.to_owned(), server.to_owned()), Statistics { connections: qcur + scur, http });
     }
-    connections
+    statistics
+}
+
+impl Counters {
+    /// The requests since an earlier reading.
+    pub(crate) fn since(self, before: Self) -> Requests {
+        let added = |counter: fn(Self) -> u64| counter(self).saturating_sub(counter(before));
+        let unanswered = added(|it| it.repeated) + added(|it| it.broken).saturating_sub(added(|it| it.abandoned));
+        Requests {
+            total: added(|it| it.responses) + unanswered,
+            failed: added(|it| it.errors) + unanswered,
+            down: self.is_down,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -164,6 +216,9 @@ mod tests {
             [Some("10.0.0.7:31001".into()), None, Some("[::1]:80".into())]
         );
         let response = "# pxname,svname,qcur,qmax,scur,smax\nweb_1,s1,1,0,2,0,,0\n\n";
-        assert_eq!(connections(response), [(("web_1".to_owned(), "s1".to_owned()), 3)].into());
+        assert_eq!(
+            statistics(response),
+            [(("web_1".to_owned(), "s1".to_owned()), Statistics { connections: 3, http: None })].into()
+        );
     }
 }

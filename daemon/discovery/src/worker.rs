@@ -7,7 +7,7 @@
 use crate::cli::Cli;
 use crate::metrics::COMMANDS;
 use crate::render::{ACME, Configuration, Instances, successor};
-use crate::servers::{self, Server};
+use crate::servers::{self, Server, ServerId, Statistics};
 use anyhow::{Context, bail};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
@@ -152,8 +152,11 @@ impl Worker {
             .flat_map(|(name, loaded)| loaded.servers.iter().filter_map(|server| Some((name.as_str(), server.address?))))
     }
 
-    /// Returns the addresses that have connections.
-    pub(crate) async fn busy(&self, addresses: &BTreeSet<SocketAddr>) -> io::Result<BTreeSet<SocketAddr>> {
+    /// Returns the statistics of the servers with these addresses.
+    pub(crate) async fn statistics(
+        &self,
+        addresses: &BTreeSet<SocketAddr>,
+    ) -> io::Result<Vec<(Statistics, ServerId, SocketAddr)>> {
         let mut servers = Vec::new();
         for (backend, loaded) in self.backends.iter().filter(|_| !addresses.is_empty()) {
             let located =
@@ -162,16 +165,11 @@ impl Worker {
         }
         let backends: BTreeSet<&String> = servers.iter().map(|((backend, _), _)| backend).collect();
         if backends.is_empty() {
-            return Ok(BTreeSet::new());
+            return Ok(Vec::new());
         }
         let commands: Vec<String> = backends.into_iter().map(|backend| format!("show stat {backend} 4 -1")).collect();
-        let connections = servers::connections(&self.cli.execute(self.pid, &commands).await?);
-        let has_connections = |server: &(String, String)| connections.get(server).is_some_and(|count| *count > 0);
-        Ok(servers
-            .into_iter()
-            .filter(|(server, _)| has_connections(server))
-            .map(|(_, address)| address)
-            .collect::<BTreeSet<_>>())
+        let statistics = servers::statistics(&self.cli.execute(self.pid, &commands).await?);
+        Ok(servers.into_iter().filter_map(|(server, address)| Some((*statistics.get(&server)?, server, address))).collect())
     }
 }
 

@@ -53,6 +53,7 @@ fn listened() -> io::Result<BTreeSet<u16>> {
 }
 
 /// An instance: answers every request with its name, until it is stopped. Of `/held` it sends the last byte only when told to.
+/// It fails `/500` with that status, and `/close` without a response.
 struct Instance {
     address: SocketAddr,
     stops: Arc<AtomicBool>,
@@ -77,7 +78,12 @@ impl Instance {
                     let mut request = [0; 4096];
                     while stream.read(&mut request).is_ok_and(|n| n > 0) && !until.load(Ordering::SeqCst) {
                         let missing = usize::from(request.starts_with(b"GET /held "));
-                        let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{name}", name.len() + missing);
+                        let status = match request.split(|byte| *byte == b' ').nth(1) {
+                            Some(b"/close") => return,
+                            Some(b"/500") => 500,
+                            _ => 200,
+                        };
+                        let answer = format!("HTTP/1.1 {status} OK\r\ncontent-length: {}\r\n\r\n{name}", name.len() + missing);
                         if stream.write_all(answer.as_bytes()).is_err() {
                             return;
                         }
@@ -622,4 +628,34 @@ async fn an_agent_that_has_just_begun_leaves_haproxy_as_it_is() {
     };
     assert!(tokio::time::timeout(Duration::from_secs(1), has_changed).await.is_err());
     assert_eq!(edge.applied.borrow().revision, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_requests_of_a_canary_are_counted_across_reloads_and_without_those_of_its_predecessor() {
+    let (web, old, new, canary) = (free_port(), Instance::start("old"), Instance::start("new"), TaskId::new("new"));
+    let apps = [(AppId::parse("/web").unwrap(), with(web, &[("old", &old)]))].into();
+    let mut edge = Edge::start(Services { apps, ..Services::default() }).await;
+    let status = |path: &str| get_path(web, "web", path).map_or(0, |(status, _)| status);
+    let counts = |edge: &Edge| edge.applied.borrow().requests.get(&canary).map(|it| (it.failed, it.total));
+    edge.until("the old instance fails a request", |_| status("/500") == 500).await;
+    edge.end("/web", "old", old).await;
+    let counted = ServiceInstance { is_counted: true, ..ready(&new) };
+    edge.change(|services| drop(instances_of(services, "/web").insert(canary.clone(), counted))).await;
+    edge.until("the canary responds", |_| status("/") == 200).await;
+    assert_eq!(["/", "/500"].map(status), [200, 500]);
+    edge.until("its requests are counted", |edge| counts(edge) == Some((1, 3))).await;
+
+    let other = free_port();
+    edge.change(|services| drop(services.apps.insert(AppId::parse("/other").unwrap(), with(other, &[])))).await;
+    edge.until("HAProxy has reloaded", |_| get(other, "other").is_ok()).await;
+    edge.change(|_| ()).await;
+    assert_eq!(status("/close"), 502);
+    // HAProxy counts a retry twice if no other server can take it.
+    edge.until("the attempt and its three retries are added", |edge| counts(edge) == Some((1 + 7, 3 + 7))).await;
+    assert!(!edge.applied.borrow().requests[&canary].down);
+    drop(new);
+    edge.until("HAProxy cannot connect", |edge| edge.applied.borrow().requests[&canary].down).await;
+
+    edge.change(|services| instances_of(services, "/web").get_mut(&canary).unwrap().is_counted = false).await;
+    assert_eq!(counts(&edge), None);
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 const START: Ms = 15_000;
 
 const POLICY: RolloutPolicy =
-    RolloutPolicy { deadline: Some(Millis(20_000)), canary: 1, promote: Some(Millis(3_000)), rollback: true };
+    RolloutPolicy { deadline: Some(Millis(20_000)), canary: 1, promote: Some(Millis(3_000)), rollback: true, max_errors: None };
 
 /// A rollout, and what must be seen of it.
 struct Act {

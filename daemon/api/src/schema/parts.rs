@@ -87,6 +87,11 @@ pub(crate) fn rollout() -> Value {
         ("deadline", duration(), "The rollout fails if no further new instance comes up for this time."),
         ("canary", whole(), "How many instances of a new version run in addition to the old ones until they are promoted."),
         ("promote", duration(), "Canaries are promoted when they have been up for this time. Default: by drover apps promote."),
+        (
+            "maxErrors",
+            json!({ "type": "string", "pattern": "^[0-9.]+ *%$" }),
+            "The rollout fails if a larger share of the canaries' requests at the edges gets a 5xx or no response, such as 5%.",
+        ),
         ("rollback", boolean(), "Whether a failed rollout restores the last healthy version."),
     ])
 }

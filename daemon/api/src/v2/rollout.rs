@@ -4,7 +4,7 @@ use super::error::ValidationErrors;
 use crate::read::JsonField;
 use crate::units::period;
 use drover_core::model::app::App;
-use drover_core::model::rollout::RolloutPolicy;
+use drover_core::model::rollout::{BasisPoints, RolloutPolicy};
 use serde::Serialize;
 
 /// Most canaries of an app.
@@ -19,13 +19,16 @@ pub(super) struct RolloutView {
     canary: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     promote: Option<String>,
+    #[serde(rename = "maxErrors", skip_serializing_if = "Option::is_none")]
+    max_errors: Option<String>,
     rollback: bool,
 }
 
 impl RolloutView {
     pub(super) fn of(policy: RolloutPolicy) -> Option<Self> {
-        let RolloutPolicy { deadline, canary, promote, rollback } = policy;
-        let view = || Self { deadline: deadline.map(period), canary, promote: promote.map(period), rollback };
+        let RolloutPolicy { deadline, canary, promote, rollback, max_errors } = policy;
+        let max_errors = max_errors.map(|share| share.to_string());
+        let view = || Self { deadline: deadline.map(period), canary, promote: promote.map(period), max_errors, rollback };
         (policy != RolloutPolicy::default()).then(view)
     }
 }
@@ -39,10 +42,13 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
         canary: at.get("canary").and_then(|value| value.whole(errors, 0..=CANARIES_MAX)).unwrap_or(0),
         promote: at.get("promote").and_then(|value| value.timeout(errors)),
         rollback: at.get("rollback").and_then(|value| value.boolean(errors)).unwrap_or(false),
+        max_errors: at.get("maxErrors").and_then(|value| share(&value, errors)),
     };
     let lacks_canary = at.get("canary").is_none_or(|value| value.as_number() == Some(0.0));
-    if policy.promote.is_some() && lacks_canary {
-        errors.push(&format!("{}/promote", at.path), "must be left out without canaries, or set canary to 1 or more");
+    for (member, is_set) in [("promote", policy.promote.is_some()), ("maxErrors", policy.max_errors.is_some())] {
+        if is_set && lacks_canary {
+            errors.push(&format!("{}/{member}", at.path), "must be left out without canaries, or set canary to 1 or more");
+        }
     }
     if policy.rollback && lacks_canary && at.get("deadline").is_none() {
         errors.push(&format!("{}/rollback", at.path), "needs a deadline or a canary, because nothing else fails a rollout");
@@ -58,4 +64,15 @@ pub(super) fn check(app: &App, path: &str, errors: &mut ValidationErrors) {
             format!("must be 0, because a canary is an additional instance, and {cause}; use deadline and rollback instead");
         errors.push(&format!("{path}/rollout/canary"), why);
     }
+}
+
+/// A number without the sign is an error: 0.5 could be a half, or half a percent.
+fn share(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<BasisPoints> {
+    let text = if at.as_number().is_some() { "" } else { at.text(errors)? };
+    let points = text.strip_suffix('%').and_then(|number| number.trim_end().parse::<f64>().ok()).map(|percent| percent * 100.0);
+    let points = points.filter(|points| (0.0..9_999.5).contains(points) && (points - points.round()).abs() < 1e-6);
+    if points.is_none() {
+        at.error(errors, "must be a percentage from 0% to 99.99% with at most two decimals, such as \"5%\"");
+    }
+    points.map(|points| BasisPoints(points.round() as u16))
 }

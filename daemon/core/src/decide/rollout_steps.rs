@@ -4,6 +4,7 @@
 //! The times of a rollout are replicated, so a new leader continues them. It only concludes that one has passed after the agents
 //! could report to it.
 
+use crate::decide::canary_errors::CanaryErrors;
 use crate::decide::change::{self, Edit};
 use crate::decide::deployment_steps::has_come_up;
 use crate::decide::settling::{Settling, is_current};
@@ -32,6 +33,7 @@ enum Next {
     Fail(String),
     /// Its `beforeDeploy` has failed, or that of a dependency.
     Unprepared(String, Option<TaskId>),
+    TooManyErrors(CanaryErrors),
     Wait(Option<Timestamp>),
 }
 
@@ -42,11 +44,12 @@ pub(crate) fn decide(
     record: &AppRecord,
     clock: Clock<'_>,
     informed_at: Timestamp,
+    errors: Option<CanaryErrors>,
     new_id: &mut dyn FnMut() -> String,
 ) -> (Option<Command>, Option<Timestamp>) {
     let Some(rollout) = &record.rollout else { return (None, None) };
     let app = &record.app;
-    let (reason, task, restore) = match next(state, record, rollout, clock, informed_at) {
+    let (reason, task, restore) = match next(state, record, rollout, clock, informed_at, errors) {
         Next::Step(step) => return (Some(command(record, step, clock.now)), None),
         Next::Wait(until) => return (None, until),
         Next::Unprepared(reason, task) => {
@@ -54,6 +57,7 @@ pub(crate) fn decide(
             let stays = |it: Instance<'_>| it.version() <= rollout.healthy || is_current(app, it);
             (reason, task, app.rollout.rollback || state.instances_of_app(&app.id).all(stays))
         }
+        Next::TooManyErrors(errors) => (errors.to_string(), Some(errors.worst), app.rollout.rollback),
         Next::Fail(mut reason) => {
             let last = record.last_failure.as_ref().filter(|last| last.version >= app.last_config_change_at);
             let mut starting = state.instances_of_app(&app.id).filter(|it| is_current(app, *it) && !it.has_started());
@@ -164,7 +168,14 @@ fn is_idle(record: &AppRecord, rollout: &Rollout) -> bool {
     rollout.paused.is_some() || rollout.waits || (rollout.phase.has_canaries() && record.app.instances == 0)
 }
 
-fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Clock<'_>, informed_at: Timestamp) -> Next {
+fn next(
+    state: &ClusterState,
+    record: &AppRecord,
+    rollout: &Rollout,
+    clock: Clock<'_>,
+    informed_at: Timestamp,
+    mut errors: Option<CanaryErrors>,
+) -> Next {
     let (app, policy, now) = (&record.app, record.app.rollout, clock.now);
     if !state.equal_instances(record).is_empty() && !state.deployments_of(&app.id).any(|it| it.is_waiting(&app.id)) {
         return Next::Step(RolloutStep::KeepEqual);
@@ -184,6 +195,9 @@ fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Cloc
     }
     if crate::is_default(&policy) || rollout.phase == RolloutPhase::Failed || is_idle(record, rollout) {
         return Next::Wait(None);
+    }
+    if let Some(errors) = errors.take_if(|errors| errors.exceeds_limit(false)) {
+        return Next::TooManyErrors(errors);
     }
     let has_canaries = rollout.phase.has_canaries();
     let wanted = if has_canaries { record.canaries() } else { app.instances };
@@ -216,7 +230,9 @@ fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Cloc
     let due = (clock.start(app.id.as_str(), rollout.since) + time).max(informed_at);
     match is_canary_up {
         _ if now < due => Next::Wait(Some(due)),
-        true => Next::Step(RolloutStep::Promote),
+        true => {
+            errors.filter(|errors| errors.exceeds_limit(true)).map_or(Next::Step(RolloutStep::Promote), Next::TooManyErrors)
+        }
         false if let Some(one) = preparation => {
             Next::Unprepared(format!("beforeDeploy has not started within {} s", time.0.div_ceil(1000)), Some(one.task.clone()))
         }

@@ -14,6 +14,7 @@
 use crate::model::certificate::CertificateReport;
 use crate::model::ids::{AgentId, AppId, TaskId};
 use crate::model::network::{NetworkSettings, Scope, Subnet};
+use crate::model::rollout::Requests;
 use crate::model::route::Route;
 use crate::model::table::Table;
 use itertools::Itertools;
@@ -197,6 +198,9 @@ pub struct ServiceInstance {
     /// Where its version differs from the definition. Only edges get that.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reroutes: Vec<Reroute>,
+    /// Whether edges report its [requests](EdgeReport::requests). Only edges get that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_counted: bool,
 }
 
 /// What edges do with a target for one instance, while its app has several versions.
@@ -337,6 +341,9 @@ pub struct EdgeReport {
     /// Instances that are [draining](InstanceState::Draining) and have no more connections on this edge.
     #[serde(default, rename = "idle", skip_serializing_if = "BTreeSet::is_empty")]
     pub drained: BTreeSet<TaskId>,
+    /// The requests to each [counted](ServiceInstance::is_counted) instance since its agent has started; at most [`COUNTED_MAX`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub requests: BTreeMap<TaskId, Requests>,
     /// Errors of apps that this edge does not serve or not as configured; at most [`APPS_WITH_ERRORS_MAX`].
     #[serde(default, rename = "faults", skip_serializing_if = "BTreeMap::is_empty")]
     pub routing_errors: BTreeMap<AppId, Vec<RoutingError>>,
@@ -353,6 +360,9 @@ pub struct EdgeReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates: Option<CertificateReport>,
 }
+
+/// Maximum number of instances whose requests an edge counts.
+pub const COUNTED_MAX: usize = 2000;
 
 /// Maximum number of apps whose errors an edge reports, in the order of their ids.
 pub const APPS_WITH_ERRORS_MAX: usize = 100;
@@ -426,7 +436,7 @@ impl ServiceChange {
 impl ServiceInstance {
     /// An instance in its node's network.
     pub fn new(address: IpAddr, ports: Vec<u16>, state: InstanceState) -> Self {
-        Self { address, ports, state, own: None, number: None, reroutes: Vec::new() }
+        Self { address, ports, state, own: None, number: None, reroutes: Vec::new(), is_counted: false }
     }
 
     /// Its address on the cluster network, if it is on that.

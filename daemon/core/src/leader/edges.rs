@@ -6,9 +6,10 @@
 //!                     at most CONFIRM_TIMEOUT         at most the task's `kill_grace`
 //! ```
 
-use crate::decide::services::{APPS_WITH_ERRORS_MAX, EdgeReport};
+use crate::decide::services::{APPS_WITH_ERRORS_MAX, COUNTED_MAX, EdgeReport};
 use crate::model::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
 use crate::model::json::json_bytes;
+use crate::model::rollout::Requests;
 use litemap::LiteMap;
 use std::time::Duration;
 
@@ -96,6 +97,12 @@ impl Edges {
         self.connected.iter().map(|(id, edge)| (id, &edge.report, edge.report.revision >= edge.revision))
     }
 
+    /// The requests that all connected edges have sent to a canary.
+    pub fn requests(&self, task: &TaskId) -> Requests {
+        let each = self.connected.values().filter_map(|edge| edge.report.requests.get(task));
+        each.copied().fold(Requests::default(), Requests::plus)
+    }
+
     /// The edges whose HAProxy does not run.
     pub fn down(&self) -> impl Iterator<Item = &AgentId> {
         self.connected.iter().filter(|(_, edge)| edge.report.is_down).map(|(id, _)| id)
@@ -146,7 +153,7 @@ impl Edges {
     }
 
     /// The end of the wait for all disconnected edges.
-    fn return_until(&self) -> Duration {
+    pub(super) fn return_until(&self) -> Duration {
         self.reconnecting.values().copied().max().unwrap_or_default()
     }
 }
@@ -161,6 +168,8 @@ fn limit(report: &mut EdgeReport) {
     if let Some(error) = &mut report.error {
         error.truncate(error.floor_char_boundary(ERROR_BYTES_MAX));
     }
+    let requests = std::mem::take(&mut report.requests).into_iter();
+    report.requests = requests.filter(|(task, _)| task.as_str().len() <= UNIT_NAME_BYTES_MAX).take(COUNTED_MAX).collect();
     report.drained.retain(|task| task.as_str().len() <= UNIT_NAME_BYTES_MAX);
     while report.drained.len() > DRAINED_MAX {
         report.drained.pop_last();

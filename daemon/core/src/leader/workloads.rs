@@ -4,6 +4,7 @@
 use super::changes::{Changes, WorkloadId};
 use super::queue::QueuePosition;
 use super::{LaunchKey, QueuedLaunch, Scheduler, role_of_app, role_of_jobs};
+use crate::decide::canary_errors::CanaryErrors;
 use crate::decide::runs::{self, RunDecision};
 use crate::decide::scaling::{Group, Plan, Planner, Replacement};
 use crate::decide::{alarms, deployment_steps, one_off_steps, rollout_steps};
@@ -101,8 +102,11 @@ impl Scheduler {
         let plan = if let Some(record) = state.apps.get(id) {
             let planner = Planner { state, record, restart_pause: self.restart_pause, clock };
             let plan = planner.plan(|task| self.resize(&record.app, task));
-            let informed_at = self.decided_at.after(self.leading_since + self.agent_timeout.to_duration());
-            let (step, step_at) = rollout_steps::decide(state, record, clock, informed_at, new_id);
+            let errors = CanaryErrors::of(state, record, &|task| self.edges.0.requests(task));
+            // The counts of an edge are missing until it has connected again.
+            let since = self.leading_since.max(errors.as_ref().map(|_| self.edges.0.return_until()).unwrap_or_default());
+            let informed_at = self.decided_at.after(since + self.agent_timeout.to_duration());
+            let (step, step_at) = rollout_steps::decide(state, record, clock, informed_at, errors, new_id);
             let (alarm, alarm_at) = alarms::decide(state, Subject::App(id.clone()), clock);
             let one_offs = one_off_steps::decide(state, record, clock);
             if step.is_some() || alarm.is_some() || !one_offs.commands.is_empty() {

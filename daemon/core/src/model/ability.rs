@@ -52,6 +52,8 @@ pub enum Ability {
     OneOffs,
     /// It takes tasks that only fetch an image or store paths.
     Prefetches,
+    /// As an edge, it counts the requests of canaries. No task needs this.
+    RequestCounts,
     /// It runs the `init` and the `sidecars` of apps, and makes scratch directories.
     Sidecars,
     /// It connects tasks to the [cluster network](crate::model::network).
@@ -84,7 +86,7 @@ macro_rules! named {
     };
 }
 
-named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats");
+named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -130,6 +132,7 @@ impl fmt::Display for Ability {
             Self::Exec => return f.write_str("commands in tasks: it has `exec = false` in [agent], or its drover is too old"),
             Self::OneOffs => ("beforeDeploy", "it"),
             Self::Prefetches => ("pulls before a stop", "them"),
+            Self::RequestCounts => ("maxErrors", "it"),
             Self::Sidecars => ("init, sidecars and scratch", "them"),
             Self::Files => ("files", "them"),
             Self::SteadyHeartbeats => ("steady heartbeats", "them"),

@@ -27,6 +27,25 @@ pub struct RolloutPolicy {
     pub promote: Option<Millis>,
     /// Whether a failed rollout restores the last healthy definition.
     pub rollback: bool,
+    /// The rollout fails if its canaries fail more than this share of their requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_errors: Option<BasisPoints>,
+}
+
+/// A share in hundredths of a percent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct BasisPoints(pub u16);
+
+/// The HTTP requests that edges have sent to an instance.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Requests {
+    /// Those that have a result.
+    pub total: u64,
+    /// Those with a status of 5xx, or without a complete response.
+    pub failed: u64,
+    /// Whether an edge cannot connect to the instance now, and therefore sends it none.
+    pub down: bool,
 }
 
 /// A rollout that has not succeeded yet.
@@ -130,6 +149,24 @@ pub enum RolloutStep {
     },
     /// All instances have come up, and its deployment is held, has failed or was cancelled.
     Finish,
+}
+
+impl std::fmt::Display for BasisPoints {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}%", f64::from(self.0) / 100.0)
+    }
+}
+
+impl Requests {
+    /// The sum of both.
+    #[must_use]
+    pub fn plus(self, other: Self) -> Self {
+        Self {
+            total: self.total.saturating_add(other.total),
+            failed: self.failed.saturating_add(other.failed),
+            down: self.down || other.down,
+        }
+    }
 }
 
 impl RolloutPhase {

@@ -65,6 +65,7 @@ impl Command {
                     used.add(app.template().feature());
                     used.add_if(app.settling.is_some(), Feature::SettlingTimes);
                     used.add_if(!crate::is_default(&app.rollout), Feature::Rollouts);
+                    used.add_if(app.rollout.max_errors.is_some(), Feature::ErrorLimits);
                     used.add_if(!app.routes.is_empty(), Feature::Routes);
                     used.add_if(app.before_deploy.is_some(), Feature::OneOffs);
                     used.add_if(app.every_node, Feature::EveryNode);

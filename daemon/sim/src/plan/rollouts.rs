@@ -64,6 +64,7 @@ fn random_policy(rng: &mut Rng) -> RolloutPolicy {
         canary: rng.pick(&[0, 1, 1, 2]),
         promote: rng.chance(600).then(|| Millis(rng.range(1_000, 10_000))),
         rollback: rng.chance(500),
+        max_errors: None,
     }
 }
 

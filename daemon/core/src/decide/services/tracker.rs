@@ -7,6 +7,7 @@ use super::{
     InstanceState, NetworkPeer, OwnNetwork, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode,
     ServicePort, ServiceRoute, Services, TaskAddress,
 };
+use crate::decide::canary_errors;
 use crate::decide::settling::{FIRST, Settling};
 use crate::model::agent::Agent;
 use crate::model::app::{App, PortDefinition};
@@ -129,6 +130,9 @@ impl Tracker {
                 add_closing_ports(state, &app, &mut service);
                 if let Some((record, service)) = state.apps.get(&app).zip(service.as_mut()) {
                     adapt(state, record, service);
+                    for task in canary_errors::counted(state, record) {
+                        service.instances.entry(task).and_modify(|instance| instance.is_counted = true);
+                    }
                 }
             }
             let service = service.map(Arc::new);
@@ -289,7 +293,7 @@ fn instance_of(task: &Task, address: IpAddr, ports: Vec<u16>, state: InstanceSta
         let ports = ports.iter().map(|port| inner(port).map_or(0, |mapping| mapping.container_port)).collect();
         OwnNetwork { address: task.spec.cluster_address(), ports }
     });
-    ServiceInstance { address, ports, state, own, number: task.spec.instance_number(), reroutes: Vec::new() }
+    ServiceInstance { address, ports, state, own, number: task.spec.instance_number(), reroutes: Vec::new(), is_counted: false }
 }
 
 /// Returns the service of an app, and when an instance becomes ready without any event. The ready instances of `before` have settled.

@@ -2,10 +2,12 @@
 
 use super::*;
 use crate::decide::rollout_steps;
-use crate::model::rollout::{RolloutPolicy, RolloutStep};
+use crate::decide::services::EdgeReport;
+use crate::model::rollout::{BasisPoints, Requests, RolloutPolicy, RolloutStep};
 use crate::model::task::Task;
 
-const DEADLINE: RolloutPolicy = RolloutPolicy { deadline: Some(Millis(30_000)), canary: 0, promote: None, rollback: false };
+const DEADLINE: RolloutPolicy =
+    RolloutPolicy { deadline: Some(Millis(30_000)), canary: 0, promote: None, rollback: false, max_errors: None };
 const CANARY: RolloutPolicy = RolloutPolicy { canary: 1, ..DEADLINE };
 
 /// Three instances of the program `v1`.
@@ -68,6 +70,91 @@ fn each_policy_ends_a_good_and_a_bad_version() {
         assert_eq!(record.app.program, Program::Shell(definition.into()), "{policy:?}");
         assert_eq!(programs(&sim, "/web"), instances, "{policy:?}");
     }
+}
+
+/// Each edge reports how many requests the instances of a program have failed, and of how many. With none, it cannot connect.
+fn count(sim: &mut Sim, program: &str, edges: &[(u64, u64)]) {
+    for (number, &(failed, total)) in edges.iter().enumerate() {
+        let tasks = sim.state.tasks.values().filter(|task| task.spec.program == Program::Shell(program.into()));
+        let requests = tasks.map(|task| (task.id.clone(), Requests { total, failed, down: total == 0 })).collect();
+        let edge = AgentId::new(format!("e{number}"));
+        sim.edges.sent(&edge, 1, 1, u64::MAX);
+        sim.edges.received(&edge, 1, EdgeReport { revision: 1, requests, ..EdgeReport::default() });
+    }
+}
+
+fn with_limit(limit: u16) -> Sim {
+    let max_errors = Some(BasisPoints(limit));
+    let mut sim = running(RolloutPolicy { promote: Some(Millis(20_000)), rollback: true, max_errors, ..CANARY });
+    deploy(&mut sim, "v2");
+    sim
+}
+
+#[test]
+fn a_canary_fails_by_its_share_of_errors() {
+    let (failed, waits, promoted) = ("v1 v1 v1", "v1 v1 v1 v2", "v2 v2 v2");
+    for (limit, program, edges, soon, finally) in [
+        (500, "v2", &[][..], waits, promoted),
+        (500, "v2", &[(0, 0)], waits, failed),
+        (500, "v2", &[(0, 0), (0, 1)], waits, promoted),
+        (500, "v2", &[(50, 1000)], waits, promoted),
+        (500, "v2", &[(51, 1000)], failed, failed),
+        (500, "v2", &[(6, 6)], failed, failed),
+        (500, "v2", &[(1, 19)], waits, failed),
+        (500, "v2", &[(1, 20)], waits, promoted),
+        (500, "v2", &[(3, 3), (3, 3)], failed, failed),
+        (500, "v2", &[(9, 9), (0, 991)], waits, promoted),
+        (500, "v2", &[(u64::MAX, u64::MAX), (1, 1)], failed, failed),
+        (500, "v1", &[(900, 900)], waits, promoted),
+        (0, "v2", &[(0, 1000)], waits, promoted),
+        (0, "v2", &[(1, 1000)], failed, failed),
+    ] {
+        let mut sim = with_limit(limit);
+        count(&mut sim, program, edges);
+        sim.pass_with_decisions(2);
+        assert_eq!(programs(&sim, "/web"), soon, "{limit} {edges:?}");
+        wait(&mut sim, 40);
+        assert_eq!(programs(&sim, "/web"), finally, "{limit} {edges:?}");
+    }
+}
+
+#[test]
+fn a_new_leader_promotes_no_canary_before_the_edges_could_report() {
+    let mut sim = with_limit(250);
+    sim.pass_with_decisions(19);
+    sim.new_leader();
+    sim.pass_with_decisions(5);
+    count(&mut sim, "v2", &[(2, 7)]);
+    sim.pass_with_decisions(15);
+    let failure = sim.state.apps["/web"].failed_rollout.as_ref().unwrap();
+    assert_eq!(failure.reason, "2 of 7 requests to its canaries got a 5xx or no response, and maxErrors is 2.5%");
+    assert!(failure.task.is_some() && failure.restored.is_some());
+}
+
+#[test]
+fn the_promotion_waits_a_while_for_an_edge_that_has_disconnected() {
+    for (returns, finally) in [(&[(5, 5)][..], "v1 v1 v1"), (&[], "v2 v2 v2")] {
+        let mut sim = with_limit(500);
+        count(&mut sim, "v2", &[(5, 5)]);
+        sim.pass_with_decisions(19);
+        let now = sim.clock().monotonic;
+        sim.edges.disconnected(&AgentId::new("e0"), 1, now);
+        sim.pass_with_decisions(10);
+        count(&mut sim, "v2", returns);
+        sim.pass_with_decisions(20);
+        assert_eq!(programs(&sim, "/web"), finally);
+    }
+}
+
+#[test]
+fn errors_end_no_pause_and_count_after_it() {
+    let mut sim = with_limit(500);
+    request(&mut sim, RolloutStep::Pause);
+    count(&mut sim, "v2", &[(9, 9)]);
+    wait(&mut sim, 40);
+    assert_eq!(programs(&sim, "/web"), "v1 v1 v1 v2");
+    request(&mut sim, RolloutStep::Resume);
+    assert_eq!(programs(&sim, "/web"), "v1 v1 v1");
 }
 
 #[test]

@@ -4,7 +4,9 @@
 use super::fits::{Fits, distance};
 use super::other_writers::Writers;
 use crate::decide::data_nodes::{allowed_by_name, names, returns, warn_if_shared, with_data};
-use crate::decide::services::renamed_port;
+use crate::decide::services::labels::{Labels, Mode};
+use crate::decide::services::{ServiceDefinition, renamed_port};
+use crate::model::ability::Ability;
 use crate::model::app::{App, PortDefinition, Program};
 use crate::model::feature::Feature;
 use crate::model::ids::AppId;
@@ -35,6 +37,7 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
             warnings.push(format!("{id} has no instance until a node fits its constraints"));
         }
         warnings.extend(without_port_variable(app));
+        warnings.extend(uncounted(state, app));
         if let Some(before) = before {
             warnings.extend(
                 [path_dropped(state, before, app), without_instances(before, app), labels_moved(before, app)]
@@ -62,6 +65,19 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
         }
     }
     warnings
+}
+
+/// Requests that `maxErrors` does not see.
+fn uncounted(state: &ClusterState, app: &App) -> Option<String> {
+    app.rollout.max_errors?;
+    if !Labels::read(&ServiceDefinition::of(app)).rules.iter().any(|rule| rule.mode == Mode::Http) {
+        return Some(format!(
+            "{}: maxErrors has no effect, because it counts HTTP requests at edges; give the app a route",
+            app.id
+        ));
+    }
+    let old = state.agents.values().find(|agent| agent.info.is_edge && !agent.info.can(Ability::RequestCounts))?;
+    Some(format!("{}: the edge {} counts no requests for {}", app.id, old.info.host, Ability::RequestCounts))
 }
 
 /// A command that expects a port, in an app whose list of ports is empty.

@@ -14,6 +14,7 @@ use crate::http::problem::ProblemResponse;
 use drover_api::drover::{
     ApiVersion, NodeReason, NodeReasons, RolloutStatus, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause,
 };
+use drover_core::decide::canary_errors::CanaryErrors;
 use drover_core::decide::every_node;
 use drover_core::decide::matcher::NoMatchReason;
 use drover_core::decide::runs::{self, Wait};
@@ -53,10 +54,13 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
     let why = api.read(|state| {
         let record = state.apps.get(&id)?;
         let reports = edges.reports().map(|(edge, applied, _)| (edge, applied)).collect_vec();
+        let mut why = of_app(state, &queue, record, clock::now(), &mut staging_task);
+        why.summary
+            .extend(CanaryErrors::of(state, record, &|task| edges.requests(task)).map(|errors| format!("; so far {errors}")));
         Some(Why {
             not_served: routing_errors(state, &record.app, &reports),
             warnings: certificate_warnings(api, Some(&id)),
-            ..of_app(state, &queue, record, clock::now(), &mut staging_task)
+            ..why
         })
     });
     Ok(with_progress(api, why.ok_or_else(missing)?, staging_task, parameters).await)

@@ -374,3 +374,21 @@ fn a_service_port_that_another_app_has_gets_a_warning() {
         assert_eq!(cluster.apply(json!([changed]), json!([])).unwrap().warnings, [""; 0], "it is reported once");
     }
 }
+
+#[test]
+fn max_errors_is_a_percentage_and_needs_a_canary_and_a_route() {
+    let state = crate::http::drover::tests::cluster(&[]);
+    let plan = |limit: Value, canary: u32, routes: Value| {
+        let app = json!({"id": "/web", "cmd": "web", "routes": routes, "rollout": {"canary": canary, "maxErrors": limit}});
+        let warnings = plan_on(&state, json!({"apps": [app]}).to_string().as_bytes(), T0).ok()?.response.warnings;
+        Some(warnings.iter().any(|warning| warning.contains("maxErrors")))
+    };
+    for limit in ["5%", "0%", "0.07%", "2.5 %", "99.99%"] {
+        assert_eq!(plan(json!(limit), 1, json!([{"host": "shop.example.org", "port": 8000}])), Some(false), "{limit}");
+        assert_eq!(plan(json!(limit), 1, json!([])), Some(true), "{limit}");
+        assert_eq!(plan(json!(limit), 0, json!([])), None, "{limit}");
+    }
+    for limit in json!([5, 0.05, true, "5", "%", "-1%", "100%", "0.001%", "NaN%"]).as_array().unwrap() {
+        assert_eq!(plan(limit.clone(), 1, json!([])), None, "{limit}");
+    }
+}

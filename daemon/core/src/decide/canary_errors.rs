@@ -1,0 +1,61 @@
+//! Judges canaries by the requests that they fail: `rollout.maxErrors`. Called for the steps of rollouts.
+//!
+//! The services mark the canaries, and each edge reports its totals for them. So nothing is replicated, and a new leader has the
+//! figures as soon as the edges have connected.
+
+use crate::decide::settling::is_current;
+use crate::model::ids::TaskId;
+use crate::model::rollout::{BasisPoints, Requests};
+use crate::state::{AppRecord, ClusterState};
+use itertools::Itertools;
+use std::fmt;
+
+/// Before the promotion is due, fewer requests count as this many. Otherwise one early error would decide.
+const SAMPLE_MIN: u64 = 100;
+
+/// The requests of all canaries of an app.
+#[derive(Debug)]
+pub struct CanaryErrors {
+    requests: Requests,
+    limit: BasisPoints,
+    /// The canary with the most errors.
+    pub(super) worst: TaskId,
+}
+
+impl CanaryErrors {
+    /// `None` if the app has no limit or no canary. `requests` returns the sum of all edges.
+    pub fn of(state: &ClusterState, record: &AppRecord, requests: &dyn Fn(&TaskId) -> Requests) -> Option<Self> {
+        let limit = record.app.rollout.max_errors?;
+        let each = counted(state, record).into_iter().map(|task| (requests(&task), task)).collect_vec();
+        let sum = each.iter().fold(Requests::default(), |sum, (one, _)| sum.plus(*one));
+        let (_, worst) = each.into_iter().max_by_key(|(one, _)| one.failed)?;
+        // If any request has had a result, the fault is rather that of one edge.
+        Some(Self { requests: Requests { down: sum.down && sum.total == 0, ..sum }, limit, worst })
+    }
+
+    /// `is_final`: the promotion is due, so no further requests can lower the share.
+    pub(super) fn exceeds_limit(&self, is_final: bool) -> bool {
+        let total = if is_final { self.requests.total } else { self.requests.total.max(SAMPLE_MIN) };
+        (is_final && self.requests.down)
+            || u128::from(self.requests.failed) * 10_000 > u128::from(total) * u128::from(self.limit.0)
+    }
+}
+
+impl fmt::Display for CanaryErrors {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { requests: Requests { total, failed, down }, limit, .. } = self;
+        if *down {
+            return f.write_str("edges cannot connect to its canaries: check on which address and port they listen");
+        }
+        write!(f, "{failed} of {total} requests to its canaries got a 5xx or no response, and maxErrors is {limit}")
+    }
+}
+
+/// The instances whose requests the edges count.
+pub(super) fn counted(state: &ClusterState, record: &AppRecord) -> Vec<TaskId> {
+    let app = &record.app;
+    if app.rollout.max_errors.is_none() || record.rollout.as_ref().is_none_or(|rollout| !rollout.phase.has_canaries()) {
+        return Vec::new();
+    }
+    state.instances_of_app(&app.id).filter(|it| is_current(app, *it)).map(|it| it.id().clone()).collect_vec()
+}
