@@ -82,5 +82,5 @@ pub use read_index::ReadIndexError;
 pub use settings::Settings;
 pub use start::StartError;
 pub use types::Master;
-pub use view::has_majority;
+pub use view::{has_majority, must_be_quiet};
 pub use wire::{PREFIX as RAFT_PREFIX, SupportedVersion};

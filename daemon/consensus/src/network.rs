@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::future::ready;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
 use drover_pki::Credentials;
@@ -11,19 +11,24 @@ use drover_pki::tls::Expect;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, Stream, StreamExt};
 use hyper::Request;
-use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
+use openraft::RaftMetrics;
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
     VoteResponse,
 };
+use openraft::type_config::alias::{InstantOf, WatchReceiverOf};
 use tokio::sync::watch;
 
 use crate::messages::{self, Installed, SnapshotHeader, Transfer};
 use crate::peer::{CallError, LastResponse, Peer, RESPONSE_BYTES_MAX};
 use crate::replicate;
+use crate::settings::Settings;
 use crate::snapshot::{Snapshot, SnapshotFile};
 use crate::types::{MasterNode, Types, Vote};
+use crate::view::must_be_quiet;
 use crate::wire::{self, SupportedVersion};
 
 /// Timeout of the first request to a new address.
@@ -40,8 +45,8 @@ pub(crate) struct Network {
 
 struct Shared {
     credentials: Credentials,
-    /// Time limit for the response to a short message.
-    timeout: Duration,
+    settings: Settings,
+    metrics: OnceLock<WatchReceiverOf<Types, RaftMetrics<Types>>>,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
     redirects: Mutex<BTreeMap<u64, (MasterNode, Instant)>>,
     /// Whether this master was removed from the cluster.
@@ -49,11 +54,15 @@ struct Shared {
 }
 
 impl Network {
-    pub(crate) fn new(credentials: Credentials, timeout: Duration) -> Self {
+    pub(crate) fn new(credentials: Credentials, settings: Settings) -> Self {
+        let (metrics, peers, redirects) = Default::default();
         let removed = watch::Sender::new(false);
-        Self {
-            shared: Arc::new(Shared { credentials, timeout, peers: Mutex::default(), redirects: Mutex::default(), removed }),
-        }
+        Self { shared: Arc::new(Shared { credentials, settings, metrics, peers, redirects, removed }) }
+    }
+
+    /// To be called when openraft has started, which needs the network for that.
+    pub(crate) fn set_metrics(&self, metrics: WatchReceiverOf<Types, RaftMetrics<Types>>) {
+        self.shared.metrics.get_or_init(|| metrics);
     }
 
     /// Time of the last response of a master.
@@ -131,7 +140,7 @@ impl Network {
         let client = ClusterClient::new(&self.shared.credentials, node.address.clone(), Expect::Master(id));
         let peer = Arc::new(Peer {
             node: node.clone(),
-            timeout: self.shared.timeout,
+            timeout: self.shared.settings.election_timeout,
             entries_client: client.apart(),
             client,
             unreachable_reason: Mutex::default(),
@@ -147,11 +156,11 @@ impl RaftNetworkFactory<Types> for Network {
     type Network = Connection;
 
     async fn new_client(&mut self, target: u64, node: &MasterNode) -> Connection {
-        Connection { network: self.clone(), target, node: node.clone(), is_for_heartbeats: false }
+        Connection { network: self.clone(), target, node: node.clone(), heartbeats_since: None }
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, node: &MasterNode) -> Connection {
-        Connection { is_for_heartbeats: true, ..self.new_client(target, node).await }
+        Connection { heartbeats_since: Some(openraft::Instant::now()), ..self.new_client(target, node).await }
     }
 }
 
@@ -160,7 +169,8 @@ pub(crate) struct Connection {
     network: Network,
     target: u64,
     node: MasterNode,
-    is_for_heartbeats: bool,
+    /// `None` if it is not for heartbeats.
+    heartbeats_since: Option<InstantOf<Types>>,
 }
 
 impl Connection {
@@ -180,8 +190,13 @@ impl RaftNetworkV2<Types> for Connection {
     type SnapshotData = SnapshotFile;
 
     async fn append_entries(&mut self, request: AppendEntriesRequest<Types>, _: RPCOption) -> Sent<AppendResult<Types>> {
+        if let Some((since, metrics)) = self.heartbeats_since.zip(self.network.shared.metrics.get())
+            && must_be_quiet::<Types>(&metrics.borrow_watched(), since, self.network.shared.settings.peer_timeout())
+        {
+            return Err(Unreachable::from_string("a leader without a majority pauses its heartbeats").into());
+        }
         let peer = self.peer();
-        let client = if self.is_for_heartbeats { &peer.client } else { &peer.entries_client };
+        let client = if self.heartbeats_since.is_some() { &peer.client } else { &peer.entries_client };
         Ok(replicate::append(&peer, client, request).await?)
     }
 
@@ -193,7 +208,7 @@ impl RaftNetworkV2<Types> for Connection {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {
-        if self.is_for_heartbeats {
+        if self.heartbeats_since.is_some() {
             return stream_append_sequential(self, requests, option);
         }
         let peer = self.peer();

@@ -88,8 +88,9 @@ impl Consensus {
             log.continue_after(end).await.map_err(core_error)?;
         }
         let (state_machine, shared) = StateMachine::new(snapshots.clone(), newest, settings.events_buffered, observer);
-        let network = Network::new(credentials.clone(), settings.election_timeout);
+        let network = Network::new(credentials.clone(), settings);
         let raft = Raft::new(id, Arc::new(config), network.clone(), log.clone(), state_machine).await.map_err(core_error)?;
+        network.set_metrics(raft.metrics());
         if credentials.identity.bootstrap {
             bootstrap(&raft, &local).await?;
         }

@@ -84,3 +84,18 @@ pub fn has_majority<C: RaftTypeConfig<NodeId = u64>>(known: &RaftMetrics<C>, now
     known.last_quorum_acked.is_some_and(|at| now.saturating_duration_since(*at) < limit)
         || known.membership_config.voter_ids().eq([known.id])
 }
+
+/// Whether a leader must send no heartbeat now. The simulation uses it too.
+///
+/// A follower that gets heartbeats votes for no other master, and the others may need its vote. So a leader without a majority
+/// alternates between a `period` with heartbeats and one without. openraft's `quorum_loss_probe_interval` would start with the pause, before
+/// any follower has timed out, and so turn each short stall into an election.
+pub fn must_be_quiet<C: RaftTypeConfig<NodeId = u64>>(
+    known: &RaftMetrics<C>,
+    elected_at: InstantOf<C>,
+    period: Duration,
+) -> bool {
+    let now: InstantOf<C> = Instant::now();
+    let since = known.last_quorum_acked.as_deref().copied().unwrap_or(elected_at);
+    !has_majority(known, now, period) && (now.saturating_duration_since(since).as_millis() / period.as_millis()) % 2 == 1
+}

@@ -60,6 +60,7 @@ impl Raft {
         executor.spawn(async { drop(sender.send(start.await)) });
         executor.run(now);
         let raft = started.try_recv().expect("a start does not wait for the disk").expect("openraft accepts the disk");
+        host.lock().metrics = Some(raft.metrics());
         Self { metrics: raft.metrics(), raft, executor, host, supported_version, responses: BTreeMap::new() }
     }
 

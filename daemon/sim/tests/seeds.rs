@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
-use drover_sim::{Coverage, Failure, Mutant, Options, Plan, Request, run};
+use drover_sim::{Coverage, Failure, Fault, Mutant, Options, Place, Plan, Request, run};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -189,4 +189,27 @@ fn every_mutant_is_detected() {
         let failure = failure.unwrap_or_else(|| panic!("no invariant detects {name}"));
         println!("{name}: {} ({})", failure.invariant, failure.details);
     }
+}
+
+#[test]
+fn a_leader_that_reaches_only_one_master_lets_the_others_elect() {
+    // The seed elects the same master each time. It must be replaced if it is the one with a minority, or the isolated one.
+    let leaders = (0..5).map(|first| {
+        let (master, span) = (|number: usize| Place::Master((first + number) % 5), 60_000);
+        let cuts = [(0, 3), (3, 0), (0, 4), (4, 0)].map(|(from, to)| Fault::Cut { from: master(from), to: master(to), span });
+        let faults = cuts.into_iter().chain([Fault::Isolate { place: master(2), span }]).map(|fault| (10_000, fault)).collect();
+        let plan = Plan {
+            seed: 1,
+            masters: 5,
+            agents: 1,
+            faults_end_at: 40_000,
+            requests: Vec::new(),
+            faults,
+            frameworks: Vec::new(),
+        };
+        let report = run(&plan, Options { is_scripted: true, ..Options::default() });
+        assert_eq!(report.failure, None);
+        report.coverage.leaders
+    });
+    assert_eq!(leaders.sum::<u64>(), 5 + 2);
 }

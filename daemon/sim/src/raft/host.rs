@@ -5,8 +5,8 @@ use drover_consensus::Settings;
 use drover_core::state::Command;
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::raft::{AppendEntriesRequest, AppendResult, VoteRequest, VoteResponse};
-use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotOf, VoteOf};
-use openraft::{EntryPayload, Membership};
+use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotOf, VoteOf, WatchReceiverOf};
+use openraft::{EntryPayload, Membership, RaftMetrics};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -130,6 +130,7 @@ pub(super) struct Process {
     pub(super) unsynced: Vec<OnSynced>,
     pub(super) steps: VecDeque<Step>,
     pub(super) outbox: Vec<(usize, Message)>,
+    pub(super) metrics: Option<WatchReceiverOf<Types, RaftMetrics<Types>>>,
     pub(super) last_call: CallId,
     pub(super) calls: BTreeMap<CallId, oneshot::Sender<Response>>,
 }

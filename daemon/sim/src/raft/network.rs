@@ -1,9 +1,11 @@
 //! The calls of a simulated master's openraft to the others. The world delivers their messages, or loses them.
 
 use super::host::{Host, Message, RaftSnapshot, Request, Response, SETTINGS, Snapshot, Types};
-use super::runtime::Runtime;
+use super::runtime::{Instant, Runtime};
 use super::storage::Machine;
+use drover_consensus::must_be_quiet;
 use openraft::AsyncRuntime;
+use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendError, VoteRequest, VoteResponse};
@@ -28,13 +30,18 @@ impl RaftNetworkFactory<Types> for Host {
     type Network = Connection;
 
     async fn new_client(&mut self, target: u64, (): &()) -> Connection {
-        Connection { host: self.clone(), target: target as usize }
+        Connection { host: self.clone(), target: target as usize, heartbeats_since: None }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, (): &()) -> Connection {
+        Connection { host: self.clone(), target: target as usize, heartbeats_since: Some(openraft::Instant::now()) }
     }
 }
 
 pub(super) struct Connection {
     host: Host,
     target: usize,
+    heartbeats_since: Option<Instant>,
 }
 
 impl Connection {
@@ -42,6 +49,11 @@ impl Connection {
         let (sender, response) = oneshot::channel();
         let id = {
             let mut process = self.host.lock();
+            if let Some((since, metrics)) = self.heartbeats_since.zip(process.metrics.as_ref())
+                && must_be_quiet::<Types>(&metrics.borrow_watched(), since, SETTINGS.peer_timeout())
+            {
+                return Err(Unreachable::from_string("no majority").into());
+            }
             process.last_call.1 += 1;
             let id = process.last_call;
             process.calls.insert(id, sender);
