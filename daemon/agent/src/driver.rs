@@ -150,7 +150,7 @@ impl Driver {
         config: &AgentConfig,
     ) -> Self {
         let info = session.hello.borrow().info.clone();
-        let volumes = Volumes::new(&facts);
+        let volumes = Volumes::new(&facts, &recorded);
         let contents = Contents::new(&facts.contents, session.streams.clone());
         let downloads = Downloads::new(&config.downloads, &facts);
         let (operations, results) =

@@ -1,6 +1,7 @@
 //! `droverd volume`: the program of the units that prepare and delete the volumes of apps and jobs. Only the agent starts them
 //! (`drover_agent::prepare::volumes`).
 
+pub(crate) mod host_name;
 mod leftovers;
 pub(crate) mod owners;
 pub(crate) mod quota;
@@ -35,6 +36,10 @@ pub(crate) fn main(Options { order }: Options) -> ExitCode {
         Ok(VolumeOrder::Scratch { directories, disk_limit }) => {
             let create = |directory: &PathBuf| create_scratch(directory, disk_limit);
             directories.iter().try_for_each(create).context("its scratch directories cannot be made")
+        }
+        Ok(VolumeOrder::KeepNames(started)) => {
+            host_name::keep(&started);
+            Ok(())
         }
         Ok(VolumeOrder::Release(all)) => all.iter().map(|views| release(views)).fold(Ok(()), Result::and),
         Ok(VolumeOrder::Delete { directory, rm }) => delete(&directory, &rm),

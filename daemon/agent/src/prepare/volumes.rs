@@ -8,6 +8,8 @@
 //!  some time after a task ─▶ its views are released, and its user
 //! ```
 
+mod host_names;
+mod listing;
 mod meter;
 mod order;
 mod tree;
@@ -22,9 +24,9 @@ use drover_core::model::ids::{TaskId, VolumeId};
 use drover_core::model::sandbox::Manager;
 use drover_core::model::task::TaskSpec;
 use drover_core::node::unit::{
-    Ledger, NodeFacts, PlannedVolume, PropertyValue, StartError, UnitPlan, VIEWS, VolumeRecord, container_name, disk_limit,
-    exec, is_volume_id, planned_scratch, planned_volumes, real_sandbox, views_directory, volume_path, volume_unit_names,
-    volumes_directory,
+    LastingName, Ledger, NodeFacts, PlannedVolume, PropertyValue, StartError, UnitPlan, VIEWS, VolumeRecord, container_name,
+    disk_limit, exec, is_volume_id, planned_scratch, planned_volumes, real_sandbox, views_directory, volume_path,
+    volume_unit_names, volumes_directory,
 };
 use drover_images::Digest;
 use drover_pki::client::error_chain;
@@ -58,6 +60,9 @@ const KEPT_FOR: Duration = Duration::from_secs(30);
 /// Most users, and most directories of views, that one round releases. Starts with volumes wait meanwhile.
 const RELEASES_MAX: usize = 64;
 
+/// Most instances whose host names one unit records. Its order must fit into one argument.
+const NAMED_INSTANCES_MAX: usize = 4;
+
 /// Access to the volumes. Clones share their state.
 #[derive(Debug, Clone)]
 pub(crate) struct Volumes(Arc<Shared>);
@@ -67,6 +72,8 @@ struct Shared {
     facts: NodeFacts,
     droverd: String,
     memory: Mutex<Memory>,
+    /// The containers that 0.1.0 has started, by instance, until their volumes have their host names.
+    unkept_names: tokio::sync::Mutex<Vec<Vec<LastingName>>>,
     /// Starts read it, and a release writes it: nothing is released that a start has just found.
     users: tokio::sync::RwLock<()>,
     /// Locked during a round. With the time of the next.
@@ -93,10 +100,18 @@ struct Memory {
 type Identity = (u64, u32);
 
 impl Volumes {
-    pub(crate) fn new(facts: &NodeFacts) -> Self {
+    pub(crate) fn new(facts: &NodeFacts, recorded: &Ledger) -> Self {
+        let unkept_names = tokio::sync::Mutex::new(host_names::of_earlier_release(recorded, facts));
         let droverd = programs::droverd();
         let meter = Arc::new(tokio::sync::Mutex::new((Meter::default(), Instant::now())));
-        Self(Arc::new(Shared { facts: facts.clone(), droverd, memory: Mutex::default(), users: Default::default(), meter }))
+        Self(Arc::new(Shared {
+            facts: facts.clone(),
+            droverd,
+            memory: Mutex::default(),
+            unkept_names,
+            users: Default::default(),
+            meter,
+        }))
     }
 
     /// Makes the volumes of a task ready. If they belong to a dynamic user, `plan` gets that user.
@@ -119,6 +134,9 @@ impl Volumes {
         if volumes.is_empty() && disk_limit.is_none() {
             return Ok(());
         }
+        self.keep_names(systemd).await.map_err(StartError::Resources)?;
+        tokio::task::block_in_place(|| host_names::record_start(task, spec, facts))
+            .map_err(|error| StartError::Resources(format!("the node cannot record its start: {error}")))?;
         let _users = self.0.users.read().await;
         self.note_needs(task, spec);
         let (user_unit, unit) = volume_unit_names(task, spec);
@@ -175,9 +193,13 @@ impl Volumes {
         for (id, task) in ledger.tasks.iter().filter(|(_, task)| !task.spec.options.volumes.is_empty()) {
             self.note_needs(id, &task.spec);
         }
+        host_names::remove_records(ledger, &self.0.facts);
         let (volumes, systemd) = (self.clone(), systemd.clone());
         tokio::spawn(async move {
             let directory = PathBuf::from(volumes_directory(&volumes.0.facts.data_dir));
+            if let Err(why) = volumes.keep_names(&systemd).await {
+                warn!("cannot record the host names of containers in their volumes, trying again later: {why}");
+            }
             if let Err(why) = volumes.release(&directory, &systemd).await {
                 warn!("cannot release the users and views of terminated tasks, trying again later: {why}");
             }
@@ -202,6 +224,16 @@ impl Volumes {
     pub(crate) fn take_report(&self) -> Option<Vec<(VolumeId, VolumeUsage)>> {
         let mut memory = self.memory();
         std::mem::take(&mut memory.is_unreported).then(|| memory.usage.clone())
+    }
+
+    async fn keep_names(&self, systemd: &Systemd) -> Result<(), String> {
+        let mut instances = self.0.unkept_names.lock().await;
+        for some in instances.chunks(NAMED_INSTANCES_MAX) {
+            let notes = self.run("droverd-host-names.service", &VolumeOrder::KeepNames(some.concat()), systemd).await?;
+            notes.lines().for_each(|line| warn!("{line}"));
+        }
+        instances.clear();
+        Ok(())
     }
 
     async fn make_scratch(&self, task: &TaskId, spec: &TaskSpec, systemd: &Systemd) -> Result<(), StartError> {

@@ -19,7 +19,7 @@ use super::oci::{self, Bundle, MountedVolume};
 use super::own_volumes;
 use super::volumes::OpenVolume;
 use super::warnings::warnings;
-use crate::volume::quota;
+use crate::volume::{host_name, quota};
 use anyhow::{Context, bail, ensure};
 use drover_agent::{DIGEST_FILE, Execution, NodeImages};
 use drover_core::model::container::{HostVolume, ITEMS_MAX, Network};
@@ -35,7 +35,7 @@ use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg}
 use std::fs::{self, DirBuilder};
 use std::io::{self, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown, lchown, symlink};
 use std::os::unix::net::UnixListener;
@@ -99,7 +99,8 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
         return held_network::connect(node, &plan).map(Created::Network);
     }
     contents::add_variables(&mut plan)?;
-    let options = plan.image.options.run_options().ok().context("its parameters are of another release of drover")?;
+    let mut options = plan.image.options.run_options().ok().context("its parameters are of another release of drover")?;
+    options.hostname = options.hostname.or_else(|| plan.lasting_name.as_ref().map(host_name::choose));
     let settings = Settings { pull_secret: plan.pull_secret.clone(), ..node.settings.clone() };
     let image = Store::open(&settings)?.find(&plan.image.source.reference.parse()?)?;
     let image = image.context("its image was removed from the node")?;
@@ -151,7 +152,8 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
     if options.has_init {
         mount_init(node)?;
     }
-    write_names(node, &bundle, plan.cluster_address.unwrap_or(Ipv4Addr::LOCALHOST))?;
+    let address = plan.cluster_address.or_else(|| held_network::address(plan.network_holder.as_ref()?));
+    write_names(node, &bundle, address.unwrap_or(Ipv4Addr::LOCALHOST))?;
 
     let directory = container_directory(&name);
     let mut config = bundle.config(MOUNTS, &of_image, &volumes)?;
@@ -249,9 +251,13 @@ fn write_names(node: &NodeImages, bundle: &Bundle<'_>, address: Ipv4Addr) -> any
         (NodeNames::read(bundle.plan.resolv_conf.as_deref()), bundle.hostname(), !bundle.is_in_network_of_node());
     let bridge = node.bridge.as_ref().filter(|_| bundle.plan.cluster_address.is_none());
     let of_bridge = bridge.map_or(&[][..], |bridge| &bridge.settings.name_servers);
+    // In the node's network, only the parameter gives it a name that the node does not resolve. The definition may have changed `HOST`.
+    let of_node = bundle.options.hostname.as_ref().and_then(|_| bundle.plan.env.get("HOST")?.parse::<Ipv4Addr>().ok());
+    let is_local = |address: &Ipv4Addr| !address.is_unspecified() && UdpSocket::bind((*address, 0)).is_ok();
+    let address = if has_own_network { Some(address) } else { of_node.filter(is_local) };
     let contents = [
         format!("{hostname}\n"),
-        names.hosts(bundle.options, has_own_network.then_some((address.into(), &hostname))),
+        names.hosts(bundle.options, address.map(|address| (address.into(), hostname.as_str())), has_own_network),
         names.resolver(bundle.options, has_own_network.then_some(of_bridge)),
     ];
     for (name, content) in oci::NAME_FILES.into_iter().zip(contents) {

@@ -7,9 +7,11 @@ use super::bridge;
 use anyhow::Context;
 use drover_agent::NodeImages;
 use drover_core::model::container::Network;
+use drover_core::model::ids::TaskId;
 use drover_core::node::unit::{ContainerPlan, container_name, held_network};
 use nix::sched::{CloneFlags, setns};
 use std::fs::{self, File};
+use std::net::Ipv4Addr;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::symlink;
 
@@ -28,9 +30,19 @@ pub(super) fn connect(node: &NodeImages, plan: &ContainerPlan) -> anyhow::Result
     let namespace = format!("/proc/{}/fd/{}", std::process::id(), own.as_raw_fd());
     if let Network::Bridge(mappings) = &plan.image.options.network {
         let bridge = node.bridge.as_ref().context("the node has no bridge network")?;
-        bridge::connect(bridge, &container_name(&plan.task), &namespace, mappings)
+        let address = bridge::connect(bridge, &container_name(&plan.task), &namespace, mappings)
             .context("cannot connect it to the bridge")?;
+        fs::write(address_file(&plan.task), address.to_string())?;
     }
     symlink(namespace, held_network(&plan.task))?;
     Ok(own)
+}
+
+/// The address on the bridge that a step holds.
+pub(super) fn address(holder: &TaskId) -> Option<Ipv4Addr> {
+    fs::read_to_string(address_file(holder)).ok()?.parse().ok()
+}
+
+fn address_file(holder: &TaskId) -> String {
+    format!("{}.address", held_network(holder))
 }

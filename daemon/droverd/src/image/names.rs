@@ -23,12 +23,12 @@ impl NodeNames {
         }
     }
 
-    /// The content of `/etc/hosts`. `own`: the address and the name of a container with a network of its own, in which the
+    /// The content of `/etc/hosts`. `own`: the address and the name of the container. In a network of its own, the
     /// node's loopback addresses would mean the container.
-    pub(super) fn hosts(&self, options: &RunOptions, own: Option<(IpAddr, &str)>) -> String {
+    pub(super) fn hosts(&self, options: &RunOptions, own: Option<(IpAddr, &str)>, has_own_network: bool) -> String {
         let is_kept =
-            |line: &&str| own.is_none() || address(line.split_whitespace().next()).is_some_and(|ip| !ip.is_loopback());
-        let localhost = own.map(|_| "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback".to_owned());
+            |line: &&str| !has_own_network || address(line.split_whitespace().next()).is_some_and(|ip| !ip.is_loopback());
+        let localhost = has_own_network.then(|| "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback".to_owned());
         let added = options.hosts.iter().map(|(address, name)| (*address, name.as_str())).chain(own);
         let added = added.map(|(address, name)| format!("{address} {name}"));
         let of_node = self.hosts.lines().filter(is_kept).map(str::to_owned);
@@ -103,8 +103,8 @@ mod tests {
     #[test]
     fn in_a_network_of_its_own_the_loopback_names_of_the_node_are_left_out() {
         let options = RunOptions { hosts: vec![([10, 0, 0, 9].into(), "db".into())], ..RunOptions::default() };
-        assert_eq!(node().hosts(&options, None), "10.0.0.9 db\n127.0.1.1 n1\n10.0.0.2 n2\n");
-        let own = node().hosts(&options, Some(([172, 27, 64, 2].into(), "web")));
+        assert_eq!(node().hosts(&options, None, false), "10.0.0.9 db\n127.0.1.1 n1\n10.0.0.2 n2\n");
+        let own = node().hosts(&options, Some(([172, 27, 64, 2].into(), "web")), true);
         assert_eq!(own.lines().skip(2).collect::<Vec<_>>(), ["10.0.0.9 db", "172.27.64.2 web", "10.0.0.2 n2"]);
     }
 }

@@ -4,7 +4,7 @@ use anyhow::{Context, ensure};
 use drover_core::model::container::{HostVolume, Network, RunOptions};
 use drover_core::model::image::SANDBOX;
 use drover_core::model::sandbox::all_capabilities;
-use drover_core::node::unit::ContainerPlan;
+use drover_core::node::unit::{ContainerPlan, task_host_name};
 use drover_images::{Config, Settings, User};
 use nix::errno::Errno;
 use nix::sched::CloneFlags;
@@ -114,10 +114,7 @@ impl<'a> Bundle<'a> {
     /// In a network of its own it must not have the node's name, with which it reaches the node (`$HOST`).
     pub(super) fn hostname(&self) -> String {
         let default = || match self.is_in_network_of_node() {
-            false => {
-                let id: Vec<char> = self.plan.task.as_str().chars().filter(char::is_ascii_alphanumeric).collect();
-                "task-".chars().chain(id[id.len().saturating_sub(12)..].iter().copied()).collect()
-            }
+            false => task_host_name(&self.plan.task),
             true => droverd::config::host_name(),
         };
         self.options.hostname.clone().unwrap_or_else(default)

@@ -1,6 +1,6 @@
 //! What the agent has `droverd volume` do. It passes the order as JSON on the command line.
 
-use drover_core::node::unit::PlannedVolume;
+use drover_core::node::unit::{LastingName, PlannedVolume};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
@@ -27,6 +27,8 @@ pub enum VolumeOrder {
         /// The limit of that in bytes.
         disk_limit: Option<u64>,
     },
+    /// Records the host names that these containers have, if 0.1.0 has started them.
+    KeepNames(Vec<LastingName>),
     /// Unmounts and removes these directories of views.
     Release(Vec<PathBuf>),
     /// Deletes a volume.

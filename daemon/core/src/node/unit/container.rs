@@ -8,6 +8,7 @@ use super::contents::{contents_directory, has_contents};
 use super::environment::EnvironmentFile;
 use super::exec_start::exec;
 use super::facts::{ImageFacts, NodeFacts};
+use super::host_name::{LastingName, lasting_name};
 use super::name::{CONTAINERS, container_name};
 use super::network::{NAMES_FILES, names_directory, namespace};
 use super::scratch::planned_scratch;
@@ -89,6 +90,12 @@ pub struct ContainerPlan {
     /// [`Network::None`].
     #[serde(default)]
     pub joins_network: bool,
+    /// The step that holds that network, unless it is the cluster's.
+    #[serde(default)]
+    pub network_holder: Option<TaskId>,
+    /// Its host name, if that outlasts the task.
+    #[serde(default)]
+    pub lasting_name: Option<LastingName>,
     /// Its scratch directories on the node, and where it sees them.
     #[serde(default)]
     pub scratch: Vec<(String, Mount)>,
@@ -174,6 +181,8 @@ pub(super) fn run_image(
             .uses_cluster_resolver()
             .then(|| format!("{}/{}", names_directory(spec.assigned_task(task), &facts.runtime), NAMES_FILES[0])),
         joins_network,
+        network_holder: spec.network_holder(task),
+        lasting_name: lasting_name(spec, facts),
         scratch: planned_scratch(task, spec, facts),
         step: spec.step_kind(),
     };
