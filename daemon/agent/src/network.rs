@@ -3,11 +3,12 @@
 //!
 //! ```text
 //!  services, ledger ─▶ keeper ─▶ plan ─▶ droverd-network.service ─▶ status ─▶ keeper ─▶ tasks may start; key and problem, for the leader
-//!                        └─▶ droverd-resolver.socket, and each task's resolv.conf
+//!                        └─▶ droverd-resolver.socket, and each task's resolv.conf and hosts
 //! ```
 
 mod config;
 mod daemons;
+mod hosts;
 mod keeper;
 mod plan;
 mod probe;

@@ -35,6 +35,9 @@ const UNITS_INTERVAL: Duration = Duration::from_secs(5);
 const TUNNEL_TIMEOUT: Duration = Duration::from_secs(3);
 const TUNNEL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// How long containers in the node's network wait for a missing resolver.
+const RESOLVER_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// The plan, in the [`runtime_directory`].
 const PLAN: &str = "plan.json";
 
@@ -69,6 +72,8 @@ pub(super) struct Keeper {
     router: Daemon,
     resolver: Resolver,
     resolv_confs: ResolvConfs,
+    /// Set while the resolver is missing.
+    resolver_deadline: Option<Instant>,
     /// The agent's directory on disk.
     directory: PathBuf,
     /// The [`runtime_directory`].
@@ -99,6 +104,7 @@ impl Keeper {
             resolv_confs: ResolvConfs::new(&facts.runtime, &config.domain),
             plan: fs::read(runtime.join(PLAN)).ok().and_then(|text| serde_json::from_slice(&text).ok()),
             sources: None,
+            resolver_deadline: None,
             directory,
             runtime,
             running: BTreeMap::new(),
@@ -134,11 +140,19 @@ impl Keeper {
         let mut status = status.unwrap_or_else(|problem| Status { problem: Some(problem), ..Status::default() });
         // Most problems do not affect the resolver.
         let resolver = services.subnet.filter(|_| self.runtime.join(resolver::SOCKET).exists()).map(|subnet| subnet.router());
-        let written = self.resolv_confs.update(tasks, resolver);
+        let written = self.resolv_confs.update(tasks, services, resolver);
         if let Err(error) = &written {
             status.problem.get_or_insert(format!("cannot write the resolv.conf of a task: {error}"));
         }
-        let named = tasks.iter().filter(|(_, spec)| spec.uses_cluster_resolver() && written.is_ok());
+        if resolver.is_some() || services.subnet.is_none() {
+            self.resolver_deadline = None;
+        } else {
+            self.resolver_deadline.get_or_insert_with(|| Instant::now() + RESOLVER_TIMEOUT);
+        }
+        let is_awaited = self.resolver_deadline.is_some_and(|deadline| Instant::now() < deadline);
+        // A container copies its files once, so it would never get the resolver.
+        let is_early = |spec: &TaskSpec| is_awaited && spec.template().images().next().is_some();
+        let named = tasks.iter().filter(|(_, spec)| spec.uses_cluster_resolver() && written.is_ok() && !is_early(spec));
         let outcomes = named
             .filter_map(|(task, spec)| Some((task.clone(), self.outcome(task, spec, &status)?)))
             .collect::<BTreeMap<_, _>>();

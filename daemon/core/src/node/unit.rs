@@ -66,7 +66,7 @@ pub use name::{
     held_network, is_fetch_unit, is_unit_of_a_task, pull_unit_name, sandbox_directory, slice_of, slices_for_one, unit_name,
     volume_directory,
 };
-pub use network::{NAMES, NAMES_FILES, NETWORK_TARGET, RESOLV_CONF, mounted_resolv_conf, names_directory};
+pub use network::{HOSTS, NAMES, NAMES_FILES, NAMES_HOSTS, NETWORK_TARGET, RESOLV_CONF, mounted_names, names_directory};
 pub use observed::{ActiveState, JournalResult, LEFTOVER_PROCESSES_GRACE, ListedUnit, ObservedUnit, UnitChange};
 pub use plan::{
     SKELETON, SLICE_UNITS_MAX, SYSTEMD_KEEPS_USAGE, UnitPlan, UnitsPerSlice, counting_slice, plan, plan_with_devices,

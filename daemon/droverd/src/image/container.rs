@@ -247,8 +247,11 @@ fn kill(node: &NodeImages, directory: &Path) {
 
 /// Writes the container's files for `/etc`. `address`: its own, if it has a network of its own.
 fn write_names(node: &NodeImages, bundle: &Bundle<'_>, address: Ipv4Addr) -> anyhow::Result<()> {
-    let (names, hostname, has_own_network) =
-        (NodeNames::read(bundle.plan.resolv_conf.as_deref()), bundle.hostname(), !bundle.is_in_network_of_node());
+    let (names, hostname, has_own_network) = (
+        NodeNames::read(bundle.plan.resolv_conf.as_deref(), bundle.options),
+        bundle.hostname(),
+        !bundle.is_in_network_of_node(),
+    );
     let bridge = node.bridge.as_ref().filter(|_| bundle.plan.cluster_address.is_none());
     let of_bridge = bridge.map_or(&[][..], |bridge| &bridge.settings.name_servers);
     // In the node's network, only the parameter gives it a name that the node does not resolve. The definition may have changed `HOST`.

@@ -1,6 +1,7 @@
 //! The files with which a container resolves names. As in Docker, each has copies of its own, which it may change.
 
 use drover_core::model::container::RunOptions;
+use drover_core::node::unit::{HOSTS, NAMES_HOSTS};
 use std::net::IpAddr;
 
 /// The files of the node that they are made from.
@@ -13,11 +14,15 @@ pub(super) struct NodeNames {
 }
 
 impl NodeNames {
-    /// A file that is missing counts as empty. `resolv_conf`: the task's own, with the cluster's resolver.
-    pub(super) fn read(resolv_conf: Option<&str>) -> Self {
+    /// A file that is missing counts as empty. `resolv_conf`: the task's own, with the cluster's resolver. The hosts
+    /// beside it lack the names of apps, which only that resolver has.
+    pub(super) fn read(resolv_conf: Option<&str>, options: &RunOptions) -> Self {
         let read = |path: &str| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
+        let directory = resolv_conf.filter(|_| options.name_servers.is_empty()).and_then(|path| path.rsplit_once('/'));
+        // The agent of 0.1.0, which may still run, writes none.
+        let hosts = directory.and_then(|(directory, _)| std::fs::read_to_string(format!("{directory}/{NAMES_HOSTS}")).ok());
         Self {
-            hosts: read("/etc/hosts"),
+            hosts: hosts.unwrap_or_else(|| read(HOSTS)),
             resolver: read(resolv_conf.unwrap_or("/etc/resolv.conf")),
             upstream: read("/run/systemd/resolve/resolv.conf"),
         }

@@ -15,6 +15,12 @@ use std::collections::BTreeMap;
 /// The configuration of the C library's resolver.
 pub const RESOLV_CONF: &str = "/etc/resolv.conf";
 
+/// The names that the C library finds without the resolver.
+pub const HOSTS: &str = "/etc/hosts";
+
+/// The file in a [`names_directory`] that replaces it.
+pub const NAMES_HOSTS: &str = "hosts";
+
 /// The files in a [`names_directory`], with the same content. They have the names of those of systemd-resolved.
 pub const NAMES_FILES: [&str; 2] = ["resolv.conf", "stub-resolv.conf"];
 
@@ -35,11 +41,11 @@ pub fn names_directory(task: &TaskId, runtime: &str) -> String {
     format!("{runtime}/{NAMES}/{}", container_name(task))
 }
 
-/// The file that a task without an image sees as [`RESOLV_CONF`]. `None`: it has that of its node, or one from its definition.
-pub fn mounted_resolv_conf(task: &TaskId, spec: &TaskSpec, runtime: &str) -> Option<String> {
-    let has_own = spec.options.files.iter().any(|file| file.path == RESOLV_CONF);
+/// The file that a task without an image sees at `path`: [`RESOLV_CONF`] or [`HOSTS`]. `None`: it has that of its node, or one from its definition.
+pub fn mounted_names(path: &str, task: &TaskId, spec: &TaskSpec, runtime: &str) -> Option<String> {
+    let has_own = spec.options.files.iter().any(|file| file.path == path || file.path == RESOLV_CONF);
     let is_mounted = spec.uses_cluster_resolver() && spec.image.is_none() && !has_own;
-    is_mounted.then(|| format!("{}/{}", names_directory(spec.assigned_task(task), runtime), NAMES_FILES[0]))
+    is_mounted.then(|| path.replacen("/etc", &names_directory(spec.assigned_task(task), runtime), 1))
 }
 
 /// Returns why a task cannot be on the cluster network.
@@ -88,13 +94,16 @@ pub(super) fn join(task: &TaskId, spec: &TaskSpec) -> Vec<(String, PropertyValue
 /// Adds the properties of a task without an image. What the sandbox hides must be in them already.
 pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) {
     use PropertyValue as V;
-    let Some(file) = mounted_resolv_conf(task, spec, &facts.runtime) else { return };
+    let mounted = |path: &str| mounted_names(path, task, spec, &facts.runtime);
+    let Some(file) = mounted(RESOLV_CONF) else { return };
     if let V::Binds(binds) = properties.entry("BindReadOnlyPaths".to_owned()).or_insert_with(|| V::Binds(Vec::new())) {
         // A mount over one of systemd-resolved's files would end when it replaces that file.
         if let Some((source, ..)) = binds.iter_mut().find(|(_, target, _)| target == OF_RESOLVED) {
             *source = names_directory(spec.assigned_task(task), &facts.runtime);
         }
         binds.push((file, RESOLV_CONF.to_owned(), false));
+        // After an upgrade, a check can start before the agent has written it.
+        binds.extend(mounted(HOSTS).map(|file| (file, HOSTS.to_owned(), true)));
     }
 }
 
@@ -128,7 +137,7 @@ mod tests {
             let PropertyValue::Binds(binds) = &properties["BindReadOnlyPaths"] else { panic!("{properties:?}") };
             let own = binds.iter().filter(|(source, ..)| source.starts_with("/run/drover/names/t.1"));
             let targets: Vec<&str> = own.map(|(_, target, _)| target.as_str()).collect();
-            assert_eq!(targets, if has_names { vec![OF_RESOLVED, RESOLV_CONF] } else { Vec::new() });
+            assert_eq!(targets, if has_names { vec![OF_RESOLVED, RESOLV_CONF, HOSTS] } else { Vec::new() });
             assert_eq!(properties.contains_key("NetworkNamespacePath"), has_namespace);
             assert_eq!(properties.contains_key("After"), has_names);
             assert_eq!(environment.content.contains("DROVER_IP=\"10.208.0.3\""), has_namespace);
