@@ -3,6 +3,7 @@
 
 mod covers;
 
+use crate::prepare::executable;
 use crate::streams::StreamOpener;
 use drover_api::agent::{CONTENTS_PATH, contents_of, split_contents};
 use drover_core::model::file::{FILE_BYTES_MAX, FileContent};
@@ -133,6 +134,9 @@ fn store(spec: &TaskSpec, plan: &ContentsPlan, received: &[(&FileContent, &[u8])
     if let (Some(secret), Some(image)) = (&options.pull_secret, &spec.image) {
         let login = drover_images::login_for(&image.source.reference, value_of(secret));
         own.push((CONTENTS_REGISTRY, login.map_err(|why| format!("the secret {} {why}", secret.name))?));
+    }
+    for file in options.files.iter().filter(|_| spec.image.is_none()) {
+        executable::check_file(&spec.program, &file.path, bytes_of(&file.content))?;
     }
     plan.covers.iter().try_for_each(|cover| covers::check(cover))?;
     let directory = Path::new(&plan.directory);

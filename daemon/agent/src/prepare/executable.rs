@@ -74,6 +74,16 @@ pub(crate) async fn check(spec: Arc<TaskSpec>) -> Result<(), StartError> {
     }
 }
 
+/// Checks an entry of `files` with the content `bytes`, if it is the program of a task without an image. Its interpreter may be another entry.
+pub(crate) fn check_file(program: &Program, path: &str, bytes: &[u8]) -> Result<(), String> {
+    let program = match program {
+        Program::Shell(line) => only_program(line),
+        Program::Argv(words) => words.first().map(String::as_str).filter(|word| word.contains('/')),
+    };
+    let script = bytes.strip_prefix(b"#!").filter(|_| program.is_some_and(|program| program.trim_start_matches("./") == path));
+    script.and_then(|rest| interpreter_of(Path::new(path), rest)).transpose().map(drop)
+}
+
 impl Execution<'_> {
     /// Returns why the program cannot be executed, with the remedy. Of a shell's line, it examines only a single command that
     /// names its program by a path.
@@ -109,14 +119,10 @@ impl Execution<'_> {
         let (name, place) = (path.display(), if self.is_on_node() { "on the node" } else { "in the container" });
         let (needed, why) = match head.strip_prefix(b"#!") {
             Some(rest) => {
-                let line = &rest[..rest.iter().take(LINE_BYTES_MAX - 2).position(|byte| *byte == b'\n')?];
-                let words: Vec<&str> =
-                    std::str::from_utf8(line).ok()?.split([' ', '\t']).filter(|w| !w.is_empty()).collect_vec();
-                let interpreter = *words.first()?;
-                // After an option, a carriage return may be harmless.
-                if line.ends_with(b"\r") && (words.len() == 1 || (words.len() == 2 && interpreter.ends_with("/env"))) {
-                    return Some(format!("the first line of {name} ends with CRLF, as on Windows: save the file with LF"));
-                }
+                let interpreter = match interpreter_of(path, rest)? {
+                    Ok(interpreter) => interpreter,
+                    Err(why) => return Some(why),
+                };
                 let why = format!(
                     "{name} needs the interpreter {interpreter}, which is not {place}: install it, or change the #! line"
                 );
@@ -183,6 +189,18 @@ fn only_program(line: &str) -> Option<&str> {
     let program = line.split([' ', '\t', '\n']).find(|word| !word.is_empty() && *word != "exec")?;
     let is_plain = program.contains('/') && program.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+@".contains(c));
     (is_plain && !line.trim().replace(">&", "").contains([';', '|', '&', '\n'])).then_some(program)
+}
+
+/// The interpreter of the script at `path`, which has `rest` after its `#!`. The error says that no such program can exist.
+fn interpreter_of<'a>(path: &Path, rest: &'a [u8]) -> Option<Result<&'a str, String>> {
+    let line = &rest[..rest.iter().take(LINE_BYTES_MAX - 2).position(|byte| *byte == b'\n')?];
+    let words: Vec<&str> = std::str::from_utf8(line).ok()?.split([' ', '\t']).filter(|w| !w.is_empty()).collect_vec();
+    let interpreter = *words.first()?;
+    // After an option, a carriage return may be harmless.
+    if line.ends_with(b"\r") && (words.len() == 1 || (words.len() == 2 && interpreter.ends_with("/env"))) {
+        return Some(Err(format!("the first line of {} ends with CRLF, as on Windows: save the file with LF", path.display())));
+    }
+    Some(Ok(interpreter))
 }
 
 fn is_bare_script(head: &[u8]) -> bool {
@@ -262,6 +280,19 @@ mod tests {
                 expect.map_or(why.is_none(), |text| why.as_ref().is_some_and(|why| why.contains(text))),
                 "{arguments:?}: {why:?}"
             );
+        }
+    }
+
+    #[test]
+    fn a_file_with_crlf_is_only_rejected_as_the_program() {
+        for (program, path, is_rejected) in [
+            (Program::Shell("exec ./run a".into()), "run", true),
+            (Program::Argv(vec!["/etc/run".into()]), "/etc/run", true),
+            (Program::Shell("python3 ./run".into()), "run", false),
+            (Program::Argv(vec!["run".into()]), "run", false),
+        ] {
+            assert_eq!(check_file(&program, path, b"#!/usr/bin/env python3\r\n").is_err(), is_rejected, "{program:?}");
+            assert_eq!(check_file(&program, path, b"#!/bin/sh\n"), Ok(()));
         }
     }
 }

@@ -8,6 +8,7 @@
 //! copies/0, 1, …      of an instance without an image: the same, for a restart
 //! view/               without an image: what the task sees as /run/drover-files, with hard links to the files
 //!   task/ linked/       the targets of links in its directory, and of those at absolute paths
+//!   copied/task/ …      the same for the files that it copies
 //!   covers/etc/         what it sees as /etc
 //!   node/etc/           where it sees the node's /etc
 //! ```
@@ -19,6 +20,7 @@
 use super::facts::NodeFacts;
 use super::file_place::{FILES_VIEW, FilePlace, place_of};
 use super::name::{container_name, sandbox_directory};
+use crate::model::file::{FileContent, TaskFile};
 use crate::model::ids::TaskId;
 use crate::model::permissions::is_within;
 use crate::model::sandbox::{self, Manager, PropertyError, PropertyValue};
@@ -47,7 +49,7 @@ pub const FILES_NODE: &str = "node";
 /// File systems that distributions and secret stores mount in `/run`. A mount of `/run` itself is not recursive.
 const MOUNTS_IN_RUN: &[&str] = &["/run/agenix.d", "/run/keys", "/run/lock", "/run/secrets.d", "/run/wrappers"];
 
-/// Makes the links, as the task's user and in its sandbox, and then executes the program. Its arguments are the directory of the
+/// Makes the links and the copies, as the task's user and in its sandbox, and then executes the program. Its arguments are the directory of the
 /// files, that of the task, that of coreutils, and the program. A file that was in a volume before is data, so it is renamed.
 /// Other links stay, even if they lead nowhere for this task: they may be those of another task with the same volume.
 const LINK_SCRIPT: &str = r#"(bin=$3
@@ -58,14 +60,18 @@ for file in "$from"/* "$from"/.[!.]* "$from"/..?*; do
 at=$to/${file##*/}
 if [ -d "$file" ]; then (link "$file" "$at") || exit
 elif [ -e "$file" ] && ! [ "$at" -ef "$file" ]; then
-[ -L "$at" ] || [ ! -e "$at" ] || "$bin/mv" -T --backup=numbered "$at" "$at.replaced" || exit
+{ $copies && [ -f "$at" ]; } || [ -L "$at" ] || [ ! -e "$at" ] || "$bin/mv" -T --backup=numbered "$at" "$at.replaced" || exit
 set -- "$@" "$file"
 fi
 done
-[ $# = 0 ] || "$bin/ln" -sf -t "$to/" "$@" || exit
+[ $# = 0 ] || if $copies; then "$bin/cp" --remove-destination --preserve=mode -t "$to/" "$@"; else "$bin/ln" -sf -t "$to/" "$@"; fi || exit
 }
-[ ! -d "$1/task" ] || link "$1/task" "$2"
-[ ! -d "$1/linked" ] || link "$1/linked" ""
+view=$1
+for copies in false true; do
+[ ! -d "$view/task" ] || link "$view/task" "$2"
+[ ! -d "$view/linked" ] || link "$view/linked" ""
+view=$1/copied
+done
 ) || exit
 shift 3; unset PWD; exec "$@""#;
 
@@ -95,9 +101,10 @@ pub fn has_contents(spec: &TaskSpec) -> bool {
 pub fn plan_contents(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> ContentsPlan {
     let mut plan = ContentsPlan { directory: contents_directory(task, facts), files: Vec::new(), covers: BTreeSet::new() };
     for file in &spec.options.files {
+        let copied = if is_copied(file, spec) { "copied/" } else { "" };
         let path = match spec.image.is_none().then(|| place_on_node(&file.path, spec, facts)) {
-            Some(Ok(FilePlace::InDirectory)) => Some(format!("task/{}", file.path)),
-            Some(Ok(FilePlace::Linked)) => Some(format!("linked{}", file.path)),
+            Some(Ok(FilePlace::InDirectory)) => Some(format!("{copied}task/{}", file.path)),
+            Some(Ok(FilePlace::Linked)) => Some(format!("{copied}linked{}", file.path)),
             Some(Ok(FilePlace::Covered { cover, path })) => {
                 plan.covers.insert(cover);
                 Some(format!("{FILES_COVERS}{path}"))
@@ -178,6 +185,21 @@ pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, task: &TaskI
     }
 }
 
+/// Interpreters look for modules beside the target of a link, so a file is copied where that does no harm. A secret must not reach a disk,
+/// and in a directory that outlives the task or that others write, a copy could not be told from data.
+fn is_copied(file: &TaskFile, spec: &TaskSpec) -> bool {
+    let scratch = spec.scratch_mounts();
+    let of_node = spec.options.host_volumes.iter().map(|volume| &volume.container_path);
+    let mut shared =
+        spec.options.volumes.iter().map(|volume| &volume.path).chain(of_node).chain(scratch.iter().map(|mount| &mount.path));
+    // `/tmp` may be mounted with `noexec`.
+    let loses_execution = file.mode & 0o111 != 0 && (file.path.starts_with('/') || spec.properties.contains_key("NoExecPaths"));
+    matches!(file.content, FileContent::Stored(_))
+        && !loses_execution
+        && file.mode & 0o400 != 0
+        && !shared.any(|path| is_within(&file.path, path))
+}
+
 fn place_on_node(path: &str, spec: &TaskSpec, facts: &NodeFacts) -> Result<FilePlace, String> {
     let place = place_of(path, &spec.options.volumes, &spec.properties)?;
     let images = facts.images.as_ref().map(|images| &images.directory);
@@ -198,8 +220,7 @@ fn place_on_node(path: &str, spec: &TaskSpec, facts: &NodeFacts) -> Result<FileP
 pub(crate) mod tests {
     use super::super::{ContainerPlan, ImageFacts, UnitsPerSlice, plan};
     use super::*;
-    use crate::model::file::{FileContent, TaskFile};
-    use crate::model::ids::{AppId, GroupId, SecretName};
+    use crate::model::ids::{AppId, ContentHash, GroupId, SecretName};
     use crate::model::secret::SecretRef;
     use crate::model::task::{Program, Workload};
     use crate::model::time::Timestamp;
@@ -294,5 +315,14 @@ pub(crate) mod tests {
         let read: ContainerPlan = serde_json::from_str(&unit.environment.content).unwrap();
         assert_eq!((read.contents.as_deref(), read.files), (Some("/run/drover/contents/web.1"), spec.options.files.clone()));
         assert_eq!(secret_variables(&spec, &[("A", &b"b"[..])].into()).unwrap(), r#"{"A":"b"}"#);
+    }
+
+    #[test]
+    fn only_secrets_and_files_in_volumes_are_links() {
+        let mut spec = spec(&[], &["key", "main.py", "/tmp/a", "data/a"]);
+        spec.options.volumes = vec![super::super::volumes::tests::request("v", "data", None)];
+        spec.options.files[1..].iter_mut().for_each(|file| file.content = FileContent::Stored(ContentHash::new("0")));
+        let paths = ["task/key", "copied/task/main.py", "copied/linked/tmp/a", "task/data/a"];
+        assert_eq!(plan_contents(&TaskId::new("web.1"), &spec, &facts()).files, paths.map(|path| Some(path.to_owned())));
     }
 }

@@ -1,7 +1,7 @@
 //! Where a file of a task without an image is put. systemd would create a missing mount point on the node, as root and through
 //! any symbolic link that a task has left. So no file is mounted by itself:
 //!
-//! * In a directory that the task can write, the task's own shell makes a link to the file.
+//! * In a directory that the task can write, the task's own shell copies the file or makes a link to it.
 //! * Elsewhere a directory of the node, such as `/etc`, is covered for this task by one that has the file, and a link to each
 //!   entry of the node's directory.
 
@@ -45,9 +45,9 @@ const TOO_WIDE: &[&str] = &["usr", "var"];
 /// How a file gets to its path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum FilePlace {
-    /// By a link in the task's directory.
+    /// By a copy or a link in the task's directory.
     InDirectory,
-    /// By a link in a volume or in the task's own `/tmp`.
+    /// The same in a volume or in the task's own `/tmp`.
     Linked,
     /// In a directory that covers `cover`. Only root can change the directories above that, so it stays what it is.
     Covered {

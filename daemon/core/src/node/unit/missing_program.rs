@@ -39,5 +39,6 @@ pub(super) fn message_with_hint(derived: &DerivedStatus, spec: &TaskSpec, facts:
         (TaskState::Failed, Reason::ExitCode, Some(Exit::Code(EXIT_NOT_FOUND))) => missing_program_hint(spec, facts),
         _ => return derived.message.clone(),
     };
-    format!("{}; {hint}", derived.message)
+    let or_script = if spec.options.files.is_empty() { "" } else { "; or a script in `files` has CRLF: save it with LF" };
+    format!("{}; {hint}{or_script}", derived.message)
 }
