@@ -8,6 +8,7 @@ mod contents;
 mod exec;
 mod files;
 mod held_network;
+mod listening;
 mod names;
 mod oci;
 mod own_volumes;

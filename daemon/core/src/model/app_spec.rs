@@ -3,10 +3,10 @@
 
 use crate::model::agent::HOST_BYTES_MAX;
 use crate::model::app::App;
-use crate::model::container::PortMapping;
+use crate::model::container::{Network, PortMapping};
 use crate::model::ids::TaskId;
 use crate::model::task::{TaskSpec, Workload};
-use crate::model::variables::{NamedValues, Variables};
+use crate::model::variables::{NODE_ADDRESS_VARIABLE, NamedValues, Variables};
 use crate::model::written_paths::{SHARED_LABEL, SHARED_VARIABLE};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -62,6 +62,7 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         None => env.remove(SHARED_VARIABLE),
     };
     spec.env = env.into();
+    add_node_address(&mut spec, host);
     if has_checks {
         *spec.checks = std::mem::take(&mut *spec.checks).of_instance(&checked);
     }
@@ -69,6 +70,15 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         spec.options.status_check = spec.checks.health.pop().map(Box::new);
     }
     spec
+}
+
+/// Sets [`NODE_ADDRESS_VARIABLE`] if the task has containers in a network of their own.
+pub(crate) fn add_node_address(spec: &mut TaskSpec, host: &str) {
+    let is_apart =
+        spec.options.network.is_some() || spec.image.as_ref().is_some_and(|image| image.options.network != Network::Host);
+    if is_apart && spec.template().images().next().is_some() {
+        spec.env.extend([(NODE_ADDRESS_VARIABLE.to_owned(), host.to_owned())]);
+    }
 }
 
 /// Whether a label is part of the environment.

@@ -2,7 +2,7 @@
 //! is launched; the description does not change afterwards.
 
 use crate::model::agent::HOST_BYTES_MAX;
-use crate::model::app_spec::{OWN_VARIABLES, cpus, mebibytes};
+use crate::model::app_spec::{OWN_VARIABLES, add_node_address, cpus, mebibytes};
 use crate::model::ids::{RunId, TaskId};
 use crate::model::job::{Cause, Job, Run};
 use crate::model::task::{Program, TaskSpec, Workload};
@@ -27,7 +27,10 @@ pub fn task_spec(job: &Job, run: &Run, lease: Option<Millis>, host: &str) -> Tas
     }
     set("mesos_task_id", task.as_str().into());
     set("MESOS_TASK_ID", task.as_str().into());
-    set("HOST", host.into());
+    // On the cluster network, which Chronos lacks, a program cannot listen on the node's address.
+    if job.options.network.is_none() || !job.env.contains_key("HOST") {
+        set("HOST", host.into());
+    }
     set("CHRONOS_JOB_OWNER", job.contact.as_str().into());
     set("CHRONOS_JOB_NAME", job.name.as_str().into());
     set("CHRONOS_RESOURCE_CPU", cpus(job.resources.cpus_milli).into());
@@ -41,7 +44,9 @@ pub fn task_spec(job: &Job, run: &Run, lease: Option<Millis>, host: &str) -> Tas
     set("DROVER_RUN", run.id.as_str().into());
     let workload = Workload::Run { job: job.name.clone(), run: run.id.clone(), attempt: run.attempt };
     let template = Template { program: &with_arguments(&job.program, &run.arguments), ..job.template() };
-    TaskSpec { lease, ..template.spec(workload, env.into()) }
+    let mut spec = TaskSpec { lease, ..template.spec(workload, env.into()) };
+    add_node_address(&mut spec, host);
+    spec
 }
 
 /// The largest possible description of a run, for checking a definition.

@@ -10,7 +10,7 @@ use crate::model::secret::SecretRef;
 use crate::model::sidecar::{INIT_TIMEOUT_DEFAULT, Mount, SCRATCH, Sidecar, StepKind, StepOf, step_id};
 use crate::model::task::{Program, TaskSpec};
 use crate::model::task_options::TaskOptions;
-use crate::model::variables::Variables;
+use crate::model::variables::{NODE_ADDRESS_VARIABLE, Variables};
 use crate::model::volume::{BoundVolume, INSTANCE_VARIABLE, VolumeRequest};
 use itertools::Itertools;
 use std::collections::BTreeMap;
@@ -276,7 +276,7 @@ pub(crate) fn lasting(steps: &[(TaskId, TaskSpec)]) -> Vec<TaskId> {
 /// Whether [`crate::model::app_spec`] may have set a variable.
 fn is_of_drover(name: &str, value: &str) -> bool {
     let is_port = |rest: &str| rest == "S" || rest.starts_with('_') || rest.bytes().all(|byte| byte.is_ascii_digit());
-    ["HOST", "MESOS_TASK_ID", INSTANCE_VARIABLE].contains(&name)
+    ["HOST", "MESOS_TASK_ID", INSTANCE_VARIABLE, NODE_ADDRESS_VARIABLE].contains(&name)
         || name.starts_with("MARATHON_APP_")
         || name.strip_prefix("PORT").is_some_and(is_port)
         || (["ENDPOINT_", "EP_HOST_", "EP_CONTAINER_"].iter().any(|prefix| name.starts_with(prefix))

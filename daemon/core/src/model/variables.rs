@@ -7,6 +7,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
+/// The variable with the address of a container's node. A `HOST` with the same value is drover's, which that of the image can replace.
+pub const NODE_ADDRESS_VARIABLE: &str = "DROVER_NODE_ADDRESS";
+
 /// Variables in the order of their names. Serialized like a `BTreeMap<String, String>`.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Variables {

@@ -14,6 +14,7 @@ use super::bridge;
 use super::contents;
 use super::files::read_json;
 use super::held_network;
+use super::listening;
 use super::names::NodeNames;
 use super::oci::{self, Bundle, MountedVolume};
 use super::own_volumes;
@@ -104,8 +105,10 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
     let settings = Settings { pull_secret: plan.pull_secret.clone(), ..node.settings.clone() };
     let image = Store::open(&settings)?.find(&plan.image.source.reference.parse()?)?;
     let image = image.context("its image was removed from the node")?;
+    // The masters get these warnings as the unit's status text.
+    let mut notices = Vec::from_iter(listening::adjust(&mut plan, &options, &image.config.env));
     if plan.is_user_optional && options.user.is_none() {
-        drop_missing_user(&mut plan, &image)?;
+        notices.extend(drop_missing_user(&mut plan, &image));
     }
     let user = [&options.user, &plan.image.user, &image.config.user].into_iter().find_map(Option::as_deref);
     let user = image.resolve_user(user.unwrap_or_default())?;
@@ -117,7 +120,10 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
         }
         return Ok(Created::Volumes);
     }
-    warnings(&bundle, &image).iter().for_each(|warning| eprintln!("drover: warning: {warning}"));
+    warnings(&bundle, &image).iter().chain(&notices).for_each(|warning| eprintln!("drover: warning: {warning}"));
+    if !notices.is_empty() {
+        main_process::set_status(&notices.join("; ")).context("cannot notify systemd")?;
+    }
     let name = container_name(&plan.task);
     let sandbox = create_sandbox(&plan, bundle.owner()).context("cannot create its directory")?;
     create_layer(&node.layers().join(&name), &image).context("cannot create its layer")?;
@@ -203,17 +209,12 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
     Ok(Created::Container(directory, pid, Box::new(cat)))
 }
 
-/// Removes the task's user if the image has no such account. The masters get that as the unit's status text.
-fn drop_missing_user(plan: &mut ContainerPlan, image: &Image) -> anyhow::Result<()> {
+/// Removes the task's user if the image has no such account, and returns a warning then.
+fn drop_missing_user(plan: &mut ContainerPlan, image: &Image) -> Option<String> {
     let name = plan.image.user.as_deref().and_then(|user| user.split(':').next()).unwrap_or_default();
-    if let Err(drover_images::Error::User(why)) = image.resolve_user(name) {
-        let notice =
-            format!("it runs as the image's user {:.64}, because {why}", image.config.user.as_deref().unwrap_or("root"));
-        eprintln!("drover: warning: {notice}");
-        main_process::set_status(&notice).context("cannot notify systemd")?;
-        plan.image.user = None;
-    }
-    Ok(())
+    let Err(drover_images::Error::User(why)) = image.resolve_user(name) else { return None };
+    plan.image.user = None;
+    Some(format!("it runs as the image's user {:.64}, because {why}", image.config.user.as_deref().unwrap_or("root")))
 }
 
 /// Receives the master of the terminal that crun has opened in the container.

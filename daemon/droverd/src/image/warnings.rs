@@ -1,7 +1,6 @@
 //! What a container gets differently from what the author of its image expects. These lines start the log of its task.
 
 use super::oci::Bundle;
-use drover_core::model::container::Network;
 use drover_core::model::sandbox::parse_signal;
 use drover_images::Image;
 use std::path::Path;
@@ -32,22 +31,6 @@ pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
     let temporary = plan.scratch.iter().map(|(_, mount)| &mount.path).chain(bundle.options.tmpfs.keys());
     let mounts: Vec<&str> = volumes.chain(of_node).chain(temporary).map(String::as_str).collect();
     all.extend(unlisted_volumes(&image.config.volumes, &mounts));
-    // With an address of its own, the node's port and address are of no use for listening.
-    let has_address = bundle.plan.cluster_address.is_some() || matches!(bundle.plan.image.options.network, Network::Bridge(_));
-    let env = &bundle.plan.env;
-    let is_any_address = env.get("HOST").is_some_and(|host| host == "::" || host == "0.0.0.0");
-    let is_of_node = [("PORT", env.get("PORT") == env.get("PORT0")), ("HOST", !is_any_address)];
-    for (name, _) in is_of_node.into_iter().filter(|(name, is_of_node)| *is_of_node && !bundle.options.env.contains_key(*name))
-    {
-        let of_image = image.config.env.iter().find_map(|variable| variable.strip_prefix(name)?.strip_prefix('='));
-        if let (true, Some(of_image), Some(own)) = (has_address, of_image, env.get(name))
-            && of_image != own
-        {
-            all.push(format!(
-                "${name} is not the image's {of_image:.64}: if the program listens on it, set that value in `env`"
-            ));
-        }
-    }
     all
 }
 

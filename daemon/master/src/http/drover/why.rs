@@ -57,11 +57,7 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
         let mut why = of_app(state, &queue, record, clock::now(), &mut staging_task);
         why.summary
             .extend(CanaryErrors::of(state, record, &|task| edges.requests(task)).map(|errors| format!("; so far {errors}")));
-        Some(Why {
-            not_served: routing_errors(state, &record.app, &reports),
-            warnings: certificate_warnings(api, Some(&id)),
-            ..why
-        })
+        Some(Why { not_served: routing_errors(state, &record.app, &reports), warnings: certificate_warnings(api, &id), ..why })
     });
     Ok(with_progress(api, why.ok_or_else(missing)?, staging_task, parameters).await)
 }
@@ -132,8 +128,11 @@ pub(super) fn of_app(
         Some(status) => format!("{}; {}", summary.trim_end_matches('.'), status.summary),
         None => summary,
     };
-    let notes =
-        [one_off_wait(state, queue, record, now), state.tasks_of_app(id).find_map(other_user), new_secret(state, record)];
+    let notes = [
+        one_off_wait(state, queue, record, now),
+        state.tasks_of_app(id).find_map(container_warning),
+        new_secret(state, record),
+    ];
     let summary = notes.iter().flatten().fold(summary, |summary, note| format!("{}; {note}", summary.trim_end_matches('.')));
     Why {
         api_version: ApiVersion,
@@ -156,10 +155,10 @@ fn new_secret(state: &ClusterState, record: &AppRecord) -> Option<String> {
     Some(format!("the secret {name} has a new value, which `drover secrets rollback {name}` undoes"))
 }
 
-/// That a task runs as its image's user instead of its own. A running container has no other status text, because it cannot notify systemd.
-fn other_user(task: &Task) -> Option<String> {
+/// What a container has got differently: its user or its `PORT`. It has no other status text, because it cannot notify systemd.
+fn container_warning(task: &Task) -> Option<String> {
     let text = &task.health.status_text;
-    (task.spec.options.is_user_optional && task.is_running() && !text.is_empty()).then(|| text.to_string())
+    (task.spec.image.is_some() && task.is_running() && !text.is_empty()).then(|| text.to_string())
 }
 
 /// What a one-off task of an app waits for: its unreachable node, or else what the oldest needs that could be launched.
@@ -365,7 +364,7 @@ pub(super) async fn task(api: &Api, id: &str, parameters: &[(String, String)]) -
         if let Some(cause) = health_cause(task) {
             summary = format!("{summary}; its checks say {}: {cause}", TaskHealth::of(task).label());
         }
-        if let Some(note) = other_user(task) {
+        if let Some(note) = container_warning(task) {
             summary = format!("{summary}; {note}");
         }
         if task.is_moving && task.kill.is_none() {
