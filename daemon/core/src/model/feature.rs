@@ -158,6 +158,8 @@ pub enum Feature {
     LateStatuses,
     /// A job remembers the id of a run before its creation, also when that run has left its history.
     RunNumbers,
+    /// It also remembers those shortly after its creation.
+    EarlyRunNumbers,
     /// A new app from Marathon's API loses the `user` of its Docker container, unless the cluster has [`Feature::OptionalUsers`].
     DroppedUsers,
     /// A change completes the deployments of its apps that only wait for the settling time.
@@ -203,7 +205,8 @@ impl Feature {
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,
-            EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | ErrorLimits | Prefetches | RuledOutJobs => 13,
+            EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | ErrorLimits | EarlyRunNumbers | Prefetches
+            | RuledOutJobs => 13,
         }
     }
 }

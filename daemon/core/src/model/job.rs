@@ -203,8 +203,8 @@ pub struct JobRecord {
     /// The number of consecutive failures for which `disableAfter` has disabled the job, while it is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disabled_after: Option<u64>,
-    /// The highest number in the id of a run for one of its nodes, or of one whose number is after its own time. These may be too many for
-    /// `history`.
+    /// The highest number in the id of a run for one of its nodes, of one whose number is after its own time, or of an early one that has
+    /// left `history`. These may be too many for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_run_number: Option<i64>,
     /// With `missed = "all"` and `overlap = "skip"`: the slots up to this time were due together, and run one after another.

@@ -18,10 +18,19 @@ impl ClusterState {
         let has_too_many = |entry: &JobEntry| entry.record.history.len() > bounds.run_history as usize;
         let jobs: Vec<JobName> =
             self.jobs.iter().filter(|(_, entry)| has_too_many(entry)).map(|(name, _)| name.clone()).collect_vec();
-        for name in jobs {
-            let entry = self.jobs.get_mut(&name).expect("it was just found");
-            for removed in entry.record.history.keep_newest(bounds.run_history as usize) {
-                self.index.byte_counts.remove_run(&name, &removed);
+        jobs.iter().for_each(|job| self.remove_old_runs(job));
+    }
+
+    /// The ids of runs for slots before the creation of a job count up from that time, so they must not reach one that was removed.
+    pub(super) fn remove_old_runs(&mut self, job: &JobName) {
+        const EARLY_MS: i64 = 3_600_000;
+        let Some(JobEntry { record, .. }) = self.jobs.get_mut(job) else { return };
+        for removed in record.history.keep_newest(self.bounds.run_history as usize) {
+            self.index.byte_counts.remove_run(job, &removed);
+            if self.version.has(Feature::EarlyRunNumbers)
+                && removed.id.number() < Some(record.created_at.0.saturating_add(EARLY_MS))
+            {
+                record.last_run_number = record.last_run_number.max(removed.id.number());
             }
         }
     }

@@ -199,9 +199,7 @@ impl ClusterState {
             let attempts = std::mem::take(&mut run.attempts);
             record.history.push(run.clone());
             run.attempts = attempts;
-            for removed in record.history.keep_newest(self.bounds.run_history as usize) {
-                self.index.byte_counts.remove_run(&run.job, &removed);
-            }
+            self.remove_old_runs(&run.job);
         }
         match result {
             Some(_) if run.repair.is_some() => self.repair_run_ended(&run, counted, release),

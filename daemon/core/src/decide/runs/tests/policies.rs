@@ -438,6 +438,21 @@ fn a_missing_callback_leads_to_a_retry_and_a_kill_ends_the_wait() {
 }
 
 #[test]
+fn the_id_of_an_early_run_is_not_used_again_after_the_clock_was_set_back() {
+    let mut cluster = TestCluster::with(&[job("etl", after(&[]))]);
+    let (created_at, later) = (cluster.now, u64::from(cluster.state.bounds.run_history) + 5);
+    let mut tasks = Vec::new();
+    for number in 0..later + 5 {
+        cluster.now = created_at + Millis(if number == 0 { later } else { 0 });
+        cluster.run_now("etl");
+        let task = cluster.tasks("etl").remove(0);
+        assert!(!tasks.contains(&task), "{task}");
+        tasks.push(task);
+        cluster.terminate("etl", Finished);
+    }
+}
+
+#[test]
 fn an_async_run_is_killed_although_its_process_ends_before_the_kill_arrives() {
     for (process, state) in [(Finished, Killed), (Failed, Failed), (Lost, Lost)] {
         let (mut cluster, _) = with_async_run(None, 5);
