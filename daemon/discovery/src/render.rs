@@ -267,7 +267,7 @@ impl Configuration {
 }
 
 /// The backend that serves the same port as the backend `name` of an older configuration. If ports were reordered or have got
-/// other service ports, it has another name, and `name` may belong to another port.
+/// other service ports, it has another name, and `name` may belong to another port. Routes may also have joined others of their app.
 pub(crate) fn successor<'a>(
     backends: &'a BTreeMap<String, Backend>,
     name: &str,
@@ -275,7 +275,12 @@ pub(crate) fn successor<'a>(
 ) -> Option<&'a Backend> {
     let is_same = |backend: &&Backend| identity.is_none() || backend.identity.as_ref() == identity;
     let by_name = backends.get(name);
-    by_name.filter(is_same).or_else(|| identity.and_then(|_| backends.values().find(is_same))).or(by_name)
+    let has_its_routes = |backend: &&Backend| {
+        let both = identity.zip(backend.identity.as_ref()).filter(|_| backend.is_route);
+        both.is_some_and(|(old, new)| old.split(' ').all(|word| new.split(' ').any(|other| other == word)))
+    };
+    let same = by_name.filter(is_same).or_else(|| identity.and_then(|_| backends.values().find(is_same)));
+    same.or(by_name).or_else(|| backends.values().find(has_its_routes))
 }
 
 impl Instances {

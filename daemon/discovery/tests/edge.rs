@@ -659,3 +659,24 @@ async fn the_requests_of_a_canary_are_counted_across_reloads_and_without_those_o
     edge.change(|services| instances_of(services, "/web").get_mut(&canary).unwrap().is_counted = false).await;
     assert_eq!(counts(&edge), None);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_route_that_moves_to_the_port_of_another_is_served_before_the_reload() {
+    let (http, one, two) = (free_port(), Instance::start("one"), Instance::start("two"));
+    let apps = |web: &Instance| {
+        let route = |host: &str, to: &Instance| ServiceRoute {
+            route: Route::new(host.to_owned()),
+            target: Target::Number(to.address.port()),
+        };
+        let mut service = Service::default();
+        service.definition.routes = vec![route("web", web), route("www", &two)];
+        service.instances.insert(TaskId::new("web"), ServiceInstance::new(LOOPBACK, Vec::new(), InstanceState::Ready));
+        BTreeMap::from([(AppId::parse("/web").unwrap(), Arc::new(service))])
+    };
+    let mut edge = Edge::start_for_names(Services { apps: apps(&one), ..Services::default() }, Some((http, one.address))).await;
+    edge.until("the app answers", |_| get(http, "web").is_ok_and(|(status, _)| status == 200)).await;
+    edge.change(|_| {}).await;
+    std::fs::write(edge.directory.path().join(HELD), "").unwrap();
+    edge.change(|services| services.apps = apps(&two)).await;
+    assert_eq!((get(http, "web").unwrap(), edge.reloads()), ((200, "two".to_owned()), Some(0)));
+}
