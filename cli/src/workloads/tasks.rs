@@ -123,7 +123,11 @@ fn status_dot(task: &Task) -> StatusDot {
 fn owner(task: &Task) -> String {
     let framework = task.framework_name.as_ref().or(task.framework.as_ref());
     let owner = task.app.as_ref().or(task.run.as_ref()).or(task.job.as_ref()).or(framework).cloned().unwrap_or_default();
-    if task.is_executor { format!("{owner} executor") } else { owner }
+    match task.one_off.as_deref().or(task.is_executor.then_some("executor")) {
+        Some("requested") => format!("{owner} one-off"),
+        Some(kind) => format!("{owner} {kind}"),
+        None => owner,
+    }
 }
 
 fn since(task: &Task, now: Timestamp) -> String {
@@ -172,6 +176,7 @@ fn page(task: &Task, style: Style, zone: &TimeZone, now: Timestamp) -> String {
     let when = |at| format!("{}; {}", text::instant(at, zone), text::relative(at, now));
     let mut list = KeyValueList::default();
     list.line("App", task.app.clone().unwrap_or_default());
+    list.line("One-off", task.one_off.clone().unwrap_or_default());
     list.line("Job", task.job.clone().unwrap_or_default());
     list.line(
         "Run",
@@ -262,6 +267,8 @@ mod tests {
         assert!(page.contains("Framework: Spark (spark-0f8f)\n") && page.contains("Framework task: stage-1\n"), "{page}");
         let executor = Task { is_executor: true, ..task.clone() };
         assert_eq!(owner(&executor), "Spark executor");
+        let migration = Task { app: Some("/web".into()), one_off: Some("before-deploy".into()), ..task.clone() };
+        assert_eq!(owner(&migration), "/web before-deploy");
         assert_eq!(owner(&Task { framework_name: None, ..task }), "spark-0f8f", "the framework was removed");
     }
 

@@ -118,7 +118,7 @@ pub(super) fn of_app(
         let prefetches = state.prefetches_of(id);
         let reason = staging(state.tasks_of_app(id).chain(prefetches), named).or_else(|| stopping_or_unreachable(state, app));
         let reason = reason.or_else(|| old_instance_first(state, record));
-        reason.or_else(|| last_failure(record).filter(|_| is_recent)).unwrap_or_else(|| in_progress(state, app, up))
+        reason.or_else(|| last_failure(record).filter(|_| is_recent)).unwrap_or_else(|| in_progress(state, record, up))
     };
     // A held rollout is the whole reason, unless one of its instances is missing.
     let is_idle = record.held().is_some_and(|held| state.present_instances(record) == held);
@@ -236,10 +236,13 @@ fn last_failure(record: &AppRecord) -> Option<String> {
 }
 
 /// What happens to an app without a problem, of which `up` instances are up.
-fn in_progress(state: &ClusterState, app: &App, up: u32) -> String {
+fn in_progress(state: &ClusterState, record: &AppRecord, up: u32) -> String {
+    let app = &record.app;
+    let old = count(state.instances_of_app(&app.id).filter(|it| it.is_running() && !settling::is_current(app, *it)));
+    let wanted = record.held().map_or(app.instances, |held| held.new + held.old.saturating_sub(old));
     let stopping = count(state.instances_of_app(&app.id).filter(|instance| instance.is_being_killed()));
     let moving = count(state.tasks_of_app(&app.id).filter(|task| task.is_moving));
-    let (number, what) = match app.instances.saturating_sub(up) {
+    let (number, what) = match wanted.saturating_sub(up) {
         0 if stopping == 0 && moving > 0 => (moving, "moved to another node"),
         0 => (stopping.max(1), "stopped"),
         missing => (missing, "started"),

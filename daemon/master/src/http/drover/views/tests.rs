@@ -405,6 +405,17 @@ fn a_waiting_canary_and_a_rollback_lead_to_warnings() {
 }
 
 #[test]
+fn why_counts_only_the_canary_as_starting() {
+    let mut cluster = Cluster::new(&["n1", "n2"]);
+    cluster.put("/web", |app| (app.instances, app.rollout.canary) = (3, 1));
+    cluster.run(10);
+    cluster.put("/web", |app| app.program = Program::Shell("new".into()));
+    cluster.run(0);
+    let why = why::of_app(&cluster.state, &cluster.queue, &cluster.state.apps["/web"], cluster.now.time, &mut None);
+    assert_eq!(why.summary, "1 instance is being started; its canaries are not up yet");
+}
+
+#[test]
 fn why_names_the_draining_old_instance_that_a_missing_canary_waits_for() {
     // The canary needs a node of its own.
     for (hosts, is_missing) in [(&["n1"][..], true), (&["n1", "n2"], false)] {
