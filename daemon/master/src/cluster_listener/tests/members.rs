@@ -174,8 +174,10 @@ async fn a_removed_master_starts_no_elections() {
     // A request for votes may be in progress. Then time has to pass, to see that there is no other one: it would fail now.
     tokio::time::sleep(SETTINGS.election_timeout * 2).await;
     assert_eq!(machines[leading].consensus().metrics().term, term, "it disturbed the others");
-    let other = machines[leading].consensus().local_master().id;
-    machines[leading].stop().await;
+    // On a busy machine, its last request to one of the two may have timed out.
+    let others = [leading, (leading + 2) % 3].map(|at| (at, machines[at].consensus().local_master().id));
+    let (at, other) = others.into_iter().find(|(_, id)| !machines[gone].consensus().is_unreachable(*id)).unwrap();
+    machines[at].stop().await;
     tokio::time::sleep(SETTINGS.election_timeout * 4).await;
     assert!(!machines[gone].consensus().is_unreachable(other), "it has asked for votes");
 }

@@ -453,6 +453,25 @@ fn the_id_of_an_early_run_is_not_used_again_after_the_clock_was_set_back() {
 }
 
 #[test]
+fn a_killed_async_run_counts_for_always_however_its_attempt_terminates() {
+    for state in [Failed, Finished, Killed, Lost] {
+        for (retries, is_kill_first) in [(0, false), (0, true), (5, false), (5, true)] {
+            let (mut cluster, task) = with_async_run(None, retries);
+            cluster.put(child("clean", &["etl"], RunOn::Always));
+            let mut kills = plan_kill(&cluster.state, &name("etl"), "test", cluster.now).unwrap();
+            if is_kill_first {
+                kills.drain(..).for_each(|command| cluster.apply(command));
+            }
+            cluster.terminate_task(&task, state);
+            cluster.decide();
+            kills.iter().for_each(|late| _ = cluster.state.apply(late));
+            cluster.decide();
+            assert_eq!(cluster.tasks("clean").len(), 1, "{state:?} {retries} {is_kill_first}");
+        }
+    }
+}
+
+#[test]
 fn an_async_run_is_killed_although_its_process_ends_before_the_kill_arrives() {
     for (process, state) in [(Finished, Killed), (Failed, Failed), (Lost, Lost)] {
         let (mut cluster, _) = with_async_run(None, 5);
