@@ -445,6 +445,14 @@ let
             '';
           };
 
+          stableAddress = mkMember types.bool {
+            example = true;
+            description = ''
+              Whether the app's name gives one lasting address on the cluster network also if it has several instances. Set it for
+              clients that look a name up only once, as nginx does.
+            '';
+          };
+
           ports = mkMember (types.listOf port) {
             example = [ { name = "http"; } ];
             description = ''

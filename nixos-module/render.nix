@@ -93,6 +93,7 @@ let
     // {
       instances = null;
       everyNode = null;
+      stableAddress = null;
       beforeDeploy = { };
       init = [ ];
       sidecars = [ ];
@@ -299,7 +300,7 @@ let
       id = idOf app.id;
       cmd = if isList app.command then null else app.command;
       args = if isList app.command then app.command else null;
-      inherit (app) instances everyNode labels user;
+      inherit (app) instances everyNode stableAddress labels user;
       beforeDeploy = withoutNull app.beforeDeploy;
       init = map sidecarOf app.init;
       sidecars = map sidecarOf app.sidecars;

@@ -178,6 +178,10 @@ fn finish(Service { at, mut app, needs, runs_once, .. }: Service<'_>) -> Value {
     if !own.members().is_empty() {
         merge(&mut app.0, own.value.clone(), "");
     }
+    // In Docker, a container keeps its address, so programs look the name of a service up only once.
+    if app.0["network"] == "cluster" && app.0["stableAddress"].is_null() {
+        app.set("stableAddress", true);
+    }
     app.0
 }
 

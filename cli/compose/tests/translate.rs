@@ -46,7 +46,7 @@ fn check(translation: &Translation, service: &str, members: &Value) {
 #[test]
 fn a_service_without_limits_gets_none() {
     let app = json!({
-        "id": "/shop/web", "image": "shop", "instances": 1, "network": "cluster", "cpus": 0.1, "mem": 128,
+        "id": "/shop/web", "image": "shop", "instances": 1, "network": "cluster", "stableAddress": true, "cpus": 0.1, "mem": 128,
         "resourceLimits": {"mem": "unlimited"},
     });
     let translation = web("");

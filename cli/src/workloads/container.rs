@@ -27,6 +27,7 @@ pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 4] {
     let mut network = vec![network(definition).to_owned(), mappings.join(", ")];
     let scopes: Vec<&str> = definition["reachableFrom"].as_array().into_iter().flatten().map(text).collect();
     network.extend((!scopes.is_empty()).then(|| format!("also reachable from {}", scopes.join(", "))));
+    network.extend((definition["stableAddress"] == true).then(|| "one address for all instances".to_owned()));
     network.retain(|part| !part.is_empty());
     let of_node = member("volumes").as_array().into_iter().flatten().filter(|volume| volume["hostPath"].is_string());
     let volumes: Vec<String> = of_node

@@ -11,6 +11,7 @@
 //! The agent writes a [`Plan`] and calls [`refresh`]. A service with the rights of root applies the plan by difference, with the programs
 //! `ip`, `nft`, `wg` and `conntrack`, and heals what others change. No packet passes through it, so the network works while it is stopped.
 
+mod apps;
 mod client;
 mod error;
 mod firewall;

@@ -2,12 +2,13 @@
 //! [`Network::inspect`] compares that memory with the kernel, and drops what is no longer true. A new process remembers nothing, so a
 //! start, a restart and a repair take the same path.
 
+use crate::apps::outdated_flows;
 use crate::client::Status;
 use crate::error::{Error, cannot};
 use crate::firewall::Firewall;
 use crate::forwarding;
 use crate::namespace::{Namespace, has_link, set};
-use crate::plan::{NODE_LINK, Plan, Protocol, ROUTER_NAMESPACE, Transport};
+use crate::plan::{Apps, NODE_LINK, Plan, Protocol, ROUTER_NAMESPACE, Transport};
 use crate::programs::{ip, ip_where_possible, nft, remove_connections, run};
 use crate::rules::{self, ControlGroup, UPLINK};
 use crate::surroundings::{Paths, ROUTE_PROTOCOL, Surroundings, update_paths, wanted_routes};
@@ -57,6 +58,8 @@ pub(crate) struct Network {
     uplink: Option<(u16, Transport)>,
     routes: BTreeMap<Ipv4Net, String>,
     router_table: Option<Table>,
+    /// Those of the last plan whose outdated flows were removed.
+    apps: Option<Apps>,
     node_table: Option<Table>,
     /// See [`Firewall::own`].
     node_table_handle: Option<u64>,
@@ -98,6 +101,7 @@ impl Network {
             uplink: None,
             routes: BTreeMap::new(),
             router_table: None,
+            apps: None,
             node_table: None,
             node_table_handle: None,
             groups: Vec::new(),
@@ -207,6 +211,8 @@ impl Network {
         }
         self.tasks.remove_unplanned(&self.router, Some(plan))?;
         self.router.enter(&mut || rules::of_router(plan).load(&mut self.router_table).map(drop))?;
+        self.router.enter(&mut || remove_connections(&outdated_flows(plan, self.apps.as_ref())))?;
+        self.apps = Some(plan.apps.clone());
         if self.uplink == Some((mtu, plan.transport)) {
             return Ok(());
         }
@@ -223,6 +229,8 @@ impl Network {
             Transport::Wireguard { .. } => format!("blackhole {range}"),
             Transport::Routes => format!("{range} via {node} dev {UPLINK}"),
         };
+        // Only a packet with a route gets to the rule that refuses it.
+        let refusing = subnet.refusing();
         let commands = format!(
             "link set lo up\n\
              address replace {router}/32 dev lo\n\
@@ -230,6 +238,7 @@ impl Network {
              route replace {node} dev {UPLINK}\n\
              route replace default via {node} dev {UPLINK}\n\
              route replace blackhole {subnet}\n\
+             route replace {refusing} dev {UPLINK}\n\
              route replace {to_peers} metric 2\n"
         );
         self.router.enter(&mut || ip(&commands).map(drop))?;

@@ -38,7 +38,7 @@ const PLAN_BYTES_MAX: u64 = 64 << 20;
 pub struct Plan {
     /// The addresses of the whole cluster.
     pub range: Subnet,
-    /// Those of this node. Host 1 is the router, and host 2 the node.
+    /// Those of this node. Host 1 is the router, and host 2 the node. The last one refuses all clients.
     pub subnet: Subnet,
     /// How packets get to other nodes.
     pub transport: Transport,
@@ -56,7 +56,16 @@ pub struct Plan {
     pub control_groups: BTreeMap<String, BTreeSet<String>>,
     /// The addresses that each audience may reach, on all nodes. Only the audiences of this node's tasks matter.
     pub reachable: BTreeMap<String, BTreeSet<Ipv4Addr>>,
+    /// The part of the range with the addresses of apps.
+    #[serde(default)]
+    pub app_range: Option<Subnet>,
+    /// The instances to which each of these addresses leads. Without one, the clients that may reach the address are refused.
+    #[serde(default)]
+    pub apps: Apps,
 }
+
+/// The addresses of instances, by that of their app.
+pub(crate) type Apps = BTreeMap<Ipv4Addr, BTreeSet<Ipv4Addr>>;
 
 /// How packets get to other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -154,12 +163,15 @@ impl Plan {
         if !self.range.0.contains(&self.subnet.0) {
             errors.push(format!("the subnet {} is not in the range {}", self.subnet, self.range));
         }
+        if let Some(apps) = self.app_range.filter(|apps| !self.range.0.contains(&apps.0) || self.subnet.overlaps(apps.0)) {
+            errors.push(format!("apps cannot have the addresses {apps}"));
+        }
         let (mut addresses, mut ports) = (BTreeSet::new(), BTreeSet::new());
         for (name, task) in &self.tasks {
             if !is_name(name, b"_.-+@") {
                 errors.push(format!("{name:?} is no name of a task"));
             }
-            if !(self.subnet.host(3)..=self.subnet.0.broadcast()).contains(&task.address) || !addresses.insert(task.address) {
+            if !(self.subnet.host(3)..self.subnet.refusing()).contains(&task.address) || !addresses.insert(task.address) {
                 errors.push(format!("{name:?} cannot have the address {}", task.address));
             }
             let taken = task.ports.iter().filter(|port| !ports.insert((port.protocol, port.host_port)));
@@ -191,6 +203,10 @@ impl Subnet {
 
     pub(crate) fn node(self) -> Ipv4Addr {
         self.host(2)
+    }
+
+    pub(crate) fn refusing(self) -> Ipv4Addr {
+        self.0.broadcast()
     }
 
     pub(crate) fn overlaps(self, other: Ipv4Net) -> bool {

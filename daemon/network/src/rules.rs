@@ -4,6 +4,7 @@
 //! tasks from forging, and on the node by the control group. What is not allowed is dropped and not rejected. So a client that is quicker
 //! than the plan succeeds when it repeats its first packet.
 
+use crate::apps;
 use crate::plan::{NODE_LINK, Plan, TUNNEL_LINK, Transport};
 use crate::table::{Set, Table};
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +61,7 @@ pub(crate) fn of_router(plan: &Plan) -> Table {
         format!("iifname \"{UPLINK}\" ip daddr . meta l4proto . th dport @published accept"),
         format!("iifname {{ \"{UPLINK}\", \"{TUNNEL_LINK}\" }} drop"),
         format!("ip daddr != {range} accept"),
-        format!("ip daddr {node} accept"),
+        format!("ip daddr {{ {node}, {} }} accept", subnet.refusing()),
         "ip saddr vmap @tasks".to_owned(),
     ]);
     table.add_chain("forward", Some("type filter hook forward priority 0; policy drop"), forward);
@@ -71,6 +72,7 @@ pub(crate) fn of_router(plan: &Plan) -> Table {
         format!("ip saddr {range} accept"),
     ];
     table.add_chain("input", Some("type filter hook input priority 0; policy drop"), input);
+    apps::add_rules(&mut table, plan);
     table
 }
 
@@ -93,7 +95,10 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
     table.sets.extend([("tasks".to_owned(), by_group), ("published".to_owned(), published)]);
 
     // Before the translation of published ports, which are open to all tasks.
-    let mut output = vec![format!("ip daddr != {range} accept"), format!("ip daddr {{ {}, {node} }} accept", subnet.router())];
+    let mut output = vec![
+        format!("ip daddr != {range} accept"),
+        format!("ip daddr {{ {}, {node}, {} }} accept", subnet.router(), subnet.refusing()),
+    ];
     output.extend(KNOWN.map(str::to_owned));
     output.extend((1..=CONTROL_GROUP_LEVELS).rev().map(|level| format!("socket cgroupv2 level {level} vmap @tasks")));
     table.add_chain("output", Some("type filter hook output priority -110"), output);

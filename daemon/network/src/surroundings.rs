@@ -214,5 +214,9 @@ pub(crate) fn wanted_routes(plan: &Plan, paths: &Paths, mtu: u16) -> BTreeMap<Ip
         let family = if next.is_ipv4() { "inet" } else { "inet6" };
         Some((subnet.0, format!("{subnet} via {family} {next} dev {} onlink src {node} mtu {mtu}", path.dev)))
     });
-    [(range.0, format!("blackhole {range}")), to_router(plan.subnet)].into_iter().chain(to_peers).collect()
+    [(range.0, format!("blackhole {range}")), to_router(plan.subnet)]
+        .into_iter()
+        .chain(plan.app_range.map(to_router))
+        .chain(to_peers)
+        .collect()
 }

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 /// Members that are options of the same name. The others go into the option `definition`.
-const OPTIONS: [&str; 19] = [
+const OPTIONS: [&str; 20] = [
     "args",
     "beforeDeploy",
     "constraints",
@@ -21,6 +21,7 @@ const OPTIONS: [&str; 19] = [
     "resourceLimits",
     "rollout",
     "routes",
+    "stableAddress",
     "user",
     "volumes",
 ];

@@ -3,7 +3,7 @@
 //! The plan states [who may reach whom](Scope::may_reach) with audiences. A task belongs to its zone and to each scope around it. An address
 //! is reachable for the zone of its task, and for each scope in `reachableFrom`.
 
-use drover_core::decide::services::Services;
+use drover_core::decide::services::{InstanceState, Services};
 use drover_core::model::container::PortMapping;
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::network::{self, Scope};
@@ -54,6 +54,9 @@ pub(super) fn plan(
         tasks: BTreeMap::new(),
         control_groups: [(control_group(task_slice), BTreeSet::new())].into(),
         reachable: BTreeMap::new(),
+        // Until the cluster has reserved it, nodes can have subnets in it.
+        app_range: settings.app_range().filter(|_| services.names.values().any(|name| name.address.is_some())).and_then(block),
+        apps: BTreeMap::new(),
     };
     let is_known = |task: &TaskId| previous.is_some_and(|plan| plan.tasks.contains_key(&container_name(task)));
     let (known, new): (Vec<_>, Vec<_>) =
@@ -81,6 +84,13 @@ pub(super) fn plan(
     }
     for target in services.addresses.values() {
         add_reachable(&mut plan, target.address, &target.scope, &target.reachable_from);
+    }
+    for (app, name) in &services.names {
+        let Some(address) = name.address else { continue };
+        add_reachable(&mut plan, address, &Scope::of_app(app), &name.reachable_from);
+        let instances = services.apps.get(app).into_iter().flat_map(|service| service.instances.values());
+        let ready = instances.filter(|instance| instance.state == InstanceState::Ready);
+        plan.apps.insert(address, ready.filter_map(|instance| instance.cluster_address()).collect());
     }
     plan.reachable.retain(|_, addresses| !addresses.is_empty());
     Some(plan)
@@ -114,7 +124,7 @@ fn add_reachable(plan: &mut Plan, address: Ipv4Addr, scope: &Scope, reachable_fr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::decide::services::{NetworkPeer, ServiceNode, TaskAddress};
+    use drover_core::decide::services::{AppName, NetworkPeer, ServiceNode, TaskAddress};
     use drover_core::model::ids::{AppId, GroupId};
     use drover_core::model::network::{ClusterNetwork, NetworkSettings};
     use drover_core::model::task::{Program, Workload};
@@ -148,12 +158,17 @@ mod tests {
             for list in lists {
                 let (mut services, reachable_from) = (services(), list.iter().copied().map(scope).collect::<Vec<_>>());
                 let expected = scope(source).may_reach(&scope(target), &reachable_from);
-                services.addresses.insert(TaskId::new("t"), TaskAddress { address, scope: scope(target), reachable_from });
+                let of_app = Ipv4Addr::new(10, 223, 128, 3);
+                let name = AppName { address: Some(of_app), reachable_from: reachable_from.clone(), ..AppName::default() };
+                services.names.insert(AppId::parse(target).unwrap(), name);
+                let entry = TaskAddress { address, scope: scope(target), reachable_from, is_instance: true, number: None };
+                services.addresses.insert(TaskId::new("t"), entry);
                 let plan = planned(&services, &[task("own", source, Some(3)), task("of-node", source, None)].into(), None);
                 for audiences in [&plan.tasks["own"].audiences, plan.control_groups.values().next_back().unwrap()] {
-                    let reaches =
-                        audiences.iter().any(|name| plan.reachable.get(name).is_some_and(|all| all.contains(&address)));
-                    assert_eq!(reaches, expected, "{source} to {target} with {list:?}");
+                    let reaches = |address: Ipv4Addr| {
+                        audiences.iter().any(|name| plan.reachable.get(name).is_some_and(|all| all.contains(&address)))
+                    };
+                    assert_eq!([address, of_app].map(reaches), [expected; 2], "{source} to {target} with {list:?}");
                 }
             }
         }

@@ -151,6 +151,9 @@ struct Definition<'a> {
     /// An extension of drover. Then `instances` is the number of its nodes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     every_node: bool,
+    /// An extension of drover: its name gives one lasting address also if it has several instances.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    stable_address: bool,
     cpus: Decimal,
     mem: Decimal,
     disk: Decimal,
@@ -276,6 +279,7 @@ impl<'a> Definition<'a> {
             container: ContainerView::of(app),
             instances: app.instances,
             every_node: app.every_node,
+            stable_address: app.has_stable_address,
             cpus: Decimal::milli(app.resources.cpus_milli),
             mem: Decimal::mebibytes(app.resources.mem_bytes),
             disk: Decimal::mebibytes(app.resources.disk_bytes),

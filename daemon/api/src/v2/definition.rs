@@ -264,6 +264,9 @@ type Read = fn(&JsonField<'_>, &mut App, &mut ValidationErrors);
 pub(crate) const FIELDS: &[Field<Read>] = &[
     ("requirePorts", boolean, "Whether the ports on the node are the service ports.",
         |at, app, errors| set(&mut app.require_ports, at.boolean(errors))),
+    // Every Compose file has it, and must also work at an earlier cluster version.
+    ("stableAddress", boolean, "Whether its name gives one lasting address on the cluster network also if it has several instances.",
+        |at, app, errors| set(&mut app.has_stable_address, at.boolean(errors).filter(|_| at.cluster_has(Feature::AppAddresses)))),
     ("backoffSeconds", duration, "The delay after the first failure. Default: 1 s.",
         |at, app, errors| set(&mut app.backoff.initial, read_seconds(at, errors))),
     ("backoffFactor", || json!({ "type": "number", "minimum": 1 }), "How the delay grows with each failure. Default: 1.15.",

@@ -142,6 +142,12 @@ impl NetworkMembers {
         }
         let before = current.and_then(|current| current.options.network.clone()).unwrap_or_default();
         app.options.network = (mode == NetworkMode::Cluster).then_some(ClusterNetwork { mappings, unpublished, ..before });
+        if app.has_stable_address && mode != NetworkMode::Cluster {
+            errors.push(
+                &format!("{path}/stableAddress"),
+                "needs network = \"cluster\": in another network, an app has no address of its own",
+            );
+        }
         network::complete(app.options.network.as_mut(), self.reachable_from, &app.properties, path, errors);
         let options = app.container.as_ref().map(|container| &container.options);
         let on_bridge = app.options.network.as_ref().map(|cluster| network::as_on_bridge(options, &cluster.mappings));

@@ -41,8 +41,8 @@ pub use tracker::{ChangedObjects, Tracker};
 /// All services of the cluster. Clones share unchanged parts, so cloning and comparing them is cheap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Services {
-    /// The apps that have a service port or a route; all apps once the cluster network is in use. Edges also get
-    /// [others](Tracker::for_edges), with an empty definition.
+    /// The apps that have a service port or a route; all apps once the cluster network is in use, and then a deleted one until its
+    /// instances have terminated. Edges also get [others](Tracker::for_edges), with an empty definition.
     pub apps: BTreeMap<AppId, Arc<Service>>,
     /// All nodes that have reported an address.
     #[serde(default)]
@@ -59,6 +59,9 @@ pub struct Services {
     /// All tasks on the cluster network, of apps, jobs and frameworks, from their launch until they have terminated.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub addresses: Table<TaskId, TaskAddress>,
+    /// What the names of `apps` give besides their instances, once the cluster network is in use.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub names: Table<AppId, AppName>,
     /// The thumbprint of the cluster's ACME account, with which edges respond to challenges. Only edges get it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub thumbprint: Option<String>,
@@ -78,6 +81,33 @@ pub struct TaskAddress {
     pub scope: Scope,
     /// Who [may reach](Scope::may_reach) it besides its zone, according to the present definition of its app or job.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reachable_from: Vec<Scope>,
+    /// Whether it is an instance of the app that `scope` names.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_instance: bool,
+    /// The [number](crate::model::instance::Instance::number) of that instance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number: Option<u32>,
+}
+
+/// What the names of an app give besides its instances.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct AppName {
+    /// [Its own address](crate::state::ClusterState::app_addresses).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<Ipv4Addr>,
+    /// Whether its name gives that address also while instances are ready.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_stable: bool,
+    /// Whether it is to have at most one instance.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_single: bool,
+    /// How many instances it is to have, if they have numbers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub numbered: Option<u32>,
+    /// As in [`TaskAddress`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reachable_from: Vec<Scope>,
 }
 
@@ -299,6 +329,13 @@ pub enum ServiceChange {
         /// `None`: it has terminated.
         address: Option<TaskAddress>,
     },
+    /// An entry of [`Services::names`] has changed.
+    SetName {
+        /// The app.
+        app: AppId,
+        /// `None`: it was removed.
+        name: Option<AppName>,
+    },
     /// The ACME account has changed.
     SetThumbprint {
         /// See [`Services::thumbprint`].
@@ -380,6 +417,9 @@ impl Services {
         for (task, _, address) in next.addresses.changes_since(&self.addresses) {
             changes.push(ServiceChange::SetAddress { task: task.clone(), address: address.cloned() });
         }
+        for (app, _, name) in next.names.changes_since(&self.names) {
+            changes.push(ServiceChange::SetName { app: app.clone(), name: name.cloned() });
+        }
         if self.thumbprint != next.thumbprint {
             changes.push(ServiceChange::SetThumbprint { thumbprint: next.thumbprint.clone() });
         }
@@ -412,6 +452,8 @@ impl Services {
             ServiceChange::SetSubnet { subnet } => self.subnet = subnet,
             ServiceChange::SetAddress { task, address: Some(address) } => drop(self.addresses.insert(task, address)),
             ServiceChange::SetAddress { task, address: None } => drop(self.addresses.remove(&task)),
+            ServiceChange::SetName { app, name: Some(name) } => drop(self.names.insert(app, name)),
+            ServiceChange::SetName { app, name: None } => drop(self.names.remove(&app)),
             ServiceChange::SetThumbprint { thumbprint } => self.thumbprint = thumbprint,
             ServiceChange::SetCertificate { host, version: Some(version) } => drop(self.certificates.insert(host, version)),
             ServiceChange::SetCertificate { host, version: None } => drop(self.certificates.remove(&host)),

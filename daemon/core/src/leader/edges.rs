@@ -41,6 +41,11 @@ pub fn next_revision(last: u64, entry: u64) -> u64 {
     (entry << PER_ENTRY_BITS).max(last + 1)
 }
 
+/// How long the routers of so many nodes may take to apply a change: a second more than the leader takes to send it to all.
+pub(super) fn router_delay(nodes: usize) -> Duration {
+    Duration::from_millis(1000 + 5 * nodes as u64).min(CONFIRM_TIMEOUT)
+}
+
 /// The connected edges, and those that may reconnect soon.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Edges {
@@ -196,6 +201,8 @@ pub struct Drain {
     pub since: Duration,
     /// How long its last clients may take: the task's `kill_grace`. It starts again when the agent stops the task.
     pub kill_grace: Duration,
+    /// The shortest wait, in which the routers of the cluster network learn of the kill request. They confirm nothing.
+    pub for_routers: Duration,
 }
 
 impl Drain {
@@ -215,10 +222,10 @@ impl Drain {
         deadlines.into_iter().find(|at| now < *at).unwrap_or(deadlines[2])
     }
 
-    /// The ends of the waits for disconnected edges, for confirmations and for the last clients.
+    /// The ends of the waits for routers and disconnected edges, for confirmations and for the last clients.
     fn deadlines(&self, edges: &Edges) -> [Duration; 3] {
         let confirmed_by = edges.confirm_until(self.since);
-        [edges.returned_by(self.since), confirmed_by, confirmed_by + self.kill_grace]
+        [edges.returned_by(self.since).max(self.since + self.for_routers), confirmed_by, confirmed_by + self.kill_grace]
     }
 }
 
@@ -233,10 +240,18 @@ mod tests {
     }
 
     #[test]
+    fn an_instance_waits_for_routers_also_without_edges() {
+        let (drain, edges) =
+            (Drain { entry: 7, since: SECOND, kill_grace: Duration::ZERO, for_routers: SECOND }, Edges::default());
+        assert_eq!([SECOND, SECOND * 2].map(|now| drain.is_over(&TaskId::new("t"), &edges, now)), [false, true]);
+        assert_eq!(drain.next_at(&edges, SECOND), SECOND * 2);
+    }
+
+    #[test]
     fn an_instance_is_killed_when_no_edge_has_clients_for_it() {
         let (one, other) = (AgentId::new("e1"), AgentId::new("e2"));
         let task = TaskId::new("web.1");
-        let drain = Drain { entry: 7, since: SECOND, kill_grace: SECOND * 10 };
+        let drain = Drain { entry: 7, since: SECOND, kill_grace: SECOND * 10, for_routers: Duration::ZERO };
         let mut edges = Edges::default();
         assert!(drain.is_over(&task, &edges, SECOND), "without edges it does not wait");
         let revision = next_revision(0, 7);
@@ -269,7 +284,7 @@ mod tests {
     #[test]
     fn the_wait_for_an_edge_without_confirmation_is_short() {
         let (edge, task) = (AgentId::new("e1"), TaskId::new("web.1"));
-        let drain = Drain { entry: 7, since: SECOND, kill_grace: SECOND * 10 };
+        let drain = Drain { entry: 7, since: SECOND, kill_grace: SECOND * 10, for_routers: Duration::ZERO };
         let mut edges = Edges::default();
         edges.sent(&edge, 1, next_revision(0, 7), 7);
         assert!(!drain.is_over(&task, &edges, SECOND * 2));
@@ -280,7 +295,7 @@ mod tests {
     #[test]
     fn an_instance_waits_for_an_edge_whose_agent_restarts() {
         let (edge, task) = (AgentId::new("e1"), TaskId::new("web.1"));
-        let drain = Drain { entry: 7, since: SECOND * 2, kill_grace: SECOND * 10 };
+        let drain = Drain { entry: 7, since: SECOND * 2, kill_grace: SECOND * 10, for_routers: Duration::ZERO };
         let mut edges = Edges::default();
         edges.sent(&edge, 1, next_revision(0, 6), 6);
         edges.disconnected(&edge, 1, SECOND);

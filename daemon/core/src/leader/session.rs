@@ -4,7 +4,7 @@
 //! A status is only acknowledged after it has been applied, and an agent is only welcomed after it has been admitted. Both wait
 //! for [`Session::proposed`].
 
-use super::edges::{Drain, Edges};
+use super::edges::{Drain, Edges, router_delay};
 use super::reported::{limit_info, limit_status};
 use crate::model::ability::Ability;
 use crate::model::agent::{ABSENCE_MAX, AgentInfo, Reachability};
@@ -380,12 +380,20 @@ impl Session {
         Some(SessionOutput::Assign(assignment))
     }
 
-    /// The wait of a task with a kill request, if it has to wait for edges.
+    /// The wait of a task with a kill request, if it has to wait for edges or routers.
     fn drain(&self, state: &ClusterState, task: &Task) -> Option<Drain> {
         let (edges, entry, now) = &self.edges;
-        let (kill, _) = task.kill.as_ref().zip(task.spec.instance_of())?;
+        let (kill, app) = task.kill.as_ref().zip(task.spec.instance_of())?;
+        // Routers only matter if they can choose another instance.
+        let is_routed = state.app_addresses.contains_key(app)
+            && state.apps.get(app).is_some_and(|record| record.app.instances > 0)
+            && state.tasks_of_app(app).nth(1).is_some();
         // Agents that send no address only accept a kill request together with a new generation.
-        if edges.is_empty() || task.address.is_none() || task.started_at.is_none() || task.state != TaskState::Running {
+        if (edges.is_empty() && !is_routed)
+            || task.address.is_none()
+            || task.started_at.is_none()
+            || task.state != TaskState::Running
+        {
             return None;
         }
         // An agent only lets the next writer of a path wait for a task that it stops.
@@ -403,6 +411,7 @@ impl Session {
             // A new leader continues the wait of the previous one.
             since: now.monotonic.saturating_sub(now.time.since(kill.at).to_duration()),
             kill_grace: task.spec.kill_grace.to_duration(),
+            for_routers: if is_routed { router_delay(state.subnets.len()) } else { Duration::ZERO },
         };
         let drain = self.drains.get(&task.id).copied().unwrap_or_else(start);
         let has_routes = state.apps.get(task.spec.workload.name()).is_some_and(|record| !record.app.routes.is_empty());

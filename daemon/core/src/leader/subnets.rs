@@ -41,7 +41,7 @@ impl Subnets {
             unused = Numbers::default();
             (&all, &unused)
         };
-        let count = settings.subnet_count();
+        let count = state.nodes_max(&settings);
         let assign = |(agent, index): (&AgentId, u32)| Command::AssignSubnet {
             agent: agent.clone(),
             subnet: settings.subnet(index),

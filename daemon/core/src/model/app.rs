@@ -170,6 +170,9 @@ pub struct App {
     /// [these nodes](crate::state::ClusterState::nodes_for).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub every_node: bool,
+    /// Whether its name gives [its own address](crate::state::ClusterState::app_addresses) also if it has several instances.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_stable_address: bool,
     /// Resources of each instance.
     pub resources: Scalars,
     /// Environment variables. They take precedence over generated ones.
@@ -248,6 +251,7 @@ impl App {
             container: None,
             instances: 1,
             every_node: false,
+            has_stable_address: false,
             resources: Scalars { cpus_milli: 1000, mem_bytes: 128 << 20, ..Scalars::default() },
             env: BTreeMap::new(),
             labels: BTreeMap::new(),
@@ -374,6 +378,7 @@ impl App {
         copy.dependencies.clone_from(&self.dependencies);
         copy.notify.clone_from(&self.notify);
         copy.routes.clone_from(&self.routes);
+        copy.has_stable_address = self.has_stable_address;
         if let Some((network, own)) = copy.options.network.as_mut().zip(self.options.network.as_ref()) {
             network.reachable_from.clone_from(&own.reachable_from);
         }

@@ -128,6 +128,8 @@ pub enum Feature {
     Repairs,
     /// The cluster's private network.
     ClusterNetwork,
+    /// Apps on that network have addresses of their own.
+    AppAddresses,
     /// Instances get other resources without a restart.
     Resizes,
     /// Nodes restart instances while the masters are away.
@@ -207,6 +209,7 @@ impl Feature {
             | Files => 12,
             EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | ErrorLimits | EarlyRunNumbers | Prefetches
             | RuledOutJobs => 13,
+            AppAddresses => 13,
         }
     }
 }

@@ -69,6 +69,7 @@ impl Command {
                     used.add_if(!app.routes.is_empty(), Feature::Routes);
                     used.add_if(app.before_deploy.is_some(), Feature::OneOffs);
                     used.add_if(app.every_node, Feature::EveryNode);
+                    used.add_if(app.has_stable_address, Feature::AppAddresses);
                     used.add_if(app.pod.is_some(), Feature::Pods);
                     used.add_if(!crate::is_default(&app.notify), Feature::Notifiers);
                     used.add_if(!crate::is_default(&app.secret_notation), Feature::Secrets);

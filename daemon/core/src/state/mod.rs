@@ -4,6 +4,7 @@
 //! Copying the state takes constant time ([`Table`]). Long reads use a copy.
 
 mod agents;
+mod app_addresses;
 mod apps;
 mod atomic;
 mod bounds;
@@ -109,7 +110,7 @@ use crate::model::ids::{
 use crate::model::instance::Instance;
 use crate::model::job::{Job, JobRecord, Run};
 use crate::model::join_token::JoinToken;
-use crate::model::network::{NetworkSettings, Numbers, Subnet};
+use crate::model::network::{Addresses, NetworkSettings, Numbers, Subnet};
 use crate::model::node_upgrade::Upgrade;
 use crate::model::notice::{Alarm, Outbox};
 use crate::model::notifier::Notifier;
@@ -129,6 +130,7 @@ use imbl::OrdSet;
 use index::Index;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 /// An app with its versions and failures.
@@ -276,6 +278,12 @@ pub struct ClusterState {
     /// Which [subnets](NetworkSettings::subnet) of its range are free.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub subnet_numbers: Arc<Numbers>,
+    /// Which addresses of its [range for apps](NetworkSettings::app_range) are free. `None`: that is not reserved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_range: Option<Arc<Addresses>>,
+    /// The addresses of the apps on the cluster network. Nodes lead each to the ready instances.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub app_addresses: Table<AppId, Ipv4Addr>,
     /// The ACME account and the certificates of routed host names.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub certificates: Certificates,
@@ -379,6 +387,7 @@ impl ClusterState {
             command.members().iter().for_each(|command| self.record_declaration(command));
         }
         self.update_coverage(&events.events);
+        self.update_app_addresses(&events.events);
         self.remove_excess_versions();
         self.remove_unnamed_contents();
         debug_assert!(result.is_ok() || events.events.is_empty(), "a rejected command has events: {:?}", events.events);

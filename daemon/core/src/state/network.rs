@@ -28,7 +28,7 @@ impl ClusterState {
 
     /// Whether every subnet of the range has an agent.
     pub fn is_range_full(&self) -> bool {
-        self.network.is_some_and(|settings| self.subnet_numbers.used() >= settings.subnet_count())
+        self.network.is_some_and(|settings| self.subnet_numbers.used() >= self.nodes_max(&settings))
     }
 
     /// Whether a task has an address, or may still be running with one. Then the range cannot change.
@@ -45,7 +45,7 @@ impl ClusterState {
         self.network = Some(settings);
         events.push(EventKind::NetworkChanged { node: None, message: settings.to_string() });
         if !keeps_subnets {
-            self.subnet_numbers = Arc::default();
+            (self.subnet_numbers, self.app_range, self.app_addresses) = Default::default();
             for (id, _) in &std::mem::take(&mut self.subnets) {
                 let Some(agent) = self.agents.get_mut(id) else { continue };
                 agent.addresses = None;
@@ -56,7 +56,8 @@ impl ClusterState {
     }
 
     pub(super) fn assign_subnet(&mut self, id: &AgentId, subnet: Subnet, events: &mut EventSink) -> Result<(), Rejection> {
-        let index = self.network.and_then(|settings| settings.subnet_index(subnet));
+        let index =
+            self.network.and_then(|settings| settings.subnet_index(subnet).filter(|index| *index < self.nodes_max(&settings)));
         let Some(index) = index.filter(|index| self.subnet_numbers.is_free(*index) && !self.subnets.contains_key(id)) else {
             return Err(Rejection::Stale(format!("the subnet of agent {id}")));
         };
@@ -73,6 +74,7 @@ impl ClusterState {
         let subnet = self.subnets.remove(id);
         if let Some(index) = subnet.zip(self.network).and_then(|(subnet, settings)| settings.subnet_index(*subnet)) {
             Arc::make_mut(&mut self.subnet_numbers).release(index);
+            self.reserve_app_range();
         }
     }
 

@@ -136,6 +136,8 @@ impl Node {
             tasks: BTreeMap::new(),
             control_groups: BTreeMap::new(),
             reachable: BTreeMap::new(),
+            app_range: Subnet::new([10, 223, 128, 0].into(), 17),
+            apps: BTreeMap::new(),
         };
         let mut node = Self { place: switch.machine(number), plan, service: None, wireguard_go: None };
         node.start();

@@ -1,5 +1,6 @@
 //! The service with the real programs and the real kernel. These tests need root, so `./check` asks for them by the name of their target.
 
+mod apps;
 mod lab;
 
 use drover_network::{Peer, Protocol, PublishedPort, ROUTER_NAMESPACE, Task, Transport, attach, refresh};

@@ -4,7 +4,7 @@ use super::earlier_versions::adapt;
 use super::ports::{host_ports, in_present_order};
 use super::routes::target;
 use super::{
-    InstanceState, NetworkPeer, OwnNetwork, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode,
+    AppName, InstanceState, NetworkPeer, OwnNetwork, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode,
     ServicePort, ServiceRoute, Services, TaskAddress,
 };
 use crate::decide::canary_errors;
@@ -26,7 +26,7 @@ use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 /// The services as of the last update.
@@ -39,6 +39,8 @@ pub struct Tracker {
     latest: Timestamp,
     /// The subnets of agents at the last update.
     subnets: Table<AgentId, Subnet>,
+    /// The addresses of apps at the last update.
+    app_addresses: Table<AppId, Ipv4Addr>,
     /// The host names with certificates at the last update, for edges.
     hosts: Table<String, HostRecord>,
     /// See [`Tracker::set_down_edges`].
@@ -108,6 +110,8 @@ impl Tracker {
             self.record(ServiceChange::SetNetwork { settings }, &mut changes);
         }
         let ChangedObjects { mut apps, mut agents, definitions, mut tasks } = changed;
+        apps.extend(state.app_addresses.changes_since(&self.app_addresses).map(|(app, ..)| app.clone()));
+        self.app_addresses = state.app_addresses.clone();
         // A time that is further away than any settling time is from before the clock was set back.
         let is_due = |(app, at): &(&AppId, &Timestamp)| Clock::from(now).end(app.as_str(), **at, FIRST) <= now;
         apps.extend(self.ready_at.iter().filter(is_due).map(|(app, _)| app.clone()));
@@ -126,6 +130,13 @@ impl Tracker {
                 }
                 service
             });
+            if settings.is_some() {
+                service = service.or_else(|| service_of_deleted(state, &app));
+                let name = Some(name_of(state, &app)).filter(|name| !crate::is_default(name));
+                if self.services.names.get(&app) != name.as_ref() {
+                    self.record(ServiceChange::SetName { app: app.clone(), name }, &mut changes);
+                }
+            }
             if self.is_for_edges {
                 add_closing_ports(state, &app, &mut service);
                 if let Some((record, service)) = state.apps.get(&app).zip(service.as_mut()) {
@@ -265,7 +276,7 @@ fn peer_of(state: &ClusterState, agent: &Agent) -> Option<NetworkPeer> {
 /// Whether a node is about to become a peer: nothing prevents it from getting a subnet and reporting its key.
 fn is_joining(state: &ClusterState, agent: &Agent) -> bool {
     let Some((settings, reported)) = state.network_settings().zip(agent.info.network.as_ref()) else { return false };
-    let gets_subnet = state.subnet_of(&agent.info.id).is_some() || state.subnets.len() < settings.subnet_count() as usize;
+    let gets_subnet = state.subnet_of(&agent.info.id).is_some() || state.subnets.len() < state.nodes_max(settings) as usize;
     gets_subnet && reported.problem.is_none() && agent.is_up() && peer_of(state, agent).is_none()
 }
 
@@ -280,7 +291,35 @@ fn address_of(state: &ClusterState, task: &Task) -> Option<TaskAddress> {
     // Without a definition, what it was launched with may have been withdrawn since.
     let reachable_from =
         options.map(|options| options.network.as_ref().unwrap_or(launched).reachable_from.clone()).unwrap_or_default();
-    Some(TaskAddress { address: launched.address?, scope: task.spec.network_scope(), reachable_from })
+    let is_instance = task.spec.instance_of().is_some();
+    let number = task.spec.instance_number().filter(|_| is_instance);
+    Some(TaskAddress { address: launched.address?, scope: task.spec.network_scope(), reachable_from, is_instance, number })
+}
+
+fn name_of(state: &ClusterState, id: &AppId) -> AppName {
+    let address = state.app_addresses.get(id).copied();
+    let Some(AppRecord { app, .. }) = state.apps.get(id) else { return AppName { address, ..AppName::default() } };
+    let network = app.options.network.as_ref();
+    let is_single = network.is_some() && app.instances <= 1 && !app.every_node;
+    AppName {
+        address,
+        is_stable: is_single || app.has_stable_address,
+        is_single,
+        numbered: app.options.volumes.iter().any(|volume| volume.is_own()).then_some(app.instances),
+        reachable_from: network.map(|network| network.reachable_from.clone()).unwrap_or_default(),
+    }
+}
+
+/// The instances of a deleted app serve the apps that depend on it until these have stopped.
+fn service_of_deleted(state: &ClusterState, app: &AppId) -> Option<Service> {
+    let entry = |instance: Instance<'_>| {
+        let is_ready = instance.is_running() && !instance.is_being_killed() && instance.passes_checks();
+        let (task, state) = (instance.task(), if is_ready { InstanceState::Ready } else { InstanceState::Draining });
+        Some((task.id.clone(), instance_of(task, task.address?, task.allocation.ports.clone(), state)))
+    };
+    let instances: BTreeMap<_, _> =
+        state.instances_of_app(app).filter(|instance| instance.has_started()).filter_map(entry).collect();
+    (!instances.is_empty()).then(|| Service { instances, ..Service::default() })
 }
 
 /// Returns the entry of an instance that has these host ports.

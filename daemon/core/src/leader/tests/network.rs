@@ -213,3 +213,55 @@ fn outdated_subnets_and_addresses_are_rejected() {
         );
     }
 }
+
+fn address_of_app(sim: &Sim, path: &str) -> Option<u8> {
+    sim.state.app_addresses.get(path).map(|address| address.octets()[3])
+}
+
+fn delete(sim: &mut Sim, path: &str) {
+    let (edits, deployment) = ([(AppId::parse(path).unwrap(), Edit::Remove)].into(), DeploymentId::new(path));
+    let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now: sim.now };
+    assert_eq!(sim.apply(change::plan(&sim.state, request).unwrap().command()).result, Ok(()));
+}
+
+#[test]
+fn an_app_keeps_its_address_and_another_gets_it_last() {
+    let mut sim = cluster(&["a1", "b1", "c1", "d1"]);
+    sim.scheduler.set_network(small("10.9.0.0/26"));
+    for instances in [1, 0, 2] {
+        run(&mut sim, "/web", instances);
+        assert_eq!((address_of_app(&sim, "/web"), sim.state.subnets.len()), (Some(51), 3));
+    }
+    let assign = Command::AssignSubnet { agent: AgentId::new("d1"), subnet: subnet("10.9.0.48/28"), at: sim.now };
+    assert!(sim.apply(assign).result.is_err() && sim.state.is_range_full());
+    delete(&mut sim, "/web");
+    assert_eq!(address_of_app(&sim, "/web"), Some(51), "its instances still run");
+    run(&mut sim, "/other", 0);
+    assert_eq!(["/web", "/other"].map(|path| address_of_app(&sim, path)), [None, Some(52)]);
+    run(&mut sim, "/web", 1);
+    assert_eq!(address_of_app(&sim, "/web"), Some(51));
+    sim.put_by_force(|app| (app.instances, app.options.network) = (0, None));
+    sim.settle();
+    (0..12).for_each(|number| run(&mut sim, &format!("/n{number}"), 0));
+    assert_eq!(["/n9", "/n10", "/n11"].map(|path| address_of_app(&sim, path)), [Some(62), Some(51), None]);
+
+    sim.scheduler.set_network(small("10.8.0.0/22"));
+    sim.settle();
+    assert_eq!(sim.state.app_addresses.values().filter(|address| subnet("10.8.3.224/27").contains(**address)).count(), 13);
+}
+
+#[test]
+fn apps_get_addresses_with_the_cluster_version_once_no_node_is_in_their_range() {
+    use crate::state::ClusterVersion;
+    for (hosts, after_raise) in [(&["d1"][..], Some(51)), (&["a1", "b1", "c1", "d1"][..], None)] {
+        let mut sim = cluster(hosts);
+        sim.state.version = ClusterVersion(12);
+        sim.scheduler.set_network(small("10.9.0.0/26"));
+        run(&mut sim, "/web", 0);
+        assert_eq!((address_of_app(&sim, "/web"), sim.state.subnets.len()), (None, hosts.len()));
+        assert_eq!(sim.apply(Command::RaiseVersion { to: ClusterVersion(13), at: sim.now }).result, Ok(()));
+        assert_eq!(address_of_app(&sim, "/web"), after_raise);
+        assert_eq!(sim.apply(Command::RemoveAgent { agent: AgentId::new("d1"), at: sim.now }).result, Ok(()));
+        assert_eq!(address_of_app(&sim, "/web"), Some(51));
+    }
+}

@@ -408,7 +408,7 @@ fn an_instance_on_the_cluster_network_has_its_own_ports_and_its_published_ones()
 }
 
 #[test]
-fn the_last_tasks_of_a_deleted_app_are_not_reachable_from_other_groups() {
+fn the_last_tasks_of_a_deleted_app_keep_its_name_but_are_not_reachable_from_other_groups() {
     let mut sim = sim_with_network(&["a1"]);
     let reachable_from = vec![Scope::of_app(&AppId::parse("/reports").unwrap())];
     let network = ClusterNetwork { reachable_from, ..ClusterNetwork::default() };
@@ -423,6 +423,28 @@ fn the_last_tasks_of_a_deleted_app_are_not_reachable_from_other_groups() {
     sim.apply(change::plan(&sim.state, request).unwrap().command()).result.unwrap();
     edge.update(&mut sim);
     assert_eq!(allowed(&edge), [0]);
+    for services in [&edge.copy, Tracker::for_edges(&sim.state, sim.now).services()] {
+        let name = &services.names["/web"];
+        assert_eq!((ready(services).len(), name.address.is_some(), name.reachable_from.len()), (1, true, 0));
+    }
+    sim.settle();
+    edge.update(&mut sim);
+    assert!(edge.copy.apps.is_empty() && edge.copy.names.is_empty());
+}
+
+#[test]
+fn a_name_is_stable_with_one_instance_or_on_request_which_replaces_none() {
+    let mut sim = sim_with_network(&["a1"]);
+    for (instances, is_requested, is_stable) in [(1, false, true), (2, false, false), (2, true, true)] {
+        let before = sim.state.tasks.clone();
+        sim.put_by_force(|app| {
+            (app.instances, app.has_stable_address) = (instances, is_requested);
+            (app.ports, app.options.network) = (Vec::new(), Some(ClusterNetwork::default()));
+        });
+        sim.settle();
+        assert_eq!(Edge::new(&sim).copy.names["/web"].is_stable, is_stable);
+        assert!(before.keys().all(|task| sim.state.tasks.contains_key(task)));
+    }
 }
 
 proptest! {

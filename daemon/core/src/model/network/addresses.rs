@@ -1,4 +1,4 @@
-//! The addresses of one node's subnet. Part of the replicated state, so a new leader chooses the same ones.
+//! The addresses of one node's subnet, or of the range for apps. Part of the replicated state, so a new leader chooses the same ones.
 //!
 //! ```text
 //! free ── launch ──▶ used ── the agent reports a terminal state ──▶ free, and reused last

@@ -25,7 +25,7 @@ impl Numbers {
 
     /// The free numbers below `count`, the longest unused first.
     pub(crate) fn free(&self, count: u32) -> impl Iterator<Item = u32> {
-        (self.next..count).chain(self.released.iter().copied())
+        (self.next..count).chain(self.released.iter().copied().filter(move |number| *number < count))
     }
 
     pub(crate) fn take(&mut self, number: u32) {

@@ -89,7 +89,15 @@ impl NetworkSettings {
         (subnet.prefix() == self.node_prefix && index < self.subnet_count()).then_some(index)
     }
 
-    /// How many nodes can get a subnet.
+    /// The part of the range for the addresses of apps: its last 32nd, but at least one subnet and at most a /16. `None`: the range has
+    /// fewer than four subnets.
+    pub fn app_range(&self) -> Option<Subnet> {
+        let count = self.subnet_count();
+        let prefix = (self.range.prefix() + 5).max(16).min(self.node_prefix);
+        (count >= 4).then(|| Subnet::around(self.subnet(count - 1).address(), prefix))
+    }
+
+    /// How many subnets the range has.
     pub fn subnet_count(&self) -> u32 {
         self.node_prefix.checked_sub(self.range.prefix()).and_then(|bits| 1u32.checked_shl(bits.into())).unwrap_or(0)
     }

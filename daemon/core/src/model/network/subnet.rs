@@ -58,6 +58,11 @@ impl Subnet {
         self.host(2)
     }
 
+    /// The last address of a node's subnet. Its router refuses every connection to it.
+    pub fn refusing(self) -> Ipv4Addr {
+        self.task_address(self.task_count())
+    }
+
     /// How many tasks have an address in a node's subnet. The last address is left out, because programs take it for a broadcast.
     pub fn task_count(self) -> u32 {
         ((1u64 << (32 - self.prefix)) - 1).saturating_sub(HOSTS_RESERVED.into()) as u32

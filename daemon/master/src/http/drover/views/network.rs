@@ -29,7 +29,7 @@ pub(crate) fn network(state: &ClusterState, configured: &NetworkSettings) -> Net
         api_version: ApiVersion,
         in_use: state.is_network_in_use(),
         range: settings.range.to_string(),
-        nodes_max: settings.subnet_count(),
+        nodes_max: state.nodes_max(settings),
         tasks_per_node_max: settings.subnet(0).task_count(),
         transport: settings.transport.as_str().to_owned(),
         port: (settings.transport == Transport::Wireguard).then_some(settings.port),

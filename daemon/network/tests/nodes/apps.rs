@@ -1,0 +1,78 @@
+//! The addresses of apps.
+
+use super::lab::{Node, Place, echoes, task};
+use super::{WIREGUARD, pair};
+use drover_network::Transport;
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, TcpStream, UdpSocket};
+use std::time::Duration;
+
+const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 223, 128, 3);
+const APP: &str = "10.223.128.3:80";
+const LONG: Duration = Duration::from_secs(20);
+
+/// Leads the app to host 3 of these nodes.
+fn lead(node: &mut Node, to: &[u8]) {
+    node.plan.apps.insert(ADDRESS, to.iter().map(|number| Ipv4Addr::new(10, 208, *number, 3)).collect());
+    assert_eq!(node.apply().problem, None);
+}
+
+fn udp(place: &Place, port: u16, timeout: Duration) -> UdpSocket {
+    let socket = place.run(|| UdpSocket::bind(("0.0.0.0", port))).expect("the port is free");
+    socket.set_read_timeout(Some(timeout)).expect("it is not zero");
+    socket
+}
+
+/// Those of TCP and of UDP.
+fn errors(client: &Place, target: &str, timeout: Duration) -> [Option<ErrorKind>; 2] {
+    let socket = udp(client, 0, timeout);
+    let of_udp = socket.connect(target).and_then(|()| socket.send(b"x")).and_then(|_| socket.recv(&mut [0])).err();
+    let of_tcp = client.run(|| TcpStream::connect_timeout(&target.parse().expect(target), timeout)).err();
+    [of_tcp, of_udp].map(|error| error.map(|error| error.kind()))
+}
+
+/// `of_node`: the address with which a node's own programs arrive on another node.
+fn check(transport: Transport, of_node: &str) {
+    let switch = Place::switch();
+    let [mut one, mut two] = pair(&switch, transport);
+    one.plan.reachable.entry("shop".to_owned()).or_default().insert(ADDRESS);
+    let (near, far) = (one.add("near", task("10.208.1.3", "shop")), two.add("far", task("10.208.2.3", "shop")));
+    let (client, other) = (one.add("client", task("10.208.1.4", "shop")), one.add("other", task("10.208.1.5", "none")));
+    for (place, target) in [(&client, APP), (&one.place, APP), (&other, "10.208.1.255:80"), (&one.place, "10.208.1.255:80")] {
+        assert_eq!(errors(place, target, LONG), [Some(ErrorKind::ConnectionRefused); 2], "{target}");
+    }
+    assert_eq!(errors(&other, APP, Duration::from_millis(200)), [Some(ErrorKind::TimedOut), Some(ErrorKind::WouldBlock)]);
+
+    let (flow, mut open) = (udp(&client, 0, LONG), Vec::new());
+    for (number, instance, of_near, of_node) in [(1, &near, "10.208.1.1", "10.208.1.2"), (2, &far, "10.208.1.3", of_node)] {
+        lead(&mut one, &[number]);
+        open.extend([client.reaches(APP, "10.208.1.4"), near.reaches(APP, of_near), one.place.reaches(APP, of_node)]);
+        other.does_not_reach(APP);
+        let server = udp(instance, 80, LONG);
+        let (_, sender) = flow.send_to(b"x", APP).and_then(|_| server.recv_from(&mut [0])).expect("the flow follows the app");
+        let (_, sender) = server.send_to(b"x", sender).and_then(|_| flow.recv_from(&mut [0])).expect("the reply arrives");
+        assert_eq!(sender.to_string(), APP);
+    }
+
+    lead(&mut one, &[1, 2]);
+    let seen: BTreeSet<String> = (0..40).map(|_| near.connect(APP, LONG).expect("it connects").1).collect();
+    assert_eq!(seen.len(), 2, "both instances get clients");
+
+    one.start();
+    lead(&mut one, &[]);
+    assert_eq!(errors(&client, APP, LONG), [Some(ErrorKind::ConnectionRefused); 2]);
+    open.iter().for_each(echoes);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn the_address_of_an_app_leads_to_its_instances_through_wireguard() {
+    check(WIREGUARD, "10.208.1.2");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn the_address_of_an_app_leads_to_its_instances_by_plain_routes() {
+    check(Transport::Routes, "10.208.1.1");
+}
