@@ -368,11 +368,12 @@ impl Source {
             }
             Role::Resolver(read, upstream) => {
                 let services = (read.lock().unwrap_or_else(PoisonError::into_inner))()?;
-                if !matches!(client, IpAddr::V4(client) if services.subnet?.contains(client)) {
+                let IpAddr::V4(task) = client else { return None };
+                if !services.subnet?.contains(task) {
                     return None;
                 }
                 zones.set_services(&services);
-                zones.set_client_on_network(true);
+                zones.set_task(task);
                 let mut answer = message::answer(Some(&zones), query, transport)?;
                 Some(match message::offer_recursion(&mut answer) {
                     Recursion::Needless => Reply::Own(answer),

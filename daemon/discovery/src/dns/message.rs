@@ -2,7 +2,7 @@
 
 use super::zones::{Answer, Zones};
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, ResponseCode};
-use hickory_proto::rr::DNSClass;
+use hickory_proto::rr::{DNSClass, RecordType};
 use hickory_proto::serialize::binary::{BinEncodable, BinEncoder};
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -106,7 +106,7 @@ fn fill(answer: &mut Message, question: &Message, zones: Option<&Zones>) -> Resp
         Answer::NoSuchName { authority } => (ResponseCode::NXDomain, Some(authority)),
         Answer::Found { records, additional, authority } => {
             // The SOA record contains how long a negative response may be cached.
-            let authority = records.is_empty().then_some(authority);
+            let authority = records.iter().all(|record| record.record_type() == RecordType::CNAME).then_some(authority);
             (answer.answers, answer.additionals) = (records, additional);
             (ResponseCode::NoError, authority)
         }
@@ -142,7 +142,7 @@ mod tests {
     use drover_core::model::ids::{AppId, TaskId};
     use hickory_proto::op::Query;
     use hickory_proto::rr::rdata::SRV;
-    use hickory_proto::rr::{Name, RData, Record, RecordType};
+    use hickory_proto::rr::{Name, RData, Record};
     use proptest::prelude::*;
     use std::net::IpAddr;
     use std::sync::Arc;

@@ -2,8 +2,8 @@
 //!
 //! | Name | Resolves to |
 //! |---|---|
-//! | `web.shop.drover.internal` | the ready instances of `/shop/web` |
-//! | `_http._tcp.web.shop.drover.internal` | the same, with the host ports for the port named `http`; `_0` is the app's first port |
+//! | `web.shop.drover.internal` | the address of `/shop/web`, or its ready instances |
+//! | `_http._tcp.web.shop.drover.internal` | its ready instances, with the host ports for the port named `http`; `_0` is the app's first port |
 //! | `_all.web.shop.drover.internal` | all its instances; `_http._tcp._all.web.shop.drover.internal` with ports |
 //! | `1b4e28ba-….web.shop.drover.internal` | one instance, whatever its state; SRV records contain such names |
 //! | `web-0.shop.drover.internal` | the instance with this number, whatever its state |
@@ -22,12 +22,15 @@
 //!
 //! An instance on the cluster network has its own address and ports for clients on that network. Other clients get its node's address
 //! and its published ports, and nothing if it has none.
+//!
+//! A task searches a short name in several domains, and must stop at the nearest app. musl stops at an empty response. glibc needs a
+//! record, so it gets an [alias](ALIAS). Go needs an address, so it gets one that refuses it if it would find another app.
 
 use drover_core::decide::services::{
     InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services, Target,
 };
 use drover_core::model::ids::{AppId, TaskId};
-use hickory_proto::rr::rdata::{PTR, SOA, SRV};
+use hickory_proto::rr::rdata::{CNAME, PTR, SOA, SRV};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -39,6 +42,9 @@ const TTL: u32 = 1;
 
 /// Maximum number of addresses or ports in a response. If there are more, each response has a different selection.
 const RECORDS_MAX: usize = 1000;
+
+/// With this label before it, a name has the same addresses. It is no host name, so musl does not take it for the canonical one.
+const ALIAS: &str = "_address";
 
 /// Maximum length of a label in the DNS, in bytes.
 const LABEL_BYTES_MAX: usize = 63;
@@ -63,6 +69,8 @@ pub(super) struct Zones {
     tasks_at: BTreeMap<Ipv4Addr, TaskId>,
     /// Whether the client reaches the cluster network.
     is_on_network: bool,
+    /// The address of the client, if it is a task.
+    task: Option<Ipv4Addr>,
 }
 
 /// The response to a query.
@@ -114,12 +122,29 @@ enum Protocol {
 impl Zones {
     pub(super) fn new(domain: Name, mesos: Option<Name>, api_port: u16) -> Self {
         let (apps, tasks, nodes, hosts, tasks_at) = Default::default();
-        Self { domain, mesos, api_port, services: Arc::default(), apps, tasks, nodes, hosts, tasks_at, is_on_network: false }
+        Self {
+            domain,
+            mesos,
+            api_port,
+            services: Arc::default(),
+            apps,
+            tasks,
+            nodes,
+            hosts,
+            tasks_at,
+            is_on_network: false,
+            task: None,
+        }
     }
 
     /// Sets whether the client of the next queries reaches the cluster network.
     pub(super) fn set_client_on_network(&mut self, is_on_network: bool) {
         self.is_on_network = is_on_network;
+    }
+
+    /// Sets the task that sends the next queries.
+    pub(super) fn set_task(&mut self, address: Ipv4Addr) {
+        (self.is_on_network, self.task) = (true, Some(address));
     }
 
     /// Replaces the services. Only updates the indexes if the set of apps or the nodes have changed.
@@ -166,8 +191,14 @@ impl Zones {
             return host;
         }
         let below = |zone| labels_below(zone, name);
+        let mut may_be_searched = false;
         let (zone, resolution) = match (below(&self.domain), self.mesos.as_ref().and_then(|zone| Some((zone, below(zone)?)))) {
-            (Some(labels), _) => {
+            (Some(mut labels), _) => {
+                if labels.first().is_some_and(|label| label == ALIAS) {
+                    labels.remove(0);
+                } else {
+                    may_be_searched = self.task.is_some() && matches!(kind, RecordType::A | RecordType::AAAA);
+                }
                 let resolve = |labels: &[String]| self.in_domain(&labels.iter().map(String::as_str).collect::<Vec<_>>());
                 // The name of a service of Compose can have a `_` where the id of its app has a `-`.
                 let with_hyphens = || labels.iter().map(|label| label.replace('_', "-")).collect::<Vec<_>>();
@@ -184,6 +215,12 @@ impl Zones {
             Resolution::Addresses(addresses) => {
                 let all = addresses.into_iter().map(|address| address_record(name, address));
                 records = select(all.filter(is_requested).collect(), rotation);
+                if records.is_empty()
+                    && may_be_searched
+                    && let Ok(alias) = name.prepend_label(ALIAS.as_bytes())
+                {
+                    records.push(Record::from_rdata(name.clone(), TTL, RData::CNAME(CNAME(alias))));
+                }
             }
             Resolution::Ports(ports) if matches!(kind, RecordType::SRV | RecordType::ANY) => {
                 (records, additional) = select(ports, rotation).iter().filter_map(|port| self.port_records(name, port)).unzip();
@@ -218,15 +255,55 @@ impl Zones {
                     find_port(service, port, Protocol::of(protocol)).into_iter().collect()
                 })
             }
-            _ => {
-                let apps = self.find_apps(labels).map(|(apps, is_all)| self.addresses(apps, is_all, self.is_on_network));
-                let instance = || self.instance(labels).or_else(|| self.numbered_instance(labels));
-                let address = |instance| {
-                    Resolution::Addresses(address_of(instance, self.is_on_network).into_iter().collect::<BTreeSet<_>>())
-                };
-                apps.or_else(|| instance().map(address)).or_else(|| self.is_suffix(labels).then_some(Resolution::Suffix))
+            _ => match self.named(labels) {
+                Some(addresses) if addresses.is_empty() && self.hides_another(labels) => {
+                    Some(Resolution::Addresses(self.refusing()))
+                }
+                Some(addresses) => Some(Resolution::Addresses(addresses)),
+                None => self.is_suffix(labels).then_some(Resolution::Suffix),
+            },
+        }
+    }
+
+    /// The addresses of the app or the instance with this name.
+    fn named(&self, labels: &[&str]) -> Option<BTreeSet<IpAddr>> {
+        match self.find_apps(labels) {
+            Some((apps, false)) if self.is_on_network => {
+                Some(self.services_of(apps).flat_map(|(app, service)| self.app_on_network(app, service)).collect())
+            }
+            Some((apps, is_all)) => Some(self.addresses(apps, is_all, self.is_on_network)),
+            None => {
+                let by_id = self.instance(labels).map(|instance| BTreeSet::from_iter(address_of(instance, self.is_on_network)));
+                by_id.or_else(|| self.numbered_instance(labels))
             }
         }
+    }
+
+    /// What the name of an app gives a client on the cluster network.
+    fn app_on_network(&self, app: &AppId, service: &Service) -> Vec<IpAddr> {
+        let ready = || instances(service, false).map(|(_, instance)| instance);
+        let (name, has_none) = (self.services.names.get(app), ready().next().is_none());
+        // An instance may listen on the name of its app, or check itself there.
+        let client = self.task.and_then(|address| self.services.addresses.get(self.tasks_at.get(&address)?));
+        let own = client.filter(|task| task.is_instance && task.scope.as_str() == app.as_str());
+        let own = own.filter(|_| has_none || name.is_some_and(|name| name.is_single)).map(|task| task.address);
+        // The address of an app does not lead to instances of a version in another network.
+        let stable =
+            name.filter(|name| has_none || (name.is_stable && ready().any(|instance| instance.cluster_address().is_some())));
+        match own.or(stable.and_then(|name| name.address)) {
+            Some(address) => vec![address.into()],
+            None => ready().filter_map(|instance| address_of(instance, true)).collect(),
+        }
+    }
+
+    /// Whether a group further up has an app or an instance with the same short name.
+    fn hides_another(&self, labels: &[&str]) -> bool {
+        (2..=labels.len()).any(|group| self.named(&[&labels[..1], &labels[group..]].concat()).is_some())
+    }
+
+    /// For a task, an address that refuses it.
+    fn refusing(&self) -> BTreeSet<IpAddr> {
+        self.task.and(self.services.subnet).map(|subnet| IpAddr::V4(subnet.refusing())).into_iter().collect()
     }
 
     /// Resolves a name in the domain of mesos-dns. `labels` are those before the domain.
@@ -250,7 +327,7 @@ impl Zones {
         let apps = |task: &[&str]| self.tasks.get(&task.join("-")).map(Vec::as_slice);
         let [service @ .., protocol @ ("_tcp" | "_udp")] = labels else {
             // `web.shop` means the same as `web-shop`.
-            return Some(self.addresses(apps(labels)?, false, is_direct));
+            return Some(Resolution::Addresses(self.addresses(apps(labels)?, false, is_direct)));
         };
         let (port, task) = match service {
             [] => return Some(Resolution::Suffix),
@@ -340,19 +417,38 @@ impl Zones {
     }
 
     /// The number is a part of the first label, because musl only searches for names without a dot.
-    fn numbered_instance(&self, labels: &[&str]) -> Option<&ServiceInstance> {
+    fn numbered_instance(&self, labels: &[&str]) -> Option<BTreeSet<IpAddr>> {
         let (first, group) = labels.split_first()?;
         let (name, digits) = first.rsplit_once('-')?;
         let number = digits.parse::<u32>().ok().filter(|number| number.to_string() == digits)?;
         let apps = self.apps.get(&join_from_root(&[&[name], group].concat()))?;
         let numbered = self.services_of(apps).flat_map(|(_, service)| service.instances.values());
-        numbered.filter(|instance| instance.number == Some(number)).min_by_key(|instance| instance.state)
+        if let Some(started) = numbered.filter(|instance| instance.number == Some(number)).min_by_key(|instance| instance.state)
+        {
+            return Some(address_of(started, self.is_on_network).into_iter().collect());
+        }
+        let count = apps.iter().filter_map(|app| self.services.names.get(app)?.numbered).max()?;
+        Some(match apps.iter().find_map(|app| self.launched(app, number)).filter(|_| self.is_on_network) {
+            Some(address) => [IpAddr::V4(address)].into(),
+            // Some programs exit if they cannot resolve a peer.
+            None if number < count => self.refusing(),
+            None => BTreeSet::new(),
+        })
+    }
+
+    /// The address that the instance with this number has on the cluster network, also before it has started.
+    fn launched(&self, app: &AppId, number: u32) -> Option<Ipv4Addr> {
+        let prefix = TaskId::of_app(app, "");
+        let tasks =
+            self.services.addresses.range::<TaskId>(&prefix..).take_while(|(id, _)| id.as_str().starts_with(prefix.as_str()));
+        let found = tasks.map(|(_, task)| task).find(|task| task.number == Some(number) && task.scope.as_str() == app.as_str());
+        found.map(|task| task.address)
     }
 
     /// `is_direct`: whether instances on the cluster network have their own addresses.
-    fn addresses(&self, apps: &[AppId], is_all: bool, is_direct: bool) -> Resolution<'_> {
+    fn addresses(&self, apps: &[AppId], is_all: bool, is_direct: bool) -> BTreeSet<IpAddr> {
         let instances = self.services_of(apps).flat_map(|(_, service)| instances(service, is_all));
-        Resolution::Addresses(instances.filter_map(|(_, instance)| address_of(instance, is_direct)).collect::<BTreeSet<_>>())
+        instances.filter_map(|(_, instance)| address_of(instance, is_direct)).collect()
     }
 
     /// The host ports of the ports whose indexes `choose` returns. `None` if no app has such a port.

@@ -249,3 +249,65 @@ fn a_client_gets_the_addresses_that_it_can_reach() {
         }
     }
 }
+
+#[test]
+fn the_search_of_a_task_ends_at_the_nearest_app() {
+    use serde_json::json;
+    let task = |app: &str, host: u8| TaskId::of_app(&AppId::parse(app).unwrap(), &host.to_string()).to_string();
+    let settings = drover_core::model::network::NetworkSettings::default();
+    let mut services = json!({"network": settings, "subnet": "10.208.0.0/24"});
+    // The last byte of the address of each instance, and its state.
+    for (app, name, instances) in [
+        ("/one", json!({"address": "10.223.128.3", "isStable": true, "isSingle": true}), vec![(3, "ready"), (4, "launched")]),
+        ("/many", json!({"address": "10.223.128.4"}), vec![(5, "ready"), (6, "ready")]),
+        ("/stable", json!({"address": "10.223.128.5", "isStable": true}), vec![(7, "ready"), (8, "ready")]),
+        ("/db", json!({"address": "10.223.128.6", "numbered": 3}), vec![(9, "notReady"), (10, "launched")]),
+        ("/staging/db", json!({"address": "10.223.128.7", "numbered": 0}), vec![]),
+        ("/staging/eu/many", json!({}), vec![]),
+        ("/staging/host", json!({}), vec![]),
+    ] {
+        services["names"][app] = name;
+        services["apps"][app] = json!({"definition": {"ports": []}, "instances": {}});
+        for (number, (host, state)) in instances.into_iter().enumerate() {
+            let address = format!("10.208.0.{host}");
+            services["addresses"][task(app, host)] =
+                json!({"address": address, "scope": app, "isInstance": true, "number": number});
+            if state != "launched" {
+                services["apps"][app]["instances"][task(app, host)] =
+                    json!({"address": "10.0.1.1", "ports": [], "state": state, "own": {"address": address}, "number": number});
+            }
+        }
+    }
+    services["addresses"][task("/one", 11)] = json!({"address": "10.208.0.11", "scope": "/one"});
+    let mut zones = zones([]);
+    zones.set_services(&Arc::new(serde_json::from_value(services).unwrap()));
+    for name in ["one", "db", "db-1", "db-2", "many.eu.staging"] {
+        assert_eq!(ask(&zones, &format!("{name}.drover.internal A")), "-", "{name}, from outside");
+    }
+    for (client, name, answer) in [
+        (2, "one", "10.223.128.3"),
+        (4, "one", "10.208.0.4"),
+        (11, "one", "10.223.128.3"),
+        (2, "_all.one", "10.208.0.3"),
+        (5, "many", "10.208.0.5, 10.208.0.6"),
+        (7, "stable", "10.223.128.5"),
+        (3, "db", "10.223.128.6"),
+        (10, "db", "10.208.0.10"),
+        (9, "db-0", "10.208.0.9"),
+        (9, "db-1", "10.208.0.10"),
+        (9, "db-2", "10.208.0.255"),
+        (9, "db-3", "-"),
+        (2, "db.staging", "10.223.128.7"),
+        (2, "db-0.staging", "10.208.0.255"),
+        (2, "many.eu.staging", "10.208.0.255"),
+        (2, "host.staging", "-"),
+    ] {
+        zones.set_task([10, 208, 0, client].into());
+        let alias = format!("_address.{name}.drover.internal");
+        for (kind, answer) in [("A", answer), ("AAAA", "-")] {
+            assert_eq!(ask(&zones, &format!("{alias} {kind}")), answer, "{name} {kind} from {client}");
+            assert_eq!(ask(&zones, &format!("{name}.drover.internal {kind}")), answer.replace('-', &format!("{alias}.")));
+        }
+    }
+    assert_eq!(ask(&zones, "one.staging.drover.internal A"), "no such name");
+}
