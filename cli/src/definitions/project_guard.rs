@@ -37,7 +37,7 @@ pub(crate) async fn check(
         return Ok(());
     }
     let mut volumes = context.client.read(routes::ListVolumes::at().with("search", group.as_str())).await?.volumes;
-    volumes.retain(|volume| volume.state != VolumeState::Deleting);
+    volumes.retain(|volume| !matches!(volume.state, VolumeState::Deleting | VolumeState::Superseded));
     let exists = |app: &str, name: &str| volumes.iter().any(|volume| volume.app.as_deref() == Some(app) && volume.name == name);
     let mut because = Vec::new();
     for volume in &volumes {
@@ -52,6 +52,6 @@ pub(crate) async fn check(
     }
     Err(failure("a volume would go to another app without its data; nothing was changed", because).remedy(
         "set x-drover-main: true in the service that has it, copy it first with drover volumes export and drover volumes import, \
-         or give it up with drover volumes delete",
+         or give the empty volume another name",
     ))
 }

@@ -179,8 +179,7 @@ async fn remove(context: &CommandContext, text: &str, force: bool, yes: bool) ->
     let there = volumes::of(context, "node", &node.id).await?;
     if !there.is_empty() {
         let warning = format!(
-            "this loses the volumes {}. Move them first; otherwise their instances wait for `drover volumes import --replace` or \
-             `drover volumes delete --force`",
+            "this loses the volumes {}. Move them first; otherwise their instances wait for `drover volumes import --replace`",
             volumes::view::listed(&there)
         );
         crate::warning::warn(&context.screen, &[warning]);

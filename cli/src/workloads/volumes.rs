@@ -61,7 +61,8 @@ Examples:
   drover volumes import /shop/db:data db.tar --replace
   drover volumes import /shop/db:data db.tar --replace --node n08  after the loss of its node
 
-The tasks that mount the volume are stopped meanwhile. Its content only changes when the whole archive is unpacked.")]
+The tasks that mount the volume are stopped meanwhile. Its content only changes when the whole archive is unpacked.
+The former content stays as a superseded copy, until you delete it.")]
     Import(ImportArgs),
     /// Move the volumes of an instance to another node, and the instance with them
     #[command(
@@ -75,12 +76,23 @@ Examples:
 The data is copied while the instance runs. It is only stopped for the rest. After ^C, the move continues."
     )]
     Move(MoveArgs),
+    /// Choose which copy of a volume its tasks get; the others stay as superseded
+    #[command(after_help = "\
+Examples:
+  drover volumes list /shop/db                   the volume and its copies
+  drover volumes adopt /shop/db:data@c1f90ae7    restart its tasks with this copy
+  drover volumes adopt /shop/db:data             keep the volume, although a copy was found")]
+    Adopt {
+        /// A copy as `drover volumes list` names it, or a volume
+        volume: String,
+    },
     /// Delete volumes with their data, permanently
     #[command(
         visible_alias = "rm",
         after_help = "\
 Examples:
   drover volumes delete /shop/db:data
+  drover volumes delete /shop/db:data@c1f90ae7   only this copy
   drover volumes delete /shop/db:data --force    its node is lost: the instance starts elsewhere, with an empty volume"
     )]
     Delete {
@@ -108,6 +120,13 @@ pub(crate) async fn run(context: &CommandContext, command: VolumesCommand) -> Re
         VolumesCommand::Export(args) => archives::export(context, args).await?,
         VolumesCommand::Import(args) => archives::import(context, args).await?,
         VolumesCommand::Move(args) => moves::run(context, args).await?,
+        VolumesCommand::Adopt { volume } => {
+            let reply = context.client.call(routes::AdoptVolume::at(&volume)).await?;
+            let Volume { reference, directory, node, .. } = reply.decode()?.volume;
+            context
+                .screen
+                .object(&reply.json, &reference, || format!("{reference} is the directory {directory} on {node}\n"))?;
+        }
         VolumesCommand::Delete { volumes, force, yes } => delete(context, &volumes, force, yes).await?,
     }
     Ok(Exit::Ok)
@@ -155,6 +174,7 @@ async fn delete(context: &CommandContext, texts: &[String], force: bool, yes: bo
         context.screen.notice(&match volume.state {
             VolumeState::Lost => format!("{reference} is given up; its data stays on the disk of {node}, which was removed"),
             VolumeState::Unreachable => format!("{reference} is given up; {node} deletes its data if it returns"),
+            state if force && state.is_copy() => format!("{reference} is given up"),
             _ if is_deleted(context, volume).await => format!("{reference} is deleted"),
             _ => format!("{reference} is still being deleted on {node} after {}", text::span(text::millis(DELETE_TIMEOUT))),
         });
@@ -167,7 +187,8 @@ async fn is_deleted(context: &CommandContext, volume: &Volume) -> bool {
     let deadline = Instant::now() + DELETE_TIMEOUT;
     while Instant::now() < deadline {
         let left = context.client.read(routes::ListVolumes::at().with("search", &volume.directory)).await;
-        if left.is_ok_and(|left| left.volumes.is_empty()) {
+        // The first directory of a volume has the name of its id, so the search also finds the current one.
+        if left.is_ok_and(|left| left.volumes.iter().all(|other| other.directory != volume.directory)) {
             return true;
         }
         tokio::time::sleep(POLL_INTERVAL).await;

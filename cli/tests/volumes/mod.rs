@@ -59,11 +59,14 @@ fn an_import_of_a_volume_is_checked_before_the_archive_is_sent() {
     std::fs::write(file.path(), "[1]").unwrap();
     let exists = Answer::problem(409, json!({"error": "it exists", "code": "D1007"}));
     server.on(&format!("PUT {BY_NAME}/import"), [exists, one("n1", json!({"isOrphaned": true}))]);
+    let copy = volume("n2", json!({"state": "superseded", "reference": "/db:data:0@v"}));
+    server.on("GET /drover/v1/volumes", [ok(json!({"apiVersion": "drover/v1", "volumes": [copy]}))]);
     let path = file.path().to_str().unwrap();
     run(&server, &["volumes", "import", "/db:data", path]).expect(1, &["it exists"]);
-    run(&server, &["volumes", "import", "/db:data", path, "--replace"]).expect(0, &["warning: /db:data:0 is orphaned"]);
+    run(&server, &["volumes", "import", "/db:data", path, "--replace"])
+        .expect(0, &["warning: /db:data:0 is orphaned", "stays on n2 as /db:data:0@v"]);
     let bodies: Vec<Value> = server.asked().into_iter().map(|asked| asked.body).collect();
-    assert_eq!(bodies, [Value::Null, Value::Null, json!([1]), json!([1])]);
+    assert_eq!(bodies, [Value::Null, Value::Null, json!([1]), json!([1]), Value::Null]);
 }
 
 #[test]

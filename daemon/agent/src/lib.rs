@@ -222,7 +222,8 @@ pub async fn run(
     let last_contact = LastContact::open(&runtime_dir, &info.boot_id, last_contact::since_boot())
         .context("cannot save the time of last contact with a master")?;
     let (masters, line_bytes_max) = (config.masters.clone(), config.limits.message);
-    let session = session::start(credentials, masters, learned, info, services, line_bytes_max, stop_helpers.clone());
+    let node = (info, Some(drover_core::node::unit::volumes_directory(&facts.data_dir).into()));
+    let session = session::start(credentials, masters, learned, node, services, line_bytes_max, stop_helpers.clone());
     let service_copy =
         service_copy.map(|copy| tokio::spawn(copy.run(session.to_leader.clone(), session.leader_address.clone())));
     certificates::start(&config.data_dir, of_edge, session.streams.clone(), stop_helpers.clone());

@@ -11,6 +11,7 @@
 use crate::last_contact::since_boot;
 use crate::masters::LearnedMasters;
 use crate::metrics;
+use crate::prepare::volumes::list_directories;
 use crate::services::{Follower, Stored, Update};
 use crate::streams::{StreamConnection, StreamOpener};
 use drover_api::agent::{AgentMessage, MasterMessage, NotLeader, Protocols, SESSION_PATH, TERM_HEADER};
@@ -18,6 +19,7 @@ use drover_api::membership_status::MembershipStatus;
 use drover_core::decide::services::EdgeReport;
 use drover_core::model::agent::AgentInfo;
 use drover_core::model::time::Millis;
+use drover_core::model::volume_copy::Directory;
 use drover_core::node::{self, Keepalive, MasterDetector, Next, Timer};
 use drover_pki::Credentials;
 use drover_pki::batch::{LineProgress, Lines, TooLong, batched, write_line};
@@ -29,6 +31,7 @@ use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -109,7 +112,7 @@ pub(crate) fn start(
     credentials: Credentials,
     configured: Vec<String>,
     learned: LearnedMasters,
-    info: AgentInfo,
+    (info, volumes): (AgentInfo, Option<PathBuf>),
     services: Option<Follower>,
     line_bytes_max: usize,
     shutdown: CancellationToken,
@@ -132,6 +135,7 @@ pub(crate) fn start(
         to_driver,
         from_driver,
         hello,
+        volumes,
         stream_connection: to_stream_connection,
         leader_expiry: leader_expiry.clone(),
         services,
@@ -161,6 +165,8 @@ struct Session {
     to_driver: mpsc::Sender<FromLeader>,
     from_driver: mpsc::Receiver<AgentMessage>,
     hello: watch::Receiver<HelloContent>,
+    /// The directory with the volumes. A simulated agent has none.
+    volumes: Option<PathBuf>,
     stream_connection: watch::Sender<Option<Arc<StreamConnection>>>,
     leader_expiry: LeaderExpiry,
     /// Receives changes of the service discovery data ([`crate::services`]), if an edge or DNS server runs on this node.
@@ -271,7 +277,9 @@ impl Session {
         let (to_wire, wire) = mpsc::channel::<AgentMessage>(64);
         let request = Request::post(SESSION_PATH).body(batched(wire, |message, to| write_line(&message, to)));
         let request = request.expect("the path is valid");
-        send(&to_wire, self.hello_message()).await?;
+        let listed = self.volumes.as_deref().map(|volumes| tokio::task::block_in_place(|| list_directories(volumes)));
+        let listed = listed.and_then(|all| all.inspect_err(|error| warn!("cannot list the volumes, ignoring: {error}")).ok());
+        send(&to_wire, self.hello_message(listed)).await?;
         // After a timeout the connection stays open, unless its pings fail: a busy master has no time for another TLS handshake.
         let response = tokio::time::timeout(timeout, client.send(request)).await.map_err(|_| DisconnectReason::NoReply)??;
         let term = term_of(&response);
@@ -361,12 +369,12 @@ impl Session {
                 }
                 changed = self.hello.changed() => {
                     changed.map_err(|_| DisconnectReason::NoDriver)?;
-                    let hello = self.hello_message();
+                    let hello = self.hello_message(None);
                     send(&to_wire, hello).await?;
                 }
                 // A Hello after the Goodbye would cancel it.
                 _ = check.tick(), if *connected && !has_said_goodbye => {
-                    let hello = self.hello_message();
+                    let hello = self.hello_message(None);
                     send(&to_wire, hello).await?;
                     self.renew_if_due(&client);
                 }
@@ -432,7 +440,7 @@ impl Session {
         });
     }
 
-    fn hello_message(&mut self) -> AgentMessage {
+    fn hello_message(&mut self, directories: Option<Vec<Directory>>) -> AgentMessage {
         let HelloContent { info, generation } = self.hello.borrow_and_update().clone();
         let Protocols { oldest, newest } = Protocols::ours();
         let follows_services = self.services.as_ref().is_some_and(|services| services.is_needed);
@@ -444,6 +452,7 @@ impl Session {
             follows_services,
             answers_queries: true,
             confirms_services: true,
+            directories,
         }
     }
 
@@ -620,7 +629,7 @@ pub(crate) mod tests {
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
         let (to_services, mut updates) = mpsc::channel(8);
         let follower = Follower { updates: to_services, is_needed: true };
-        let session = start(agent, vec![address], learned, info(), Some(follower), 1 << 10, shutdown.clone());
+        let session = start(agent, vec![address], learned, (info(), None), Some(follower), 1 << 10, shutdown.clone());
         let confirmation = tokio::time::timeout(Duration::from_secs(60), confirmations.recv()).await.unwrap();
         assert_eq!(confirmation, Some(EdgeReport { revision: 8, ..EdgeReport::default() }));
         assert_eq!([updates.recv().await.unwrap().revision, updates.recv().await.unwrap().revision], [7, 8]);
@@ -661,7 +670,7 @@ pub(crate) mod tests {
 
         let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
-        let mut session = start(agent, vec![address], learned, info(), None, 1 << 10, shutdown.clone());
+        let mut session = start(agent, vec![address], learned, (info(), None), None, 1 << 10, shutdown.clone());
         let first = tokio::time::timeout(Duration::from_secs(60), session.from_leader.recv()).await;
         assert!(matches!(first, Ok(Some(FromLeader::Connected { .. }))), "{first:?}");
         shutdown.cancel();
@@ -700,7 +709,7 @@ pub(crate) mod tests {
 
         let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
-        let mut session = start(agent, vec![address], learned, info(), None, 1 << 10, shutdown.clone());
+        let mut session = start(agent, vec![address], learned, (info(), None), None, 1 << 10, shutdown.clone());
         let lost = session.membership_status.wait_for(|status| status.to_string().contains("lost the leader"));
         let lost = tokio::time::timeout(Duration::from_secs(60), lost).await.unwrap().unwrap().to_string();
         assert!(lost.ends_with("it is silent, and another master leads"), "{lost}");
@@ -741,7 +750,7 @@ pub(crate) mod tests {
 
         let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
-        let _session = start(agent, vec![address], learned, info(), None, 1 << 10, shutdown.clone());
+        let _session = start(agent, vec![address], learned, (info(), None), None, 1 << 10, shutdown.clone());
         // One may precede the Welcome, and one follows it immediately.
         for _ in 0..3 {
             assert_eq!(tokio::time::timeout(Duration::from_secs(20), heartbeats.recv()).await, Ok(Some(())));
@@ -781,7 +790,7 @@ pub(crate) mod tests {
 
         let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
-        let mut session = start(agent, vec![address], learned, info(), None, 1 << 10, shutdown.clone());
+        let mut session = start(agent, vec![address], learned, (info(), None), None, 1 << 10, shutdown.clone());
         let mut next = async || tokio::time::timeout(Duration::from_secs(60), session.from_leader.recv()).await.unwrap();
         assert!(matches!(next().await, Some(FromLeader::Connected { .. })));
         let connected = Instant::now();

@@ -62,7 +62,7 @@ pub async fn simulate(
         credentials,
         Vec::new(),
         learned,
-        info,
+        (info, None),
         has_dns.then_some(Follower { updates, is_needed: true }),
         line_bytes_max,
         shutdown.clone(),

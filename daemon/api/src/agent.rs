@@ -45,6 +45,7 @@ use drover_core::model::ids::TaskId;
 use drover_core::model::reservation::VolumeKey;
 use drover_core::model::task::{TaskSpec, TaskStatus};
 use drover_core::model::time::Millis;
+use drover_core::model::volume_copy::Directory;
 use drover_core::state::{STATE_VERSION, supported_version};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -143,6 +144,9 @@ pub enum AgentMessage {
         /// Whether the agent replies to [`MasterMessage::Services`] with `confirm`. Older agents ignore that field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         confirms_services: bool,
+        /// The directories of volumes on the node. Only in the first `Hello` of a session, and not from older agents.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        directories: Option<Vec<Directory>>,
     },
     /// Sent at the interval of [`MasterMessage::Welcome`].
     Heartbeat,

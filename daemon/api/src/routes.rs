@@ -428,7 +428,7 @@ table! {
         PruneImages POST "/drover/v1/nodes/{id}/images/prune" WriteCluster, (id) () => d::ImageOperation { statuses: &[202] };
         /// The progress of pulling or pruning.
         ShowImageOperation GET "/drover/v1/nodes/{id}/images/operations/{operation}" ReadCluster, (id, operation) () => d::ImageOperation;
-        /// The volumes of apps and jobs, and the directories that their nodes still have to delete.
+        /// The volumes of apps and jobs, their copies, and the directories that their nodes still have to delete.
         ListVolumes GET "/drover/v1/volumes" Read, () () => d::Volumes { kind: Kind::SharedList, query: &[
             many("app", "Only volumes of this app."),
             many("job", "Only volumes of this job."),
@@ -443,13 +443,15 @@ table! {
         ] };
         /// Starts to move a volume to another node, with those that must stay beside it.
         MoveVolume POST "/drover/v1/volumes/{id}/move" WriteApps, (id) d::MoveRequest => d::Volumes { statuses: &[202], is_body_optional: true };
+        /// Makes a copy the volume of its name, and restarts its tasks; or keeps a volume in spite of found copies. The others are superseded.
+        AdoptVolume POST "/drover/v1/volumes/{id}/adopt" WriteApps, (id) () => d::VolumeDetail;
         /// Cancels the move or import of a volume.
         CancelMove DELETE "/drover/v1/volumes/{id}/move" WriteApps, (id) () => d::VolumeDetail;
         /// The content of a volume as a tar archive, for callers that may write its owner. `Drover-Consistency` says how consistent it is.
         ExportVolume GET "/drover/v1/volumes/{id}/export" WriteApps, (id) () => String { kind: Kind::Stream, content_type: d::TAR };
         /// Creates a volume from the tar archive in the body, or replaces its content. The tasks that mount it are stopped meanwhile.
         ImportVolume PUT "/drover/v1/volumes/{id}/import" WriteApps, (id) () => d::VolumeDetail { kind: Kind::Upload, query: &[
-            one("replace", Flag, "Deletes what the volume contains now."),
+            one("replace", Flag, "Replaces what the volume contains now, which stays as a superseded copy."),
             one("node", Text, "The name or id of the node that gets it."),
             DRY_RUN,
         ] };

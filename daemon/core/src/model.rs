@@ -68,6 +68,7 @@ pub mod time;
 pub mod variables;
 pub mod volume;
 pub mod volume_change;
+pub mod volume_copy;
 pub mod volume_transfer;
 pub(crate) mod volume_use;
 pub mod written_paths;

@@ -3,7 +3,7 @@
 //! Standard input and output are one socket for the bytes. Standard error is a socket for the reports, and the process exits when
 //! the agent closes that. The work is done by [`drover_volumes`], which can be killed at any time.
 
-use crate::volume::{beside, quota};
+use crate::volume::{beside, quota, write_record};
 use drover_agent::TransferJob;
 use drover_api::agent::{TransferOrder, TransferProgress, TransferReport};
 use drover_pki::batch::write_line;
@@ -43,7 +43,7 @@ pub(crate) fn main(Options { clean_up, job }: Options) -> ExitCode {
 }
 
 /// A transfer that fails is reported, and no error here.
-fn run(TransferJob { directory, order, writers }: &TransferJob) -> std::io::Result<()> {
+fn run(TransferJob { directory, order, writers, record }: &TransferJob) -> std::io::Result<()> {
     let mut stream = &UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned()?);
     let mut agent = UnixStream::from(std::io::stderr().as_fd().try_clone_to_owned()?);
     agent.set_read_timeout(Some(REPORT_INTERVAL))?;
@@ -59,6 +59,7 @@ fn run(TransferJob { directory, order, writers }: &TransferJob) -> std::io::Resu
     if matches!(order, TransferOrder::Receive | TransferOrder::Import { .. }) {
         // The transfer reports a directory that cannot be made, and the first start sets a project that is missing.
         quota::create_with_project(&beside(directory, ".partial")).ok();
+        record.iter().for_each(|record| write_record(directory, record));
     }
     let result = match *order {
         TransferOrder::Send { is_last } => drover_volumes::send(directory, is_last, stream, &PROGRESS),

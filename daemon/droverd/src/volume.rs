@@ -113,32 +113,37 @@ fn create(volume: &PlannedVolume) -> anyhow::Result<()> {
     };
     ensure!(
         !is_missing || volume.is_new,
-        "its directory {} is missing on the node. Mount or restore it, or use `drover volumes import --replace` or `drover volumes \
-         delete`",
+        "its directory {} is missing on the node. Mount its disk, look for a copy in `drover volumes list`, or use `drover volumes \
+         import --replace`",
         directory.display()
     );
-    let (record, content) = (beside(directory, ".json"), serde_json::to_string_pretty(&volume.record)? + "\n");
     if is_missing {
         DirBuilder::new().recursive(true).mode(0o700).create(parent)?;
         DirBuilder::new().recursive(true).mode(0o755).create(directory)?;
     }
     // It may be a file system that an operator has mounted.
     fs::set_permissions(parent, std::os::unix::fs::PermissionsExt::from_mode(0o700))?;
-    let old = fs::read_to_string(&record).ok();
-    let is_current = old.as_ref().is_some_and(|old| *old == content || !volume.is_own);
-    let old = old.filter(|_| !is_current).and_then(|old| serde_json::from_str::<VolumeRecord>(&old).ok());
+    let old = fs::read(beside(directory, ".json")).ok().and_then(|old| serde_json::from_slice::<VolumeRecord>(&old).ok());
+    let is_current = old.as_ref().is_some_and(|old| *old == volume.record || !volume.is_own);
+    let old = old.filter(|_| !is_current);
     for path in old.iter().flat_map(|old| &old.files).filter(|path| !volume.record.files.contains(path)) {
         if let Err(error) = leftovers::remove(directory, Path::new(path)) {
             eprintln!("cannot clean up the former file {path} in {}, ignoring: {error}", volume.record.volume);
         }
     }
-    let draft = beside(directory, ".draft");
-    let write = || drover_files::replace(&record, &draft, 0o666, Durability::Content, content.as_bytes());
-    // On a full disk the task must still start, because it may be the one to make room.
-    if !is_current && let Err(error) = write() {
-        eprintln!("cannot write {}, ignoring: {error}", record.display());
+    if !is_current {
+        write_record(directory, &volume.record);
     }
     Ok(())
+}
+
+/// Ignores an error: on a full disk a task must still start, because it may be the one to make room.
+pub(crate) fn write_record(directory: &Path, record: &VolumeRecord) {
+    let (path, draft) = (beside(directory, ".json"), beside(directory, ".draft"));
+    let content = serde_json::to_string_pretty(record).expect("it is plain data") + "\n";
+    if let Err(error) = drover_files::replace(&path, &draft, 0o666, Durability::Content, content.as_bytes()) {
+        eprintln!("cannot write {}, ignoring: {error}", path.display());
+    }
 }
 
 /// Makes a task's directory with the modes that systemd would use. systemd then gives it to the task's user.

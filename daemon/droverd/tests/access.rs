@@ -242,6 +242,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/volumes/*", "vdra"),
     ("DELETE /drover/v1/volumes/*", " dra"),
     ("POST /drover/v1/volumes/*/move", " dra"),
+    ("POST /drover/v1/volumes/*/adopt", " dra"),
     ("DELETE /drover/v1/volumes/*/move", " dra"),
     ("GET /drover/v1/volumes/*/export", " dra"),
     ("PUT /drover/v1/volumes/*/import", " dra"),

@@ -16,6 +16,7 @@ use drover_core::model::table::Table;
 use drover_core::model::volume::Volume;
 use drover_core::model::volume_change::VolumeChange;
 use drover_core::model::volume_transfer::{Phase, Transfer};
+use drover_core::node::unit::VolumeRecord;
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::{BTreeSet, HashMap};
@@ -252,10 +253,12 @@ struct Pass<'a> {
 
 /// Where a volume is.
 pub(crate) fn place_of(volume: &Volume) -> Place {
-    Place { agent: volume.agent.clone(), host: volume.host.clone(), volume: volume.id.clone() }
+    Place { agent: volume.agent.clone(), host: volume.host.clone(), volume: volume.id.clone(), record: None }
 }
 
 /// Where a transfer writes it.
 pub(crate) fn place_of_copy(volume: &Volume, transfer: &Transfer) -> Place {
-    Place { agent: transfer.to.clone(), host: transfer.host.clone(), volume: transfer.copy_of(&volume.id) }
+    let (id, group) = (transfer.copy_of(&volume.id), volume.owner.group().to_string());
+    let record = VolumeRecord { id: id.clone(), volume: volume.to_string(), group, size_bytes: volume.size, files: Vec::new() };
+    Place { agent: transfer.to.clone(), host: transfer.host.clone(), volume: id, record: Some(Box::new(record)) }
 }

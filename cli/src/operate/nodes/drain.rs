@@ -54,7 +54,8 @@ pub(crate) async fn run(context: &CommandContext, args: DrainArgs) -> Result<Exi
     for node in &nodes {
         let others = nodes.iter().map(|other| &other.id).filter(|id| **id != node.id);
         let mut preview = context.client.read(routes::PreviewDrain::at(&node.id).with_all("with", others)).await?;
-        let there = volumes::of(context, "node", &node.id).await?;
+        let mut there = volumes::of(context, "node", &node.id).await?;
+        there.retain(|volume| !volume.state.is_copy());
         // These move with their volumes, or else the drain does not start.
         let is_owner = |app: &str| there.iter().any(|volume| volume.app.as_deref() == Some(app) && !volume.is_orphaned);
         preview.apps.iter_mut().filter(|app| args.move_volumes && is_owner(&app.app)).for_each(|app| app.immovable = 0);

@@ -88,9 +88,9 @@ fn label(volume: &Volume) -> String {
 
 fn status_dot(volume: &Volume) -> StatusDot {
     match volume.state {
-        VolumeState::Lost | VolumeState::Unreachable => StatusDot::Bad,
+        VolumeState::Lost | VolumeState::Unreachable | VolumeState::Found => StatusDot::Bad,
         VolumeState::Moving | VolumeState::Importing | VolumeState::Deleting => StatusDot::Busy,
         VolumeState::InUse => StatusDot::Good,
-        VolumeState::Unused | VolumeState::Unknown => StatusDot::Off,
+        VolumeState::Unused | VolumeState::Superseded | VolumeState::Unknown => StatusDot::Off,
     }
 }

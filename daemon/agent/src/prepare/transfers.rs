@@ -15,7 +15,7 @@ use drover_api::agent::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferRep
 use drover_core::model::ids::VolumeId;
 use drover_core::model::sandbox::Manager;
 use drover_core::model::volume::VolumeRequest;
-use drover_core::node::unit::{Ledger, NodeFacts, PropertyValue, exec, is_volume_id, unit_name, volume_path};
+use drover_core::node::unit::{Ledger, NodeFacts, PropertyValue, VolumeRecord, exec, is_volume_id, unit_name, volume_path};
 use drover_pki::batch::write_line;
 use drover_pki::client::{BodyError, ClusterClient, error_chain};
 use drover_systemd::cgroup::Tree;
@@ -68,6 +68,8 @@ pub struct TransferJob {
     pub order: TransferOrder,
     /// The directories of the control groups of the running tasks that write it.
     pub writers: Vec<PathBuf>,
+    /// What to write beside a new directory.
+    pub record: Option<Box<VolumeRecord>>,
 }
 
 /// Starts transfers. Clones share their limit.
@@ -158,7 +160,7 @@ impl Running {
     }
 
     async fn job(&self) -> Result<TransferJob, TransferReport> {
-        let NodeTransfer { volume, order } = &self.transfer;
+        let NodeTransfer { volume, order, record } = &self.transfer;
         if !is_volume_id(volume) {
             return Err(TransferReport::Failed { reason: format!("{volume} is not the id of a volume") });
         }
@@ -174,7 +176,12 @@ impl Running {
         if *order != TransferOrder::Export && !writers.is_empty() {
             return Err(interrupted("a task that writes the volume has not stopped"));
         }
-        Ok(TransferJob { directory: volume_path(&self.shared.facts.data_dir, volume).into(), order: order.clone(), writers })
+        Ok(TransferJob {
+            directory: volume_path(&self.shared.facts.data_dir, volume).into(),
+            order: order.clone(),
+            writers,
+            record: record.clone(),
+        })
     }
 
     /// Opens the stream of bytes, whose request carries what the unit writes to `socket`.

@@ -8,12 +8,12 @@
 //!  some time after a task ─▶ its views are released, and its user
 //! ```
 
-mod host_names;
 mod listing;
 mod meter;
 mod order;
 mod tree;
 
+pub(crate) use listing::list_directories;
 pub(crate) use meter::has_project_quotas;
 pub use order::{VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
 pub use tree::{TreeEntry, walk_tree};

@@ -4,6 +4,7 @@
 //! `POST /agent/v1/transfers/{stream}` for the bytes, which flow in both directions. It stops when the leader closes the reply.
 
 use drover_core::model::ids::VolumeId;
+use drover_core::node::unit::VolumeRecord;
 use serde::{Deserialize, Serialize};
 
 /// Path prefix of the requests that carry the bytes.
@@ -38,6 +39,9 @@ pub struct NodeTransfer {
     pub volume: VolumeId,
     /// What to do.
     pub order: TransferOrder,
+    /// For a new directory: whose it is. Masters that are restored before its first task could not tell otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record: Option<Box<VolumeRecord>>,
 }
 
 /// How far a pass, an export or an import is.

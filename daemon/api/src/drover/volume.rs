@@ -44,7 +44,7 @@ pub struct VolumeDetail {
 pub struct Volume {
     /// Its id. Moves and imports keep it.
     pub id: String,
-    /// How users write it: `/shop/db:data:0`. Routes accept this in place of the id.
+    /// How users write it: `/shop/db:data:0`, and a copy `/shop/db:data:0@c1f90ae7`. Routes accept this in place of the id.
     pub reference: String,
     /// The app that owns it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -104,6 +104,10 @@ pub enum VolumeState {
     Importing,
     /// A directory that no volume has any more, until its node has deleted it.
     Deleting,
+    /// A copy that may be newer than the volume. No task starts with either until one is adopted.
+    Found,
+    /// A copy that an import or an adoption has replaced. It stays until it is deleted.
+    Superseded,
     /// No task mounts it.
     Unused,
     /// A task mounts it.
@@ -114,6 +118,11 @@ pub enum VolumeState {
 }
 
 impl VolumeState {
+    /// Whether it is that of a copy, which no task gets unless it is adopted.
+    pub fn is_copy(self) -> bool {
+        matches!(self, Self::Found | Self::Superseded)
+    }
+
     /// Text in JSON and in the output of commands.
     pub fn label(self) -> &'static str {
         match self {
@@ -122,6 +131,8 @@ impl VolumeState {
             Self::Moving => "moving",
             Self::Importing => "importing",
             Self::Deleting => "deleting",
+            Self::Found => "found",
+            Self::Superseded => "superseded",
             Self::Unused => "unused",
             Self::InUse => "in-use",
             Self::Unknown => "unknown",

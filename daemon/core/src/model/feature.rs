@@ -112,6 +112,8 @@ pub enum Feature {
     Devices,
     /// Volumes of apps and jobs.
     Volumes,
+    /// Directories of volumes that were replaced, or that agents have found.
+    VolumeCopies,
     /// Downloads of tasks.
     Downloads,
     /// Secrets.
@@ -198,6 +200,7 @@ impl Feature {
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ImageArchives => 12,
+            VolumeCopies => 13,
             NodeUpgrades | StatusChecks | Terminals => 12,
             WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,

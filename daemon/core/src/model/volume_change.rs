@@ -12,7 +12,7 @@ use std::fmt;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the names of the fields explain them; each variant is documented")]
 pub enum VolumeChange {
-    /// Removes the record of a volume that no task uses, and discards its directory. `is_forced`: also if its agent is not up, with
+    /// Removes the record of a volume or a copy that no task uses, and discards its directory. `is_forced`: also if its agent is not up, with
     /// tasks that are unreachable.
     DeleteVolume { volume: VolumeId, is_forced: bool },
     /// The same whatever uses it: kills its tasks, and aborts its transfer (Marathon's `wipe`).
@@ -29,10 +29,14 @@ pub enum VolumeChange {
     StartFirstImport { volume: Volume, transfer: Transfer },
     /// Most of a move is copied: kills the tasks of its volumes.
     StopTasks { transfer: String },
-    /// The new directories are complete: they replace the old ones, which are discarded.
+    /// The new directories are complete: they replace the old ones, which a move discards and an import supersedes.
     Switch { transfer: String },
     /// Keeps the old directories, and discards the new ones. `why` is the cause.
     Abort { transfer: String, why: String },
+    /// An agent has the directories of these [copies](crate::model::volume_copy), and lacks the `missing` ones.
+    RecordListing { agent: AgentId, copies: Vec<Volume>, missing: Vec<VolumeId> },
+    /// Makes a directory the volume of its name, unless it is that already. All others are superseded, and their tasks killed.
+    Adopt { volume: VolumeId },
 }
 
 /// What has happened to a volume.
@@ -46,6 +50,8 @@ pub enum VolumeEvent {
     Imported,
     Aborted,
     Deleted,
+    Adopted,
+    CopyDeleted,
 }
 
 /// Why a change cannot be applied. `volume` is how users write it.
@@ -62,7 +68,7 @@ pub enum VolumeConflict {
     Busy { volume: String, phase: String },
     #[error("{host} is not up")]
     TargetLost { host: String },
-    #[error("the cluster has {VOLUMES_MAX} volumes, which is the limit")]
+    #[error("the cluster has {VOLUMES_MAX} volumes, or as many copies, which is the limit")]
     TooMany,
 }
 
@@ -77,6 +83,8 @@ impl VolumeEvent {
             Self::Imported => "imported",
             Self::Aborted => "aborted",
             Self::Deleted => "deleted",
+            Self::Adopted => "adopted",
+            Self::CopyDeleted => "copy-deleted",
         }
     }
 }
@@ -101,6 +109,10 @@ impl fmt::Display for VolumeChange {
             Self::StopTasks { transfer } => write!(f, "transfer {transfer} stops the tasks of its volumes"),
             Self::Switch { transfer } => write!(f, "transfer {transfer} is complete"),
             Self::Abort { transfer, why } => write!(f, "transfer {transfer} is aborted: {why}"),
+            Self::RecordListing { agent, copies, missing } => {
+                write!(f, "agent {agent} has {} copies of volumes, and lacks {} directories", copies.len(), missing.len())
+            }
+            Self::Adopt { volume } => write!(f, "the directory {volume} is adopted"),
         }
     }
 }

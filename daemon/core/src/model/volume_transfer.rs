@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!          move            stop              switch
-//! Ready ─┬──────▶ Copying ──────▶ Finishing ──┬─────▶ Ready, with a new directory; the old one is discarded
+//! Ready ─┬──────▶ Copying ──────▶ Finishing ──┬─────▶ Ready, with a new directory; a move discards the old one
 //!        │ import                             │ abort
 //!        └──────▶ Importing ──────────────────┴─────▶ Aborted, with the old directory; the new one is discarded
 //! ```

@@ -263,7 +263,8 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         }
         Command::SetOwners { apps, jobs, .. } => apps.keys().map(Object::App).chain(jobs.keys().map(named)).collect_vec(),
         Command::ChangeVolumes { change, .. } => {
-            let of = |id: &VolumeId| state.volumes.get(id).map_or(Object::Cluster, Object::of_volume);
+            let find = |id: &VolumeId| state.volumes.get(id).or_else(|| state.copies.get(id));
+            let of = |id: &VolumeId| find(id).map_or(Object::Cluster, Object::of_volume);
             // The contents of a volume can change what the program does.
             let imported = |volume: &'a Volume| -> Vec<Object<'a>> {
                 let of_owner = state.options_of(&volume.owner).into_iter().flat_map(secrets);
@@ -271,7 +272,9 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
             };
             match change.as_ref() {
                 VolumeChange::DeleteVolume { volume, .. } | VolumeChange::Wipe { volume } => vec![of(volume)],
-                VolumeChange::StartImport { volume, .. } => state.volumes.get(volume).map_or(vec![Object::Cluster], imported),
+                VolumeChange::StartImport { volume, .. } | VolumeChange::Adopt { volume } => {
+                    find(volume).map_or(vec![Object::Cluster], imported)
+                }
                 VolumeChange::StartMove { volumes, .. } | VolumeChange::Reattach { volumes, .. } => {
                     volumes.iter().map(of).collect_vec()
                 }
@@ -279,7 +282,10 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 VolumeChange::Abort { transfer, .. } => {
                     state.volumes_in_transfer(transfer).map(Object::of_volume).collect_vec()
                 }
-                VolumeChange::ConfirmDeletion { .. } | VolumeChange::StopTasks { .. } | VolumeChange::Switch { .. } => {
+                VolumeChange::RecordListing { .. }
+                | VolumeChange::ConfirmDeletion { .. }
+                | VolumeChange::StopTasks { .. }
+                | VolumeChange::Switch { .. } => {
                     vec![Object::Cluster]
                 }
             }

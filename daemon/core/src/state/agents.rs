@@ -75,6 +75,10 @@ impl ClusterState {
         let host_before = self.agents.get(&info.id).map(|agent| agent.info.host.clone());
         self.index.move_host(&info.id, host_before.as_deref(), Some(&info.host));
         let first_generation = self.first_generation;
+        // It may have joined after the backup.
+        if first_generation > 0 && host_before.is_none() {
+            self.await_listing(&info.id);
+        }
         let agent = self.agents.get_or_insert_with(info.id.clone(), || Agent {
             info: Arc::new(info.clone()),
             reachability: Reachability::Up,
@@ -234,7 +238,7 @@ impl ClusterState {
             );
         }
         self.index.draining.remove(id);
-        self.forget_discarded(id);
+        self.forget_directories(id, events);
         self.release_subnet(id);
         let agent = self.agents.remove(id).expect("checked above");
         self.update_consumption(id);

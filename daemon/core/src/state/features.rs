@@ -12,6 +12,7 @@ use crate::model::job::{Job, Trigger};
 use crate::model::resources::CustomResources;
 use crate::model::rollout::RolloutStep;
 use crate::model::task::{Reason, Workload};
+use crate::model::volume_change::VolumeChange;
 
 impl ClusterState {
     /// Whether the cluster's version has a feature.
@@ -51,7 +52,10 @@ impl Command {
                 used.add(Feature::Reservations);
                 used.add_if(changes.iter().any(|change| change.has_custom_resources()), Feature::CustomResources);
             }
-            Self::ChangeVolumes { .. } => used.add(Feature::Volumes),
+            Self::ChangeVolumes { change, .. } => used.add(match **change {
+                VolumeChange::RecordListing { .. } | VolumeChange::Adopt { .. } => Feature::VolumeCopies,
+                _ => Feature::Volumes,
+            }),
             Self::SetNetwork { .. } | Self::AssignSubnet { .. } => used.add(Feature::ClusterNetwork),
             Self::ChangeCertificates { .. } => used.add(Feature::Certificates),
             Self::SetBounds { bounds, .. } => used.add_if(bounds.state_bytes.is_some(), Feature::StateSizeLimit),

@@ -49,6 +49,7 @@ mod tasks;
 mod tokens;
 mod version;
 mod volume_changes;
+mod volume_copies;
 mod volume_sites;
 mod volumes;
 mod waits;
@@ -126,6 +127,7 @@ use crate::model::table::Table;
 use crate::model::task::{Task, TaskFailure};
 use crate::model::time::Timestamp;
 use crate::model::volume::Volume;
+use crate::model::volume_copy::Copies;
 use imbl::OrdSet;
 use index::Index;
 use itertools::Itertools;
@@ -239,6 +241,9 @@ pub struct ClusterState {
     /// The directories that no volume has any more, until their agents have deleted them.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub discarded: Table<VolumeId, Volume>,
+    /// The directories that no volume has, and that stay until an operator deletes them.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub copies: Copies,
     /// Join tokens that are not used up, by the SHA-256 of their secret in hex.
     pub tokens: Table<String, JoinToken>,
     /// Principals with an API token.

@@ -1,6 +1,6 @@
 //! Tests for deleting, moving and importing volumes.
 
-use super::{ClusterState, Command};
+use super::{ClusterState, ClusterVersion, Command};
 use crate::decide::change::{self, Edit, Request};
 use crate::decide::volume_moves::{companions, obstacle};
 use crate::model::agent::test_agent;
@@ -15,6 +15,7 @@ use crate::model::task::{Program, TaskState};
 use crate::model::time::Timestamp;
 use crate::model::volume::{BoundVolume, INSTANCE_VARIABLE, Volume, VolumeOwner, VolumeRequest};
 use crate::model::volume_change::VolumeChange;
+use crate::model::volume_copy::Directory;
 use crate::model::volume_transfer::{Phase, Transfer};
 use crate::requests::access::check_all;
 use std::collections::BTreeSet;
@@ -64,6 +65,10 @@ fn cluster() -> ClusterState {
     state
 }
 
+fn directory(id: &str, volume: &str) -> Directory {
+    Directory { id: VolumeId::new(id), volume: volume.into(), group: "/shop".into(), created_at: NOW }
+}
+
 fn command(state: &ClusterState, step: &str) -> Command {
     let at = NOW;
     let transfer =
@@ -98,6 +103,12 @@ fn command(state: &ClusterState, step: &str) -> Command {
         ["create", name, to, id] => {
             VolumeChange::StartFirstImport { volume: record("w", "/db", name, 0, to), transfer: transfer(id, to, true) }
         }
+        ["list", host, ref ids @ ..] => {
+            let listed: Vec<Directory> = ids.iter().map(|id| directory(id, "/db:data:0")).collect();
+            state.plan_listing(&AgentId::new(host), Some(&listed)).unwrap()
+        }
+        ["old", host] => state.plan_listing(&AgentId::new(host), None).unwrap(),
+        ["adopt", volume] => VolumeChange::Adopt { volume: VolumeId::new(volume) },
         ["stop", id] => VolumeChange::StopTasks { transfer: id.into() },
         ["switch", id] => VolumeChange::Switch { transfer: id.into() },
         ["abort", id] => VolumeChange::Abort { transfer: id.into(), why: "no room".into() },
@@ -115,14 +126,16 @@ fn apply(state: &mut ClusterState, step: &str) -> bool {
     let applied = state.apply(&command);
     assert!(applied.result.is_ok() || *state == before, "{step} was rejected, and has changed something");
     assert!(state.volumes.keys().all(|id| !state.discarded.contains_key(id)), "after {step}, a directory in use is deleted");
+    assert!(state.copies.all().all(|copy| !state.volumes.contains_key(&copy.id) && !state.discarded.contains_key(&copy.id)));
     let has_event = applied.events.iter().any(|event| matches!(event.kind, EventKind::VolumeChanged { .. }));
     assert!(has_event || state.volumes == before.volumes || step == "recover", "{step} has no event");
     applied.result.is_ok()
 }
 
-/// `steps` are separated by commas; one with `!` must be rejected. `expected`: the records, `-` before discarded directories, and the task.
+/// `steps` are separated by commas; one with `!` must be rejected. `expected`: the records, `-` before discarded directories, `?` before
+/// found and `~` before superseded copies, and the task.
 #[track_caller]
-fn check(steps: &str, expected: &str) {
+fn check(steps: &str, expected: &str) -> ClusterState {
     let mut state = cluster();
     for step in steps.split(", ") {
         assert_eq!(apply(&mut state, step.trim_start_matches('!')), !step.starts_with('!'), "{step} of {steps}");
@@ -131,7 +144,10 @@ fn check(steps: &str, expected: &str) {
     let records = state.volumes.values().map(|volume| format!("{}@{} {}", volume.id, volume.host, phase(volume)));
     let discarded = state.discarded.values().map(|volume| format!("-{}@{}", volume.id, volume.host));
     let tasks = state.tasks.values().map(|task| if task.kill.is_some() { "killed" } else { "runs" }.to_owned());
-    assert_eq!(records.chain(discarded).chain(tasks).collect::<Vec<_>>().join(", "), expected, "{steps}");
+    let mark = |copy: &Volume| if state.copies.found.contains_key(&copy.id) { '?' } else { '~' };
+    let copies = state.copies.all().map(|copy| format!("{}{}@{}", mark(copy), copy.id, copy.host));
+    assert_eq!(records.chain(discarded).chain(copies).chain(tasks).collect::<Vec<_>>().join(", "), expected, "{steps}");
+    state
 }
 
 #[test]
@@ -164,7 +180,7 @@ fn a_move_switches_only_after_its_tasks_have_stopped() {
 fn only_a_volume_of_a_removed_agent_is_reattached() {
     check("launch v a, remove a, reattach v b, !reattach v c, launch v b", "v@b ready, runs");
     check("!reattach v b, lose a, !reattach v b", "v@a ready");
-    check("remove a, lose b, !reattach v b, import v c 1, !reattach v c, switch 1, !reattach v c", "v--1@c ready");
+    check("remove a, lose b, !reattach v b, import v c 1, !reattach v c, switch 1, !reattach v c", "v--1@c ready, ~v@a");
 }
 
 #[test]
@@ -223,10 +239,10 @@ fn an_import_needs_the_right_to_the_secrets_of_the_owner() {
 
 #[test]
 fn an_import_replaces_a_volume_only_when_it_is_complete() {
-    check("launch v a, import v a 1, !stop 1, !switch 1, exit, !launch v a, switch 1", "v--1@a ready, -v@a");
+    check("launch v a, import v a 1, !stop 1, !switch 1, exit, !launch v a, switch 1", "v--1@a ready, ~v@a");
     check("import v a 1, abort 1, launch v a", "v@a aborted, -v--1@a, runs");
-    check("launch v a, lose a, import v b 1, switch 1, expunge, launch v--1 b", "v--1@b ready, -v@a, runs");
-    check("remove a, import v b 1, switch 1", "v--1@b ready");
+    check("launch v a, lose a, import v b 1, switch 1, expunge, launch v--1 b", "v--1@b ready, ~v@a, runs");
+    check("remove a, import v b 1, switch 1", "v--1@b ready, ~v@a");
     check("!create data b 1, create log a 1, switch 1", "v@a ready, w--1@a ready");
     check("create log a 1, abort 1", "v@a ready, -w--1@a");
 }
@@ -263,4 +279,73 @@ fn volumes_that_a_task_mounts_together_move_together() {
     assert_eq!(together("/db", 0), "v log own files");
     assert_eq!(together("/web", 0), "v log own files");
     assert_eq!(together("/db", 1), "second");
+}
+
+#[test]
+fn a_replaced_directory_stays_until_it_is_deleted() {
+    check("lose a, import v b 1, switch 1, !adopt v, !delete v, up a, launch v--1 b", "v--1@b ready, ~v@a, runs");
+    check("import v b 1, switch 1, launch v--1 b, delete v, !adopt v", "v--1@b ready, -v@a, runs");
+    check("import v b 1, switch 1, delete v--1", "-v--1@b, ~v@a");
+    check("import v b 1, switch 1, launch v--1 b, adopt v, !delete v--1, exit, launch v a", "v@a ready, ~v--1@b, runs");
+    check("import v b 1, switch 1, move v--1 c 2, !adopt v", "v--1@b copying, ~v@a");
+    check("remove a, import v b 1, switch 1, list c v", "v--1@b ready, ~v@c");
+    check("list b w, launch v a", "v@a ready, ~w@b, runs");
+
+    let mut state = cluster();
+    state.version = ClusterVersion(12);
+    ["import v b 1", "switch 1", "recover"].iter().for_each(|step| assert!(apply(&mut state, step)));
+    assert!(crate::is_default(&state.copies), "masters of the previous release must have the same state");
+}
+
+#[test]
+fn after_a_recovery_an_instance_gets_its_only_directory_or_waits() {
+    for (steps, expected, way_out) in [
+        ("recover, list a v, !launch v a", "v@a ready", "start b"),
+        ("recover, list a v, lose b, old c", "v@a ready", ""),
+        // Made since the backup, also on a node that has joined since.
+        ("delete v, confirm v, recover, list a, list b w, list c", "w@b ready", ""),
+        ("delete v, confirm v, recover, list a, list b, list c, up d, list d w", "w@d ready", ""),
+        ("delete v, confirm v, recover, list a, list b, lose c", "", "start c"),
+        ("delete v, confirm v, recover, list a, list b w, lose c", "?w@b", "adopt /db:data:0@w`"),
+        ("delete v, confirm v, recover, list a, list b w, remove c", "w@b ready", ""),
+        // Moved since, or during the backup.
+        ("launch v a, recover, list a, list b v--1, list c, exit", "v--1@b ready", ""),
+        ("move v b 1, recover, list b v--1, list a, list c", "v--1@b ready", ""),
+        ("recover, list a, lose b, list c", "v@a ready", "start b"),
+        ("recover, old a, list b v--1, list c", "v@a ready, ?v--1@b", "adopt /db:data:0@v--1`"),
+        // Imported since.
+        ("recover, list a v v--1, list b, list c, !launch v a", "v@a ready, ?v--1@a", "keep the data on a"),
+        ("recover, lose a, list b v--1, list c", "v@a ready, ?v--1@b", "adopt /db:data:0@v--1`"),
+        ("recover, list a, list b v--1, list c v--2", "v@a ready, ?v--1@b, ?v--2@c", "adopt"),
+        ("recover, list a v, list b v--1, list c v--2, adopt v--2", "v--2@c ready, ~v@a, ~v--1@b", ""),
+        ("recover, list a v, list b v--1, list c, adopt v", "v@a ready, ~v--1@b", ""),
+        ("recover, list a v, list b v--1, list c, import v a 2, switch 2", "v--2@a ready, ~v@a, ~v--1@b", ""),
+        ("recover, list a v, list b v--1, list c, remove b", "v@a ready, ~v--1@b", ""),
+        // A superseded copy may have been adopted or deleted since.
+        ("import v b 1, switch 1, recover, list a v, list b, list c", "v--1@b ready, ?v@a", "adopt /db:data:0@v`"),
+        ("import v b 1, switch 1, recover, list a, list b v--1, list c", "v--1@b ready", ""),
+        ("import v b 1, switch 1, remove b", "v--1@b ready, ~v@a", "adopt /db:data:0@v`"),
+    ] {
+        let (state, owner) = (check(steps, expected), VolumeOwner::App(app_id("/db")));
+        let wait = state.volume_site(&owner, state.requests_of(&owner), 0, &|_| false).wait;
+        assert_eq!(wait.is_none(), way_out.is_empty(), "{steps}: {wait:?}");
+        let said = wait.and_then(|wait| wait.way_out()).unwrap_or_default();
+        assert!(said.contains(way_out) && !said.contains("delete"), "{steps}: {said}");
+    }
+}
+
+#[test]
+fn a_listing_names_the_owners_of_unknown_directories_only() {
+    let state = check("import v a 1, switch 1, move v--1 b 2, abort 2, move v--1 b 3", "v--1@a copying, -v--2@b, ~v@a");
+    let plan = |id: &str, volume: &str| state.plan_listing(&AgentId::new("b"), Some(&[directory(id, volume)]));
+    assert_eq!(["v", "v--1", "v--2", "v--3"].map(|id| plan(id, "")), [None, None, None, None]);
+    for (id, volume, expected) in [
+        ("v--9", "", "/db:data:0 of /"),
+        ("w", "/shop/queue:log:2", "/shop/queue:log:2 of /shop"),
+        ("w", "backup:dumps", "backup:dumps of /shop"),
+        ("w--1", "", "lost-and-found:w of /"),
+    ] {
+        let Some(VolumeChange::RecordListing { copies, .. }) = plan(id, volume) else { panic!("{id} is not recorded") };
+        assert_eq!(format!("{} of {}", copies[0], copies[0].owner.group()), expected);
+    }
 }

@@ -1,10 +1,11 @@
-//! [`Command::ChangeVolumes`](super::Command::ChangeVolumes): deletes, moves and imports volumes.
+//! [`Command::ChangeVolumes`](super::Command::ChangeVolumes): deletes, moves, imports and adopts volumes.
 //!
 //! Only a directory in [`ClusterState::discarded`] is ever deleted, and no record gets the id of one.
 
 use super::{ClusterState, EventSink, Rejection};
 use crate::model::agent::Agent;
 use crate::model::event::EventKind;
+use crate::model::feature::Feature;
 use crate::model::ids::{AgentId, TaskId, VolumeId};
 use crate::model::task::{KillRequest, Task, Workload};
 use crate::model::volume::{VOLUMES_MAX, Volume};
@@ -32,7 +33,7 @@ impl ClusterState {
         let require = |holds: bool| if holds { Ok(()) } else { Err(VolumeConflict::Outdated) };
         match change {
             VolumeChange::DeleteVolume { volume, is_forced } => {
-                let volume = self.idle_volume(volume)?;
+                let volume = self.copies.get(volume).map_or_else(|| self.idle_volume(volume), Ok)?;
                 if !is_forced {
                     self.check_agent_of(volume)?;
                 }
@@ -60,6 +61,9 @@ impl ClusterState {
             VolumeChange::StartImport { volume, transfer } => {
                 self.idle_volume(volume)?;
                 require(!transfer.is_first)?;
+                if self.room_for_copies() == 0 {
+                    return Err(VolumeConflict::TooMany);
+                }
                 self.check_start(volume, transfer)
             }
             VolumeChange::StartFirstImport { volume, transfer } => {
@@ -83,6 +87,14 @@ impl ClusterState {
                 })
             }
             VolumeChange::Abort { transfer, .. } => require(self.volumes_in_transfer(transfer).next().is_some()),
+            VolumeChange::RecordListing { agent, .. } => require(self.agents.contains_key(agent)),
+            VolumeChange::Adopt { volume } => {
+                let Some(copy) = self.copies.get(volume) else { return self.idle_volume(volume).map(drop) };
+                if !self.is_agent_up(&copy.agent) {
+                    return Err(VolumeConflict::TargetLost { host: copy.host.clone() });
+                }
+                self.volume_of(&copy.owner, copy.instance, &copy.name).map_or(Ok(()), |old| self.idle_volume(&old.id).map(drop))
+            }
         }
     }
 
@@ -98,6 +110,9 @@ impl ClusterState {
                 if let Some(volume) = self.take_volume(id) {
                     report(&volume, VolumeEvent::Deleted, events);
                     self.discard(volume);
+                } else if let Some(copy) = self.copies.take(id) {
+                    report(&copy, VolumeEvent::CopyDeleted, events);
+                    self.discard(copy);
                 }
             }
             VolumeChange::ConfirmDeletion { volume } => _ = self.discarded.remove(volume),
@@ -124,6 +139,11 @@ impl ClusterState {
             VolumeChange::Abort { transfer, why } => {
                 ids_in(self, transfer).iter().for_each(|id| self.abort_transfer(id, why, events));
             }
+            VolumeChange::RecordListing { agent, copies, missing } => {
+                self.record_listing(agent, copies, missing);
+                self.stop_awaiting(agent, events);
+            }
+            VolumeChange::Adopt { volume } => self.adopt(volume, events),
         }
         Ok(())
     }
@@ -145,11 +165,41 @@ impl ClusterState {
         }
     }
 
-    /// A removed agent gets no more orders.
-    pub(super) fn forget_discarded(&mut self, agent: &AgentId) {
+    /// Lost masters may have given this agent directories, so tasks wait until it has listed them.
+    pub(super) fn await_listing(&mut self, agent: &AgentId) {
+        if self.has(Feature::VolumeCopies) {
+            self.copies.unlisted.insert(agent.clone(), ());
+        }
+    }
+
+    /// A removed agent gets no more orders, and no task waits for its copies.
+    pub(super) fn forget_directories(&mut self, agent: &AgentId, events: &mut EventSink) {
+        self.supersede_found(|copy| copy.agent == *agent);
+        self.stop_awaiting(agent, events);
         let there = self.discarded.values().filter(|volume| volume.agent == *agent);
         let there: Vec<VolumeId> = there.map(|volume| volume.id.clone()).collect_vec();
         there.iter().for_each(|id| _ = self.discarded.remove(id));
+    }
+
+    /// Only the last listing shows that a copy is the only one.
+    fn stop_awaiting(&mut self, agent: &AgentId, events: &mut EventSink) {
+        if self.copies.unlisted.remove(agent).is_some() && self.copies.unlisted.is_empty() {
+            self.sole_copies().iter().for_each(|id| self.adopt(id, events));
+        }
+    }
+
+    /// It need not wait for the tasks of the old directory, because they do not write the new one.
+    fn adopt(&mut self, id: &VolumeId, events: &mut EventSink) {
+        let Some(mut new) = self.copies.take(id).or_else(|| self.take_volume(id)) else { return };
+        if let Some(old) = self.volume_of(&new.owner, new.instance, &new.name).cloned() {
+            self.kill_users(&old.id, &format!("its volume {old} is replaced with the copy on {}", new.host), events);
+            self.take_volume(&old.id);
+            (new.size, new.created_at) = (old.size, old.created_at);
+            self.supersede(old);
+        }
+        self.supersede_found(|copy| copy.slot() == new.slot());
+        report(&new, VolumeEvent::Adopted, events);
+        self.insert_volume(new);
     }
 
     fn is_agent_up(&self, agent: &AgentId) -> bool {
@@ -157,7 +207,7 @@ impl ClusterState {
     }
 
     fn is_id_taken(&self, id: &VolumeId) -> bool {
-        self.volumes.contains_key(id) || self.discarded.contains_key(id)
+        self.volumes.contains_key(id) || self.discarded.contains_key(id) || self.copies.get(id).is_some()
     }
 
     /// A volume without a transfer.
@@ -174,7 +224,8 @@ impl ClusterState {
             return Ok(());
         }
         let is_removed = !self.agents.contains_key(&volume.agent);
-        Err(VolumeConflict::NodeLost { volume: volume.to_string(), host: volume.host.clone(), is_removed })
+        let name = self.copies.get(&volume.id).map_or_else(|| volume.to_string(), Volume::name_as_copy);
+        Err(VolumeConflict::NodeLost { volume: name, host: volume.host.clone(), is_removed })
     }
 
     fn check_unused(&self, volume: &Volume, is_given_up: bool) -> Result<(), VolumeConflict> {
@@ -221,9 +272,12 @@ impl ClusterState {
         let is_imported = matches!(old.phase, Phase::Importing(_));
         new.is_new &= !is_imported;
         report(&new, if is_imported { VolumeEvent::Imported } else { VolumeEvent::Moved }, events);
+        self.supersede_found(|copy| is_imported && copy.slot() == new.slot());
         self.insert_volume(new);
-        if !is_first {
-            self.discard(old);
+        match is_imported && self.has(Feature::VolumeCopies) {
+            _ if is_first => {}
+            true => self.supersede(old),
+            false => self.discard(old),
         }
     }
 
@@ -254,6 +308,7 @@ impl ClusterState {
     }
 
     fn discard(&mut self, volume: Volume) {
+        self.copies.missing.remove(&volume.id);
         if self.agents.contains_key(&volume.agent) {
             self.discarded.insert(volume.id.clone(), Volume { phase: Phase::Ready, ..volume });
         }

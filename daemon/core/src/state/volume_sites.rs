@@ -46,6 +46,10 @@ pub enum VolumeWait {
     Wanted { volume: String, app: String },
     /// The cluster has [`VOLUMES_MAX`] volumes.
     Limit,
+    /// The masters were recovered, and a node may have directories that they do not know.
+    Unlisted { host: String },
+    /// A [copy](crate::model::volume_copy) may have the newest data. `current`: the node of the volume, if it has its directory.
+    Copy { volume: String, copy: String, host: String, current: Option<String> },
 }
 
 impl ClusterState {
@@ -80,14 +84,56 @@ impl ClusterState {
             let anchor = anchor.filter(|anchor| anchor.phase.transfer().is_some() && volumes.contains(&None))?;
             Some(VolumeWait::Busy { volume: anchor.to_string(), phase: anchor.phase.to_string() })
         };
-        let wait = of_node().or_else(of_volumes).or_else(of_move).or_else(of_number);
+        let of_copies = requests.iter().zip(&volumes).find_map(|(request, volume)| {
+            self.wait_for_copies(
+                match volume {
+                    Some(volume) => volume.slot(),
+                    None => request.is_own().then_some((user, instance, request.name.as_str()))?,
+                },
+                *volume,
+            )
+        });
+        let wait = of_copies.or_else(of_node).or_else(of_volumes).or_else(of_move).or_else(of_number);
         VolumeSite { volumes, anchor, wait }
     }
 
     /// What a task waits for whose node does not answer. `None`: it holds no volume.
     pub fn wait_of_unreachable(&self, task: &Task) -> Option<VolumeWait> {
         let volume = task.spec.volume_ids().filter(|_| task.unreachable_since.is_some()).find_map(|id| self.volumes.get(id))?;
-        Some(VolumeWait::Unreachable { volume: volume.to_string(), host: task.host.clone() })
+        let of_copy = self.copies.found.values().find(|copy| copy.slot() == volume.slot()).map(|copy| self.wait_of_copy(copy));
+        of_copy.or_else(|| Some(VolumeWait::Unreachable { volume: volume.to_string(), host: task.host.clone() }))
+    }
+
+    /// The decision that a copy needs.
+    pub fn wait_of_copy(&self, copy: &Volume) -> VolumeWait {
+        let current = self.volume_of(&copy.owner, copy.instance, &copy.name).filter(|volume| self.has_directory(volume));
+        let current = current.map(|volume| volume.host.clone());
+        VolumeWait::Copy { volume: copy.to_string(), copy: copy.name_as_copy(), host: copy.host.clone(), current }
+    }
+
+    fn has_directory(&self, volume: &Volume) -> bool {
+        self.agents.contains_key(&volume.agent) && !self.copies.missing.contains_key(&volume.id)
+    }
+
+    /// An empty volume waits for the listings of all nodes. One with data does not wait for a node that is lost.
+    fn wait_for_copies(&self, slot: (&VolumeOwner, u32, &str), volume: Option<&Volume>) -> Option<VolumeWait> {
+        if volume.is_some_and(|volume| matches!(volume.phase, Phase::Importing(_))) {
+            return None;
+        }
+        let unlisted = |even_lost: bool| {
+            let mut agents = self.copies.unlisted.keys().filter_map(|id| self.agents.get(id));
+            let agent = agents.find(|agent| even_lost || agent.tasks_count_as_running())?;
+            Some(VolumeWait::Unlisted { host: agent.info.host.clone() })
+        };
+        let of_copy = || {
+            let is_removed = volume.is_some_and(|volume| !self.agents.contains_key(&volume.agent));
+            let older = self.copies.superseded.values().take_while(|_| is_removed);
+            let copies = self.copies.found.values().chain(older);
+            let copies = copies.filter(|copy| copy.slot() == slot && self.agents.contains_key(&copy.agent));
+            copies.max_by_key(|copy| copy.created_at).map(|copy| self.wait_of_copy(copy))
+        };
+        let has_no_data = volume.is_none_or(|volume| self.copies.missing.contains_key(&volume.id));
+        unlisted(false).or_else(of_copy).or_else(|| unlisted(has_no_data))
     }
 
     fn wait_for_node(&self, anchor: &Volume, volumes: &[Option<&Volume>]) -> Option<VolumeWait> {
@@ -205,18 +251,23 @@ impl<'a> VolumeSite<'a> {
 impl VolumeWait {
     /// What an operator can do about it; `None`: it passes by itself.
     pub fn way_out(&self) -> Option<String> {
-        let without_node = |volume: &str| {
-            format!(
-                "restore it on another node with `drover volumes import {volume} FILE --replace --node NODE`, or start with an empty \
-                 one after `drover volumes delete {volume} --force`"
-            )
+        let import = |volume: &str| {
+            format!("restore it on another node with `drover volumes import {volume} FILE --replace --node NODE`")
         };
         match self {
-            Self::Unreachable { volume, host } => Some(format!("start {host}; if it is lost, {}", without_node(volume))),
+            Self::Unreachable { volume, host } => Some(format!("start {host}; if it is lost, {}", import(volume))),
             Self::Removed { volume, host } => Some(format!(
-                "get its data back with `drover volumes move {volume} --to {host}`, if that machine has joined again; otherwise {}",
-                without_node(volume)
+                "get its data back with `drover volumes move {volume} --to {host}`, if that machine has joined again; otherwise {}. \
+                 If neither its disk nor an export is left, `drover volumes delete {volume} --force` lets the instance start empty",
+                import(volume)
             )),
+            Self::Unlisted { host } => Some(format!("start {host}; if its disk is lost, run `drover nodes remove {host}`")),
+            Self::Copy { volume, copy, current, .. } => {
+                let keep =
+                    current.as_ref().map(|host| format!(", or keep the data on {host} with `drover volumes adopt {volume}`"));
+                let keep = keep.unwrap_or_default();
+                Some(format!("see `drover volumes list {volume}`; use the copy with `drover volumes adopt {copy}`{keep}"))
+            }
             Self::Apart { volume, other_host, .. } => {
                 Some(format!("bring them together with `drover volumes move {volume} --to {other_host}`"))
             }
@@ -243,6 +294,12 @@ impl fmt::Display for VolumeWait {
             Self::Used { task } => write!(f, "the task {task} still uses its volume"),
             Self::Wanted { volume, app } => write!(f, "the volume {volume} has one writer at a time, and {app} has instances"),
             Self::Limit => write!(f, "the cluster has {VOLUMES_MAX} volumes, the most it takes"),
+            Self::Unlisted { host } => {
+                write!(f, "{host} has not reported its volumes since the masters were restored, and may have its data")
+            }
+            Self::Copy { volume, host, .. } => {
+                write!(f, "{host} has a copy of the volume {volume}, which may be its newest data")
+            }
         }
     }
 }

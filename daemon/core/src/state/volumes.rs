@@ -89,6 +89,10 @@ impl ClusterState {
         }
         let spec = Arc::clone(&task.spec);
         for id in spec.volume_ids() {
+            // Its disk was only mounted late.
+            if status.is_some_and(|status| status.state == TaskState::Running) {
+                self.copies.missing.remove(id);
+            }
             if self.volumes.get(id).is_some_and(|volume| volume.is_new)
                 && let Some(volume) = self.volumes.get_mut(id)
             {

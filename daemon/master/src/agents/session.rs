@@ -433,10 +433,19 @@ impl Session {
         if self.sent_membership.is_some_and(|sent| Some(sent) != self.consensus.membership_index()) {
             self.send_welcome()?;
         }
-        let (mut gets_services, mut can_reply) = (false, false);
+        let (mut gets_services, mut can_reply, mut listed) = (false, false, None);
         let message = match message {
-            AgentMessage::Hello { protocol, oldest, info, follows_services, answers_queries, confirms_services, .. } => {
-                (gets_services, can_reply) = (follows_services, answers_queries);
+            AgentMessage::Hello {
+                protocol,
+                oldest,
+                info,
+                follows_services,
+                answers_queries,
+                confirms_services,
+                directories,
+                ..
+            } => {
+                (gets_services, can_reply, listed) = (follows_services, answers_queries, directories);
                 self.confirms_services = confirms_services;
                 self.protocol = self.negotiate(Protocols::of_hello(protocol, oldest))?;
                 self.check_is_only_machine(&info.boot_id).await?;
@@ -495,6 +504,14 @@ impl Session {
             }
         };
         messages.into_iter().try_for_each(|message| self.send_message(message))?;
+        if is_hello && let Some(change) = self.consensus.read(|state| state.plan_listing(self.logic.agent(), listed.as_deref()))
+        {
+            let command = Command::ChangeVolumes { change: Box::new(change), at: clock::now() };
+            // The next session lists them again.
+            if self.propose(vec![command]).await.contains(&false) {
+                return Err(session::SessionError::NotLeader.into());
+            }
+        }
         if let ServiceFeed::None = self.services {
             self.services = match (is_edge, gets_services) {
                 (true, _) => ServiceFeed::Edge(Box::new(self.agents.follow_services(&self.consensus).for_edge())),

@@ -15,6 +15,7 @@ use super::{Agents, Opened, Piece, Stream, status};
 use bytes::{Bytes, BytesMut};
 use drover_api::agent::{MasterMessage, NodeQuery, NodeTransfer, TransferOrder, TransferProgress, TransferReport};
 use drover_core::model::ids::{AgentId, VolumeId};
+use drover_core::node::unit::VolumeRecord;
 use drover_pki::client::{self, Body, BodyError};
 use futures_util::future::select_all;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -48,6 +49,8 @@ pub(crate) struct Place {
     /// The node's name, for errors.
     pub(crate) host: String,
     pub(crate) volume: VolumeId,
+    /// Set for a directory that the transfer makes.
+    pub(crate) record: Option<Box<VolumeRecord>>,
 }
 
 /// Why a transfer has stopped. The sentence names the node.
@@ -176,7 +179,7 @@ impl Agents {
         if self.contacts().get(&place.agent).is_some_and(|contact| !contact.answers_queries) {
             return Err(TransferError::Failed(side.sentence("its version of drover does not support volumes")));
         }
-        let query = NodeQuery::Transfer(NodeTransfer { volume: place.volume.clone(), order });
+        let query = NodeQuery::Transfer(NodeTransfer { volume: place.volume.clone(), order, record: place.record.clone() });
         if !self.send(&place.agent, MasterMessage::Query { stream, query }) {
             return Err(TransferError::Interrupted(format!("node {} is not connected", place.host)));
         }
@@ -316,7 +319,7 @@ mod tests {
             let to_agent = Some(to_agent);
             let contact = Contact { session: 1, to_agent, is_welcomed: true, answers_queries: true, ..Contact::default() };
             agents.add_contact(AgentId::new(host), contact);
-            let place = Place { agent: AgentId::new(host), host: host.to_owned(), volume: VolumeId::new("v") };
+            let place = Place { agent: AgentId::new(host), host: host.to_owned(), volume: VolumeId::new("v"), record: None };
             Self { agents: Arc::clone(agents), place, messages }
         }
 

@@ -51,7 +51,7 @@ pub struct PlannedVolume {
     pub is_new: bool,
 }
 
-/// The file beside a volume, for operators who have no masters to ask. drover only reads its `files`.
+/// The file beside a volume, for operators who have no masters to ask, and for masters that have lost its record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeRecord {

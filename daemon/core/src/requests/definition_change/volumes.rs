@@ -155,5 +155,5 @@ fn left_behind(state: &ClusterState, owner: &VolumeOwner, after: Option<&[Volume
         (_, Some(added)) => format!("starts with an empty volume {}, and no longer mounts", added.name),
         (_, None) => "no longer mounts".to_owned(),
     };
-    Some(format!("{owner} {what} {}{more}. The data stays until `drover volumes delete {first}`", named.join(", ")))
+    Some(format!("{owner} {what} {}{more}. The data stays; `drover volumes show {first}` shows it", named.join(", ")))
 }

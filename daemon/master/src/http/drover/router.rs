@@ -170,6 +170,7 @@ async fn respond(
         Drover::ShowVolume => ok::<r::ShowVolume>(&volumes::show(api, id)?),
         Drover::DeleteVolume => ok::<r::DeleteVolume>(&volumes::delete(api, caller, id, &parameters).await?),
         Drover::MoveVolume => ok::<r::MoveVolume>(&volumes::start_move(api, caller, id, &body).await?),
+        Drover::AdoptVolume => ok::<r::AdoptVolume>(&volumes::adopt(api, caller, id).await?),
         Drover::CancelMove => ok::<r::CancelMove>(&volumes::cancel(api, caller, id).await?),
         Drover::ExportVolume => volumes::export(api, caller, id).await,
         Drover::ImportVolume => Err(ProblemResponse::internal("the body of an import is not read into memory")),
@@ -273,7 +274,7 @@ pub(in crate::http) fn decide_on(
         | Drover::RemoveFramework | Drover::ListOffers | Drover::ListRoles | Drover::ListServices | Drover::ListEdges
         | Drover::ListTargets | Drover::ListMasters | Drover::ShowState | Drover::Snapshot | Drover::RemoveNode
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
-        | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove
+        | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove | Drover::AdoptVolume
         | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier

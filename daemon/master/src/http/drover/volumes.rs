@@ -10,6 +10,7 @@ use crate::http::problem::{ProblemResponse, parse};
 use crate::volume_transfers::{place_of, place_of_copy};
 use drover_api::drover::{self as api, ApiVersion, CONSISTENCY_HEADER, MoveRequest, TAR, VolumeDetail, Volumes, code};
 use drover_consensus::ProposeError;
+use drover_core::model::feature::Feature;
 use drover_core::model::ids::AgentId;
 use drover_core::model::principal::Grant;
 use drover_core::model::volume::Volume;
@@ -45,7 +46,8 @@ pub(super) fn list(api: &Api, parameters: &Parameters) -> Result<Volumes, Proble
         allows(&["app", "job"], &[volume.owner.as_str()]) && allows(&["node"], &[volume.agent.as_str(), &volume.host])
     };
     api.read(|state| {
-        let mut found: Vec<&Volume> = state.volumes.values().chain(state.discarded.values()).filter(is_wanted).collect_vec();
+        let mut found: Vec<&Volume> =
+            state.volumes.values().chain(state.copies.all()).chain(state.discarded.values()).filter(is_wanted).collect_vec();
         found.sort_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
         let (volumes, counts) = query.select(found.into_iter().map(|volume| view(api, state, volume)));
         Ok(Volumes { api_version: ApiVersion, volumes, counts })
@@ -90,6 +92,14 @@ pub(super) async fn start_move(api: &Api, caller: &Caller, text: &str, body: &[u
     };
     submit(api, caller, &state, change, dry_run).await?;
     Ok(Volumes { api_version: ApiVersion, volumes: shown, counts })
+}
+
+pub(super) async fn adopt(api: &Api, caller: &Caller, text: &str) -> Result<VolumeDetail, ProblemResponse> {
+    let (_, state) = api.consensus.copy();
+    let volume = plan::writable(&state, &caller.grant, text)?;
+    ProposeError::require(state.version, Feature::VolumeCopies)?;
+    submit(api, caller, &state, VolumeChange::Adopt { volume: volume.id.clone() }, false).await?;
+    show(api, volume.id.as_str())
 }
 
 pub(super) async fn cancel(api: &Api, caller: &Caller, text: &str) -> Result<VolumeDetail, ProblemResponse> {

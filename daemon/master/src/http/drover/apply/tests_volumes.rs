@@ -83,8 +83,8 @@ fn a_plan_warns_of_data_that_is_no_longer_mounted() {
         (vec![], Some("is removed, and leaves")),
     ] {
         let warnings = cluster.plan(&json!({"apps": apps, "owner": "git"})).unwrap().response.warnings;
-        let expect =
-            expect.map(|what| format!("/db {what} /db:data:0 on n1. The data stays until `drover volumes delete /db:data:0`"));
+        let expect = expect
+            .map(|what| format!("/db {what} /db:data:0 on n1. The data stays; `drover volumes show /db:data:0` shows it"));
         assert_eq!(warnings, Vec::from_iter(expect));
     }
 }

@@ -1,4 +1,4 @@
-//! How requests name a volume: by its id, or as `OWNER:NAME[:INSTANCE]`.
+//! How requests name a volume: by its id, or as `OWNER:NAME[:INSTANCE]`. Only with `@TAG` after that do they name a copy.
 
 use crate::http::problem::ProblemResponse;
 use drover_api::check_volume_name;
@@ -40,15 +40,21 @@ impl<'a> Reference<'a> {
 
 /// The volume that a text names. Without a number it is that of instance 0, unless other instances have such a volume.
 pub(super) fn find<'a>(state: &'a ClusterState, text: &str) -> Result<&'a Volume, ProblemResponse> {
-    let reference = Reference::parse(text)?;
+    let (name, tag) = text.split_once('@').map_or((text, None), |(name, tag)| (name, Some(tag)));
+    let reference = Reference::parse(name)?;
     let is_named = |volume: &&Volume| match &reference {
         Some(reference) => reference.matches(volume),
-        None => volume.id.stem() == text || volume.id.as_str() == text,
+        None => volume.id.stem() == name || volume.id.as_str() == name,
     };
-    let found: Vec<&Volume> = state.volumes.values().filter(is_named).take(5).collect_vec();
+    let found: Vec<&Volume> = match tag {
+        Some(tag) => state.copies.all().filter(|copy| copy.tag() == tag).filter(is_named).take(5).collect_vec(),
+        None => state.volumes.values().filter(is_named).take(5).collect_vec(),
+    };
     match found[..] {
         [] => Err(ProblemResponse::not_found(format!("volume {text}")).remedy("drover volumes list   # OWNER:NAME[:INSTANCE]")),
-        [one] if one.instance == 0 || reference.is_none_or(|reference| reference.instance.is_some()) => Ok(one),
+        [one] if one.instance == 0 || tag.is_some() || reference.is_none_or(|reference| reference.instance.is_some()) => {
+            Ok(one)
+        }
         _ => {
             let found: Vec<String> = found.iter().map(|volume| format!("{volume} (id {})", volume.id.stem())).collect_vec();
             Err(ProblemResponse::bad_request(format!("{text} does not say which volume is meant"))

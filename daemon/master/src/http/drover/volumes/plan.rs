@@ -69,6 +69,7 @@ pub(super) fn start_move<'a>(
     used: &dyn Fn(&Volume) -> u64,
 ) -> Result<(Vec<&'a Volume>, Transfer), ProblemResponse> {
     let volume = writable(state, request.grant, request.volume)?;
+    reject_copy(state, volume)?;
     let mut volumes = companions(state, &volume.owner, volume.instance);
     volumes.retain(|other| other.agent == volume.agent);
     let wanted = request.node.map(|node| find_node(state, node)).transpose()?;
@@ -88,6 +89,7 @@ pub(super) fn reattach<'a>(
     has: &dyn Fn(&AgentId, &Volume) -> bool,
 ) -> Result<Option<(Vec<&'a Volume>, Transfer)>, ProblemResponse> {
     let volume = writable(state, request.grant, request.volume)?;
+    reject_copy(state, volume)?;
     let Some(node) = request.node.filter(|_| !state.agents.contains_key(&volume.agent)) else { return Ok(None) };
     let to = find_node(state, node)?;
     if !to.is_up() || !has(&to.info.id, volume) {
@@ -118,6 +120,7 @@ pub(super) fn start_import(
         Err(error) => return Err(error),
     };
     check_grant(request.grant, &volume)?;
+    reject_copy(state, &volume)?;
     let cannot = |why: String| ProblemResponse::conflict(format!("{volume} cannot be imported")).because(why);
     // The operator expects to overwrite something, so the name is probably misspelt.
     if is_first && replaces && !state.is_volume_named(&volume) {
@@ -126,7 +129,7 @@ pub(super) fn start_import(
             .remedy("drover volumes list   # or leave out --replace, to fill it before its app is defined"));
     }
     if !is_first && !replaces {
-        return Err(cannot(format!("it exists on {}, and its data would be deleted", volume.host))
+        return Err(cannot(format!("it exists on {}, and its data would be replaced", volume.host))
             .remedy("the same command with --replace"));
     }
     let up = |id: &AgentId| state.agents.get(id).filter(|agent| agent.is_up());
@@ -172,17 +175,23 @@ pub(super) fn check(state: &ClusterState, change: &VolumeChange) -> Result<(), P
             Some(VolumeOwner::App(app)) => problem.remedy(format!("drover apps stop {app}   # or scale it down")),
             _ => problem.remedy(format!("drover tasks stop {task}   # or wait for the run")),
         },
+VolumeConflict::NodeLost { host, .. } if matches!(change, VolumeChange::DeleteVolume { .. }) => problem.remedy(format!("the same command with --force, to give up what is on the disk of {host}")),
         VolumeConflict::NodeLost { volume, host, is_removed: true } => problem.remedy(format!(
-            "`drover volumes move {volume} --to {host}` gets its data back if that machine has joined again, `drover volumes import \
-             {volume} FILE --replace --node NODE` restores it, and `drover volumes delete {volume} --force` gives its data up"
+            "`drover volumes move {volume} --to {host}` gets its data back if that machine has joined again, and `drover volumes import \
+             {volume} FILE --replace --node NODE` restores it"
         )),
         VolumeConflict::NodeLost { volume, .. } => problem.remedy(format!(
-            "if the node does not return: `drover volumes import {volume} FILE --replace --node NODE` restores it, and \
-             `drover volumes delete {volume} --force` gives its data up"
+            "if the node does not return: `drover volumes import {volume} FILE --replace --node NODE` restores it"
         )),
         VolumeConflict::Busy { volume, .. } => problem.remedy(format!("drover volumes move {volume} --cancel   # or wait")),
         VolumeConflict::Outdated | VolumeConflict::TargetLost { .. } | VolumeConflict::TooMany => problem,
     })
+}
+
+fn reject_copy(state: &ClusterState, volume: &Volume) -> Result<(), ProblemResponse> {
+    let Some(copy) = state.copies.get(&volume.id).map(Volume::name_as_copy) else { return Ok(()) };
+    Err(ProblemResponse::conflict(format!("{copy} is a copy, which can only be exported, adopted or deleted"))
+        .remedy(format!("the same command with {volume}")))
 }
 
 fn check_grant(grant: &Grant, volume: &Volume) -> Result<(), ProblemResponse> {

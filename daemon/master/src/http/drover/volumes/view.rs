@@ -9,12 +9,14 @@ use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::cmp::Ordering;
 
-/// `volume` may also be a discarded directory.
+/// `volume` may also be a copy, or a discarded directory.
 pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Volume {
     let tasks: Vec<String> = state.tasks_of_volume(&volume.id).map(|task| task.id.to_string()).collect_vec();
     let agent = state.agents.get(&volume.agent);
     let volume_state = match (&volume.phase, agent) {
         _ if state.discarded.contains_key(&volume.id) => VolumeState::Deleting,
+        _ if state.copies.found.contains_key(&volume.id) => VolumeState::Found,
+        _ if state.copies.superseded.contains_key(&volume.id) => VolumeState::Superseded,
         (Phase::Importing(_), _) => VolumeState::Importing,
         (Phase::Copying(_) | Phase::Finishing(_), _) => VolumeState::Moving,
         (_, None) => VolumeState::Lost,
@@ -39,9 +41,10 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
         VolumeOwner::Job { name, .. } => (None, Some(name.to_string()), 1),
     };
     let usage = api.agents.volume_usage(&volume.agent, &volume.id);
+    let tag = if volume_state.is_copy() { format!("@{}", volume.tag()) } else { String::new() };
     api::Volume {
-        id: volume.id.stem().to_owned(),
-        reference: volume.to_string(),
+        id: format!("{}{tag}", volume.id.stem()),
+        reference: format!("{volume}{tag}"),
         app,
         job,
         name: volume.name.clone(),
@@ -63,7 +66,8 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
 
 #[allow(clippy::misnamed_getters, reason = "a list sorts volumes by their reference, and only their directory is unique")]
 impl Listed for api::Volume {
-    const STATES: &'static [&'static str] = &["lost", "unreachable", "moving", "importing", "deleting", "unused", "in-use"];
+    const STATES: &'static [&'static str] =
+        &["lost", "unreachable", "found", "moving", "importing", "deleting", "superseded", "unused", "in-use"];
     const ORDERS: &'static [&'static str] = &["node", "used"];
 
     fn state(&self) -> &'static str {
