@@ -210,6 +210,10 @@ impl Operations {
                 self.fetch_contents(task, spec, *plan);
             }
             Effect::Download { task, plan } => self.download(task, *plan),
+            Effect::PrepareVolumes { task } => {
+                let spec = ledger.tasks.get(&task).map(|known| known.spec.clone());
+                self.prepare_volumes(task, spec);
+            }
             Effect::JoinNetwork { task } => self.join_network(task),
             Effect::Pull { plan, task: _ } => self.pull(*plan),
         }
@@ -424,6 +428,21 @@ impl Operations {
         let (downloads, systemd) = (self.downloads.clone(), self.systemd());
         self.run(None, async move {
             OperationResult::Completed(Completion::Downloaded { task, outcome: downloads.fetch(plan, systemd).await })
+        });
+    }
+
+    fn prepare_volumes(&self, task: TaskId, spec: Option<Arc<TaskSpec>>) {
+        let (systemd, images, volumes) = (self.systemd(), self.images.clone(), self.volumes.clone());
+        self.run(Some(&self.starts), async move {
+            let (mut outcome, mut unkept_paths) = (FetchOutcome::NotRun, None);
+            if let Some(spec) = spec {
+                outcome =
+                    volumes.make(&task, &spec, &systemd).await.map_or_else(FetchOutcome::Failed, |()| FetchOutcome::Present);
+                if let Some(images) = images {
+                    unkept_paths = images.unkept_paths(&spec).await;
+                }
+            }
+            OperationResult::Completed(Completion::VolumesPrepared { task, outcome, unkept_paths })
         });
     }
 

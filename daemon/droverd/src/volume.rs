@@ -30,6 +30,9 @@ pub(crate) struct Options {
 pub(crate) fn main(Options { order }: Options) -> ExitCode {
     let result = match serde_json::from_str(&order) {
         _ if order == view::NAMESPACE_ORDER => view::hold_namespace(),
+        Ok(VolumeOrder::Make(volumes)) => volumes
+            .iter()
+            .try_for_each(|one| make(one).with_context(|| format!("the volume {} cannot be made", one.record.volume))),
         Ok(VolumeOrder::Prepare { volumes, user, views, sandbox, disk_limit }) => {
             prepare(&volumes, &user, &views, &sandbox, disk_limit)
         }
@@ -52,6 +55,12 @@ pub(crate) fn main(Options { order }: Options) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// It also syncs a directory that exists, because an attempt that was killed may have made it.
+fn make(volume: &PlannedVolume) -> anyhow::Result<()> {
+    create(volume)?;
+    Ok(Path::new(&volume.directory).ancestors().take(3).try_for_each(|path| File::open(path)?.sync_all())?)
 }
 
 fn prepare(
@@ -89,10 +98,6 @@ fn prepare(
                 symlink(directory, sandbox.join(&volume.path))?;
             }
             None => {}
-        }
-        // Last, because an earlier sync has usually written them. Also if an attempt that was killed has made the directory.
-        if volume.is_new {
-            directory.ancestors().take(3).try_for_each(|path| File::open(path)?.sync_all())?;
         }
         anyhow::Ok(())
     };

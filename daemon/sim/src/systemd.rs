@@ -211,6 +211,7 @@ impl Systemd {
             | Effect::FetchContents { .. }
             | Effect::Download { .. }
             | Effect::JoinNetwork { .. }
+            | Effect::PrepareVolumes { .. }
             | Effect::Pull { .. } => {
                 unreachable!("these effects do not call systemd")
             }

@@ -16,9 +16,11 @@ use crate::prepare::programs;
 use crate::prepare::store::{FetchLimits, run};
 use drover_core::model::sandbox::{self, Manager};
 use drover_core::model::secret::SecretRef;
-use drover_core::model::task::TaskState;
+use drover_core::model::task::{TaskSpec, TaskState};
 use drover_core::node::FetchOutcome;
-use drover_core::node::unit::{ImageFacts, Ledger, LedgerTask, NodeFacts, PropertyValue, PullPlan, SKELETON, UnitPlan, exec};
+use drover_core::node::unit::{
+    ImageFacts, Ledger, LedgerTask, NodeFacts, PropertyValue, PullPlan, SKELETON, UnitPlan, exec, uncovered_volumes,
+};
 use drover_files::Durability;
 use drover_images::{Digest, Image, Policy, Reference, Settings, Store};
 use drover_pki::client::error_chain;
@@ -249,6 +251,20 @@ impl Images {
         {
             plan.properties.push((NAME.to_owned(), PropertyValue::I32(number)));
         }
+    }
+
+    /// The `VOLUME`s of a task's image that it neither keeps nor declares as temporary.
+    pub(crate) async fn unkept_paths(&self, spec: &TaskSpec) -> Option<Box<str>> {
+        let (own, secret) = (spec.image.as_ref()?, spec.options.pull_secret.as_ref().map(|secret| secret.name.to_string()));
+        let reference = own.source.reference.parse().ok()?;
+        let image = self.find(reference, secret).await?;
+        let (options, scratch) = (own.options.run_options().ok()?, spec.scratch_mounts());
+        let volumes = spec.options.volumes.iter().map(|volume| &volume.path);
+        let of_node = own.options.volumes.iter().map(|volume| &volume.container_path);
+        let temporary = scratch.iter().map(|mount| &mount.path).chain(options.tmpfs.keys());
+        let mounts: Vec<&str> = volumes.chain(of_node).chain(temporary).map(String::as_str).collect();
+        let paths = uncovered_volumes(&image.config.volumes, &mounts).join(", ");
+        (!paths.is_empty()).then(|| format!("{paths:.200}").into())
     }
 
     /// Looks an image up without recording the use, because the store is read-only for the agent. If the store has a fault,

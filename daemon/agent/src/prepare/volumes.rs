@@ -2,6 +2,7 @@
 //! `droverd volume` change them:
 //!
 //! ```text
+//!  a task is assigned ─▶ droverd-prepare-….service makes its new volumes, before the ledger has its start
 //!  a task is to start ─▶ droverd-user-….service holds its dynamic user, so that the id is known before the program starts
 //!                     ─▶ droverd-prepare-….service, unless all is as it was: directory, record, quota, owner, views
 //!  the leader's order ─▶ droverd-delete-<id>.service
@@ -112,6 +113,16 @@ impl Volumes {
             users: Default::default(),
             meter,
         }))
+    }
+
+    /// Makes the directories of a task's new volumes. Its start gives them their owner.
+    pub(crate) async fn make(&self, task: &TaskId, spec: &TaskSpec, systemd: &Systemd) -> Result<(), String> {
+        let mut volumes = planned_volumes(spec, &self.0.facts);
+        volumes.retain(|volume| volume.is_new && is_volume_id(&volume.record.id));
+        if volumes.is_empty() {
+            return Ok(());
+        }
+        self.run(&volume_unit_names(task, spec).1, &VolumeOrder::Make(volumes), systemd).await.map(drop)
     }
 
     /// Makes the volumes of a task ready. If they belong to a dynamic user, `plan` gets that user.

@@ -122,6 +122,7 @@ pub(super) fn limit_status(status: &mut TaskStatus, checks: usize) {
     if health.status_text.len() > CAUSE_BYTES_MAX {
         health.status_text = cut(&health.status_text, CAUSE_BYTES_MAX).into();
     }
+    health.unkept_paths = health.unkept_paths.as_deref().map(|paths| cut(paths, CAUSE_BYTES_MAX).into());
     if let Some(response) = &mut health.response {
         shorten(&mut response.body, BODY_BYTES_MAX);
         if let Some(content_type) = &mut response.content_type {
@@ -292,6 +293,7 @@ mod tests {
                 response: Some(response.into()),
                 status_check: None,
                 status_text: long().into(),
+                unkept_paths: Some(long().into()),
             },
             update: Some(Box::new(ExecutorUpdate {
                 id: long(),

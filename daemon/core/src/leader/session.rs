@@ -224,6 +224,9 @@ impl Session {
                     if !state.has(Feature::StatusChecks) {
                         status.health.status_check = None;
                     }
+                    if !state.has(Feature::UnkeptPaths) {
+                        status.health.unkept_paths = None;
+                    }
                     if !state.has(Feature::Executors) {
                         status.update = None;
                     }

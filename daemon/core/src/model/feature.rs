@@ -114,6 +114,8 @@ pub enum Feature {
     Volumes,
     /// Directories of volumes that were replaced, or that agents have found.
     VolumeCopies,
+    /// Tasks report the `VOLUME`s of their image that nothing covers.
+    UnkeptPaths,
     /// Downloads of tasks.
     Downloads,
     /// Secrets.
@@ -200,7 +202,7 @@ impl Feature {
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ImageArchives => 12,
-            VolumeCopies => 13,
+            VolumeCopies | UnkeptPaths => 13,
             NodeUpgrades | StatusChecks | Terminals => 12,
             WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,

@@ -250,6 +250,9 @@ pub struct Health {
     /// The program's `STATUS=` text (sd_notify(3)). A change of it alone is rarely replicated: see [`crate::node`].
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub status_text: Box<str>,
+    /// For a task with volumes of its own: the `VOLUME`s of its image that nothing covers, with commas between them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unkept_paths: Option<Box<str>>,
 }
 
 /// The result of a probe, without a verdict. `None`: it had no response or exit status.

@@ -108,6 +108,11 @@ pub enum Effect {
         /// The unit that does it.
         plan: Box<DownloadPlan>,
     },
+    /// Make and sync the directories of the new volumes of a task, and compare its volumes with those of its image.
+    PrepareVolumes {
+        /// The task.
+        task: TaskId,
+    },
     /// Wait until the node's part of the cluster network is ready for a task, and write the files with which it resolves names.
     JoinNetwork {
         /// The task.

@@ -2,7 +2,8 @@
 //! for as long as a task names them. The image of a task takes the same way, with `Effect::Pull`, after the paths, of which
 //! one may be its archive. So do its secrets and files,
 //! with `Effect::FetchContents`; they come first, because a pull may need a secret. Its downloads follow, with `Effect::Download`,
-//! because one may copy a store path. Last, it waits for the cluster network (`Effect::JoinNetwork`), which the agent prepares meanwhile.
+//! because one may copy a store path. Then its new volumes are made (`Effect::PrepareVolumes`): once its start is recorded, no task
+//! may make them. Last, it waits for the cluster network (`Effect::JoinNetwork`), which the agent prepares meanwhile.
 //!
 //! ```text
 //!  a task is to start ─▶ Wanted ─▶ Effect::Fetch ─▶ Present ──▶ the task starts
@@ -53,6 +54,8 @@ pub(super) enum Needs {
     Contents(TaskId),
     /// The downloads of this task.
     Downloads(TaskId),
+    /// The directories of the new volumes of this task, and the comparison of its volumes with those of its image.
+    Volumes(TaskId),
     /// The place of this task on the cluster network, or only the resolver.
     Network(TaskId),
 }
@@ -61,7 +64,7 @@ impl Needs {
     fn count(&self) -> usize {
         match self {
             Self::Paths(paths) => paths.len(),
-            Self::Image(..) | Self::Contents(_) | Self::Downloads(_) | Self::Network(_) => 1,
+            Self::Image(..) | Self::Contents(_) | Self::Downloads(_) | Self::Volumes(_) | Self::Network(_) => 1,
         }
     }
 }
@@ -72,6 +75,8 @@ struct Steps {
     all: Vec<Needs>,
     /// How many of them are present.
     done: usize,
+    /// What the preparation of its volumes has found.
+    unkept_paths: Option<Box<str>>,
 }
 
 impl Steps {
@@ -82,14 +87,19 @@ impl Steps {
         let image = image.map(|image| Needs::Image(image.source.clone(), spec.options.pull_secret.clone()));
         let contents = has_contents(spec).then(|| Needs::Contents(task.clone()));
         let downloads = (!spec.options.downloads.is_empty()).then(|| Needs::Downloads(task.clone()));
+        let mut own =
+            spec.options.volumes.iter().filter(|request| request.is_own()).filter_map(|request| request.bound.as_ref());
+        let volumes = (spec.step_kind().is_none() && own.any(|bound| bound.is_new || image.is_some()))
+            .then(|| Needs::Volumes(task.clone()));
         let network = (spec.uses_cluster_resolver() && spec.step_kind().is_none()).then(|| Needs::Network(task.clone()));
         Self {
-            all: [contents, paths, image, downloads, network]
+            all: [contents, paths, image, downloads, volumes, network]
                 .into_iter()
                 .flatten()
                 .filter(|needs| needs.count() > 0)
                 .collect_vec(),
             done: 0,
+            unkept_paths: None,
         }
     }
 
@@ -149,6 +159,7 @@ impl Fetches {
             (None, Some(fetch), _) if now.saturating_sub(fetch.since) < SLOW => Fetch::Started,
             (None, Some(_), Needs::Contents(_)) => Fetch::SlowContents,
             (None, Some(_), Needs::Downloads(_)) => Fetch::SlowDownloads,
+            (None, Some(_), Needs::Volumes(_)) => Fetch::Started,
             (None, Some(_), Needs::Network(_)) => Fetch::SlowNetwork,
             (None, Some(_), _) => Fetch::Slow { count: needs.count() },
         };
@@ -161,6 +172,7 @@ impl Fetches {
             (FetchOutcome::Present, _) => None,
             (FetchOutcome::Failed(reason), Needs::Contents(_)) => Some(Fetch::NoContents { reason }),
             (FetchOutcome::Failed(reason), Needs::Downloads(_)) => Some(Fetch::NoDownloads { reason }),
+            (FetchOutcome::Failed(reason), Needs::Volumes(_)) => Some(Fetch::NoVolumes { reason }),
             (FetchOutcome::Failed(reason), Needs::Network(_)) => Some(Fetch::NoNetwork { reason }),
             (FetchOutcome::Failed(reason), _) => Some(Fetch::Failed { reason }),
             (FetchOutcome::NotRun, _) => {
@@ -179,10 +191,24 @@ impl Fetches {
         }
     }
 
+    /// Records the result of the preparation of a task's volumes.
+    pub(super) fn finish_volumes(&mut self, task: TaskId, outcome: FetchOutcome, unkept_paths: Option<Box<str>>) {
+        if let Some(steps) = self.named.get_mut(&task) {
+            steps.unkept_paths = unkept_paths;
+        }
+        self.finish(&Needs::Volumes(task), outcome);
+    }
+
+    /// The [unkept paths](crate::model::health::Health::unkept_paths) of a task. After a restart of the agent, only the ledger has them.
+    pub(super) fn unkept_paths(&self, task: &TaskId, ledger: &Ledger) -> Option<Box<str>> {
+        let recorded = || ledger.tasks.get(task)?.status.as_ref()?.health.unkept_paths.clone();
+        self.named.get(task).and_then(|steps| steps.unkept_paths.clone()).or_else(recorded)
+    }
+
     /// Returns a task that waits for this.
     fn waiting_for(&self, needs: &Needs) -> Option<TaskId> {
         match needs {
-            Needs::Contents(task) | Needs::Downloads(task) | Needs::Network(task) => {
+            Needs::Contents(task) | Needs::Downloads(task) | Needs::Volumes(task) | Needs::Network(task) => {
                 self.named.contains_key(task).then(|| task.clone())
             }
             _ => self.named.iter().find(|(_, steps)| steps.next() == Some(needs)).map(|(id, _)| id.clone()),
@@ -227,8 +253,8 @@ impl Fetches {
                             (pull_unit_name(source, secret.as_ref()), "no task needs this image any more".into())
                         }
                         Needs::Downloads(task) => (download_unit_name(task), "its task has terminated".into()),
-                        // These have no unit, and a timeout.
-                        Needs::Contents(_) | Needs::Network(_) => continue,
+                        // These have a timeout.
+                        Needs::Contents(_) | Needs::Volumes(_) | Needs::Network(_) => continue,
                     };
                     effects.push(Effect::Stop { task: None, unit, reason, kill_after: None });
                 }
@@ -255,6 +281,7 @@ fn fetch(task: &TaskId, needs: Needs, ledger: &Ledger, facts: &NodeFacts) -> Opt
             Effect::Pull { task: task.clone(), plan: Box::new(plan_pull(task, workload, source, secret, facts)) }
         }
         Needs::Downloads(task) => Effect::Download { plan: Box::new(plan_download(&task, spec, facts)?), task },
+        Needs::Volumes(task) => Effect::PrepareVolumes { task },
         Needs::Network(task) => Effect::JoinNetwork { task },
         Needs::Contents(task) => Effect::FetchContents { plan: Box::new(plan_contents(&task, spec, facts)), task },
     })

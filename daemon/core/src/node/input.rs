@@ -189,6 +189,15 @@ pub enum Completion {
         /// The result.
         outcome: FetchOutcome,
     },
+    /// The preparation of volumes has finished.
+    VolumesPrepared {
+        /// The task.
+        task: TaskId,
+        /// The result.
+        outcome: FetchOutcome,
+        /// For [`Health::unkept_paths`].
+        unkept_paths: Option<Box<str>>,
+    },
     /// The wait for the cluster network has finished.
     NetworkJoined {
         /// The task.

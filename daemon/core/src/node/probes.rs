@@ -363,6 +363,7 @@ impl CheckedTask {
             status_check: self.status,
             // Set from the unit's state, not by a probe.
             status_text: Box::default(),
+            unkept_paths: None,
         }
     }
 }

@@ -165,7 +165,12 @@ impl AgentState {
         }
         // The leader and the network respond within the interval, which a single start would wait for. A burst keeps to it.
         if self.starting == 0
-            && matches!(input, Input::Completed(Completion::ContentsFetched { .. } | Completion::NetworkJoined { .. }))
+            && matches!(
+                input,
+                Input::Completed(
+                    Completion::ContentsFetched { .. } | Completion::VolumesPrepared { .. } | Completion::NetworkJoined { .. }
+                )
+            )
         {
             self.reconcile_at = Some(now.monotonic);
         }
@@ -452,6 +457,9 @@ impl AgentState {
             Completion::Fetched { paths, outcome } => self.fetches.finish(&Needs::Paths(paths), outcome),
             Completion::Pulled { source, secret, outcome } => self.fetches.finish(&Needs::Image(source, secret), outcome),
             Completion::Downloaded { task, outcome } => self.fetches.finish(&Needs::Downloads(task), outcome),
+            Completion::VolumesPrepared { task, outcome, unkept_paths } => {
+                self.fetches.finish_volumes(task, outcome, unkept_paths)
+            }
             Completion::NetworkJoined { task, outcome } => self.fetches.finish(&Needs::Network(task), outcome),
             Completion::ContentsFetched { task, outcome } => self.fetches.finish(&Needs::Contents(task), outcome),
         }
@@ -606,7 +614,8 @@ impl AgentState {
                 let kill_after = kill_after.map(|spec| spec.kill_grace.to_duration().saturating_add(STOP_EXTENSION_MAX));
                 self.pending_effects.push(Effect::Stop { task, unit, reason, kill_after });
             }
-            UnitAction::Report { status } => {
+            UnitAction::Report { mut status } => {
+                status.health.unkept_paths = self.fetches.unkept_paths(&status.task, &self.ledger);
                 if status.state.is_terminal() {
                     self.journal_results.remove(&status.task);
                     self.failed_queries.remove(&status.task);

@@ -79,7 +79,7 @@ pub use slices::{MemoryUse, SUMMED_PROPERTIES, SliceSettings, SliceSums, memory_
 pub use status::{DerivedStatus, EXIT_CREDENTIALS, StartError, status_of, status_of_rejected_start};
 pub use volumes::{
     PlannedVolume, VIEWS, VolumeRecord, check_volume_path, disk_limit, is_volume_id, planned_volumes, real_sandbox,
-    views_directory, volume_path, volume_unit_names, volumes_directory,
+    uncovered_volumes, views_directory, volume_path, volume_unit_names, volumes_directory,
 };
 
 pub use crate::model::sandbox::PropertyValue;

@@ -96,6 +96,7 @@ impl Command {
             Self::RecordStatus { status, .. } => {
                 used.add_if(!status.health.is_empty(), Feature::HealthChecks);
                 used.add_if(status.health.status_check.is_some(), Feature::StatusChecks);
+                used.add_if(status.health.unkept_paths.is_some(), Feature::UnkeptPaths);
                 used.add_if(status.update.is_some(), Feature::Executors);
                 used.add_if(status.update.as_ref().is_some_and(|update| update.details.is_some()), Feature::WholeStatuses);
                 used.add_if(status.usage.is_some_and(|usage| usage.has_io()), Feature::RunRecords);

@@ -2,6 +2,7 @@
 
 use super::oci::Bundle;
 use drover_core::model::sandbox::parse_signal;
+use drover_core::node::unit::uncovered_volumes;
 use drover_images::Image;
 use std::path::Path;
 
@@ -45,11 +46,10 @@ fn without_setuid(programs: &[String], uid: u32) -> Option<String> {
 
 /// A warning for each `VOLUME` of the image that none of the task's mounts covers. Docker would keep its data.
 fn unlisted_volumes(of_image: &[String], mounts: &[&str]) -> Vec<String> {
-    let is_covered = |path: &str| mounts.iter().any(|mount| Path::new("/").join(path).starts_with(mount));
-    let warning = |path: &String| {
+    let warning = |path: &str| {
         format!("data in the image's VOLUME {path:.200} is lost when the task stops: to keep it, list that path in `volumes`")
     };
-    of_image.iter().filter(|path| !is_covered(path)).take(PATHS_MAX).map(warning).collect()
+    uncovered_volumes(of_image, mounts).into_iter().map(warning).collect()
 }
 
 #[cfg(test)]

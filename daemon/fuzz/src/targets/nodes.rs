@@ -137,6 +137,9 @@ fn complete(effect: Effect) -> Option<Completion> {
             Completion::Pulled { source: plan.source, secret, outcome: FetchOutcome::Present }
         }
         Effect::Download { task, .. } => Completion::Downloaded { task, outcome: FetchOutcome::Present },
+        Effect::PrepareVolumes { task } => {
+            Completion::VolumesPrepared { task, outcome: FetchOutcome::Present, unkept_paths: None }
+        }
         Effect::JoinNetwork { task } => Completion::NetworkJoined { task, outcome: FetchOutcome::Present },
         Effect::FetchContents { task, .. } => Completion::ContentsFetched { task, outcome: FetchOutcome::Present },
         Effect::Fetch { plan, .. } => Completion::Fetched { paths: plan.paths, outcome: FetchOutcome::Present },

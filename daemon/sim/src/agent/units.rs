@@ -34,6 +34,10 @@ impl World {
                     };
                 self.after(journal_latency, Event::Completed { agent: number, incarnation, call, completion });
             }
+            Effect::PrepareVolumes { task } => {
+                let completion = Completion::VolumesPrepared { task, outcome: FetchOutcome::Present, unkept_paths: None };
+                self.after(latency, Event::Completed { agent: number, incarnation, call, completion });
+            }
             Effect::JoinNetwork { task } => {
                 let completion = Completion::NetworkJoined { task, outcome: FetchOutcome::Present };
                 self.after(latency, Event::Completed { agent: number, incarnation, call, completion });
@@ -276,7 +280,14 @@ impl World {
         proc.changes.clear();
         let had_bus = std::mem::replace(&mut proc.has_bus, false);
         let on_bus = |effect: &Effect| {
-            !matches!(effect, Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } | Effect::JoinNetwork { .. })
+            !matches!(
+                effect,
+                Effect::Connect
+                    | Effect::QueryJournal { .. }
+                    | Effect::Fetch { .. }
+                    | Effect::JoinNetwork { .. }
+                    | Effect::PrepareVolumes { .. }
+            )
         };
         let calls: Vec<CallId> = proc.calls.iter().filter(|(_, effect)| on_bus(effect)).map(|(call, _)| *call).collect();
         let completions: Vec<Completion> = calls.iter().filter_map(|call| proc.calls.remove(call)).map(failed).collect();
@@ -300,7 +311,11 @@ fn failed(effect: Effect) -> Completion {
         Effect::ReadUsage { unit, .. } => Completion::UsageRead { unit, usage: Usage::default() },
         Effect::List => Completion::Listed { units: None },
         Effect::CollectGarbage { tasks, volumes, .. } => Completion::GarbageCollected { tasks, volumes, succeeded: false },
-        Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } | Effect::JoinNetwork { .. } => {
+        Effect::Connect
+        | Effect::QueryJournal { .. }
+        | Effect::Fetch { .. }
+        | Effect::JoinNetwork { .. }
+        | Effect::PrepareVolumes { .. } => {
             unreachable!("they do not depend on the bus")
         }
         Effect::Pull { .. } | Effect::FetchContents { .. } | Effect::Download { .. } => {

@@ -7,6 +7,8 @@ use std::path::PathBuf;
 /// A change of the node's volumes. Each can be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VolumeOrder {
+    /// Makes the directories of new volumes, and syncs them.
+    Make(Vec<PlannedVolume>),
     /// Prepares the directories of a task that is to start.
     Prepare {
         /// Its volumes.

@@ -547,6 +547,7 @@ fn describe(effects: Vec<Effect>) -> (Vec<String>, Vec<FetchPlan>) {
             format!("fetch for {task}")
         }
         Effect::Download { task, .. } => format!("download for {task}"),
+        Effect::PrepareVolumes { task } => format!("volumes for {task}"),
         Effect::JoinNetwork { task } => format!("network for {task}"),
         Effect::FetchContents { task, .. } => format!("contents for {task}"),
         Effect::Pull { task, plan } => format!("pull for {task} with {:?}", plan.secret.map(|(_, file)| file)),
@@ -759,6 +760,31 @@ fn downloads_come_last_need_the_grants_of_their_task_and_stop_with_it() {
         TaskAssignment { id: TaskId::new("c"), spec: spec.into(), kill, committed_seq: 0, backoff: None, ports: vec![] };
     after(&mut agent, assigned(2, vec![killed]), 3100);
     assert!(after(&mut agent, Input::Tick, 4000).contains(&"stop droverd-fetch".to_owned()));
+}
+
+#[test]
+fn a_start_is_only_recorded_after_its_new_volumes_are_made() {
+    use crate::model::volume::{BoundVolume, VolumeRequest};
+    let with_volume = |id: &'static str, is_new| {
+        let (mut spec, bound) =
+            (contents_tests::spec(&[], &[]), Some(BoundVolume { id: crate::model::ids::VolumeId::new(id), is_new }));
+        spec.options.volumes = vec![VolumeRequest { name: "data".into(), path: "data".into(), bound, ..Default::default() }];
+        (id, spec)
+    };
+    let prepared = |outcome| {
+        Input::Completed(Completion::VolumesPrepared { task: TaskId::new("a"), outcome, unkept_paths: Some("/db".into()) })
+    };
+    assert_eq!(after(&mut with_contents(vec![with_volume("a", false)]), Input::Tick, 0), ["start a"]);
+    for (outcome, expected) in
+        [(FetchOutcome::Present, TaskState::Starting), (FetchOutcome::Failed("no space".into()), TaskState::Failed)]
+    {
+        let mut agent = with_contents(vec![with_volume("a", true)]);
+        assert_eq!(after(&mut agent, Input::Tick, 0), ["volumes for a"]);
+        assert_eq!(agent.ledger().tasks[&TaskId::new("a")].phase, crate::node::unit::Phase::NotStarted);
+        after(&mut agent, prepared(outcome), 100);
+        let status = agent.ledger().tasks[&TaskId::new("a")].status.as_ref().unwrap();
+        assert_eq!((status.state, status.health.unkept_paths.as_deref()), (expected, Some("/db")));
+    }
 }
 
 #[test]

@@ -55,6 +55,11 @@ pub enum Fetch {
         /// The reason.
         reason: String,
     },
+    /// Its new volumes cannot be made.
+    NoVolumes {
+        /// The reason.
+        reason: String,
+    },
     /// Its node has not had the cluster network for a while.
     SlowNetwork,
     /// Its node cannot connect it to the cluster network.

@@ -280,6 +280,9 @@ impl<'a> TaskInput<'a> {
                 let message = format!("it cannot get its downloads: {reason}");
                 actions.extend(self.report(&DerivedStatus::new(TaskState::Failed, Reason::Resources, message), None));
             }
+            Some(Fetch::NoVolumes { reason }) => {
+                actions.extend(self.report(&DerivedStatus::new(TaskState::Failed, Reason::Resources, reason.clone()), None));
+            }
             Some(Fetch::SlowNetwork) => {
                 let message = "waiting for the cluster network of its node";
                 actions.extend(self.report(&DerivedStatus::new(TaskState::Staging, Reason::Normal, message), None));

@@ -26,6 +26,9 @@ pub const VIEWS: &str = ".views";
 /// Maximum length of an id, which is part of the names of files and units.
 const ID_BYTES_MAX: usize = 128;
 
+/// Maximum number of uncovered paths that a message names.
+const UNCOVERED_MAX: usize = 8;
+
 /// Where a task without an image cannot have a volume. systemd makes a missing mount point on the node, as root, and in these
 /// an empty directory can have a meaning, or a link of any user can redirect it. The sandbox replaces or hides the others.
 const OF_SYSTEM: &str = "/bin /boot /dev /efi /etc /fastboot /forcefsck /home /lib /lib32 /lib64 /libx32 /nix /proc /root /run \
@@ -138,6 +141,12 @@ pub fn planned_volumes(spec: &TaskSpec, facts: &NodeFacts) -> Vec<PlannedVolume>
         })
     };
     spec.options.volumes.iter().filter_map(plan).collect_vec()
+}
+
+/// The first `VOLUME`s of an image that none of the mounts is at or above. Docker would keep their data.
+pub fn uncovered_volumes<'a>(of_image: &'a [String], mounts: &[&str]) -> Vec<&'a str> {
+    let is_covered = |path: &str| mounts.iter().any(|mount| std::path::Path::new("/").join(path).starts_with(mount));
+    of_image.iter().map(String::as_str).filter(|path| !is_covered(path)).take(UNCOVERED_MAX).collect_vec()
 }
 
 /// The unit that holds the dynamic user of a task with volumes, and the one that prepares its directories. All tasks of an instance

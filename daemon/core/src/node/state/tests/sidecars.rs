@@ -105,6 +105,9 @@ impl Node {
                 self.units.insert(short(&plan.name), unit);
                 Completion::Started { task, unit: plan.name, outcome: StartOutcome::Started }
             }
+            Effect::PrepareVolumes { task } => {
+                Completion::VolumesPrepared { task, outcome: FetchOutcome::Present, unkept_paths: None }
+            }
             Effect::Stop { unit, .. } => {
                 self.units.get_mut(&short(&unit)).unwrap().active = ActiveState::Deactivating;
                 self.calls.push(format!("-{}", short(&unit)));
