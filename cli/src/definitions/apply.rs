@@ -49,6 +49,9 @@ pub(crate) struct ApplyArgs {
     /// files that were not accepted before are dropped if newer ones were applied. On a machine that is up, wait for a leader until --timeout
     #[arg(long, value_name = "FILE", requires = "owner", conflicts_with = "dry_run")]
     record: Option<PathBuf>,
+    /// Do not ask before a job is taken from a group that has apps; without a terminal it never asks
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     copy: CopyArgs,
     #[command(flatten)]
@@ -64,6 +67,8 @@ pub(crate) struct Request {
     pub(crate) owner: OwnerArgs,
     /// With `--record`, until the masters have accepted the files.
     pub(crate) attempt: Option<Attempt>,
+    /// Whether the user confirms what the plan asks to.
+    pub(crate) asks: bool,
 }
 
 /// Options of `apply` and `apps deploy`.
@@ -80,7 +85,8 @@ pub(crate) struct ApplyOptions {
 /// `drover apply -f …`.
 pub(crate) async fn run(context: &CommandContext, args: ApplyArgs) -> Result<Exit, Failure> {
     let (documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
-    let mut request = Request { options: args.options, owner: args.owner.or_of(&documents), attempt: None };
+    let asks = context.screen.interactive && !args.yes && !documents.jobs.is_empty();
+    let mut request = Request { options: args.options, owner: args.owner.or_of(&documents), attempt: None, asks };
     if let (Some(path), Some(owner), []) = (args.record, &request.owner.owner, errors.as_slice()) {
         let (boot, is_starting) = (service::current_boot().await, service::is_starting().await);
         request.attempt = Some(Attempt::new(path, owner, &documents, boot, is_starting, args.wait.timeout)?);
@@ -156,12 +162,17 @@ pub(crate) async fn apply_documents(
     let plan = if documents.project.is_some() {
         // The plan guards a project.
         Some(plan::request(context, documents, Vec::new(), request.options.force, &request.owner).await?)
-    } else if documents.apps.values().any(may_stop_before_pull) && !request.attempt.as_ref().is_some_and(Attempt::is_at_boot) {
+    } else if request.asks
+        || (documents.apps.values().any(may_stop_before_pull) && !request.attempt.as_ref().is_some_and(Attempt::is_at_boot))
+    {
         // The request itself reports the same errors.
         send(context, routes::Plan::at(), documents, &body).await.ok()
     } else {
         None
     };
+    if let Some(plan) = plan.as_ref().filter(|plan| request.asks && !plan.to_confirm.is_empty()) {
+        context.confirm(&plan.to_confirm.join(".\n"), false)?;
+    }
     for pull in plan.into_iter().flat_map(|plan| plan.pulls) {
         images::pull_before_change(context, pull, wait.timeout).await?;
     }

@@ -25,6 +25,9 @@ pub struct Plan {
     /// Settings that are valid but probably not intended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// Those of the warnings that an interactive client lets its user confirm.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub to_confirm: Vec<String>,
 }
 
 /// An image that nodes need for a planned change. They may have it already.

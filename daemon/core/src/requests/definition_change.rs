@@ -143,6 +143,7 @@ pub fn plan(
     let change_apps = (!apps.changes.is_empty()).then(|| apps.command());
     let mut commands: Vec<Command> =
         puts.into_iter().chain(set_owners).chain(change_apps).chain(jobs).chain(notifiers).collect();
+    warnings.extend(taken_jobs(state, &commands));
     warnings.extend(volumes::warn_if_left(state, &commands));
     match declaration {
         Some(declaration) if !commands.is_empty() => {
@@ -158,6 +159,28 @@ pub fn plan(
     commands.extend(other_jobs(state, request, secrets));
     let owner_scope = declaration.map(|declaration| declaration.all_of_owner(state, now));
     Ok(Plan { commands: state.atomic(commands), apps, warnings, owner_scope, fits })
+}
+
+/// A warning for each job that these commands take from a group that keeps apps. A copy of its file for another group does that.
+pub fn taken_jobs(state: &ClusterState, commands: &[Command]) -> Vec<String> {
+    let members = || commands.iter().flat_map(Command::members);
+    let changes = members().flat_map(|command| match command {
+        Command::ChangeApps { changes, .. } => changes.as_slice(),
+        _ => &[],
+    });
+    let removed: BTreeSet<&AppId> = changes.filter(|change| change.to.is_none()).map(|change| &change.id).collect();
+    let warning = |command: &Command| {
+        let Command::PutJob { job, .. } = command else { return None };
+        let (name, to) = (&job.name, VolumeOwner::of_job(job).group());
+        let from = state.jobs.get(name)?.job.options.group.as_ref().filter(|from| **from != to)?;
+        state.apps.keys().any(|app| from.contains(app) && !removed.contains(app)).then(|| {
+            format!(
+                "{from} loses its job {name} to {to}: it no longer runs for the apps of {from}. Names of jobs are cluster-wide, so \
+                 rename it to have both"
+            )
+        })
+    };
+    members().filter_map(warning).collect_vec()
 }
 
 /// The changes of the apps in the request, and the removals of the owner's other apps.

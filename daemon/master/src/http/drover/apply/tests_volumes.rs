@@ -88,3 +88,23 @@ fn a_plan_warns_of_data_that_is_no_longer_mounted() {
         assert_eq!(warnings, Vec::from_iter(expect));
     }
 }
+
+#[test]
+fn a_plan_warns_if_a_group_with_apps_loses_a_job() {
+    let files = |apps: &[&str], group: &str| {
+        let apps: Vec<Value> = apps.iter().map(|id| with(id, &[])).collect();
+        json!({"apps": apps, "jobs": [job("backup", json!({"schedule": "@daily", "group": group}))], "owner": "git"})
+    };
+    let mut cluster = Cluster::new();
+    cluster.apply_request(&files(&["/shop/data/db"], "/shop")).unwrap();
+    cluster.settle();
+    for (app, group, warns) in [
+        ("/shop/data/db", "/shop", false),
+        ("/shop/data/db", "/staging", true),
+        ("/shop/data/db", "/shop/staging", true),
+        ("/staging/db", "/staging", false),
+    ] {
+        let warnings = cluster.plan(&files(&[app], group)).unwrap().response.warnings;
+        assert_eq!(warnings.iter().any(|one| one.starts_with("/shop loses its job backup")), warns, "{app} {group}");
+    }
+}
