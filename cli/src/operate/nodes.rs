@@ -315,9 +315,15 @@ fn page(node: &Node, style: Style, now: Timestamp) -> String {
         bar(
             used.disk_bytes as f64,
             total.disk_bytes as f64,
-            format!("{} of {}", text::size(used.disk_bytes), text::size(total.disk_bytes)),
+            format!("{} of {} allocated", text::size(used.disk_bytes), text::size(total.disk_bytes)),
         ),
     );
+    for disk in &node.file_systems {
+        let inodes = disk.used_inodes.saturating_mul(100).checked_div(disk.total_inodes);
+        let inodes = inodes.map(|percent| format!(", {percent}% of the inodes")).unwrap_or_default();
+        let shown = format!("{} of {} in {}{inodes}", text::size(disk.used_bytes), text::size(disk.total_bytes), disk.path);
+        list.line("Disk use", bar(disk.used_bytes as f64, disk.total_bytes as f64, shown));
+    }
     list.line("GPUs", bar(used.gpus as f64, total.gpus as f64, format!("{} of {}", used.gpus, total.gpus)));
     list.line("Ports", total.ports.join(", "));
     for (name, amount) in &total.custom {

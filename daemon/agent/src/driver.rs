@@ -21,6 +21,7 @@ use crate::inspect::usage::UsageMeter;
 use crate::last_contact::{LastContact, since_boot};
 use crate::ledger::LedgerFile;
 use crate::listeners::executor_listener::ExecutorRequest;
+use crate::machine::condition::ConditionWatch;
 use crate::machine::facts::manager_cgroup;
 use crate::machine::ports::PortWatch;
 use crate::machine::slices::Slices;
@@ -106,6 +107,7 @@ pub(crate) struct Driver {
     session: SessionHandles,
     logs: Logs,
     usage: UsageMeter,
+    condition: ConditionWatch,
     /// `None` if the kernel enforces no shares and limits.
     slices: Option<Slices>,
     volumes: Volumes,
@@ -164,6 +166,7 @@ impl Driver {
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
         let slices = Slices::new(&facts, tree.clone(), &manager, &config.data_dir.join("agent"));
         let usage = UsageMeter::new(tree, config.limits.usage_interval, manager, &facts.task_slice);
+        let condition = ConditionWatch::start(config, &facts);
         let forks = facts
             .enforces
             .contains("pids")
@@ -183,6 +186,7 @@ impl Driver {
             session,
             logs,
             usage,
+            condition,
             slices,
             volumes,
             queries,
@@ -381,6 +385,7 @@ impl Driver {
         metrics::INPUTS.inc([input.label()]);
         let input = match input {
             DriverInput::Leader(FromLeader::Connected { usage_every }) => {
+                self.condition.connected();
                 self.usage.connected(usage_every);
                 self.volumes.connected();
                 Input::LeaderConnected
@@ -503,7 +508,11 @@ impl Driver {
             && self.usage.is_report_due(now)
             && let Ok(permit) = self.session.to_leader.try_reserve()
         {
-            let report = UsageReport { volumes: self.volumes.take_report(), ..self.usage.take_report(now).unwrap_or_default() };
+            let report = UsageReport {
+                condition: self.condition.take_report(),
+                volumes: self.volumes.take_report(),
+                ..self.usage.take_report(now).unwrap_or_default()
+            };
             if report != UsageReport::default() {
                 permit.send(AgentMessage::Usage(report));
             }

@@ -1,6 +1,7 @@
-//! The machine itself: its address, resources, ports and slices, and its upgrade.
+//! The machine itself: its address, condition, resources, ports and slices, and its upgrade.
 
 pub(crate) mod address;
+pub(crate) mod condition;
 pub(crate) mod facts;
 pub(crate) mod findings;
 pub(crate) mod ports;

@@ -247,7 +247,7 @@ impl Tasks {
             mem_bytes: sum.mem_bytes.zip(one.mem_bytes).map(|(a, b)| a + b),
             ..sum
         });
-        (!tasks.is_empty()).then_some(UsageReport { node, tasks, volumes: None })
+        (!tasks.is_empty()).then_some(UsageReport { node, tasks, ..UsageReport::default() })
     }
 }
 

@@ -35,7 +35,9 @@ pub use contents::{CONTENTS_PATH, content_head, contents_of, split_contents};
 pub use files::{FileEntry, FileError, FileList, FilePage, FileQuery, PAGE_BYTES_MAX, names_in};
 pub use services::{EncodedChanges, EncodedServices};
 pub use transfers::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferProgress, TransferReport};
-pub use usage::{CgroupUsage, NodeQuery, NodeReply, PROBED_ROUTERS_MAX, PeerProbe, TaskCounters, UsageReport, VolumeUsage};
+pub use usage::{
+    CgroupUsage, NodeCondition, NodeQuery, NodeReply, PROBED_ROUTERS_MAX, PeerProbe, TaskCounters, UsageReport, VolumeUsage,
+};
 
 use drover_core::decide::services::{EdgeReport, ServiceChange};
 use drover_core::model::agent::AgentInfo;

@@ -105,7 +105,7 @@ pub use task::{
 };
 pub use timeline::{Slot, Timeline};
 pub use upgrade::{REBOOTS, Upgrade, UpgradeCancellation, UpgradeRequest, UpgradeStatus, UpgradedNode};
-pub use usage::{Amounts, Pressure, UsageHistory, UsageSeries, Use};
+pub use usage::{Amounts, FileSystem, Pressure, UsageHistory, UsageSeries, Use};
 pub use volume::{
     ARCHIVE_START_BYTES, CONSISTENCY_HEADER, MoveRequest, TAR, Volume, VolumeDetail, VolumeState, VolumeTransfer, Volumes,
 };

@@ -17,7 +17,7 @@ pub(crate) mod transfers;
 mod usage;
 mod volumes;
 
-pub(crate) use usage::UsageOfNodes;
+pub(crate) use usage::{Reports, UsageOfNodes};
 
 use crate::clock;
 use crate::rush::Rush;
@@ -118,7 +118,7 @@ pub(crate) struct Agents {
     /// Connected edges whose HAProxy does not run.
     down_edges: watch::Sender<BTreeSet<AgentId>>,
     service_publisher: Arc<ServicePublisher>,
-    usage: usage::Reports,
+    usage: Reports,
     /// Permits for queries that wait for a reply.
     queries: Semaphore,
     /// The images that agents have pulled on request since the scheduler's last decision.
@@ -213,7 +213,7 @@ impl Agents {
             edges: watch::Sender::default(),
             down_edges: watch::Sender::default(),
             service_publisher: Arc::default(),
-            usage: usage::Reports::default(),
+            usage: Reports::default(),
             queries: Semaphore::new(QUERIES_MAX),
             pulls: Mutex::default(),
             executor_messages: Arc::new(Semaphore::new(EXECUTOR_MESSAGES_BYTES_MAX)),

@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::plan::{NODE_LINK, is_name};
 use crate::programs::{find_program, nft, run};
 use crate::table::{TABLE, removal};
-use crate::warnings::Warning;
+use crate::warnings::{CUTS_OFF, Warning};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
@@ -71,7 +71,7 @@ impl Firewall {
             }?;
             let trust = format!("firewall-cmd --zone=trusted --add-interface={NODE_LINK}");
             Some(Warning {
-                message: format!("the chain {closed} of the firewall cuts tasks on the cluster network off from the outside"),
+                message: format!("the chain {closed} of the firewall {CUTS_OFF}"),
                 remedy: match chain.table.ends_with(" firewalld") {
                     true => format!("{trust} && {trust} --permanent"),
                     false => format!("insert iifname \"{NODE_LINK}\" accept and oifname \"{NODE_LINK}\" accept into {name}"),

@@ -36,3 +36,4 @@ pub use plan::{
 };
 pub use programs::{PROGRAMS, find_program};
 pub use service::{remove, serve};
+pub use warnings::cut_off;

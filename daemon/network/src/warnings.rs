@@ -1,4 +1,4 @@
-//! What an operator should change on a node that can still start tasks. It goes to the journal, and to a file for `drover doctor`.
+//! What an operator should change on a node that can still start tasks. It goes to the journal, and to a file for the agent and `drover doctor`.
 
 use drover_files::Durability;
 use std::fs;
@@ -10,6 +10,17 @@ const FILE: &str = "/run/drover-network/warnings";
 pub(crate) struct Warning {
     pub(crate) message: String,
     pub(crate) remedy: String,
+}
+
+/// How the message ends if a firewall leaves tasks no way out.
+pub(crate) const CUTS_OFF: &str = "cuts tasks on the cluster network off from the outside";
+
+/// Why the node's tasks have no way out, and the remedy.
+pub fn cut_off() -> Option<(String, String)> {
+    let text = fs::read_to_string(FILE).ok()?;
+    let (message, remedy) =
+        text.lines().filter_map(|line| line.split_once('\t')).find(|(message, _)| message.ends_with(CUTS_OFF))?;
+    Some((message.to_owned(), remedy.to_owned()))
 }
 
 /// Replaces the node's warnings, and logs them if they have changed.

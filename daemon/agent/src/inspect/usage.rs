@@ -126,7 +126,7 @@ impl UsageMeter {
         // Lists of tasks show only the memory pressure of a task.
         let of_task = |usage| CgroupUsage { cpu_pressure: None, io_pressure: None, ..usage };
         let tasks = self.tasks.iter_mut().filter_map(|(id, meter)| Some((id.clone(), meter.take_change(of_task)?)));
-        let report = UsageReport { node, tasks: tasks.collect_vec(), volumes: None };
+        let report = UsageReport { node, tasks: tasks.collect_vec(), ..UsageReport::default() };
         (report != UsageReport::default()).then_some(report)
     }
 

@@ -1,4 +1,4 @@
-//! What only the agent can find out about its node, saved for `drover doctor`.
+//! What only the agent can find out about its node, saved for `drover doctor` and for its [reports](super::condition).
 
 use std::io;
 use std::path::Path;

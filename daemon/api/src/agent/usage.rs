@@ -2,7 +2,7 @@
 
 use super::files::{FileError, FileList, FilePage, FileQuery};
 use super::transfers::NodeTransfer;
-use crate::drover::{ImageOperation, Images, Pressure, PullProgress, TaskProcess, TaskUnit, UsageSeries, Use};
+use crate::drover::{FileSystem, ImageOperation, Images, Pressure, PullProgress, TaskProcess, TaskUnit, UsageSeries, Use};
 use crate::exec::NodeExec;
 use drover_core::model::ids::{TaskId, VolumeId};
 use drover_core::model::node_upgrade::{UpgradeOrder, UpgradeReport};
@@ -20,12 +20,29 @@ pub struct UsageReport {
     /// All tasks of the node together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<CgroupUsage>,
+    /// The condition of the machine, if it has changed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub condition: Option<NodeCondition>,
     /// Tasks whose usage has changed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<(TaskId, CgroupUsage)>,
     /// All volumes of apps and jobs on the node, if one has changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volumes: Option<Vec<(VolumeId, VolumeUsage)>>,
+}
+
+/// What only an agent can find out about its machine.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct NodeCondition {
+    /// How full its disks are.
+    pub file_systems: Vec<FileSystem>,
+    /// Why tasks do not reach other machines, and the remedy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cut_off: Option<(String, String)>,
+    /// Why it cannot keep the reservations of memory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory_shortage: Option<String>,
 }
 
 /// What a volume uses of its node's disk.

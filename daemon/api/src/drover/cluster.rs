@@ -1,6 +1,6 @@
 //! The cluster as a whole: its status, nodes, masters and join tokens.
 
-use super::{ApiVersion, ListCounts, NodeCordon, Pressure, Time, Use, Warning, is_zero};
+use super::{ApiVersion, FileSystem, ListCounts, NodeCordon, Pressure, Time, Use, Warning, is_zero};
 use drover_core::model::{agent, resources};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
@@ -45,10 +45,10 @@ pub struct Status {
     /// Resource usage of all tasks, as far as their nodes measure it.
     #[serde(rename = "use", default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<Use>,
-    /// Warnings for operators, worst first.
+    /// The problems of the cluster, the most harmful first.
     #[serde(default)]
     pub warnings: Vec<Warning>,
-    /// Number of warnings that are left out: there are at most 20 about one kind of subject.
+    /// Number of warnings that are left out: there are at most 20 with one code.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub more_warnings: u32,
 }
@@ -461,6 +461,9 @@ pub struct Node {
     /// Pressure of all tasks, if the agent measures it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pressure: Option<Pressure>,
+    /// How full its disks are, if the agent has reported that.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub file_systems: Vec<FileSystem>,
 }
 
 /// Whether an agent is reachable.

@@ -55,6 +55,25 @@ pub struct Pressure {
     pub io: Option<f64>,
 }
 
+/// A file system in which a node keeps volumes, images, the directories of tasks or its own data. All its files count.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct FileSystem {
+    /// The first of these directories that is in it.
+    pub path: String,
+    /// Whether it has the volumes.
+    pub has_volumes: bool,
+    /// Bytes in use.
+    pub used_bytes: u64,
+    /// Its size, without what only root may use.
+    pub total_bytes: u64,
+    /// Inodes in use.
+    pub used_inodes: u64,
+    /// All inodes; 0 if their number has no limit.
+    pub total_inodes: u64,
+}
+
 /// Response of `GET /usage`: the resource usage of a task, or of all tasks of a node, over time.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

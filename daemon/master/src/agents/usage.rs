@@ -1,9 +1,11 @@
 //! The resource usage of tasks, from the last report of each agent. The leader keeps it in memory while the agent's session is open.
 
-use drover_api::agent::{CgroupUsage, UsageReport, VolumeUsage};
+use drover_api::agent::{CgroupUsage, NodeCondition, UsageReport, VolumeUsage};
 use drover_api::drover::Use;
 use drover_core::model::ids::{AgentId, TaskId, VolumeId};
+use drover_core::model::json::json_bytes;
 use drover_core::model::task::Task;
+use drover_core::model::volume::Volume;
 use drover_core::node::unit::is_volume_id;
 use drover_core::state::ClusterState;
 use std::collections::BTreeMap;
@@ -20,6 +22,7 @@ struct NodeUsage {
     session: u64,
     /// The sum over all tasks.
     all: CgroupUsage,
+    condition: Option<NodeCondition>,
     tasks: BTreeMap<TaskId, CgroupUsage>,
     /// Also copies that are not recorded yet, because the agent reports only changes.
     volumes: BTreeMap<VolumeId, VolumeUsage>,
@@ -38,18 +41,39 @@ impl UsageOfNodes {
 
     /// The usage of all tasks that agents have reported.
     pub(crate) fn of_all(&self) -> Option<Use> {
-        let add = |sum: Option<Use>, usage: Use| {
-            let sum = sum.unwrap_or_default();
-            let cpus = sum.cpus.into_iter().chain(usage.cpus).reduce(|a, b| a + b);
-            let mem_bytes = sum.mem_bytes.into_iter().chain(usage.mem_bytes).reduce(u64::saturating_add);
-            Some(Use { cpus, mem_bytes, mem_pressure: None })
-        };
-        self.0.values().filter_map(|node| node.all.to_use()).fold(None, add)
+        sum(self.0.values().filter_map(|node| node.all.to_use()))
     }
+
+    /// The total usage of some tasks, as far as their agents have reported it.
+    pub(crate) fn of_tasks<'a>(&self, tasks: impl Iterator<Item = &'a Task>) -> Option<Use> {
+        sum(tasks.filter_map(|task| self.of_task(task)))
+    }
+
+    /// The usage of a volume. `None` if its agent has not reported it.
+    pub(crate) fn of_volume(&self, volume: &Volume) -> Option<VolumeUsage> {
+        self.0.get(&volume.agent)?.volumes.get(&volume.id).copied()
+    }
+
+    /// The condition of a machine. `None` if its agent has not reported it.
+    pub(crate) fn condition_of(&self, agent: &AgentId) -> Option<&NodeCondition> {
+        self.0.get(agent)?.condition.as_ref()
+    }
+}
+
+fn sum(all: impl Iterator<Item = Use>) -> Option<Use> {
+    all.fold(None, |sum: Option<Use>, usage| {
+        let sum = sum.unwrap_or_default();
+        let cpus = sum.cpus.into_iter().chain(usage.cpus).reduce(|a, b| a + b);
+        let mem_bytes = sum.mem_bytes.into_iter().chain(usage.mem_bytes).reduce(u64::saturating_add);
+        Some(Use { cpus, mem_bytes, mem_pressure: None })
+    })
 }
 
 /// Maximum number of tasks, and of volumes, in a report. Further ones are ignored; no agent runs that many tasks.
 pub(super) const TASKS_MAX: usize = 20_000;
+
+/// A larger condition of a node is ignored.
+const CONDITION_BYTES_MAX: u64 = 8 << 10;
 
 /// The last report of each agent.
 #[derive(Default)]
@@ -72,6 +96,9 @@ impl Reports {
             *node = NodeUsage { session, ..NodeUsage::default() };
         }
         node.all = report.node.unwrap_or(node.all);
+        if let Some(condition) = report.condition.filter(|condition| json_bytes(condition) <= CONDITION_BYTES_MAX) {
+            node.condition = Some(condition);
+        }
         node.tasks.retain(|task, _| is_own(task));
         node.tasks.extend(report.tasks.into_iter().filter(|(task, _)| is_own(task)));
         if let Some(volumes) = report.volumes {
@@ -137,7 +164,7 @@ mod tests {
         UsageReport {
             node: Some(usage(9)),
             tasks: tasks.iter().map(|(id, cpu)| (TaskId::new(*id), usage(*cpu))).collect(),
-            volumes: None,
+            ..UsageReport::default()
         }
     }
 

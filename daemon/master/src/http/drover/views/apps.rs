@@ -29,7 +29,7 @@ pub(crate) fn apps(api: &Api, parameters: &[(String, String)]) -> Result<Apps, P
         rows.retain(|row| group.as_ref().is_none_or(|group| group.contains(&row.record.app.id)));
         let (selected, counts) = query.select(rows);
         let item = |row: &AppRow<'_>| {
-            let usage = tasks::total_usage(state.tasks_of_app(&row.record.app.id), &usage);
+            let usage = usage.of_tasks(state.tasks_of_app(&row.record.app.id));
             AppItem { usage, ..states.to_api(row) }
         };
         Apps { api_version: ApiVersion, apps: selected.iter().map(item).collect_vec(), counts }
@@ -50,7 +50,7 @@ pub(crate) fn app(api: &Api, path: &str) -> Result<AppDetail, ProblemResponse> {
         let (instances, _) = ListQuery::worst(TASKS_MAX).select(state.tasks_of_app(&id).collect::<Vec<&Task>>());
         Some(AppDetail {
             api_version: ApiVersion,
-            app: AppItem { usage: tasks::total_usage(state.tasks_of_app(&id), &usage), ..states.to_api(&row) },
+            app: AppItem { usage: usage.of_tasks(state.tasks_of_app(&id)), ..states.to_api(&row) },
             warnings: warnings::app_warning(&states, &row)
                 .into_iter()
                 .chain(warnings::routing_warning(&id, &routing_errors))

@@ -1,10 +1,10 @@
 //! `GET /nodes`: the nodes, with their resources and usage.
 
+use crate::agents::UsageOfNodes;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::{ListQuery, Listed, contains, count};
 use crate::http::problem::ProblemResponse;
-use drover_api::agent::CgroupUsage;
 use drover_api::drover::{ApiVersion, Node, NodeCordon, NodeState, Nodes, Resources, Use};
 use drover_core::model::agent::Agent;
 use drover_core::model::resources::{Ports, Scalars};
@@ -29,7 +29,7 @@ pub(crate) fn nodes(api: &Api, parameters: &[(String, String)]) -> Result<Nodes,
         let (selected, counts) = query.select(rows);
         let node = |Row { agent, .. }: Row<'_>| {
             let id = &agent.info.id;
-            to_api(state, agent, last_contact.get(id).map(seen_ago_ms), usage.of_node(id))
+            to_api(state, agent, last_contact.get(id).map(seen_ago_ms), &usage)
         };
         Nodes { api_version: ApiVersion, nodes: selected.into_iter().map(node).collect_vec(), counts }
     }))
@@ -93,8 +93,8 @@ fn cordon_of(state: &ClusterState, agent: &Agent) -> Option<NodeCordon> {
     NodeCordon::of(agent, || state.task_count_of_agent(&agent.info.id))
 }
 
-fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, usage: CgroupUsage) -> Node {
-    let info = &agent.info;
+fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, reports: &UsageOfNodes) -> Node {
+    let (info, usage) = (&agent.info, reports.of_node(&agent.info.id));
     let all_ports = Ports::from_ranges(info.resources.ports.values().flat_map(|ports| ports.ranges().iter().copied()));
     let used_ports = state.tasks_of_agent(&info.id).flat_map(|task| task.allocation.ports.iter().map(|port| (*port, *port)));
     let reserved = agent.pools().by_role().into_iter().filter(|(role, _)| !role.is_any());
@@ -119,6 +119,7 @@ fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, usage: 
         seen_ago_ms,
         usage: usage.to_use().map(|usage| Use { mem_pressure: None, ..usage }),
         pressure: usage.to_pressure(),
+        file_systems: reports.condition_of(&info.id).map(|condition| condition.file_systems.clone()).unwrap_or_default(),
     }
 }
 

@@ -142,15 +142,6 @@ impl Listed for &task::Task {
     }
 }
 
-/// The total usage of some tasks, as far as their agents have reported it.
-pub(super) fn total_usage<'a>(tasks: impl Iterator<Item = &'a task::Task>, usage: &UsageOfNodes) -> Option<Use> {
-    tasks.filter_map(|task| usage.of_task(task)).reduce(|sum, one| Use {
-        cpus: sum.cpus.into_iter().chain(one.cpus).reduce(std::ops::Add::add),
-        mem_bytes: sum.mem_bytes.into_iter().chain(one.mem_bytes).reduce(std::ops::Add::add),
-        mem_pressure: None,
-    })
-}
-
 /// Converts tasks to API types, with their usage.
 pub(super) fn tasks_with_usage(
     state: &ClusterState,
