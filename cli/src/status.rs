@@ -7,7 +7,7 @@ use crate::operate::{frameworks, nodes};
 use crate::screen::{StatusDot, Style};
 use crate::workloads::{apps, jobs, logs, tasks};
 use crate::{text, warning};
-use drover_api::drover::{Master, MasterRole, Status};
+use drover_api::drover::{Master, MasterRole, Severity, Status};
 use drover_api::routes;
 use jiff::Timestamp;
 use std::time::Duration;
@@ -113,10 +113,11 @@ fn versions(status: &Status) -> String {
 
 fn page(status: &Status, style: Style, now: Timestamp) -> String {
     let warnings_count = status.warnings.len() as u64 + u64::from(status.more_warnings);
+    let has_error = status.warnings.iter().any(|warning| warning.severity == Some(Severity::Error));
     let (dot, word) = match (&status.leader, warnings_count) {
         (None, _) => (StatusDot::Bad, "no leader".to_owned()),
         (Some(_), 0) => (StatusDot::Good, "healthy".to_owned()),
-        (Some(_), n) => (StatusDot::Good, text::count(n, "warning")),
+        (Some(_), n) => (if has_error { StatusDot::Bad } else { StatusDot::Good }, text::count(n, "warning")),
     };
     // The start of the UUID is enough to distinguish clusters.
     let id = if status.cluster.len() == 36 { &status.cluster[..8] } else { &status.cluster };

@@ -123,7 +123,9 @@ fn state(notifier: &NotifierItem) -> (StatusDot, &'static str) {
 
 fn users(notifier: &NotifierItem) -> String {
     let nodes = notifier.nodes.then_some("(nodes)");
-    let users: Vec<&str> = nodes.into_iter().chain(notifier.apps.iter().chain(&notifier.jobs).map(String::as_str)).collect();
+    let covered: Vec<String> = notifier.covers.iter().map(|path| format!("(all in {path})")).collect();
+    let users: Vec<&str> =
+        nodes.into_iter().chain(covered.iter().chain(&notifier.apps).chain(&notifier.jobs).map(String::as_str)).collect();
     text::listed(users.iter().copied().take(NAMES_LISTED), users.len())
 }
 

@@ -105,6 +105,12 @@ async fn show(context: &CommandContext) -> Result<Exit, Failure> {
     })?;
     if !context.screen.is_for_programs() {
         context.screen.print(&errors(&list.edges))?;
+        // The masters of the first release lack this route.
+        if let Ok(reply) = context.client.call(routes::ListCertificates::at()).await {
+            let certificates = reply.decode()?.certificates;
+            let problems = certificates.iter().filter(|item| item.state.is_problem());
+            context.screen.print(&problems.filter_map(explanation).collect::<String>())?;
+        }
     }
     Ok(Exit::Ok)
 }

@@ -6,7 +6,7 @@ use crate::secret::Secret;
 use crate::template::SECONDS_MAX;
 use crate::template::secrets::{RefView, ValueView, read_object};
 use crate::validation::ValidationErrors;
-use drover_core::model::ids::{JobName, NotifierName};
+use drover_core::model::ids::{GroupId, JobName, NotifierName};
 use drover_core::model::notifier::{
     Channel, Format, Mail, NAMED_MAX, NOTIFIERS_MAX, Notifier, Notify, Setting, Tls, is_domain, is_mail_address,
 };
@@ -23,8 +23,8 @@ mod tests;
 /// Longest URL, user or password, in bytes.
 const SETTING_BYTES_MAX: usize = 2048;
 
-/// Most items in `to`, and in `owners`.
-const ADDRESSES_MAX: usize = 50;
+/// Most items in `to`, in `owners` and in `covers`.
+const ITEMS_MAX: usize = 50;
 
 /// A notifier as it is written.
 #[derive(Debug, Clone, Serialize)]
@@ -40,6 +40,8 @@ pub struct NotifierDefinition<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     job: Option<&'a str>,
     nodes: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    covers: Vec<&'a str>,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -75,8 +77,15 @@ pub(crate) struct NotifyView<'a> {
 
 impl<'a> From<&'a Notifier> for NotifierDefinition<'a> {
     fn from(notifier: &'a Notifier) -> Self {
-        let none =
-            Self { name: notifier.name.as_str(), webhook: None, format: None, mail: None, job: None, nodes: notifier.nodes };
+        let none = Self {
+            name: notifier.name.as_str(),
+            webhook: None,
+            format: None,
+            mail: None,
+            job: None,
+            nodes: notifier.nodes,
+            covers: notifier.covers.iter().map(|path| path.as_str()).collect_vec(),
+        };
         match &notifier.channel {
             Channel::Webhook { url, format } => Self { webhook: Some(view(url)), format: Some(format.as_str()), ..none },
             Channel::Job(job) => Self { job: Some(job.as_str()), ..none },
@@ -141,6 +150,8 @@ pub fn read_applied(documents: &[Value]) -> (Vec<Notifier>, ValidationErrors) {
 pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Notifier> {
     let name = required(at, "name", errors).and_then(|name| read_name(&name, errors));
     let nodes = at.get("nodes").and_then(|nodes| nodes.boolean(errors)).unwrap_or(false);
+    let paths = at.get("covers").and_then(|list| list.list_up_to(ITEMS_MAX, errors)).unwrap_or_default();
+    let covers: BTreeSet<GroupId> = paths.iter().filter_map(|path| read_path(path, errors)).collect();
     let webhook = at.get("webhook").map(|url| read_url(&url, errors));
     let format = read_choice(at.get("format"), Format::ALL, Format::as_str, errors);
     if let Some(format) = at.get("format").filter(|_| webhook.is_none()) {
@@ -157,7 +168,7 @@ pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
             return None;
         }
     };
-    Some(Notifier { name: name?, channel, nodes, owner: None, changed_at: Timestamp(0) })
+    Some(Notifier { name: name?, channel, nodes, covers, owner: None, changed_at: Timestamp(0) })
 }
 
 /// Reads the members of an app or a job, after the scope of its secrets has been set. The other APIs do not have them.
@@ -185,7 +196,7 @@ fn read_mail(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mail> 
         if to.value.as_array().is_some_and(Vec::is_empty) {
             to.error(errors, "must have at least one address");
         }
-        if to.value.is_array() { to.list_up_to(ADDRESSES_MAX, errors) } else { Some(vec![to]) }
+        if to.value.is_array() { to.list_up_to(ITEMS_MAX, errors) } else { Some(vec![to]) }
     });
     let to: Option<Vec<Setting>> = to.map(|to| to.iter().filter_map(|to| address(to, errors)).collect_vec());
     let is_line = |text: &str| !text.is_empty() && !text.contains(char::is_control);
@@ -199,7 +210,7 @@ fn read_mail(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mail> 
         _ => {}
     }
     let mut owners = BTreeSet::new();
-    for item in at.get("owners").and_then(|list| list.list_up_to(ADDRESSES_MAX, errors)).unwrap_or_default() {
+    for item in at.get("owners").and_then(|list| list.list_up_to(ITEMS_MAX, errors)).unwrap_or_default() {
         match item.text(errors) {
             Some(domain) if domain == "*" || is_domain(domain) => _ = owners.insert(domain.to_ascii_lowercase()),
             Some(_) => item.error(errors, "must be a domain such as example.org, or * for all"),
@@ -251,6 +262,15 @@ fn read_setting(at: &JsonField<'_>, is_valid: fn(&str) -> bool, rule: &str, erro
         return Some(Setting::Plain(text.to_owned()));
     }
     None
+}
+
+fn read_path(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<GroupId> {
+    let text = at.text(errors)?;
+    if !text.starts_with('/') {
+        at.error(errors, "must be the path of a group or an app, such as /shop, or / for the whole cluster");
+        return None;
+    }
+    GroupId::parse(text).map_err(|bad| at.error(errors, bad.0)).ok()
 }
 
 fn read_name(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<NotifierName> {

@@ -144,7 +144,8 @@ pub fn notifier() -> Value {
         ("format", words("json slack ntfy"), "The body for the webhook. Default: json."),
         ("mail", mail, "In place of webhook: the leader sends mail."),
         ("job", word(), "In place of webhook: this job gets a run with the notices in its environment."),
-        ("nodes", boolean(), "Whether it gets a notice when a node is lost, and when that is back."),
+        ("nodes", boolean(), "Whether it gets the problems of nodes, such as a loss or a full disk."),
+        ("covers", list(text()), "Paths: it gets the problems of all apps and jobs there. / includes the nodes and the cluster."),
     ]);
     required(notifier, "name")
 }

@@ -6,7 +6,7 @@
 use crate::certificate_list::{Certificate, Coverage};
 use crate::config::EdgeConfig;
 use drover_core::decide::services::Services;
-use drover_core::model::certificate::CertificateReport;
+use drover_core::model::certificate::{CertificateReport, HOSTS_MAX};
 use std::collections::BTreeSet;
 
 /// Precedes the token in the path of a challenge.
@@ -47,6 +47,16 @@ impl Challenges {
     /// The report of an edge whose HAProxy responds to these challenges, and has these certificates.
     pub(crate) fn report(&self, services: &Services, certificates: &[Certificate]) -> CertificateReport {
         let mut report = CertificateReport { thumbprint: self.thumbprint.clone(), ..CertificateReport::default() };
+        let mut files: Vec<_> = certificates.iter().filter(|one| !one.is_managed).collect();
+        // A later one replaces an earlier one. If there are too many names, those that expire first are reported.
+        files.sort_by_key(|one| one.validity.map(|validity| validity.not_after));
+        for (name, validity) in
+            files.iter().flat_map(|one| one.names.iter().filter_map(move |name| Some((name, one.validity?))))
+        {
+            if report.files.len() < HOSTS_MAX || report.files.contains_key(name) {
+                report.files.insert(name.clone(), validity);
+            }
+        }
         if services.certificates.is_empty() {
             return report;
         }
@@ -60,5 +70,24 @@ impl Challenges {
             }
         }
         report
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drover_core::model::certificate::Validity;
+    use drover_core::model::time::Timestamp;
+
+    #[test]
+    fn a_name_is_reported_with_the_file_that_expires_last() {
+        let files = [("a.x.org", 3), ("a.x.org", 1), ("b.x.org", 1), ("*.x.org", 2)].map(|(name, end)| Certificate {
+            names: [name.to_owned()].into(),
+            validity: Some(Validity { not_before: Timestamp(0), not_after: Timestamp(end) }),
+            ..Certificate::default()
+        });
+        let report = Challenges::default().report(&Services::default(), &files);
+        let ends = ["a.x.org", "b.x.org", "x.org"].map(|host| report.file_of(host).map(|validity| validity.not_after.0));
+        assert_eq!(ends, [Some(3), Some(2), None]);
     }
 }

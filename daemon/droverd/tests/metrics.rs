@@ -68,7 +68,7 @@ fn names_follow_the_convention() {
             assert!(description.help.ends_with('.') && description.help.len() < 160, "{name}: {:?}", description.help);
             let unbounded = ["task", "task_id", "app", "app_id", "job", "run", "deployment_id", "path", "request_id"];
             assert!(description.labels.iter().all(|label| !unbounded.contains(label)), "{name} grows with what users make");
-            let is_bounded = name.starts_with("drover_master_job_") || name.starts_with("drover_master_app_");
+            let is_bounded = ["job", "app", "volume"].iter().any(|kind| name.starts_with(&format!("drover_master_{kind}_")));
             assert_eq!(
                 description.labels.contains(&"name"),
                 is_bounded,
@@ -165,6 +165,8 @@ async fn only_the_leader_names_jobs_and_apps_and_only_to_viewers() {
         r#"drover_master_job_next_slot_timestamp_seconds{name="a"} 4102444800.0"#,
         r#"drover_master_app_instances_wanted{name="/waits"} 2.0"#,
         r#"drover_master_app_instances_healthy{name="/waits"} 0.0"#,
+        r#"drover_master_problems{code="no_nodes"} 1.0"#,
+        r#"drover_master_problems{code="disk_full"} 0.0"#,
         r#"drover_master_names_left_out{kind="job",state="other"} 2.0"#,
         r#"drover_master_names_left_out{kind="app",state="other"} 1.0"#,
     ] {

@@ -125,6 +125,7 @@ impl CommandLog {
             | Command::RemoveSecret { .. }
             | Command::ChangeNotifier { .. }
             | Command::SetAlarm { .. }
+            | Command::SetProblem { .. }
             | Command::AcknowledgeNotices { .. }
             | Command::PutPrincipal { .. }
             | Command::RemovePrincipal { .. } => {}
@@ -276,7 +277,7 @@ fn describe(command: &Command) -> String {
         Command::ChangeNotifier { name, to, .. } => {
             format!("notifier {name} is {}", if to.is_some() { "set" } else { "deleted" })
         }
-        Command::SetAlarm { notice: Some(notice), .. } => notice.headline(),
+        Command::SetAlarm { notice: Some(notice), .. } | Command::SetProblem { notice, .. } => notice.headline(),
         Command::SetAlarm { subject, to, .. } => {
             format!("the alarm of {subject} is {}", if to.is_some() { "set" } else { "removed" })
         }

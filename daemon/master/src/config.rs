@@ -133,8 +133,10 @@ pub struct Limits {
     pub event_backlog: usize,
     /// Number of log streams on one master. Response: 503.
     pub log_streams: usize,
-    /// Number of jobs, and of apps, that have metrics with their name. Further ones are only counted.
+    /// Number of jobs, of apps and of volumes that have metrics with their name. Further ones are only counted.
     pub named_metrics: usize,
+    /// The percentage from which a disk or a volume is a problem.
+    pub disk_warning: usize,
     /// Number of registered frameworks. A further one replaces a disconnected one without tasks. Response if there is none: 503.
     pub frameworks: usize,
     /// Number of apps. Response: 403.
@@ -197,6 +199,7 @@ impl Default for Limits {
             event_backlog: 1 << 20,
             log_streams: 256,
             named_metrics: 1000,
+            disk_warning: 90,
             frameworks: 1000,
             apps: 10_000,
             jobs: 200_000,

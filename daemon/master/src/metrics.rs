@@ -95,7 +95,12 @@ drover_telemetry::instruments! {
     APP_WANTED: ComputedMetric<1> = ComputedMetric::gauge("drover_master_app_instances_wanted", &["name"], "Instances that the app should have.");
     APP_HEALTHY: ComputedMetric<1> = ComputedMetric::gauge("drover_master_app_instances_healthy", &["name"], "Instances of the app, of any version, that pass their checks or have been running for their settling time.");
     APP_LAST_FAILURE: ComputedMetric<1> = ComputedMetric::gauge("drover_master_app_last_failure_timestamp_seconds", &["name"], "Time of the last failure of an instance with the current configuration, in seconds since 1970; 0 without one.");
-    LEFT_OUT: ComputedMetric<2> = ComputedMetric::gauge("drover_master_names_left_out", &["kind", "state"], "Jobs and apps without series because of [master.limits] named_metrics, by state: trouble, other.");
+    APP_CPUS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_app_cpu_cores", &["name"], "CPUs that all tasks of the app use, averaged over a minute.");
+    APP_MEMORY: ComputedMetric<1> = ComputedMetric::gauge("drover_master_app_memory_bytes", &["name"], "Memory that all tasks of the app use, including the page cache.");
+    VOLUME_USED: ComputedMetric<1> = ComputedMetric::gauge("drover_master_volume_used_bytes", &["name"], "What the volume uses of its node's disk.");
+    VOLUME_SIZE: ComputedMetric<1> = ComputedMetric::gauge("drover_master_volume_size_bytes", &["name"], "The size of the volume, if it has one.");
+    PROBLEMS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_problems", &["code"], "The problems in drover status, by their code.");
+    LEFT_OUT: ComputedMetric<2> = ComputedMetric::gauge("drover_master_names_left_out", &["kind", "state"], "Jobs, apps and volumes without series because of [master.limits] named_metrics, by state: trouble, other.");
 }
 
 /// Records a request and its response.
@@ -188,6 +193,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::RemoveSecret { .. } => "remove-secret",
         Command::ChangeNotifier { .. } => "change-notifier",
         Command::SetAlarm { .. } => "set-alarm",
+        Command::SetProblem { .. } => "set-problem",
         Command::AcknowledgeNotices { .. } => "acknowledge-notices",
         Command::Atomic(_) => "atomic",
         Command::By { command: asked, .. } => command(asked),

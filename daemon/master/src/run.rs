@@ -153,6 +153,7 @@ async fn serve(
         })
     };
     until_stop(Box::pin(Arc::clone(&api.deliveries).run(explain)));
+    until_stop(Box::pin(http::notify_of_problems(Arc::clone(&api))));
     if let Some(socket) = socket {
         tracker.spawn(socket.run(Arc::clone(&api), stop.clone()));
     }

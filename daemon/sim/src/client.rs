@@ -147,7 +147,8 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
         Request::PutNotifier => {
             let name = NotifierName::parse("ops").expect("the name is valid");
             let channel = Channel::Webhook { url: Setting::Plain("http://receiver".to_owned()), format: Format::Json };
-            let notifier = Notifier { name: name.clone(), channel, nodes: true, owner: None, changed_at: now };
+            let notifier =
+                Notifier { name: name.clone(), channel, nodes: true, covers: [].into(), owner: None, changed_at: now };
             notifier_change::plan(state, &name, Some(notifier), now).unwrap_or_default()
         }
         Request::Trigger { job } => runs::manual_run(state, &job_name(*job), Vec::new(), now).into_iter().collect(),

@@ -36,12 +36,15 @@ pub struct NotificationItem {
     pub id: String,
     /// When it happened.
     pub at: Time,
-    /// `app`, `job` or `node`.
+    /// `app`, `job`, `node` or `cluster`.
     pub kind: String,
     /// The name of the app, job or node.
     pub name: String,
     /// What happened, as one word: `failed`, `recovered`, `down`, and so on.
     pub cause: String,
+    /// For the causes `problem` and `resolved`: the kind of the problem, as in the status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
     /// Whether it reports a problem, and not the end of one.
     pub problem: bool,
     /// What happened: `job backup failed`.

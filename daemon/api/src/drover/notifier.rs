@@ -21,6 +21,9 @@ pub struct NotifierItem {
     pub jobs: Vec<String>,
     /// Whether it gets notices about nodes.
     pub nodes: bool,
+    /// The paths whose apps and jobs it gets notices about.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub covers: Vec<String>,
     /// The number of notices that are not delivered yet.
     pub waiting: u32,
     /// The time of the oldest of them.

@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 pub struct Warning {
     /// The problem in one sentence: `/batch/ml waits for memory`.
     pub message: String,
+    /// Its kind, in the status: `app_down`, `disk_full`. Later releases add kinds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
     /// A command that helps or shows more: `drover why /batch/ml`.
     #[serde(rename = "try", skip_serializing_if = "Option::is_none")]
     pub remedy: Option<String>,

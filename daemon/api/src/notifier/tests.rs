@@ -18,7 +18,7 @@ fn a_notifier_is_shown_so_that_it_can_be_applied_and_viewers_see_no_address() {
     for document in [
         json!({"name": "ops", "webhook": "https://chat.example.org:8443/hooks/example?a=b", "format": "slack", "nodes": true}),
         json!({"name": "ops", "webhook": {"secret": "ops/url"}}),
-        json!({"name": "ops", "job": "page"}),
+        json!({"name": "ops", "job": "page", "covers": ["/shop/", "/"]}),
         mail(json!({"server": "[::1]", "tls": "tls", "user": "example", "password": "example", "owners": ["*"]})),
         mail(json!({"server": "10.0.0.1:2525", "tls": "none", "to": ["a+b@example.org", {"secret": "/to"}]})),
     ] {
@@ -41,6 +41,7 @@ fn all_errors_of_a_notifier_have_their_paths() {
         (json!({"webhook": "https://example.org:99999/", "format": "xml"}), vec!["/format", "/name", "/webhook"]),
         (json!({"name": "ops", "webhook": "https://example.org/a\r\nb", "node": true}), vec!["/node", "/webhook"]),
         (json!({"name": "ops", "job": "page", "format": "json"}), vec!["/format"]),
+        (json!({"name": "ops", "job": "page", "covers": ["shop", "/", "/a/*"]}), vec!["/covers/0", "/covers/2"]),
         (json!({"name": "ops", "mail": {}}), vec!["/mail/from", "/mail/server", "/mail/to"]),
         (mail(json!({"server": "smtp://example.org", "to": []})), vec!["/mail/server", "/mail/to"]),
         (mail(json!({"to": ["a@example.org\nBcc: b@example.org"], "user": "a"})), vec!["/mail/to/0", "/mail/user"]),

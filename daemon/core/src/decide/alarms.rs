@@ -9,6 +9,7 @@
 //! A short recovery does not end an alarm, so an app that flaps causes one notice.
 
 use crate::decide::runs::{Wait, wait_of};
+use crate::model::app::App;
 use crate::model::clock::Clock;
 use crate::model::job::{Run, RunState, SkipReason};
 use crate::model::notice::{Alarm, Cause, Notice, Subject};
@@ -34,9 +35,10 @@ pub fn decide(state: &ClusterState, subject: Subject, clock: Clock<'_>) -> (Opti
     }
     let from = state.alarm(&subject);
     let step = match &subject {
+        _ if !state.has_addressees(&subject) => Some(unwatched(from)),
         Subject::App(id) => state.apps.get(id).map(|record| of_app(state, record, from, clock)),
         Subject::Job(name) => state.jobs.get(name).map(|entry| of_job(state, entry, from, clock)),
-        Subject::Node(_) => None,
+        Subject::Node(_) | Subject::Cluster => None,
     };
     match step.unwrap_or(Step::Wait(None)) {
         Step::Wait(until) => (None, until),
@@ -44,15 +46,20 @@ pub fn decide(state: &ClusterState, subject: Subject, clock: Clock<'_>) -> (Opti
     }
 }
 
+/// Whether an app should run, but has no instance that runs and passes its checks.
+pub fn is_down(state: &ClusterState, app: &App) -> bool {
+    app.instances > 0 && !state.instances_of_app(&app.id).any(|instance| instance.is_running() && instance.passes_checks())
+}
+
 fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, clock: Clock<'_>) -> Step {
     let (app, now) = (&record.app, clock.now);
-    if app.notify.notifiers.is_empty() || app.instances == 0 {
+    if app.instances == 0 {
         return unwatched(alarm);
     }
     let after = app.notify.after.unwrap_or(DOWN_AFTER_DEFAULT);
     let end_of = |start| clock.start(app.id.as_str(), start) + after;
     let notice = |cause| Notice::new(Subject::App(app.id.clone()), cause, now);
-    if state.instances_of_app(&app.id).any(|instance| instance.is_running() && instance.passes_checks()) {
+    if !is_down(state, app) {
         // A start is no outage that the next one continues.
         let has_only_started = record.rollout.is_some() && record.last_failure.is_none();
         if has_only_started && alarm.is_some_and(|alarm| !alarm.is_notified) {
@@ -77,7 +84,7 @@ fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, clock:
 
 fn of_job(state: &ClusterState, entry: &JobEntry, alarm: Option<Alarm>, clock: Clock<'_>) -> Step {
     let (job, now) = (&entry.job, clock.now);
-    if job.disabled || !state.has_addressees(job) {
+    if job.disabled {
         return unwatched(alarm);
     }
     let after = job.notify.after.unwrap_or(LATE_AFTER_DEFAULT);

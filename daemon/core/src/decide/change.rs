@@ -9,6 +9,7 @@ use crate::model::deployment::{Action, ActionKind, Deployment, Steps};
 use crate::model::feature::Feature;
 use crate::model::ids::{AppId, DeploymentId, GroupId, TaskId};
 use crate::model::instance::Instance;
+use crate::model::notice::Subject;
 use crate::model::secret::SecretError;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppChange, AppRecord, ClusterState, Command};
@@ -258,7 +259,8 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
                         None => app.notify.notifiers.retain(|name| state.notifiers.contains_key(name)),
                     }
                     let is_staged = |app: &App| !crate::is_default(&app.rollout) || app.before_deploy.is_some();
-                    let matters = current.into_iter().chain([&*app]).any(is_staged) || !app.notify.notifiers.is_empty();
+                    let matters =
+                        current.into_iter().chain([&*app]).any(is_staged) || state.has_addressees(&Subject::App(id.clone()));
                     rolled_back.insert(id.clone(), matters);
                 }
                 limit_user(state, &mut app, current);

@@ -214,6 +214,7 @@ fn facts(notice: &Notice) -> Value {
         "kind": notice.subject.kind(),
         "subject": notice.subject.name(),
         "cause": notice.cause.as_str(),
+        "code": notice.problem.as_ref().map(|problem| &problem.code),
         "since": notice.since.map(|since| since.to_string()),
         "run": notice.run,
         "task": notice.task,

@@ -241,7 +241,7 @@ impl<'a> Planner<'a> {
             let setback = record.setback.as_ref().or(self.state.certificates.setback.as_ref()).filter(|_| is_notified);
             let error = setback.map(|setback| format!("; {}", setback.message)).unwrap_or_default();
             let detail = format!("that of {host} is valid until {not_after}{error}");
-            let notifies = |app: &&AppId| self.state.apps.get(*app).is_some_and(|one| !one.app.notify.notifiers.is_empty());
+            let notifies = |app: &&AppId| self.state.has_addressees(&Subject::App((*app).clone()));
             for app in apps.iter().filter(notifies).take(NOTIFIED_APPS_MAX) {
                 notices.push(Notice::new(Subject::App(app.clone()), cause, self.now).because(&detail));
             }

@@ -169,6 +169,9 @@ fn limit(report: &mut EdgeReport) {
         report.routing_errors.clear();
     }
     report.haproxy_groups = report.haproxy_groups.take().filter(|names| json_bytes(names) <= TEXT_BYTES_MAX);
+    if let Some(certificates) = report.certificates.as_mut().filter(|names| json_bytes(&**names) > 2 * TEXT_BYTES_MAX) {
+        certificates.files.clear();
+    }
     report.certificates = report.certificates.take().filter(|names| json_bytes(names) <= 2 * TEXT_BYTES_MAX);
     if let Some(error) = &mut report.error {
         error.truncate(error.floor_char_boundary(ERROR_BYTES_MAX));

@@ -184,6 +184,9 @@ pub struct CertificateReport {
     pub awaited: BTreeSet<String>,
     /// The names for which it has a valid certificate from its operator.
     pub supplied: BTreeMap<String, Validity>,
+    /// For each name and wildcard in its operator's files, also outside the services, the certificate that expires last.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, Validity>,
 }
 
 /// A change of [`Certificates`].
@@ -292,6 +295,14 @@ impl Setback {
     /// Whether the next attempt is due.
     pub fn is_over(&self, now: Timestamp) -> bool {
         self.retry_at <= now || clock_was_set_back(self.at, now)
+    }
+}
+
+impl CertificateReport {
+    /// The file for a host name that expires last.
+    pub fn file_of(&self, host: &str) -> Option<Validity> {
+        let of_wildcard = host.split_once('.').and_then(|(_, domain)| self.files.get(&format!("*.{domain}")));
+        self.files.get(host).into_iter().chain(of_wildcard).copied().max_by_key(|validity| validity.not_after)
     }
 }
 

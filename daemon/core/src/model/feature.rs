@@ -104,6 +104,8 @@ pub enum Feature {
     JobsOnRequest,
     /// Notifiers, pings, and their notices.
     Notifiers,
+    /// Notifiers cover paths, and get the start and the end of all problems.
+    Problems,
     /// A list of commands is applied wholly or not at all.
     AtomicChanges,
     /// Limits above the reserved resources.
@@ -208,6 +210,7 @@ impl Feature {
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
             Resizes | Restarts | Rollouts | OneOffs => 12,
             Sidecars | LateStatuses | RunNumbers | DroppedUsers => 12,
+            Problems => 13,
             EveryNode | Groups | Rebalancing | Pods => 12,
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets

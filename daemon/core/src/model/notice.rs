@@ -4,7 +4,7 @@
 //! ```text
 //! apply of FinishRun, ChangeApps, MarkAgentUnreachable, … ─┐                    ┌▶ the leader sends a message ─┐
 //!                                                          ├▶ Outbox ─▶ Batch ──┤                              ├▶ AcknowledgeNotices
-//! alarms::decide ─▶ SetAlarm ──────────────────────────────┘                    └▶ a run of the notifier's job ┘
+//! alarms::decide ─▶ SetAlarm; SetProblem ──────────────────┘                    └▶ a run of the notifier's job ┘
 //! ```
 //! A notice is replicated with its cause and stays until it is acknowledged, so a change of the leader can repeat it, but not lose it.
 
@@ -14,6 +14,9 @@ use crate::model::task::Exit;
 use crate::model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+/// Most problems whose start has had a notice, and whose end has not.
+pub const PROBLEMS_MAX: usize = 2000;
 
 /// Longest [`Notice::detail`], in bytes.
 const DETAIL_BYTES_MAX: usize = 300;
@@ -47,6 +50,20 @@ pub struct Notice {
     pub failures: u64,
     /// The reason, as one line.
     pub detail: String,
+    /// For [`Cause::Problem`] and [`Cause::Resolved`]: which one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<Box<Problem>>,
+}
+
+/// A row of the leader's list of problems.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Problem {
+    /// Its kind: `disk_full`.
+    pub code: String,
+    /// What is wrong, as one line.
+    pub message: String,
+    /// A command that helps.
+    pub remedy: Option<String>,
 }
 
 /// What a notice is about.
@@ -59,6 +76,8 @@ pub enum Subject {
     Job(JobName),
     /// A node, by its host name.
     Node(String),
+    /// The cluster, a master or a notifier.
+    Cluster,
 }
 
 /// What has happened.
@@ -91,6 +110,10 @@ pub enum Cause {
     Back,
     /// The upgrade of a node has failed.
     UpgradeFailed,
+    /// A problem without a cause of its own has started.
+    Problem,
+    /// It has ended.
+    Resolved,
     /// A run was launched. Only for pings.
     Started,
     /// A run has succeeded. Only for pings.
@@ -177,14 +200,21 @@ impl Notice {
             exit: None,
             failures: 0,
             detail: String::new(),
+            problem: None,
         }
     }
 
     /// Sets the reason, as one short line.
     #[must_use]
     pub fn because(self, detail: &str) -> Self {
-        let detail = &detail[..detail.floor_char_boundary(DETAIL_BYTES_MAX)];
-        Self { detail: detail.replace(char::is_control, " "), ..self }
+        Self { detail: short_line(detail), ..self }
+    }
+
+    /// Sets the problem, with its texts as short lines.
+    #[must_use]
+    pub fn about(self, code: &str, message: &str, remedy: Option<&str>) -> Self {
+        let problem = Problem { code: code.to_owned(), message: short_line(message), remedy: remedy.map(short_line) };
+        Self { problem: Some(Box::new(problem)), ..self }
     }
 
     /// The id by which a receiver recognises a repeat. It contains the time, because a cluster that is restored from a backup uses
@@ -195,7 +225,10 @@ impl Notice {
 
     /// What has happened, in a few words: `job backup failed`.
     pub fn headline(&self) -> String {
+        let problem = self.problem.as_ref().map_or("", |problem| problem.message.as_str());
         let what = match self.cause {
+            Cause::Problem => return problem.to_owned(),
+            Cause::Resolved => return format!("resolved: {problem}"),
             Cause::Failed if matches!(self.subject, Subject::App(_)) => "could not be deployed",
             Cause::Failed => "failed",
             Cause::Recovered => "succeeded again",
@@ -219,12 +252,13 @@ impl Notice {
 }
 
 impl Subject {
-    /// `app`, `job` or `node`.
+    /// `app`, `job`, `node` or `cluster`.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::App(_) => "app",
             Self::Job(_) => "job",
             Self::Node(_) => "node",
+            Self::Cluster => "cluster",
         }
     }
 
@@ -234,6 +268,7 @@ impl Subject {
             Self::App(id) => id.as_str(),
             Self::Job(name) => name.as_str(),
             Self::Node(host) => host,
+            Self::Cluster => "",
         }
     }
 }
@@ -261,6 +296,8 @@ impl Cause {
             Self::Lost => "lost",
             Self::Back => "back",
             Self::UpgradeFailed => "upgrade_failed",
+            Self::Problem => "problem",
+            Self::Resolved => "resolved",
             Self::Started => "started",
             Self::Succeeded => "succeeded",
             Self::Test => "test",
@@ -279,6 +316,7 @@ impl Cause {
                 | Self::Expiring
                 | Self::Lost
                 | Self::UpgradeFailed
+                | Self::Problem
         )
     }
 }
@@ -288,4 +326,8 @@ impl Outbox {
     pub fn is_empty(&self) -> bool {
         self.pings.notices.is_empty() && self.queues.values().all(|queue| queue.notices.is_empty() && queue.dropped == 0)
     }
+}
+
+fn short_line(text: &str) -> String {
+    text[..text.floor_char_boundary(DETAIL_BYTES_MAX)].replace(char::is_control, " ")
 }

@@ -1,6 +1,7 @@
 //! Notifiers: where the masters send [notices](crate::model::notice), and the fields with which apps and jobs name them.
 
-use crate::model::ids::{JobName, NotifierName, OwnerName, SecretName};
+use crate::model::ids::{GroupId, JobName, NotifierName, OwnerName, SecretName};
+use crate::model::permissions::is_within;
 use crate::model::sparse::unset;
 use crate::model::time::{Millis, Timestamp};
 use itertools::Itertools;
@@ -28,6 +29,9 @@ pub struct Notifier {
     pub channel: Channel,
     /// Whether it gets the notices about nodes.
     pub nodes: bool,
+    /// It gets the notices of the apps and jobs at or below these paths. The root includes the nodes and the cluster.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub covers: BTreeSet<GroupId>,
     /// The owner whose files declare it.
     pub owner: Option<OwnerName>,
     /// Time of the last change, which is also its version.
@@ -137,6 +141,11 @@ impl Notifier {
     /// The job that it runs.
     pub fn job(&self) -> Option<&JobName> {
         if let Channel::Job(job) = &self.channel { Some(job) } else { None }
+    }
+
+    /// Whether it covers this app or group.
+    pub(crate) fn covers_path(&self, path: &str) -> bool {
+        self.covers.iter().any(|above| is_within(path, above.as_str()))
     }
 
     /// Whether it sends mail to this address in the contact of a job.

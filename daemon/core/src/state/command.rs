@@ -174,6 +174,8 @@ pub enum Command {
     },
     /// Changes the alarm of an app or a job, and adds a notice about that. Rejected unless the alarm is `from`.
     SetAlarm { subject: Subject, from: Option<Alarm>, to: Option<Alarm>, notice: Option<Box<Notice>>, at: Timestamp },
+    /// Records the start or the end of a problem, with its notice. Rejected if that is recorded already.
+    SetProblem { key: String, notice: Box<Notice>, at: Timestamp },
     /// Removes notices from the outbox. Rejected if none of them is there.
     AcknowledgeNotices { receipt: Box<Receipt>, at: Timestamp },
     /// A framework has subscribed: registers it, or updates what is known about it. Rejected if it was removed.
@@ -332,6 +334,7 @@ impl Command {
             | Self::MarkJobSuccess { at, .. }
             | Self::ChangeNotifier { at, .. }
             | Self::SetAlarm { at, .. }
+            | Self::SetProblem { at, .. }
             | Self::AcknowledgeNotices { at, .. }
             | Self::SubscribeFramework { at, .. }
             | Self::DisconnectFramework { at, .. }

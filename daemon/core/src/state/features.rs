@@ -125,6 +125,8 @@ impl Command {
             Self::SkipSlots { .. } => used.add(Feature::RunRecords),
             Self::AssignNodes { .. } | Self::StopRun { .. } | Self::ReportAttempt { .. } => used.add(Feature::JobPolicies),
             Self::ChangeRepair { .. } => used.add(Feature::Repairs),
+            Self::SetProblem { .. } => used.add(Feature::Problems),
+            Self::ChangeNotifier { to: Some(to), .. } if !to.covers.is_empty() => used.add(Feature::Problems),
             Self::ChangeNotifier { .. } | Self::SetAlarm { .. } | Self::AcknowledgeNotices { .. } => {
                 used.add(Feature::Notifiers)
             }

@@ -113,7 +113,7 @@ use crate::model::job::{Job, JobRecord, Run};
 use crate::model::join_token::JoinToken;
 use crate::model::network::{Addresses, NetworkSettings, Numbers, Subnet};
 use crate::model::node_upgrade::Upgrade;
-use crate::model::notice::{Alarm, Outbox};
+use crate::model::notice::{Alarm, Notice, Outbox};
 use crate::model::notifier::Notifier;
 use crate::model::one_off::OneOff;
 use crate::model::ownership::Ownership;
@@ -232,6 +232,9 @@ pub struct ClusterState {
     /// The lasting problems, by their [subject](crate::model::notice::Subject) as text.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub alarms: Table<String, Alarm>,
+    /// The notice of each other problem that has not ended, by its key in the leader's list.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub problems: Table<String, Notice>,
     /// The contents of the files that definitions, kept versions, deployments and tasks name.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub contents: Table<ContentHash, Content>,
@@ -476,6 +479,7 @@ impl ClusterState {
             Command::MarkJobSuccess { job, at } => self.mark_job_success(job, *at, events),
             Command::ChangeNotifier { name, based_on, to, .. } => self.change_notifier(name, *based_on, to.as_deref(), events),
             Command::SetAlarm { subject, from, to, notice, at: _ } => self.set_alarm(subject, *from, *to, notice.as_deref()),
+            Command::SetProblem { key, notice, at: _ } => self.set_problem(key, notice),
             Command::AcknowledgeNotices { receipt, at } => self.acknowledge_notices(receipt, *at),
             Command::PutJoinToken { hash, token, at } => self.put_join_token(hash, token, *at),
             Command::UseJoinToken { hash, role, at } => self.use_join_token(hash, *role, *at),

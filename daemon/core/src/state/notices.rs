@@ -7,8 +7,8 @@ use super::{ClusterState, Rejection, RunOutcome};
 use crate::model::ids::{AgentId, JobName, NotifierName};
 use crate::model::job::{Job, Run};
 use crate::model::json::json_bytes;
-use crate::model::notice::{Alarm, Cause, Notice, Queue, Receipt, Subject};
-use crate::model::notifier::{NAMED_MAX, is_mail_address};
+use crate::model::notice::{Alarm, Cause, Notice, PROBLEMS_MAX, Queue, Receipt, Subject};
+use crate::model::notifier::{NAMED_MAX, Notifier, is_mail_address};
 use crate::model::run_spec;
 use crate::model::time::{Millis, Timestamp};
 use itertools::Itertools;
@@ -40,9 +40,9 @@ impl ClusterState {
         if self.alarms.is_empty() { None } else { self.alarms.get(&subject.to_string()).copied() }
     }
 
-    /// Whether any notifier gets the notices of a job.
-    pub(crate) fn has_addressees(&self, job: &Job) -> bool {
-        !job.notify.notifiers.is_empty() || self.owners_of(job).next().is_some()
+    /// Whether any notifier gets the notices of a subject.
+    pub fn has_addressees(&self, subject: &Subject) -> bool {
+        self.addressees(subject).next().is_some()
     }
 
     /// The addresses in the contact of a job that get mail, each with the first notifier that serves its domain.
@@ -50,34 +50,67 @@ impl ClusterState {
         let addresses = job.contact.split(',').map(without_name).filter(|text| is_mail_address(text)).take(NAMED_MAX);
         addresses.filter_map(move |address| {
             let notifier = self.notifiers.values().find(|notifier| notifier.serves_owner(address))?;
-            let gets_it_anyway = notifier.lists(address) && job.notify.notifiers.contains(&notifier.name);
+            let gets_it_anyway = notifier.lists(address) && self.gets_notices(notifier, &Subject::Job(job.name.clone()));
             (!gets_it_anyway).then(|| (notifier.name.clone(), Some(address.to_owned())))
         })
     }
 
-    fn addressees(&self, subject: &Subject) -> BTreeSet<Addressee> {
-        let named = |name: &NotifierName| (name.clone(), None);
+    fn addressees<'a>(&'a self, subject: &'a Subject) -> impl Iterator<Item = Addressee> + 'a {
+        let notifiers = self.notifiers.values().filter(move |notifier| self.gets_notices(notifier, subject));
+        let job = if let Subject::Job(name) = subject { self.jobs.get(name) } else { None };
+        let owners = job.into_iter().flat_map(move |entry| self.owners_of(&entry.job));
+        notifiers.map(|notifier| (notifier.name.clone(), None)).chain(owners)
+    }
+
+    /// Whether a subject names the notifier, or the notifier covers it.
+    fn gets_notices(&self, notifier: &Notifier, subject: &Subject) -> bool {
         match subject {
-            Subject::App(id) => {
-                self.apps.get(id).iter().flat_map(|record| &record.app.notify.notifiers).map(named).collect::<BTreeSet<_>>()
-            }
-            Subject::Job(name) => self.jobs.get(name).map_or_else(BTreeSet::new, |entry| {
-                entry.job.notify.notifiers.iter().map(named).chain(self.owners_of(&entry.job)).collect::<BTreeSet<_>>()
+            Subject::App(id) => self.apps.get(id).is_some_and(|record| {
+                record.app.notify.notifiers.contains(&notifier.name) || notifier.covers_path(id.as_str())
             }),
-            Subject::Node(_) => {
-                self.notifiers.values().filter(|one| one.nodes).map(|one| named(&one.name)).collect::<BTreeSet<_>>()
+            Subject::Job(name) => self.jobs.get(name).is_some_and(|entry| {
+                let group = entry.job.options.group.as_ref().map_or("/", |group| group.as_str());
+                let may_loop = || notifier.job().is_some() && self.is_started_by_notices(name);
+                entry.job.notify.notifiers.contains(&notifier.name) || (notifier.covers_path(group) && !may_loop())
+            }),
+            Subject::Node(_) => notifier.nodes || notifier.covers_path("/"),
+            Subject::Cluster => notifier.covers_path("/"),
+        }
+    }
+
+    /// Whether a notifier runs this job, or one before it.
+    fn is_started_by_notices(&self, job: &JobName) -> bool {
+        let (mut open, mut seen) = (self.notifiers.values().filter_map(Notifier::job).collect_vec(), BTreeSet::new());
+        while let Some(next) = open.pop() {
+            if seen.insert(next) {
+                open.extend(self.children_of(next));
             }
         }
+        seen.contains(job)
     }
 
     /// Adds a notice for each of those that get the notices of its subject.
     pub(super) fn notify(&mut self, notice: &Notice) {
-        let bytes_max = QUEUE_BYTES_MAX.min(OUTBOX_BYTES_MAX / self.notifiers.len().max(1) as u64);
-        for (name, owner) in self.addressees(&notice.subject) {
-            self.outbox.last_number += 1;
-            let notice = Notice { number: self.outbox.last_number, owner, ..notice.clone() };
-            self.outbox.queues.get_or_insert_with(name, Queue::default).push(notice, NOTICES_MAX, bytes_max);
+        let addressees: BTreeSet<Addressee> = self.addressees(&notice.subject).collect();
+        for addressee in addressees {
+            self.enqueue(addressee, notice);
         }
+    }
+
+    /// Adds the open problems that the new definition of a notifier gets, and its present one does not.
+    pub(super) fn notify_of_open_problems(&mut self, to: &Notifier, at: Timestamp) {
+        let had = |subject: &Subject| self.notifiers.get(&to.name).is_some_and(|from| self.gets_notices(from, subject));
+        let new = self.problems.values().filter(|start| self.gets_notices(to, &start.subject) && !had(&start.subject));
+        for start in new.cloned().collect_vec() {
+            self.enqueue((to.name.clone(), None), &Notice { at, ..start });
+        }
+    }
+
+    fn enqueue(&mut self, (name, owner): Addressee, notice: &Notice) {
+        let bytes_max = QUEUE_BYTES_MAX.min(OUTBOX_BYTES_MAX / self.notifiers.len().max(1) as u64);
+        self.outbox.last_number += 1;
+        let notice = Notice { number: self.outbox.last_number, owner, ..notice.clone() };
+        self.outbox.queues.get_or_insert_with(name, Queue::default).push(notice, NOTICES_MAX, bytes_max);
     }
 
     /// Adds a ping, if the job has a watchdog.
@@ -119,7 +152,7 @@ impl ClusterState {
 
     /// Adds the notice for a lost node. An operator who has cordoned a node expects it to stop.
     pub(super) fn notify_of_loss(&mut self, id: &AgentId, why: &str, at: Timestamp) {
-        let is_wanted = self.notifiers.values().any(|notifier| notifier.nodes);
+        let is_wanted = self.notifiers.values().any(|notifier| notifier.nodes || notifier.covers_path("/"));
         let Some(agent) = self.agents.get(id).filter(|agent| is_wanted && agent.cordon.is_none()) else { return };
         let notice = notice_of_node(id, &agent.info.host, Cause::Lost, at, at).because(why);
         self.alarms.insert(notice.subject.to_string(), Alarm { since: at, is_notified: true, calm_since: None });
@@ -149,7 +182,7 @@ impl ClusterState {
         let exists = match subject {
             Subject::App(id) => self.apps.contains_key(id),
             Subject::Job(name) => self.jobs.contains_key(name),
-            Subject::Node(_) => false,
+            Subject::Node(_) | Subject::Cluster => false,
         };
         if !exists || self.alarm(subject) != from {
             return Err(Rejection::Stale(format!("the alarm of {subject}")));
@@ -159,6 +192,18 @@ impl ClusterState {
             None => _ = self.remove_alarm(subject),
         }
         notice.into_iter().for_each(|notice| self.notify(notice));
+        Ok(())
+    }
+
+    pub(super) fn set_problem(&mut self, key: &str, notice: &Notice) -> Result<(), Rejection> {
+        match (notice.cause, self.problems.get(key)) {
+            (Cause::Problem, None) if self.problems.len() < PROBLEMS_MAX => {
+                _ = self.problems.insert(key.to_owned(), notice.clone())
+            }
+            (Cause::Resolved, Some(start)) if start.since == notice.since => _ = self.problems.remove(key),
+            _ => return Err(Rejection::Stale(format!("the problem {key}"))),
+        }
+        self.notify(notice);
         Ok(())
     }
 

@@ -123,7 +123,10 @@ impl ClusterState {
             return Err(Rejection::Stale(format!("notifier {name}")));
         }
         match to {
-            Some(notifier) => _ = self.notifiers.insert(name.clone(), notifier.clone()),
+            Some(notifier) => {
+                self.notify_of_open_problems(notifier, events.at);
+                self.notifiers.insert(name.clone(), notifier.clone());
+            }
             None => {
                 self.notifiers.remove(name);
                 self.outbox.queues.remove(name);

@@ -78,7 +78,10 @@ impl ClusterState {
             // Only `apply` knows which contents the definitions in its list replace.
             Command::PutContents { .. } => 0,
             // Notifiers and the outbox have limits of their own.
-            Command::ChangeNotifier { .. } | Command::SetAlarm { .. } | Command::AcknowledgeNotices { .. } => 0,
+            Command::ChangeNotifier { .. }
+            | Command::SetAlarm { .. }
+            | Command::SetProblem { .. }
+            | Command::AcknowledgeNotices { .. } => 0,
             // So have certificates, which must be renewed even if the state is full.
             Command::ChangeCertificates { .. } => 0,
             // And groups.

@@ -178,6 +178,7 @@ pub(super) fn limits(reader: &mut Reader<'_>, default: Limits) -> Limits {
         event_subscribers: number("event_subscribers", default.event_subscribers, 0, 1_000_000),
         log_streams: number("log_streams", default.log_streams, 0, 1_000_000),
         named_metrics: number("named_metrics", default.named_metrics, 0, 100_000),
+        disk_warning: number("disk_warning", default.disk_warning, 10, 100),
         frameworks: number("frameworks", default.frameworks, 0, 1_000_000),
         apps: number("apps", default.apps, 0, 10_000_000),
         jobs: number("jobs", default.jobs, 0, 10_000_000),

@@ -30,10 +30,11 @@ pub(crate) struct Details {
     pub(crate) next: Option<String>,
 }
 
-/// The positions of the notices that get [`Details`]: the newest problems, each of another subject.
+/// The positions of the notices that get [`Details`]: the newest problems, each of another subject. A row of the
+/// list of problems has its own explanation.
 pub(super) fn to_explain(notices: &[Notice]) -> Vec<usize> {
     let mut subjects = BTreeSet::new();
-    let problems = notices.iter().enumerate().rev().filter(|(_, notice)| notice.cause.is_problem());
+    let problems = notices.iter().enumerate().rev().filter(|(_, notice)| notice.cause.is_problem() && notice.problem.is_none());
     let newest = problems.filter(|(_, notice)| subjects.insert(notice.subject.to_string()));
     newest.take(EXPLAINED_MAX).map(|(position, _)| position).collect_vec()
 }
@@ -56,6 +57,7 @@ pub(super) fn item(notice: &Notice, details: &Details, mask: &Mask) -> Notificat
         kind: notice.subject.kind().to_owned(),
         name: notice.subject.name().to_owned(),
         cause: notice.cause.as_str().to_owned(),
+        code: notice.problem.as_ref().map(|problem| problem.code.clone()),
         problem: notice.cause.is_problem(),
         headline: mask.line(&notice.headline(), REASON_BYTES_MAX),
         detail: reason(&notice.detail),
@@ -101,7 +103,8 @@ pub(super) fn notification(
 /// `997 jobs failed, 1 node lost, 2 jobs recovered`.
 fn summary(notices: &[NotificationItem]) -> String {
     let mut names: BTreeMap<(bool, &str, &str), BTreeSet<&str>> = BTreeMap::new();
-    for notice in notices {
+    let (listed, others): (Vec<_>, Vec<_>) = notices.iter().partition(|notice| notice.code.is_some());
+    for notice in others {
         names.entry((!notice.problem, notice.kind.as_str(), notice.cause.as_str())).or_default().insert(&notice.name);
     }
     let parts = names.iter().map(|((_, kind, cause), names)| {
@@ -111,12 +114,15 @@ fn summary(notices: &[NotificationItem]) -> String {
         };
         format!("{who} {}", cause.replace('_', " "))
     });
+    let first = listed.iter().min_by_key(|notice| !notice.problem).map(|notice| notice.headline.clone());
+    let parts = parts.chain(first).chain((listed.len() > 1).then(|| format!("and {} more", listed.len() - 1)));
     Mask::default().line(&parts.collect_vec().join(", "), REASON_BYTES_MAX)
 }
 
 fn next_command(notice: &Notice) -> Option<String> {
     let (verb, target) = match (&notice.subject, notice.cause, &notice.run) {
         _ if !notice.cause.is_problem() => return None,
+        (_, Cause::Problem, _) | (Subject::Cluster, _, _) => return notice.problem.as_ref()?.remedy.clone(),
         (Subject::Job(_), Cause::Failed, Some(run)) if notice.task.is_some() => ("logs", run.to_string()),
         (Subject::Job(name), _, _) => ("why", format!("job:{name}")),
         (Subject::App(id), Cause::RolledBack, _) => ("apps history", id.to_string()),

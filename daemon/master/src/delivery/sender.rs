@@ -109,7 +109,7 @@ impl Sender {
         let definition = match &notice.subject {
             Subject::App(id) => state.apps.get(id).map(|record| (&record.app.options, record.app.last_config_change_at)),
             Subject::Job(name) => state.jobs.get(name).map(|entry| (&*entry.job.options, entry.job.changed_at)),
-            Subject::Node(_) => None,
+            Subject::Node(_) | Subject::Cluster => None,
         };
         let (mut mask, since) = (Mask::default(), notice.since.unwrap_or(notice.at));
         // An earlier definition may have named other secrets.

@@ -256,6 +256,7 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::MarkJobSuccess { .. }
         | Command::ChangeNotifier { .. }
         | Command::SetAlarm { .. }
+        | Command::SetProblem { .. }
         | Command::AcknowledgeNotices { .. }
         | Command::SubscribeFramework { .. }
         | Command::DisconnectFramework { .. }
@@ -326,6 +327,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::MarkJobSuccess { .. }
         | Command::ChangeNotifier { .. }
         | Command::SetAlarm { .. }
+        | Command::SetProblem { .. }
         | Command::AcknowledgeNotices { .. }
         | Command::SubscribeFramework { .. }
         | Command::DisconnectFramework { .. }

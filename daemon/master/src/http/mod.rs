@@ -52,7 +52,7 @@ mod ui;
 mod v2;
 
 pub(crate) use api::Api;
-pub(crate) use drover::notice_details;
+pub(crate) use drover::{notice_details, notify_of_problems};
 pub use fuzzing::{FuzzRequest, FuzzResponse, respond};
 pub(crate) use request::Origin;
 pub(crate) use response::{empty, json};

@@ -1,9 +1,10 @@
-//! The metrics with the name of a job or an app. Only the leader has them, so sums over all masters count each once.
+//! The metrics with the name of a job, an app or a volume. Only the leader has them, so sums over all masters count each once.
 //!
 //! `[master.limits] named_metrics` bounds their number. Those in trouble come first, and then the first by name. The choice only depends
 //! on the state and the time, so it stays the same between scrapes and with a new leader.
 
 use super::task_index::TaskIndex;
+use crate::agents::UsageOfNodes;
 use crate::metrics;
 use drover_core::model::job::{Run, RunState};
 use drover_core::model::time::{Millis, Timestamp};
@@ -22,12 +23,19 @@ const TROUBLE_AFTER_FAILURE: Millis = Millis::from_secs(3600);
 enum Rank {
     InTrouble,
     Working,
-    /// A disabled job, or an app that is scaled to 0.
+    /// A disabled job, an app that is scaled to 0, or a volume that no definition names.
     Off,
 }
 
-/// Adds the series of at most `max` jobs and `max` apps.
-pub(super) fn observe(samples: &mut Samples, state: &ClusterState, index: &mut TaskIndex, max: usize, now: Timestamp) {
+/// Adds the series of at most `max` jobs, apps and volumes each.
+pub(super) fn observe(
+    samples: &mut Samples,
+    state: &ClusterState,
+    usage: &UsageOfNodes,
+    index: &mut TaskIndex,
+    max: usize,
+    now: Timestamp,
+) {
     let jobs = state.jobs.values().map(|entry| (rank_of_job(entry, now), entry));
     for entry in choose(samples, "job", jobs, max) {
         observe_job(samples, entry);
@@ -42,6 +50,25 @@ pub(super) fn observe(samples: &mut Samples, state: &ClusterState, index: &mut T
         samples.put(&metrics::APP_WANTED, name, f64::from(app.instances));
         samples.put(&metrics::APP_HEALTHY, name, f64::from(healthy));
         samples.put(&metrics::APP_LAST_FAILURE, name, if failures.count > 0 { seconds(failures.last_at) } else { 0.0 });
+        let used = usage.of_tasks(state.tasks_of_app(&app.id)).unwrap_or_default();
+        if let Some(cpus) = used.cpus {
+            samples.put(&metrics::APP_CPUS, name, cpus);
+        }
+        if let Some(bytes) = used.mem_bytes {
+            samples.put(&metrics::APP_MEMORY, name, bytes as f64);
+        }
+    }
+    let volumes =
+        state.volumes.values().map(|volume| (if state.is_volume_named(volume) { Rank::Working } else { Rank::Off }, volume));
+    // A job that has changed its group has left a volume with the same name behind.
+    for volume in choose(samples, "volume", volumes, max).into_iter().unique_by(ToString::to_string) {
+        let name = volume.to_string();
+        if let Some(measured) = usage.of_volume(volume) {
+            samples.put(&metrics::VOLUME_USED, [name.as_str()], measured.used_bytes as f64);
+        }
+        if let Some(size) = volume.size {
+            samples.put(&metrics::VOLUME_SIZE, [name.as_str()], size as f64);
+        }
     }
 }
 
@@ -127,7 +154,7 @@ mod tests {
     /// The series that begin with `prefix`, without it.
     fn series(state: &ClusterState, max: usize, prefix: &str) -> Vec<String> {
         let mut samples = Samples::default();
-        observe(&mut samples, state, &mut TaskIndex::default(), max, NOW);
+        observe(&mut samples, state, &UsageOfNodes::default(), &mut TaskIndex::default(), max, NOW);
         let page = drover_telemetry::page(&[metrics::MASTER], samples, Format::Prometheus).replace('"', "");
         page.lines().filter_map(|line| line.strip_prefix("drover_master_")?.strip_prefix(prefix)).map(str::to_owned).collect()
     }

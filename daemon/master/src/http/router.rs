@@ -245,16 +245,29 @@ impl Api {
         }
         let format = Format::accepted(accept);
         let ((_, state), is_leader) = (self.consensus.copy(), self.consensus.leadership().borrow().is_me);
-        let page = computing((state.jobs.len() + state.apps.len()) * NAMED_METRICS_BYTES, || {
-            let mut samples = Samples::default();
-            if is_leader {
-                let max = self.config.limits.named_metrics;
-                named_metrics::observe(&mut samples, &state, &mut self.task_index.lock(), max, clock::now());
-            }
-            samples.put(&metrics::HISTORY_FAILED, [], f64::from(u8::from(self.history.has_failed())));
-            samples.put(&metrics::HISTORY_GAPS, [], self.history.gaps().len() as f64);
-            scrape::page(samples, &self.consensus, &self.agents, &self.launch_queue, &self.config, format)
-        });
+        let page = computing(
+            (state.jobs.len() + state.apps.len() + state.volumes.len() + state.agents.len()) * NAMED_METRICS_BYTES,
+            || {
+                let mut samples = Samples::default();
+                if is_leader {
+                    let max = self.config.limits.named_metrics;
+                    named_metrics::observe(
+                        &mut samples,
+                        &state,
+                        &self.agents.usage(),
+                        &mut self.task_index.lock(),
+                        max,
+                        clock::now(),
+                    );
+                    for (code, count) in drover::problems(self, &state, |_| 0).counts() {
+                        samples.put(&metrics::PROBLEMS, [code], count as f64);
+                    }
+                }
+                samples.put(&metrics::HISTORY_FAILED, [], f64::from(u8::from(self.history.has_failed())));
+                samples.put(&metrics::HISTORY_GAPS, [], self.history.gaps().len() as f64);
+                scrape::page(samples, &self.consensus, &self.agents, &self.launch_queue, &self.config, format)
+            },
+        );
         let mut response = Response::new(client::full(page));
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(format.content_type()));
         response

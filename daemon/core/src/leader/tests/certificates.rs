@@ -77,6 +77,7 @@ impl Cluster {
             thumbprint: Some("print".to_owned()),
             awaited: awaited.iter().map(ToString::to_string).collect(),
             supplied: supplied.into_iter().map(|validity| (HOST.to_owned(), validity)).collect(),
+            ..CertificateReport::default()
         });
         self.sim.edges.received(&AgentId::new(edge), 1, EdgeReport { revision: 1, certificates, ..EdgeReport::default() });
     }

@@ -1,7 +1,8 @@
 //! The notices that depend on time, those about nodes and rollbacks, and the jobs of notifiers.
 
 use super::*;
-use crate::model::ids::{JobName, NotifierName};
+use crate::model::ids::{GroupId, JobName, NotifierName};
+use crate::model::notice::{Cause, Notice, Subject};
 use crate::model::notifier::{Channel, Format, Notifier, Notify, Setting};
 use crate::requests::job_change::{DefinitionRules, plan_put};
 use crate::requests::notifier_change;
@@ -19,9 +20,15 @@ impl Sim {
 
     fn put_notifier(&mut self, channel: Channel) {
         let name = NotifierName::parse("ops").unwrap();
-        let notifier = Notifier { name: name.clone(), channel, nodes: true, owner: None, changed_at: Timestamp(0) };
+        let notifier =
+            Notifier { name: name.clone(), channel, nodes: true, covers: [].into(), owner: None, changed_at: Timestamp(0) };
         let command = notifier_change::plan(&self.state, &name, Some(notifier), self.now).unwrap().remove(0);
         assert_eq!(self.apply(command).result, Ok(()));
+    }
+
+    fn cover(&mut self, path: &str) {
+        let notifier = self.state.notifiers.get_mut("ops").unwrap();
+        (notifier.nodes, notifier.covers) = (false, [GroupId::parse(path).unwrap()].into());
     }
 
     pub(super) fn define(&mut self, job: Job) {
@@ -147,4 +154,48 @@ fn the_job_of_a_notifier_gets_the_last_failure_in_its_environment() {
     assert!(history.len() == 1 && history[0].env.is_empty() && sim.state.runs.is_empty(), "{history:?}");
     let pings: Vec<String> = sim.state.outbox.pings.notices.values().map(|ping| ping.headline()).collect();
     assert_eq!(pings, ["job etl started", "job etl failed"]);
+}
+
+#[test]
+fn a_notifier_gets_what_it_covers_once() {
+    let all = ["node a1 is lost", "app /web is down"];
+    for (path, is_named, expected) in
+        [("/", false, &all[..]), ("/", true, &all[..]), ("/web", false, &all[1..]), ("/we", false, &all[2..])]
+    {
+        let mut sim = Sim::with_webhook(&["a1"]);
+        sim.cover(path);
+        sim.put(|app| (app.instances, app.notify) = (1, if is_named { ops() } else { Notify::default() }));
+        sim.pass_with_decisions(2);
+        sim.cut.extend(sim.state.agents.keys().cloned());
+        sim.pass_with_decisions(80);
+        assert_eq!(sim.headlines(), expected, "{path}");
+    }
+}
+
+#[test]
+fn a_new_notifier_gets_the_open_problems_and_a_changed_one_does_not() {
+    let mut sim = Sim::new(&["a1"]);
+    let notice = Box::new(Notice::new(Subject::Node("a1".into()), Cause::Problem, sim.now).about("disk_full", "full", None));
+    assert_eq!(sim.apply(Command::SetProblem { key: "disk_full a1".into(), notice, at: sim.now }).result, Ok(()));
+    for format in Format::ALL {
+        sim.put_notifier(Channel::Webhook { url: Setting::Plain("http://chat".into()), format });
+        assert_eq!(sim.headlines(), ["full"]);
+    }
+}
+
+#[test]
+fn a_job_is_covered_by_its_group_unless_its_failure_would_start_it_again() {
+    let (mut sim, name) = (Sim::new(&["a1"]), |name: &str| JobName::parse(name).unwrap());
+    let jobs = [("page", None, None), ("after", Some("page"), None), ("free", None, None), ("dump", None, Some("/shop/db"))];
+    for (own, parent, group) in jobs {
+        let mut job =
+            Job::new(name(own), Trigger::Parents(parent.into_iter().map(name).collect()), Program::Shell("true".into()));
+        job.options.group = group.map(|group| GroupId::parse(group).unwrap());
+        sim.define(job);
+    }
+    sim.put_notifier(Channel::Job(name("page")));
+    for (path, expected) in [("/", [false, false, true, true]), ("/shop", [false, false, false, true])] {
+        sim.cover(path);
+        assert_eq!(jobs.map(|(own, ..)| sim.state.has_addressees(&Subject::Job(name(own)))), expected, "{path}");
+    }
 }

@@ -18,7 +18,14 @@ use crate::state::{NOTICES_MAX, NewSecret, RunOutcome};
 const NOW: Timestamp = Timestamp(1_714_564_800_000);
 
 fn notifier(name: &str, channel: Channel) -> Notifier {
-    Notifier { name: NotifierName::parse(name).unwrap(), channel, nodes: false, owner: None, changed_at: Timestamp(0) }
+    Notifier {
+        name: NotifierName::parse(name).unwrap(),
+        channel,
+        nodes: false,
+        covers: [].into(),
+        owner: None,
+        changed_at: Timestamp(0),
+    }
 }
 
 fn plain(text: &str) -> Setting {

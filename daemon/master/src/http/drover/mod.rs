@@ -17,6 +17,7 @@ mod one_offs;
 mod operations;
 mod plan;
 mod principals;
+mod problem_notices;
 mod rebalance;
 mod repairs;
 mod roles;
@@ -41,4 +42,6 @@ mod tests_files;
 
 pub(super) use drains::{DEADLINE_DEFAULT, DEADLINE_MAX};
 pub(crate) use notice_details::notice_details;
+pub(crate) use problem_notices::notify_of_problems;
 pub(super) use router::{decide_on, handle, upload};
+pub(super) use views::problems;

@@ -3,7 +3,11 @@
 use super::{logs, why};
 use crate::delivery::{Details, LOG_LINES};
 use crate::http::api::Api;
+use drover_core::decide::alarms;
+use drover_core::model::ids::AgentId;
 use drover_core::model::notice::{Cause, Notice, Subject};
+use drover_core::state::ClusterState;
+use itertools::Itertools;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -14,9 +18,10 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) async fn notice_details(api: &Api, notice: &Notice) -> Details {
     let why = async {
         match &notice.subject {
-            Subject::App(id) => why::app(api, id.as_str(), &[]).await.ok(),
-            Subject::Job(name) => why::job(api, name.as_str(), &[]).await.ok(),
-            Subject::Node(_) => None,
+            Subject::App(id) => why::app(api, id.as_str(), &[]).await.ok().map(|why| why.summary),
+            Subject::Job(name) => why::job(api, name.as_str(), &[]).await.ok().map(|why| why.summary),
+            Subject::Node(_) => api.read(|state| down_with(state, notice.agent.as_ref()?)),
+            Subject::Cluster => None,
         }
     };
     let log = async {
@@ -30,5 +35,13 @@ pub(crate) async fn notice_details(api: &Api, notice: &Notice) -> Details {
         (Subject::Job(name), Cause::Failed) => api.read(|state| super::views::job_notes::rerun_command(state, name)),
         _ => None,
     };
-    Details { why: why.ok().flatten().map(|why| why.summary), log: log.unwrap_or_default(), next }
+    Details { why: why.ok().flatten(), log: log.unwrap_or_default(), next }
+}
+
+/// The apps that are down and have a volume on a node. Their own notices only follow after `notifyAfter`.
+fn down_with(state: &ClusterState, agent: &AgentId) -> Option<String> {
+    let owners = state.volumes.values().filter(|volume| volume.agent == *agent).map(|volume| volume.owner.as_str());
+    let down =
+        owners.sorted().dedup().filter(|id| state.apps.get(*id).is_some_and(|record| alarms::is_down(state, &record.app)));
+    Some(down.map(|id| format!("{id} is down")).join(", ")).filter(|text| !text.is_empty())
 }

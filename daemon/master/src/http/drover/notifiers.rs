@@ -99,6 +99,7 @@ fn item(api: &Api, state: &ClusterState, notifier: &Notifier) -> NotifierItem {
         apps: apps.iter().map(ToString::to_string).collect_vec(),
         jobs: jobs.iter().map(ToString::to_string).collect_vec(),
         nodes: notifier.nodes,
+        covers: notifier.covers.iter().map(ToString::to_string).collect_vec(),
         waiting: count(waiting(state, name)),
         waiting_since: waiting(state, name).next().map(|notice| notice.at.into()),
         dropped: state.outbox.queues.get(name).map_or(0, |queue| queue.dropped),

@@ -155,7 +155,7 @@ impl<'a> AppStates<'a> {
     }
 
     /// A short reason for the state of an app.
-    fn reason(&self, row: &AppRow<'_>) -> Option<String> {
+    pub(super) fn reason(&self, row: &AppRow<'_>) -> Option<String> {
         let AppRow { record, tasks, .. } = row;
         let wanted = record.app.instances;
         match row.state {

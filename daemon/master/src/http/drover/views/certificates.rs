@@ -1,13 +1,15 @@
 //! The state of each host name's certificate, and the warnings about it.
 
-use super::warnings::{PER_KIND_MAX, warning};
+use super::problem_list::{Kind, PER_KIND_MAX, Problems, warning};
 use super::words;
 use crate::clock;
 use crate::http::api::Api;
 use drover_api::drover::{ApiVersion, CertificateItem, CertificateState, Certificates, Severity, SubjectKind, Warning};
 use drover_core::leader::certificate_orders::{Planner, Wait};
-use drover_core::model::certificate::HOSTS_MAX;
+use drover_core::leader::edges::Edges;
+use drover_core::model::certificate::{HOSTS_MAX, Validity};
 use drover_core::model::ids::AppId;
+use drover_core::model::notice::Subject;
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
 use itertools::Itertools;
@@ -18,23 +20,41 @@ pub(crate) fn certificates(api: &Api) -> Certificates {
     Certificates { api_version: ApiVersion, directory, certificates: items(api, None) }
 }
 
-/// The warnings about all names, or about those of one app. The latter also explain a name without a problem that has no certificate.
-pub(crate) fn certificate_warnings(api: &Api, app: Option<&AppId>) -> Vec<Warning> {
-    if api.config.acme.is_none() && api.read(|state| state.certificates.hosts.is_empty()) {
-        return Vec::new();
+/// The warnings about the names of one app. They also explain a name without a problem that has no certificate.
+pub(crate) fn certificate_warnings(api: &Api, app: &AppId) -> Vec<Warning> {
+    let orders = api.config.acme.is_some() || api.read(|state| !state.certificates.hosts.is_empty());
+    let items = items(api, Some(app)).into_iter().filter(|item| item.state.is_problem() || (orders && lacks_one(item)));
+    items.sorted_by_key(|item| item.not_after).take(PER_KIND_MAX).map(|item| to_warning(&item, app.as_str())).collect_vec()
+}
+
+pub(super) fn add(api: &Api, state: &ClusterState, now: Timestamp, problems: &mut Problems) {
+    if state.certificates.hosts.is_empty() && !state.agents.values().any(|agent| agent.info.is_edge) {
+        return;
     }
-    let lacks_one = |item: &CertificateItem| matches!(item.state, CertificateState::Pending | CertificateState::Unmanaged);
-    let mut items = items(api, app);
-    items.retain(|item| item.state.is_problem() || (app.is_some() && lacks_one(item)));
-    items.sort_by_key(|item| item.not_after);
-    let to_warning = |item: CertificateItem| {
-        let is_served = item.not_after.is_some() && item.state != CertificateState::Expired;
-        let severity = if is_served || lacks_one(&item) { Severity::Warning } else { Severity::Error };
-        let app = app.map(ToString::to_string).or(item.apps.first().cloned()).unwrap_or_default();
-        let because = item.last_error.as_deref().map(words::sentence);
-        Warning { because, remedy: item.remedy, ..warning(SubjectKind::App, &app, severity, item.message) }
-    };
-    items.into_iter().take(PER_KIND_MAX).map(to_warning).collect_vec()
+    for item in items(api, None).iter().filter(|item| item.state.is_problem()).sorted_by_key(|item| item.not_after) {
+        let recorded =
+            state.certificates.hosts.get(&item.host).filter(|record| record.is_used).and_then(|record| record.served());
+        let is_expiring = recorded.is_some_and(|served| served.expiring_at() <= now);
+        let kind = if is_expiring { Kind::CertificateExpiring } else { Kind::CertificateNeeded };
+        // Orders have not stopped failing because the certificate expires.
+        problems.keep_open(Kind::CertificateNeeded, Some(item.host.as_str()));
+        // Further apps only get a row for their notifiers.
+        let is_notified = |app: &&String| AppId::parse(app).is_ok_and(|id| state.has_addressees(&Subject::App(id)));
+        for app in item.apps.iter().take(1).chain(item.apps.iter().skip(1).filter(is_notified)) {
+            problems.add_named(kind, &format!("{} {app}", item.host), to_warning(item, app));
+        }
+    }
+}
+
+fn lacks_one(item: &CertificateItem) -> bool {
+    matches!(item.state, CertificateState::Pending | CertificateState::Unmanaged)
+}
+
+fn to_warning(item: &CertificateItem, app: &str) -> Warning {
+    let is_served = item.not_after.is_some() && item.state != CertificateState::Expired;
+    let severity = if is_served || lacks_one(item) { Severity::Warning } else { Severity::Error };
+    let because = item.last_error.as_deref().map(words::sentence);
+    Warning { because, remedy: item.remedy.clone(), ..warning(SubjectKind::App, app, severity, item.message.clone()) }
 }
 
 fn items(api: &Api, app: Option<&AppId>) -> Vec<CertificateItem> {
@@ -42,11 +62,26 @@ fn items(api: &Api, app: Option<&AppId>) -> Vec<CertificateItem> {
     let (hosts, planner) = (api.acme.hosts(&state), Planner::new(&state, api.config.acme.as_ref(), &edges, now));
     let is_full = state.certificates.hosts.values().filter(|record| record.is_used).count() >= HOSTS_MAX;
     let wanted = hosts.iter().filter(|(_, apps)| app.is_none_or(|app| apps.contains(app)));
-    let with_apps = wanted.map(|(host, apps)| CertificateItem {
-        apps: apps.iter().map(ToString::to_string).collect_vec(),
-        ..item(&state, &planner, host, is_full, now)
+    let with_apps = wanted.map(|(host, apps)| {
+        let apps = apps.iter().map(ToString::to_string).collect_vec();
+        with_files(CertificateItem { apps, ..item(&state, &planner, host, is_full, now) }, &state, &edges, now)
     });
     with_apps.collect_vec()
+}
+
+/// If the cluster has no certificate for a name, visitors get the file of each edge, even one that has expired.
+fn with_files(item: CertificateItem, state: &ClusterState, edges: &Edges, now: Timestamp) -> CertificateItem {
+    let files = edges.reports().filter_map(|(id, report, _)| {
+        Some((&state.agents.get(id)?.info.host, report.certificates.as_ref()?.file_of(&item.host)?))
+    });
+    let expiring = files.filter(|(_, file)| item.not_after.is_none() && file.expiring_at() <= now);
+    let Some((edge, Validity { not_after, .. })) = expiring.min_by_key(|(_, file)| file.not_after) else { return item };
+    let (state, fact) = match not_after <= now {
+        true => (CertificateState::Expired, "has expired".to_owned()),
+        false => (CertificateState::Expiring, format!("expires in {}", words::span(not_after.since(now)))),
+    };
+    let message = format!("{} has a certificate that {fact}: replace its file on the edge {edge}", item.host);
+    CertificateItem { state, not_after: Some(not_after.into()), message, ..item }
 }
 
 fn item(state: &ClusterState, planner: &Planner<'_>, host: &str, is_full: bool, now: Timestamp) -> CertificateItem {

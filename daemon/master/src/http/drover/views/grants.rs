@@ -1,7 +1,7 @@
 //! Warnings about apps and jobs that have been placed, but could not start again: they need a right that their nodes do not grant any more,
 //! because a node's configuration has changed or a release has made it one.
 
-use super::warnings::{Warnings, warning};
+use super::problem_list::{Kind, Problems, warning};
 use drover_api::drover::{Severity, SubjectKind, Warning};
 use drover_core::leader::placement_preview;
 use drover_core::model::agent::Agent;
@@ -14,7 +14,7 @@ use itertools::Itertools;
 /// Maximum number of apps, and of jobs, that are compared with all nodes.
 const COMPARED_MAX: usize = 50;
 
-pub(super) fn add_warnings(state: &ClusterState, warnings: &mut Warnings) {
+pub(super) fn add_warnings(state: &ClusterState, problems: &mut Problems) {
     let apps = state.apps.values().filter_map(|AppRecord { app, .. }| {
         let needed = privileges(app.template())?;
         let mut running = state.tasks_of_app(&app.id).filter(|task| task.is_running());
@@ -24,7 +24,9 @@ pub(super) fn add_warnings(state: &ClusterState, warnings: &mut Warnings) {
     let apps = apps.take(COMPARED_MAX).filter(|(app, _)| {
         !are_grants_known(state) || placement_preview::for_app(state, app, true).iter().all(|(_, against)| !against.is_empty())
     });
-    warnings.add(apps.collect_vec(), |(app, missing)| Some(describe(state, SubjectKind::App, app.id.as_str(), missing)));
+    problems.add(Kind::GrantMissing, apps.collect_vec(), |(app, missing)| {
+        Some(describe(state, SubjectKind::App, app.id.as_str(), missing))
+    });
 
     // A run that waits has a warning of its own.
     let is_idle = |JobEntry { job, record }: &&JobEntry| {
@@ -35,7 +37,9 @@ pub(super) fn add_warnings(state: &ClusterState, warnings: &mut Warnings) {
         let by_node: Option<Vec<_>> = state.agents.values().map(|agent| not_granted(state, agent, &needed)).collect();
         Some((job, by_node?.into_iter().next()?))
     });
-    warnings.add(jobs.collect_vec(), |(job, missing)| Some(describe(state, SubjectKind::Job, job.name.as_str(), missing)));
+    problems.add(Kind::GrantMissing, jobs.collect_vec(), |(job, missing)| {
+        Some(describe(state, SubjectKind::Job, job.name.as_str(), missing))
+    });
 }
 
 /// Agents enforce their grants at any version.

@@ -1,21 +1,23 @@
-//! Warnings about what the policies and repairs of jobs have done.
+//! Warnings about jobs that cannot run, and about what the policies and repairs of jobs have done.
 
+use super::closest_match::way_out_of;
 use super::job_notes;
-use super::warnings::{Warnings, warning};
+use super::problem_list::{Kind, Problems, warning};
 use super::words::sentence;
 use drover_api::drover::{Repair, Severity, SubjectKind, Warning};
-use drover_core::model::job::RunState;
+use drover_core::model::job::{Job, RunState};
 use drover_core::model::time::{Millis, Timestamp};
-use drover_core::state::ClusterState;
+use drover_core::model::volume::VolumeOwner;
+use drover_core::state::{ClusterState, VolumeWait};
 use itertools::Itertools;
 
 /// A run without `maxCompletionTime` leads to a warning if it has waited this long for its callback.
 const CALLBACK_WARNING: Millis = Millis::from_secs(3600);
 
-pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings) {
+pub(super) fn add(state: &ClusterState, now: Timestamp, problems: &mut Problems) {
     let about = |name: &str, severity, message| warning(SubjectKind::Job, name, severity, message);
     let disabled = state.jobs.values().filter_map(|entry| Some((entry, job_notes::disabled_after(entry)?)));
-    warnings.add(disabled.collect_vec(), |(entry, disabled)| {
+    problems.add(Kind::JobFailed, disabled.collect_vec(), |(entry, disabled)| {
         let name = entry.job.name.as_str();
         Some(Warning {
             since: entry.record.last_error.map(Into::into),
@@ -26,8 +28,17 @@ pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings)
         })
     });
     let enabled = state.jobs.values().filter(|entry| !entry.job.disabled);
+    let blocked = enabled.clone().filter_map(|entry| Some((entry.job.name.as_str(), obstacle(state, &entry.job)?)));
+    problems.add(Kind::JobBlocked, blocked.collect_vec(), |(name, wait)| {
+        Some(Warning {
+            because: Some(sentence(&wait.to_string())),
+            next: way_out_of(&wait),
+            remedy: Some("drover volumes list".to_owned()),
+            ..about(name, Severity::Error, format!("{name} cannot run"))
+        })
+    });
     let lost = enabled.filter_map(|entry| job_notes::skipped(entry).filter(|skipped| job_notes::is_lost(&entry.job, skipped)));
-    warnings.add(lost.collect_vec(), |skipped| {
+    problems.add(Kind::JobSkipped, lost.collect_vec(), |skipped| {
         let name = skipped.job.as_str();
         Some(Warning {
             since: Some(skipped.first.into()),
@@ -38,7 +49,7 @@ pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings)
         })
     });
     let stopped = state.repairs.values().filter_map(|repair| Some((repair, job_notes::stopped_at(state, repair)?)));
-    warnings.add(stopped.collect_vec(), |(repair, failed)| {
+    problems.add(Kind::RepairStopped, stopped.collect_vec(), |(repair, failed)| {
         let name = repair.tag.job.as_str();
         Some(Warning {
             since: repair.end.as_ref().map(|(_, at)| (*at).into()),
@@ -51,7 +62,7 @@ pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings)
         let RunState::AttemptEnded { at, .. } = run.state else { return None };
         (state.jobs.get(&run.job)?.job.run_time_max.is_none() && now.since(at) >= CALLBACK_WARNING).then_some((run, at))
     });
-    warnings.add(overdue.collect_vec(), |(run, at)| {
+    problems.add(Kind::CallbackMissing, overdue.collect_vec(), |(run, at)| {
         let name = run.job.as_str();
         Some(Warning {
             since: Some(at.into()),
@@ -60,4 +71,12 @@ pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings)
             ..about(name, Severity::Warning, format!("{name} waits for its callback"))
         })
     });
+}
+
+/// What keeps each run of a job from its volumes until a node returns or an operator acts.
+fn obstacle(state: &ClusterState, job: &Job) -> Option<VolumeWait> {
+    let requests = Some(&job.options.volumes).filter(|requests| !requests.is_empty())?;
+    let wait = state.volume_site(&VolumeOwner::of_job(job), requests, 0, &|_| true).wait?;
+    // A job that restores the volume of an app is meant to run only while that is stopped. A new app has no volume yet.
+    (wait.way_out().is_some() && !matches!(wait, VolumeWait::Wanted { .. } | VolumeWait::Missing { .. })).then_some(wait)
 }

@@ -1,6 +1,6 @@
 //! Warnings about masters that lack the key of the secrets.
 
-use super::warnings::warning;
+use super::problem_list::warning;
 use super::words;
 use crate::http::api::Api;
 use crate::secret_keys::RESTORE_KEY;

@@ -18,11 +18,14 @@ mod network;
 mod nodes;
 mod notifier_warnings;
 mod operator_warnings;
+pub(super) mod problem_list;
+mod problems;
 mod progress;
 mod roles;
 mod routing_errors;
 mod status;
 mod tasks;
+mod usage_warnings;
 mod warnings;
 
 #[cfg(test)]
@@ -38,8 +41,9 @@ pub(super) use jobs::{job, jobs};
 pub(super) use masters::masters;
 pub(super) use network::{endpoint_of, network, network_warnings};
 pub(super) use nodes::nodes;
+pub(super) use problem_list::warning;
+pub(crate) use problems::problems;
 pub(super) use roles::roles;
 pub(super) use routing_errors::routing_errors;
 pub(super) use status::status;
 pub(super) use tasks::{task, tasks};
-pub(super) use warnings::warning;

@@ -1,6 +1,6 @@
 //! `GET /network`, and the warnings about the cluster network that follow from the state.
 
-use super::warnings::{Warnings, warning};
+use super::problem_list::{Kind, Problems, warning};
 use super::words::sentence;
 use drover_api::drover::{ApiVersion, Network, NetworkNode, Severity, SubjectKind, Warning};
 use drover_core::model::agent::Agent;
@@ -52,20 +52,33 @@ pub(crate) fn endpoint_of(agent: &Agent, settings: &NetworkSettings) -> Option<S
 
 /// Settings that do not apply yet, and nodes on which no task gets an address.
 pub(crate) fn network_warnings(state: &ClusterState, configured: &NetworkSettings) -> Vec<Warning> {
-    let Some(settings) = state.network_settings() else { return Vec::new() };
-    let mut warnings = Warnings::default();
+    let mut problems = Problems::default();
+    add(state, configured, &mut problems);
+    problems.to_api()
+}
+
+pub(super) fn add(state: &ClusterState, configured: &NetworkSettings, problems: &mut Problems) {
+    let Some(settings) = state.network_settings() else { return };
     if !settings.has_same_subnets(configured) && state.has_task_addresses() {
         let message =
             format!("the cluster network keeps the range {} with node_prefix {}", settings.range, settings.node_prefix);
-        warnings.list.push(Warning {
-            because: Some(format!("[master.network] has {} with node_prefix {}.", configured.range, configured.node_prefix)),
-            next: Some("That applies when no task has an address. Stop these tasks, or restore the setting.".to_owned()),
-            remedy: Some("drover network".to_owned()),
-            ..warning(SubjectKind::Cluster, "", Severity::Warning, message)
-        });
+        problems.add_named(
+            Kind::NetworkBroken,
+            "",
+            Warning {
+                because: Some(format!(
+                    "[master.network] has {} with node_prefix {}.",
+                    configured.range, configured.node_prefix
+                )),
+                next: Some("That applies when no task has an address. Stop these tasks, or restore the setting.".to_owned()),
+                remedy: Some("drover network".to_owned()),
+                ..warning(SubjectKind::Cluster, "", Severity::Warning, message)
+            },
+        );
     }
     let up = state.agents.values().filter(|agent| agent.is_up());
-    warnings.add(
+    problems.add(
+        Kind::NetworkBroken,
         up.filter_map(|agent| Some((&agent.info.host, problem_of(state, agent)?))).collect_vec(),
         |(host, problem)| {
             Some(Warning {
@@ -76,7 +89,6 @@ pub(crate) fn network_warnings(state: &ClusterState, configured: &NetworkSetting
             })
         },
     );
-    warnings.list
 }
 
 fn problem_of(state: &ClusterState, agent: &Agent) -> Option<String> {

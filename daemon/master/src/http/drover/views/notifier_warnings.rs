@@ -1,6 +1,6 @@
 //! Warnings about notifiers whose notices are not delivered.
 
-use super::warnings::warning;
+use super::problem_list::warning;
 use super::words;
 use crate::clock;
 use crate::http::api::Api;

@@ -1,6 +1,6 @@
 //! Warnings about rollouts and upgrades of machines that wait for an operator, or have ended without their result.
 
-use super::warnings::{Warnings, warning};
+use super::problem_list::{Kind, Problems, warning};
 use super::words::sentence;
 use drover_api::drover::{RolloutStatus, Severity, SubjectKind, Warning};
 use drover_core::model::node_upgrade::UpgradedNode;
@@ -11,27 +11,31 @@ use itertools::Itertools;
 /// How long a failure that has left nothing behind leads to a warning.
 const REMEMBERED: Millis = Millis::from_secs(86_400);
 
-pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings) {
-    warnings.add(state.apps.values().filter_map(|record| of_rollout(record, now)).collect_vec(), Some);
+pub(super) fn add(state: &ClusterState, now: Timestamp, problems: &mut Problems) {
+    for (kind, warning) in state.apps.values().filter_map(|record| of_rollout(record, now)) {
+        problems.add(kind, vec![warning], Some);
+    }
     let nodes = state.upgrade.iter().flat_map(|upgrade| &upgrade.nodes);
-    warnings.add(nodes.filter_map(|node| of_upgrade(state, node, now)).collect_vec(), Some);
+    problems.add(Kind::UpgradeFailed, nodes.filter_map(|node| of_upgrade(state, node, now)).collect_vec(), Some);
 }
 
-fn of_rollout(record: &AppRecord, now: Timestamp) -> Option<Warning> {
+fn of_rollout(record: &AppRecord, now: Timestamp) -> Option<(Kind, Warning)> {
     let (id, status) = (record.app.id.as_str(), RolloutStatus::of(record)?);
     let build = |message| warning(SubjectKind::App, id, Severity::Warning, message);
     if status.continue_with.is_some() {
         let because = Some(sentence(&status.summary));
-        return Some(Warning { because, remedy: status.continue_with, ..build(format!("the rollout of {id} waits for you")) });
+        let held = build(format!("the rollout of {id} waits for you"));
+        return Some((Kind::RolloutHeld, Warning { because, remedy: status.continue_with, ..held }));
     }
     let failure = record.failed_rollout.as_ref().filter(|it| it.restored.is_some() && now.since(it.at) < REMEMBERED)?;
-    Some(Warning {
+    let rolled_back = Warning {
         since: Some(failure.at.into()),
         because: Some(sentence(&failure.reason)),
         next: Some("It keeps its last healthy definition until it is changed or applied again.".to_owned()),
         remedy: Some(format!("drover why {id}")),
         ..build(format!("{id} was rolled back"))
-    })
+    };
+    Some((Kind::RolloutFailed, rolled_back))
 }
 
 fn of_upgrade(state: &ClusterState, node: &UpgradedNode, now: Timestamp) -> Option<Warning> {

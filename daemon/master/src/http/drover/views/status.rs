@@ -1,9 +1,9 @@
 //! `GET /status`: a summary of the whole cluster.
 
-use super::app_states::{AppRow, AppStates};
-use super::job_states::JobStates;
-use super::warnings::{self, Warnings};
-use super::{certificates, grants, job_warnings, key_warnings, masters, network, nodes, notifier_warnings};
+use super::app_states::AppRow;
+use super::problem_list::Problems;
+use super::problems::{self, Survey};
+use super::{masters, nodes};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::drover::schedule::in_words;
@@ -14,7 +14,6 @@ use drover_api::drover::{
     Master, MostFree, NextRun, Room, Status,
 };
 use drover_core::leader::LaunchQueue;
-use drover_core::leader::edges::Edges;
 use drover_core::model::agent::Reachability;
 use drover_core::model::ids::JobName;
 use drover_core::model::job::Trigger;
@@ -39,13 +38,9 @@ pub(crate) fn status(api: &Api) -> Status {
     let leadership = api.consensus.leadership().borrow().clone();
     let queue = api.launch_queue.borrow().clone();
     let masters: Vec<Master> = api.consensus.members().into_iter().map(masters::to_api).collect_vec();
-    let edges = api.agents.edges();
-    let mut status = api.read(|state| summary(state, &mut api.task_index.lock(), &queue, &masters, &edges, clock::now()));
-    status.warnings.extend(key_warnings::of_masters(api));
-    status.warnings.extend(notifier_warnings::of_notifiers(api));
-    status.warnings.extend(api.read(|state| network::network_warnings(state, &api.config.network)));
-    status.warnings.extend(certificates::certificate_warnings(api, None));
-    status.warnings.sort_by_key(|warning| warning.severity);
+    let ((_, state), now, mut found) = (api.consensus.copy(), clock::now(), Problems::default());
+    problems::add_of_leader(api, &state, now, &mut found);
+    let status = summary(&state, &mut api.task_index.lock(), &queue, found, now);
     Status {
         cluster: api.cluster.to_string(),
         name: api.config.cluster_name.clone(),
@@ -57,50 +52,26 @@ pub(crate) fn status(api: &Api) -> Status {
     }
 }
 
-/// The part of the status that follows from the state and the launch queue. `masters` and `edges` only lead to warnings.
+/// The part of the status that follows from the state and the launch queue. `found`: the other problems.
 pub(super) fn summary(
     state: &ClusterState,
     index: &mut TaskIndex,
     queue: &LaunchQueue,
-    masters: &[Master],
-    edges: &Edges,
+    mut found: Problems,
     now: Timestamp,
 ) -> Status {
-    let apps = AppStates::new(state, queue, now);
-    let rows = apps.all(index);
-    let jobs = JobStates::new(state, now);
-    let all_jobs: Vec<(&JobEntry, JobState)> = state.jobs.values().map(|entry| (entry, jobs.of(entry))).collect_vec();
-
-    let mut warnings = Warnings::default();
-    warnings::add_cluster(state, &mut warnings);
-    warnings::add_masters(masters, &mut warnings);
-    warnings::add_edges(state, edges, &mut warnings);
-    warnings::add_apps(&apps, &rows, &mut warnings);
-    let waiting_dependents = |parent: &JobName| {
-        let children = state.children_of(parent).filter_map(|child| state.jobs.get(child));
-        state.jobs.get(parent).map_or(0, |parent| children.filter(|child| jobs.is_held_up_by(child, parent)).count())
-    };
-    warnings::add_jobs(state, &all_jobs, waiting_dependents, now, &mut warnings);
-    job_warnings::add(state, now, &mut warnings);
-    warnings::add_nodes(state, now, &mut warnings);
-    warnings::add_loopback_nodes(state, &mut warnings);
-    warnings::add_cordoned_nodes(state, now, &mut warnings);
-    super::operator_warnings::add(state, now, &mut warnings);
-    warnings::add_runs(state, queue, now, &mut warnings);
-    grants::add_warnings(state, &mut warnings);
-    let Warnings { list: warnings, left_out } = warnings.sorted();
-
+    let Survey { apps, jobs } = problems::add_of_state(state, index, queue, now, &mut found);
     let (capacity, room) = capacity(state);
     Status {
         version: state.version.0,
         agents: agent_counts(state),
         capacity,
         room,
-        jobs: job_counts(state, &all_jobs),
-        apps: app_counts(state, rows),
+        jobs: job_counts(state, &jobs),
+        apps: app_counts(state, apps),
         tasks: index.counts(),
-        warnings,
-        more_warnings: left_out,
+        warnings: found.to_api(),
+        more_warnings: found.left_out(),
         ..Status::default()
     }
 }

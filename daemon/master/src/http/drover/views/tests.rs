@@ -1,9 +1,10 @@
 //! Apps, nodes and warnings as clients see them, in small clusters that the leader's decision logic controls.
 
 use super::app_states::AppStates;
+use super::problem_list::Problems;
 use super::status::summary;
-use super::warnings::{self, Warnings};
-use super::{progress, routing_errors, words};
+use super::{progress, routing_errors, usage_warnings, warnings, words};
+use crate::agents::Reports;
 use crate::http::drover::tests as jobs;
 use crate::http::drover::{drains, why};
 use crate::http::listing::Listed;
@@ -18,12 +19,13 @@ use drover_core::model::agent::{Cordon, Drain, unreserved};
 use drover_core::model::app::{App, Constraint, Operator, UnreachableStrategy, UpgradeStrategy};
 use drover_core::model::health::{AddressKind, CheckResult, Endpoint, Health, HealthCheck, PortRef, Probe, Verdict};
 use drover_core::model::ids::{AgentId, AppId, DeploymentId, JobName, RunId, TaskId};
-use drover_core::model::job::{Cause, Run, RunState};
+use drover_core::model::job::{Cause, Job, JobRecord, Run, RunState, Trigger};
+use drover_core::model::notice::{self, Notice};
 use drover_core::model::resources::{Ports, Scalars};
 use drover_core::model::task::{Program, Reason, Task, TaskState, TaskStatus, Workload};
 use drover_core::model::time::{Millis, Now, Timestamp};
 use drover_core::model::volume::VolumeRequest;
-use drover_core::state::{ClusterState, Command};
+use drover_core::state::{ClusterState, Command, JobEntry};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -188,7 +190,7 @@ impl Cluster {
     }
 
     fn warnings(&self) -> Vec<Warning> {
-        summary(&self.state, &mut TaskIndex::default(), &self.queue(), &[], &Edges::default(), self.now.time).warnings
+        summary(&self.state, &mut TaskIndex::default(), &self.queue(), Problems::default(), self.now.time).warnings
     }
 }
 
@@ -595,7 +597,8 @@ fn an_app_waits_for_the_node_that_it_may_run_on_and_names_the_way_out() {
     assert_eq!(preview.apps[0].because.as_deref(), Some("its data is in /srv/db, so it waits for the node"));
     drain(&mut cluster, Millis(600_000));
     let warning = of_db(&mut cluster);
-    let expected = "/db waits for the node with its data\nIts data is on n1: the node is cordoned.\n`drover nodes resume n1`";
+    let expected =
+        "/db waits for the node with its data\nit is down\nIts data is on n1: the node is cordoned.\n`drover nodes resume n1`";
     assert!(warning.starts_with(expected), "{warning}");
     let data_of = |node| drains::preview(&cluster.state, node, &[], cluster.now.time).unwrap().data_of;
     assert_eq!((data_of("n1"), data_of("n2")), (vec!["/db".to_owned()], vec![]), "also without an instance");
@@ -609,6 +612,107 @@ fn an_app_waits_for_the_node_that_it_may_run_on_and_names_the_way_out() {
          one is up (constraint hostname UNIQUE: an instance with hostname n1 exists).\n\
          Lower upgradeStrategy.minimumHealthCapacity, so that an old instance stops first.\ndrover why /db\n"
     );
+}
+
+/// `/db` runs on n1, with a volume of 100 bytes.
+fn with_database() -> Cluster {
+    let mut cluster = Cluster::new(&["n1"]);
+    let mut info = (*cluster.state.agents["n1"].info).clone();
+    info.abilities = Ability::names_of_this_release();
+    cluster.apply(Command::AdmitAgent { info: Box::new(info), at: cluster.now.time });
+    let data = VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() };
+    cluster.put("/db", |app| (app.instances, app.options.volumes) = (1, vec![data]));
+    cluster.run(10);
+    let id = cluster.state.volumes.keys().next().unwrap().clone();
+    cluster.state.volumes.get_mut(&id).unwrap().size = Some(100);
+    cluster
+}
+
+#[test]
+fn what_a_lost_node_takes_down_comes_before_it() {
+    let codes = |cluster: &Cluster| cluster.warnings().into_iter().filter_map(|warning| warning.code).collect::<Vec<_>>();
+    let mut cluster = with_database();
+    cluster.admit("n2", "n2");
+    let mut job = Job::new(JobName::parse("dump").unwrap(), Trigger::Parents([].into()), Program::Shell("true".into()));
+    let data = cluster.state.apps["/db"].app.options.volumes[0].clone();
+    job.options.volumes = vec![VolumeRequest { of: Some("db".into()), is_read_only: true, ..data }];
+    cluster.state.jobs.insert(job.name.clone(), JobEntry { job, record: JobRecord::default() });
+    assert_eq!(cluster.warnings(), []);
+    cluster.cut.insert(AgentId::new("n1"));
+    for seconds in [17, 60] {
+        cluster.run(seconds);
+        assert_eq!(codes(&cluster), ["app_down", "job_blocked", "node_lost"]);
+    }
+}
+
+#[test]
+fn an_app_that_runs_after_a_power_cut_is_healthy() {
+    let mut cluster = Cluster::new(&["n1"]);
+    cluster.put("/web", two);
+    cluster.run(10);
+    for task in cluster.state.tasks.clone().values() {
+        cluster.record(task, TaskState::Gone, Reason::Reboot, "the node rebooted", Health::default());
+    }
+    cluster.run(10);
+    assert_eq!((cluster.app("/web").0.state.label(), cluster.warnings()), ("healthy", vec![]));
+}
+
+#[test]
+fn instances_that_never_pass_their_check_are_a_problem() {
+    let mut cluster = Cluster::new(&["n1"]);
+    cluster.put("/web", |app| (app.instances, app.checks.health) = (1, vec![tcp_check(3)]));
+    cluster.run(59);
+    assert_eq!(cluster.warnings(), []);
+    cluster.run(1);
+    assert_eq!(cluster.warnings().iter().map(text).collect::<String>(), "/web is down\n0 of 1 up.\ndrover why /web\n");
+    cluster.check(Verdict::Healthy);
+    cluster.run(10);
+    cluster.put("/web", |app| app.instances = 3);
+    cluster.run(299);
+    assert_eq!(cluster.warnings(), []);
+    cluster.run(1);
+    assert_eq!(cluster.warnings()[0].message, "/web has only 1 of 3 instances up");
+}
+
+#[test]
+fn what_agents_measure_leads_to_problems() {
+    let disk = |bytes: u64, inodes: u64, has_volumes: bool| {
+        json!({"fileSystems": [{
+            "path": "/d", "hasVolumes": has_volumes, "usedBytes": bytes, "totalBytes": 100, "usedInodes": inodes, "totalInodes": 100,
+        }]})
+    };
+    let keys = ["volume_full /db:data:0", "disk_full n1 /d"];
+    let both = "volume /db:data:0 is nearly full; the disk of node n1 is nearly full";
+    let state = with_database().state;
+    // The condition of the node, what the volume uses, and whether both have had their notice.
+    for (condition, used, is_notified, expected) in [
+        (disk(89, 89, true), 89, false, ""),
+        (disk(90, 0, true), 0, false, both),
+        (disk(0, 90, true), 0, false, both),
+        (disk(85, 0, true), 0, true, both),
+        (disk(84, 0, true), 84, true, ""),
+        (disk(0, 0, true), 100, false, "volume /db:data:0 is full"),
+        (disk(100, 0, false), 90, false, "the disk of node n1 is full; volume /db:data:0 is nearly full"),
+        (json!({"cutOff": ["a", "b"]}), 0, false, "the tasks of node n1 have no way out"),
+        (json!({"memoryShortage": "a"}), 0, false, "node n1 has less memory than its tasks have reserved"),
+    ] {
+        let (mut state, reports) = (state.clone(), Reports::default());
+        for key in keys.into_iter().filter(|_| is_notified) {
+            state.problems.insert(key.to_owned(), Notice::new(notice::Subject::Cluster, notice::Cause::Problem, Timestamp(0)));
+        }
+        let find = || {
+            let mut problems = Problems::default();
+            usage_warnings::add(&state, &reports.now(), 90, &mut problems);
+            let messages: Vec<_> = problems.to_api().into_iter().map(|warning| warning.message).collect();
+            (messages.join("; "), keys.map(|key| problems.is_kept_open(key)))
+        };
+        assert_eq!(find(), (String::new(), [true; 2]), "a new leader has no report");
+        let volume = json!([state.volumes.keys().next(), {"usedBytes": used, "isEnforced": true}]);
+        let report = serde_json::from_value(json!({"condition": condition, "volumes": [volume]})).unwrap();
+        reports.record(&AgentId::new("n1"), 1, report, &state);
+        let are_full = [":0 is full", "n1 is full"].map(|end| expected.contains(end));
+        assert_eq!(find(), (expected.to_owned(), are_full), "{condition}");
+    }
 }
 
 #[test]
@@ -652,8 +756,9 @@ fn edges_that_are_stuck_or_down_lead_to_warnings() {
         let (mut edges, edge) = (Edges::default(), cluster.state.agents.keys().next().unwrap());
         edges.sent(edge, 1, 7, 0);
         edges.received(edge, 1, report);
-        let status = summary(&cluster.state, &mut TaskIndex::default(), &cluster.queue(), &[], &edges, cluster.now.time);
-        assert_eq!(status.warnings.iter().map(text).collect::<String>(), expected);
+        let mut problems = Problems::default();
+        warnings::add_edges(&cluster.state, &edges, &mut problems);
+        assert_eq!(problems.to_api().iter().map(text).collect::<String>(), expected);
     };
     check(EdgeReport::default(), "");
     check(
@@ -683,9 +788,9 @@ fn unresponsive_masters_lead_to_warnings() {
         master("n5", MasterRole::Learner, Some(90), Some("it is catching up: 7 log entries to go")),
         master("n6", MasterRole::Follower, None, None),
     ];
-    let mut warnings = Warnings::default();
+    let mut warnings = Problems::default();
     warnings::add_masters(&masters, &mut warnings);
-    let texts: Vec<String> = warnings.list.iter().map(text).collect();
+    let texts: Vec<String> = warnings.to_api().iter().map(text).collect();
     assert_eq!(
         texts,
         [
@@ -700,9 +805,9 @@ fn unresponsive_masters_lead_to_warnings() {
     ] {
         let seen_ago_ms = |n: usize| if n < unresponsive { 6_000 } else { 0 };
         let masters = [0, 1, 2].map(|n| master("n", MasterRole::Follower, Some(seen_ago_ms(n)), None));
-        let mut warnings = Warnings::default();
+        let mut warnings = Problems::default();
         warnings::add_masters(&masters, &mut warnings);
-        let all: Vec<Option<&str>> = warnings.list.iter().map(|warning| warning.next.as_deref()).collect();
+        let all: Vec<Option<&str>> = warnings.by_harm().map(|row| row.warning.next.as_deref()).collect();
         assert_eq!(all, vec![Some(next); unresponsive]);
     }
 }
@@ -711,7 +816,7 @@ fn unresponsive_masters_lead_to_warnings() {
 fn failed_jobs_lead_to_warnings() {
     let mut state = jobs::cluster(&[("free", ""), ("load", ""), ("report", "load")]);
     jobs::fail(&mut state, "load");
-    let status = summary(&state, &mut TaskIndex::default(), &LaunchQueue::default(), &[], &Edges::default(), jobs::NOW);
+    let status = summary(&state, &mut TaskIndex::default(), &LaunchQueue::default(), Problems::default(), jobs::NOW);
     let run = |run: &NextRun| {
         let after = if run.after.is_empty() { String::new() } else { format!(" after {}", run.after.join(", ")) };
         format!("{} {}{after}", &run.at.to_string()[11..13], run.job)
@@ -745,8 +850,7 @@ fn a_failed_job_has_the_message_of_the_run_that_failed() {
     ]
     .into_iter()
     .collect();
-    let warnings =
-        summary(&state, &mut TaskIndex::default(), &LaunchQueue::default(), &[], &Edges::default(), jobs::NOW).warnings;
+    let warnings = summary(&state, &mut TaskIndex::default(), &LaunchQueue::default(), Problems::default(), jobs::NOW).warnings;
     let failed = warnings.iter().find(|warning| warning.message == "load failed").unwrap();
     let texts = (failed.detail.as_deref(), failed.because.as_deref());
     assert_eq!(texts, (Some("after 3 attempts"), Some("Exited with status 1.")));
@@ -772,9 +876,9 @@ fn a_run_waits_for_resources_or_for_the_previous_run() {
     ] {
         let queued = |slot| (LaunchKey::Run(RunId::of(&job, slot)), entry(behind, delayed_until));
         let queue: LaunchQueue = [1, 2].into_iter().map(queued).collect();
-        let mut warnings = Warnings::default();
+        let mut warnings = Problems::default();
         warnings::add_runs(&ClusterState::default(), &queue, now, &mut warnings);
-        let messages: Vec<&str> = warnings.list.iter().map(|warning| warning.message.as_str()).collect();
+        let messages: Vec<&str> = warnings.by_harm().map(|row| row.warning.message.as_str()).collect();
         assert_eq!(messages, expect, "one line for both runs");
     }
 }
@@ -816,7 +920,7 @@ fn the_status_of_a_large_cluster_is_short() {
     let mut index = TaskIndex::default();
     index.update(&state, small.now.time);
     let started_at = Instant::now();
-    let status = summary(&state, &mut index, &LaunchQueue::default(), &[], &Edges::default(), small.now.time);
+    let status = summary(&state, &mut index, &LaunchQueue::default(), Problems::default(), small.now.time);
     let took = started_at.elapsed();
     let text = serde_json::to_string(&status).unwrap();
     eprintln!("the status of {NODES} nodes and {TASKS} tasks takes {took:?} and {}", words::bytes(text.len() as u64));

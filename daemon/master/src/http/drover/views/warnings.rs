@@ -5,10 +5,12 @@ use super::app_states::{AppRow, AppStates, last_termination};
 use super::closest_match::{ClosestMatch, DATA_WAY_OUT, way_out_of};
 use super::job_notes;
 use super::job_states::awaited;
+use super::problem_list::{Kind, Problems, warning};
+use super::routing_errors::routing_errors;
 use super::words::{self, sentence};
-use drover_api::drover::{AppState, JobState, Master, NotServed, Severity, Subject, SubjectKind, Warning, health_cause};
+use drover_api::drover::{AppState, JobState, Master, NotServed, Severity, SubjectKind, Warning, health_cause};
 use drover_core::decide::runs::{self, Wait};
-use drover_core::decide::scaling;
+use drover_core::decide::{alarms, scaling};
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch, drains};
 use drover_core::model::agent::{Agent, Reachability};
@@ -23,8 +25,11 @@ use itertools::Itertools;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-/// Maximum number of warnings of one kind, so that a hundred failed jobs do not hide an unreachable node.
-pub(super) const PER_KIND_MAX: usize = 20;
+/// An app whose instances are still starting is down after this time.
+const STARTING_WARNING: Millis = Millis::from_secs(60);
+
+/// An app that has other instances is degraded after this time.
+const SHORTFALL_WARNING: Millis = Millis::from_secs(300);
 
 /// A queued run leads to a warning after this time, unless it is in back-off.
 const QUEUED_WARNING: Millis = Millis::from_secs(30);
@@ -38,41 +43,14 @@ const DRAINING_WARNING: Millis = Millis::from_secs(60);
 /// The size of the state leads to a warning from this percentage of its maximum.
 const STATE_SIZE_WARNING_PERCENT: u64 = 80;
 
-/// The warnings, and the number of those that are left out.
-#[derive(Debug, Default)]
-pub(super) struct Warnings {
-    pub(super) list: Vec<Warning>,
-    pub(super) left_out: u32,
-}
-
-impl Warnings {
-    /// Adds a warning about each of these subjects, which are of one kind, and counts those above [`PER_KIND_MAX`] as left out.
-    pub(super) fn add<T>(&mut self, subjects: Vec<T>, warning: impl Fn(T) -> Option<Warning>) {
-        let left_out = subjects.len().saturating_sub(PER_KIND_MAX);
-        self.left_out = self.left_out.saturating_add(u32::try_from(left_out).unwrap_or(u32::MAX));
-        self.list.extend(subjects.into_iter().take(PER_KIND_MAX).filter_map(warning));
-    }
-
-    /// Sorts the warnings, the worst first.
-    pub(super) fn sorted(mut self) -> Self {
-        self.list.sort_by_key(|warning| warning.severity);
-        self
-    }
-}
-
-/// A warning with a subject, a severity and a message. The callers add the rest.
-pub(crate) fn warning(kind: SubjectKind, name: &str, severity: Severity, message: String) -> Warning {
-    Warning { message, subject: Some(Subject { kind, name: name.to_owned() }), severity: Some(severity), ..Warning::default() }
-}
-
 /// Masters that do not respond, voters first.
-pub(super) fn add_masters(masters: &[Master], warnings: &mut Warnings) {
+pub(super) fn add_masters(masters: &[Master], problems: &mut Problems) {
     let mut unresponsive: Vec<&Master> = masters.iter().filter(|master| !master.responds()).collect_vec();
     unresponsive.sort_by_key(|master| !master.is_voter());
     let voters = masters.iter().filter(|master| master.is_voter()).count();
     let responding = masters.iter().filter(|master| master.is_voter() && master.responds()).count();
     let majority = voters / 2 + 1;
-    warnings.add(unresponsive, |master| {
+    problems.add(Kind::MasterLost, unresponsive, |master| {
         let (severity, message, next) = match master.is_voter() {
             true => {
                 let next = match responding.checked_sub(majority) {
@@ -94,32 +72,60 @@ pub(super) fn add_masters(masters: &[Master], warnings: &mut Warnings) {
 }
 
 /// Problems of the cluster as a whole.
-pub(super) fn add_cluster(state: &ClusterState, warnings: &mut Warnings) {
+pub(super) fn add_cluster(state: &ClusterState, problems: &mut Problems) {
     if state.agents.is_empty() {
         let message = "the cluster has no nodes: nothing can run".to_owned();
-        warnings.list.push(Warning {
-            next: Some("A machine joins with a token.".to_owned()),
-            remedy: Some("drover token create --role agent".to_owned()),
-            ..warning(SubjectKind::Cluster, "", Severity::Error, message)
-        });
+        problems.add_named(
+            Kind::NoNodes,
+            "",
+            Warning {
+                next: Some("A machine joins with a token.".to_owned()),
+                remedy: Some("drover token create --role agent".to_owned()),
+                ..warning(SubjectKind::Cluster, "", Severity::Error, message)
+            },
+        );
     }
     let size = state.size();
     // Old versions of apps do not count, because they are removed when the state reaches its maximum.
     let percent = size.max.map_or(0, |max| size.needed.saturating_mul(100) / max.max(1));
     if percent >= STATE_SIZE_WARNING_PERCENT {
         let message = format!("the cluster state has reached {percent} % of its maximum size");
-        warnings.list.push(Warning {
-            because: Some(format!("The largest: {}.", state.largest_apps_and_jobs())),
-            next: Some("At 100 % nothing can be added. Remove some, or raise [master.limits] state.".to_owned()),
-            ..warning(SubjectKind::Cluster, "", Severity::Warning, message)
-        });
+        problems.add_named(
+            Kind::StateFull,
+            "",
+            Warning {
+                because: Some(format!("The largest: {}.", state.largest_apps_and_jobs())),
+                next: Some("At 100 % nothing can be added. Remove some, or raise [master.limits] state.".to_owned()),
+                ..warning(SubjectKind::Cluster, "", Severity::Warning, message)
+            },
+        );
     }
 }
 
-/// Edges that are stuck, or whose HAProxy is not running.
-pub(super) fn add_edges(state: &ClusterState, edges: &Edges, warnings: &mut Warnings) {
+/// Edges that are stuck or whose HAProxy is not running, and the apps that they do not serve.
+pub(super) fn add_edges(state: &ClusterState, edges: &Edges, problems: &mut Problems) {
+    let reports = edges.reports().map(|(id, report, _)| (id, report)).collect_vec();
+    let has_reported = |edge: &&Agent| reports.iter().any(|(id, report)| **id == edge.info.id && report.revision > 0);
+    let missing = state.agents.values().filter(|agent| agent.info.is_edge && !has_reported(agent)).collect_vec();
+    for edge in &missing {
+        problems.keep_open(Kind::EdgeBroken, Some(edge.info.host.as_str()));
+        if edge.is_up() || reports.is_empty() {
+            problems.keep_open(Kind::AppNotServed, None);
+            problems.keep_open(Kind::CertificateNeeded, None);
+        }
+    }
+    let mut apps: BTreeSet<&AppId> = reports.iter().flat_map(|(_, report)| report.routing_errors.keys()).collect();
+    // No edge reports an app that none serves. Without edges, its labels may be meant for marathon-lb.
+    if missing.is_empty() && reports.iter().all(|(_, report)| report.haproxy_groups.is_some()) {
+        let all = state.apps.values().map(|record| &record.app);
+        let published = all.filter(|app| !(app.routes.is_empty() && (reports.is_empty() || app.labels.is_empty())));
+        apps.extend(published.filter(|app| !routing_errors(state, app, &reports).is_empty()).map(|app| &app.id));
+    }
+    problems.add(Kind::AppNotServed, apps.into_iter().filter_map(|id| state.apps.get(id)).collect_vec(), |record| {
+        routing_warning(&record.app.id, &routing_errors(state, &record.app, &reports))
+    });
     let affected = edges.reports().filter(|(_, report, _)| report.error.is_some() || report.is_down);
-    warnings.add(affected.collect_vec(), |(id, report, _)| {
+    problems.add(Kind::EdgeBroken, affected.collect_vec(), |(id, report, _)| {
         let host = &state.agents.get(id)?.info.host;
         let (message, next, command) = match report.error {
             Some(_) => (
@@ -143,7 +149,7 @@ pub(super) fn add_edges(state: &ClusterState, edges: &Edges, warnings: &mut Warn
 }
 
 /// Nodes that are not up, the latest first.
-pub(super) fn add_nodes(state: &ClusterState, now: Timestamp, warnings: &mut Warnings) {
+pub(super) fn add_nodes(state: &ClusterState, now: Timestamp, problems: &mut Problems) {
     let mut not_up: Vec<&Agent> = state.agents.values().filter(|agent| !agent.is_up()).collect_vec();
     if not_up.is_empty() {
         return;
@@ -151,14 +157,14 @@ pub(super) fn add_nodes(state: &ClusterState, now: Timestamp, warnings: &mut War
     not_up.sort_by_key(|agent| Reverse(agent.reachability.since()));
     let up: BTreeSet<&str> =
         state.agents.values().filter(|agent| agent.is_up()).map(|agent| agent.info.host.as_str()).collect();
-    warnings.add(not_up, |agent| node_warning(state, agent, up.contains(agent.info.host.as_str()), now));
+    problems.add(Kind::NodeLost, not_up, |agent| node_warning(state, agent, up.contains(agent.info.host.as_str()), now));
 }
 
 /// Nodes whose tasks the other nodes cannot reach.
-pub(super) fn add_loopback_nodes(state: &ClusterState, warnings: &mut Warnings) {
+pub(super) fn add_loopback_nodes(state: &ClusterState, problems: &mut Problems) {
     let is_affected =
         |agent: &&Agent| state.agents.len() > 1 && agent.info.address.is_some_and(|address| address.is_loopback());
-    warnings.add(state.agents.values().filter(is_affected).collect_vec(), |agent| {
+    problems.add(Kind::NodeOnLoopback, state.agents.values().filter(is_affected).collect_vec(), |agent| {
         let host = &agent.info.host;
         let message = format!("node {host} publishes the loopback address {}", agent.info.address?);
         Some(Warning {
@@ -222,9 +228,9 @@ fn node_warning(state: &ClusterState, agent: &Agent, is_duplicate: bool, now: Ti
 }
 
 /// Nodes that are cordoned for long, and those that cannot be drained now.
-pub(super) fn add_cordoned_nodes(state: &ClusterState, now: Timestamp, warnings: &mut Warnings) {
+pub(super) fn add_cordoned_nodes(state: &ClusterState, now: Timestamp, problems: &mut Problems) {
     let cordoned = state.agents.values().filter(|agent| agent.cordon.is_some());
-    warnings.add(cordoned.filter_map(|agent| cordon_warning(state, agent, now)).collect_vec(), Some);
+    problems.add(Kind::NodeCordoned, cordoned.filter_map(|agent| cordon_warning(state, agent, now)).collect_vec(), Some);
 }
 
 fn cordon_warning(state: &ClusterState, agent: &Agent, now: Timestamp) -> Option<Warning> {
@@ -272,18 +278,60 @@ fn next_start(state: &ClusterState, tasks: &[&Task], now: Timestamp) -> String {
     }
 }
 
-/// Failing and waiting apps. For unreachable instances, there is a warning about the node.
-pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], warnings: &mut Warnings) {
-    let mut affected: Vec<&AppRow<'_>> =
-        rows.iter().filter(|row| matches!(row.state, AppState::Failing | AppState::Waiting)).collect_vec();
-    affected.sort_by_key(|row| row.state != AppState::Failing);
-    warnings.add(affected, |row| app_warning(states, row));
+/// Apps that are down, fail or wait. For unreachable instances that others replace, there is a warning about the node.
+pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], problems: &mut Problems) {
+    let affected = rows.iter().filter(|row| !matches!(row.state, AppState::Healthy | AppState::Suspended));
+    for row in affected.sorted_by_key(|row| row.state != AppState::Failing) {
+        let AppRow { record, tasks, .. } = row;
+        // An app that changes from one of these kinds to another has not recovered.
+        if tasks.up() < record.app.instances {
+            problems.keep_open(Kind::AppDegraded, Some(record.app.id.as_str()));
+        }
+        problems.add(Kind::AppDegraded, Vec::from_iter(shortfall(states, row)), Some);
+        let kind = match row.state {
+            _ if is_down(states, row) => Kind::AppDown,
+            AppState::Failing if record.has_failed_rollout() => Kind::RolloutFailed,
+            AppState::Failing if tasks.are_all(record.app.instances) => Kind::AppRecovering,
+            AppState::Failing | AppState::Waiting => Kind::AppDegraded,
+            AppState::Unreachable if record.app.has_own_volumes() => Kind::AppDegraded,
+            _ => continue,
+        };
+        problems.add(kind, vec![row], |row| app_warning(states, row));
+    }
+}
+
+/// The warning about missing instances that the state of an app does not show: they never get ready, or its rollout has failed.
+fn shortfall(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Warning> {
+    let (id, up, wanted) = (&row.record.app.id, row.tasks.up(), row.record.app.instances);
+    let is_stuck = || {
+        let mut starting =
+            states.state.instances_of_app(id).filter(|instance| !(instance.is_running() && instance.passes_checks()));
+        starting.any(|instance| !instance.is_being_killed() && states.now.since(instance.task().staged_at) >= SHORTFALL_WARNING)
+    };
+    let is_short =
+        (1..wanted).contains(&up) && (row.record.has_failed_rollout() || (row.state == AppState::Deploying && is_stuck()));
+    is_short.then(|| Warning {
+        remedy: Some(format!("drover why {id}")),
+        ..warning(SubjectKind::App, id.as_str(), Severity::Warning, format!("{id} has only {up} of {wanted} instances up"))
+    })
+}
+
+/// Whether no instance of an app works, and not only because they have just started.
+fn is_down(states: &AppStates<'_>, row: &AppRow<'_>) -> bool {
+    let (state, app) = (states.state, &row.record.app);
+    let is_overdue = || {
+        let launched_at = state.tasks_of_app(&app.id).filter(|task| task.kill.is_none()).map(|task| task.staged_at).min();
+        states.since(row).max(launched_at).is_some_and(|since| states.now.since(since) >= STARTING_WARNING)
+    };
+    alarms::is_down(state, app) && (row.state != AppState::Deploying || is_overdue())
 }
 
 /// The warning about an app, if it has a problem.
 pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Warning> {
     let id = row.record.app.id.as_str();
-    let build = |severity, message: String| warning(SubjectKind::App, id, severity, message);
+    let is_down = is_down(states, row);
+    let build =
+        |severity, message: String| warning(SubjectKind::App, id, if is_down { Severity::Error } else { severity }, message);
     let since = states.since(row).map(Into::into);
     match row.state {
         AppState::Failing
@@ -315,6 +363,7 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
             };
             Some(Warning {
                 since,
+                detail: is_down.then(|| "it is down".to_owned()),
                 because: closest.as_ref().map(ClosestMatch::explanation),
                 next: closest.as_ref().map(ClosestMatch::next_step),
                 remedy: Some(format!("drover why {id}")),
@@ -324,6 +373,7 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
         AppState::Unreachable => {
             let first = row.tasks.first_unreachable.as_ref()?;
             let message = match row.tasks.unreachable {
+                _ if is_down => format!("{id} is down"),
                 1 => format!("an instance of {id} is on a node that does not answer"),
                 n => format!("{n} instances of {id} are on nodes that do not answer"),
             };
@@ -340,6 +390,12 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
                 ..build(Severity::Unreachable, message)
             })
         }
+        AppState::Deploying if is_down => Some(Warning {
+            since,
+            because: states.reason(row).as_deref().map(sentence),
+            remedy: Some(format!("drover why {id}")),
+            ..build(Severity::Error, format!("{id} is down"))
+        }),
         _ => None,
     }
 }
@@ -429,12 +485,12 @@ pub(super) fn add_jobs(
     jobs: &[(&JobEntry, JobState)],
     waiting_dependents: impl Fn(&JobName) -> usize,
     now: Timestamp,
-    warnings: &mut Warnings,
+    problems: &mut Problems,
 ) {
     let mut failed: Vec<&JobEntry> =
         jobs.iter().filter(|(_, state)| *state == JobState::Failed).map(|(entry, _)| *entry).collect_vec();
     failed.sort_by_key(|entry| Reverse(entry.record.last_error));
-    warnings.add(failed, |entry| Some(job_warning(state, entry, waiting_dependents(&entry.job.name), now)));
+    problems.add(Kind::JobFailed, failed, |entry| Some(job_warning(state, entry, waiting_dependents(&entry.job.name), now)));
 }
 
 fn job_warning(state: &ClusterState, JobEntry { job, record }: &JobEntry, waiting: usize, now: Timestamp) -> Warning {
@@ -466,7 +522,7 @@ fn job_warning(state: &ClusterState, JobEntry { job, record }: &JobEntry, waitin
 }
 
 /// Jobs with a run that has been queued for long, and what it waits for.
-pub(super) fn add_runs(state: &ClusterState, queue: &LaunchQueue, now: Timestamp, warnings: &mut Warnings) {
+pub(super) fn add_runs(state: &ClusterState, queue: &LaunchQueue, now: Timestamp, problems: &mut Problems) {
     let waiting = queue.iter().filter_map(|(key, queued)| match key {
         LaunchKey::Run(_) if queued.delayed_until.is_none() && now.since(queued.since) >= QUEUED_WARNING => {
             Some((queued.job.as_ref()?, key, queued))
@@ -478,7 +534,7 @@ pub(super) fn add_runs(state: &ClusterState, queue: &LaunchQueue, now: Timestamp
     waiting.sort_by_key(|(job, _, queued)| (*job, queued.since));
     waiting.dedup_by_key(|(job, ..)| *job);
     waiting.sort_by_key(|(.., queued)| queued.since);
-    warnings.add(waiting, |(job, key, queued)| {
+    problems.add(Kind::JobLate, waiting, |(job, key, queued)| {
         let reasons = queue.no_match_reasons(state, key);
         let closest = ClosestMatch::new(state, &reasons);
         let LaunchKey::Run(run) = key else { return None };
