@@ -106,6 +106,8 @@ pub enum Feature {
     Notifiers,
     /// Notifiers cover paths, and get the start and the end of all problems.
     Problems,
+    /// Semicolons separate the addresses in the contact of a job, like commas.
+    OwnerLists,
     /// A list of commands is applied wholly or not at all.
     AtomicChanges,
     /// Limits above the reserved resources.
@@ -210,7 +212,7 @@ impl Feature {
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
             Resizes | Restarts | Rollouts | OneOffs => 12,
             Sidecars | LateStatuses | RunNumbers | DroppedUsers => 12,
-            Problems => 13,
+            Problems | OwnerLists => 13,
             EveryNode | Groups | Rebalancing | Pods => 12,
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets

@@ -4,6 +4,7 @@
 //! The constants are part of the replicated behaviour: they may only change with the cluster version.
 
 use super::{ClusterState, Rejection, RunOutcome};
+use crate::model::feature::Feature;
 use crate::model::ids::{AgentId, JobName, NotifierName};
 use crate::model::job::{Job, Run};
 use crate::model::json::json_bytes;
@@ -47,7 +48,8 @@ impl ClusterState {
 
     /// The addresses in the contact of a job that get mail, each with the first notifier that serves its domain.
     fn owners_of<'a>(&'a self, job: &'a Job) -> impl Iterator<Item = Addressee> + 'a {
-        let addresses = job.contact.split(',').map(without_name).filter(|text| is_mail_address(text)).take(NAMED_MAX);
+        let is_separator = move |letter: char| letter == ',' || (letter == ';' && self.has(Feature::OwnerLists));
+        let addresses = job.contact.split(is_separator).map(without_name).filter(|text| is_mail_address(text)).take(NAMED_MAX);
         addresses.filter_map(move |address| {
             let notifier = self.notifiers.values().find(|notifier| notifier.serves_owner(address))?;
             let gets_it_anyway = notifier.lists(address) && self.gets_notices(notifier, &Subject::Job(job.name.clone()));

@@ -199,3 +199,17 @@ fn a_job_is_covered_by_its_group_unless_its_failure_would_start_it_again() {
         assert_eq!(jobs.map(|(own, ..)| sim.state.has_addressees(&Subject::Job(name(own)))), expected, "{path}");
     }
 }
+
+#[test]
+fn semicolons_separate_the_owners_of_a_job() {
+    let mut sim = Sim::new(&["a1"]);
+    let address = serde_json::json!({"plain": "ops@example.org"});
+    let mail =
+        serde_json::json!({"host": "smtp", "port": 25, "tls": "none", "from": address, "to": [address], "owners": ["*"]});
+    sim.put_notifier(Channel::Mail(serde_json::from_value(mail).unwrap()));
+    sim.define(Job { contact: "a@example.org; b@example.org".into(), ..job("etl", "R//P1D", sim.now) });
+    for (version, gets_mail) in [(12, false), (13, true)] {
+        sim.state.version = crate::state::ClusterVersion(version);
+        assert_eq!(sim.state.has_addressees(&Subject::Job(JobName::parse("etl").unwrap())), gets_mail);
+    }
+}
