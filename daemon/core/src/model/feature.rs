@@ -108,6 +108,8 @@ pub enum Feature {
     Problems,
     /// Semicolons separate the addresses in the contact of a job, like commas.
     OwnerLists,
+    /// The reboot of a node does not count towards the failures of its apps.
+    UncountedReboots,
     /// A list of commands is applied wholly or not at all.
     AtomicChanges,
     /// Limits above the reserved resources.
@@ -212,7 +214,7 @@ impl Feature {
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
             Resizes | Restarts | Rollouts | OneOffs => 12,
             Sidecars | LateStatuses | RunNumbers | DroppedUsers => 12,
-            Problems | OwnerLists => 13,
+            Problems | OwnerLists | UncountedReboots => 13,
             EveryNode | Groups | Rebalancing | Pods => 12,
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets

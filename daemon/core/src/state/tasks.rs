@@ -416,6 +416,7 @@ impl ClusterState {
         task.exit = status.and_then(|status| status.exit);
         let at = status.map_or(events.at, |status| status.at);
         let counts_by_agent = self.has(Feature::FailuresByAgent);
+        let is_counted = reason != Reason::Reboot || !self.has(Feature::UncountedReboots);
         let implicates_agent = counts_by_agent && implicates_agent(&task);
         self.raise_generation(&task.agent);
         self.record_data_node(&task);
@@ -436,7 +437,7 @@ impl ClusterState {
                     && let Some(record) = self.apps.get_mut(app)
                 {
                     // The back-off starts when the failure is recorded, because the clock of an agent may be wrong by hours.
-                    if version >= record.app.last_config_change_at {
+                    if is_counted && version >= record.app.last_config_change_at {
                         let backoff_max = record.app.backoff.max;
                         let consecutive_within =
                             if counts_by_agent { record.app.backoff.consecutive_within() } else { backoff_max };
@@ -445,7 +446,7 @@ impl ClusterState {
                         if implicates_agent || (record.app.every_node && state != TaskState::Gone) {
                             record.failures_by_agent.record(&task.agent, events.at, backoff_max);
                         }
-                    } else {
+                    } else if is_counted {
                         record.record_old_failure(events.at);
                     }
                     if state != TaskState::Finished {
