@@ -20,6 +20,8 @@ pub(super) struct Failure {
 pub(super) enum FailureKind {
     /// Another attempt may succeed, but not before this time has passed.
     Temporary(Duration),
+    /// The receiver has an internal error, which the content of the message may cause.
+    ServerError,
     /// The receiver accepts no message at this address.
     WrongAddress,
     /// The receiver has rejected the message, perhaps for its content.

@@ -39,6 +39,9 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_EARLY_MAX: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
+/// After each such number of failures, one attempt finds out whether a notice causes the errors of the server.
+const SUSPECT_AFTER: u32 = 10;
+
 /// Number of connections to one watchdog, and to one mail server for the owners of jobs.
 const CONNECTIONS_MAX: usize = 8;
 
@@ -136,7 +139,9 @@ impl Deliveries {
             for batch in due.batches {
                 if retries.get(&batch.to).is_none_or(|retry| retry.not_before <= now) && busy.insert(batch.to.clone()) {
                     let (to, changed_at) = (batch.to.clone(), changed_at(&state, &batch.to));
-                    let task = AbortOnDropHandle::new(tokio::spawn(Arc::clone(self).deliver(batch, Arc::clone(explain))));
+                    let is_suspect = retries.get(&to).is_some_and(|retry| retry.failures.is_multiple_of(SUSPECT_AFTER));
+                    let attempt = Arc::clone(self).deliver(batch, is_suspect, Arc::clone(explain));
+                    let task = AbortOnDropHandle::new(tokio::spawn(attempt));
                     let result = task.unwrap_or_else(|error| Err(Failure::temporary(error.to_string())));
                     attempts.push(result.map(move |result| (to, changed_at, result)).boxed());
                 }
@@ -154,7 +159,7 @@ impl Deliveries {
     }
 
     /// Makes one attempt, and removes the notices from the outbox unless they need another one.
-    async fn deliver(self: Arc<Self>, mut batch: Batch, explain: Explain) -> Result<(), Failure> {
+    async fn deliver(self: Arc<Self>, mut batch: Batch, is_suspect: bool, explain: Explain) -> Result<(), Failure> {
         let to = batch.to.clone();
         let (kind, outcome) = match &to {
             Recipient::Ping(job) => {
@@ -164,10 +169,10 @@ impl Deliveries {
                 let Some(_connection) = while_recent(notice, connection).await else { return Ok(()) };
                 ("ping", self.sender.ping(&url, notice.cause).await)
             }
-            Recipient::Notifier(name) => self.send(name, None, &mut batch, &explain).await?,
+            Recipient::Notifier(name) => self.send(name, None, &mut batch, is_suspect, &explain).await?,
             Recipient::Owner(name, address) => {
                 let _connection = self.connection(name.to_string()).await;
-                self.send(name, Some(address), &mut batch, &explain).await?
+                self.send(name, Some(address), &mut batch, is_suspect, &explain).await?
             }
         };
         metrics::NOTIFICATIONS.inc([kind, if outcome.is_ok() { "delivered" } else { "failed" }]);
@@ -200,6 +205,7 @@ impl Deliveries {
         name: &NotifierName,
         owner: Option<&str>,
         batch: &mut Batch,
+        is_suspect: bool,
         explain: &Explain,
     ) -> Result<(&'static str, Outcome), Failure> {
         let positions = compose::to_explain(&batch.notices);
@@ -209,7 +215,7 @@ impl Deliveries {
         let items = self.sender.items(&state, &batch.notices, positions.into_iter().zip(details).collect::<BTreeMap<_, _>>());
         let dropped = batch.dropped;
         let send = |items, rejected: u64| self.sender.send(&state, notifier, owner, items, dropped + rejected);
-        let (count, outcome) = reduce::until_accepted(items, send).await;
+        let (count, outcome) = reduce::until_accepted(items, is_suspect, send).await;
         batch.notices.truncate(count);
         self.note(name, &outcome);
         Ok((if matches!(notifier.channel, Channel::Mail(_)) { "mail" } else { "webhook" }, outcome))

@@ -118,8 +118,11 @@ async fn send(request: RequestBuilder, url: &Url) -> Outcome {
     let kind = match status {
         _ if status.is_success() => return Ok(message),
         StatusCode::PAYLOAD_TOO_LARGE => FailureKind::TooLarge,
-        StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => FailureKind::Temporary(pause.unwrap_or_default()),
-        _ if status.is_server_error() || pause.is_some() => FailureKind::Temporary(pause.unwrap_or_default()),
+        StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
+            FailureKind::Temporary(pause.unwrap_or_default())
+        }
+        _ if let Some(pause) = pause => FailureKind::Temporary(pause),
+        _ if status.is_server_error() => FailureKind::ServerError,
         _ if matches!(status.as_u16(), 300..=399 | 401 | 404 | 405 | 407 | 410) => FailureKind::WrongAddress,
         _ => FailureKind::Rejected,
     };
