@@ -65,6 +65,18 @@ test("deleting a volume names its data, needs its name, and is forced only if it
   }
 });
 
+test("a found copy is adopted, or the current volume kept", async (test) => {
+  who.value = { role: "admin" };
+  for (const [confirm, id] of [["Adopt this copy", "v1"], ["Keep the current volume", "shop%2Fdb%3Adata%3A0"]]) {
+    const { page, requests } = await drawVolume(test, { ...VOLUME, reference: `${VOLUME.reference}@c1f90ae7`, state: "found" });
+    page.find("button", "Adopt").dispatch("click");
+    const keep = await until(() => page.find("input"));
+    if (id !== "v1") keep.dispatch("change");
+    (await until(() => page.find("button", confirm))).dispatch("click");
+    assert.equal((await until(() => writes(requests)[0])).url, `/drover/v1/volumes/${id}/adopt`);
+  }
+});
+
 test("a volume moves to the node that the dialog has shown", async (test) => {
   who.value = { role: "admin" };
   const { page, requests } = await drawVolume(test, VOLUME, { "POST /drover/v1/volumes/v1/move": () => ({ volumes: [{ ...VOLUME, transfer: { to: "n3" } }] }) });

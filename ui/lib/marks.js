@@ -15,7 +15,7 @@ const OF = {
     running: "busy", stopping: "warn", succeeded: "ok", cancelled: "off", failed: "bad",
     pending: "off", draining: "busy", upgrading: "busy", rebooting: "busy", recovering: "busy", done: "ok",
   },
-  volume: { "in-use": "ok", unused: "off", moving: "busy", importing: "busy", unreachable: "lost", lost: "bad", deleting: "off" },
+  volume: { "in-use": "ok", unused: "off", moving: "busy", importing: "busy", unreachable: "lost", lost: "bad", deleting: "off", found: "bad", superseded: "off" },
   framework: { connected: "ok", disconnected: "warn" },
   task: {
     staging: "busy", starting: "busy", running: "ok", killing: "off", finished: "ok", failed: "bad", killed: "off", error: "bad",

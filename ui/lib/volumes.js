@@ -23,6 +23,9 @@ export const isOfVolumes = ({ type }) => ["volume-changed", "task-changed", "nod
 /** The address of the app or job that owns a volume. @param {Api["Volume"]} volume */
 export const ownerLink = ({ app, job }) => (app ? href("app", app) : href("job", job));
 
+/** Whether no task gets it unless it is adopted. @param {Api["Volume"]["state"]} state */
+export const isCopy = (state) => state === "found" || state === "superseded";
+
 /** The used share of its size; 0 without a size. @param {Api["Volume"]} volume */
 export const shareOf = ({ usedBytes = 0, sizeBytes }) => (sizeBytes ? usedBytes / sizeBytes : 0);
 
@@ -43,6 +46,7 @@ export function noteOf(volume) {
   const { transfer, state, lastError, isOrphaned } = volume;
   if (transfer) return progressOf(transfer);
   if (state === "deleting") return "its node still has to remove this copy";
+  if (isCopy(state)) return state === "found" ? "it may have the newest data" : "kept until you delete it";
   return lastError ?? (shareOf(volume) >= NEARLY_FULL ? `${percent(shareOf(volume))} full` : isOrphaned ? "no definition needs it" : "");
 }
 
@@ -79,7 +83,7 @@ export function VolumesOf({ of }) {
 
 /** For a dialog about a node: a warning with its volumes, if it has any. @param {{ node: string, children?: any }} props  children: what happens to them */
 export function VolumesOn({ node, children }) {
-  const state = ["in-use", "unused", "moving", "importing", "unreachable"];
+  const state = ["in-use", "unused", "moving", "importing", "unreachable", "found"];
   const { volumes = [], matched = 0 } = useLive("/drover/v1/volumes", { node, state, limit: 5 }, { concerns: isOfVolumes }).data ?? {};
   const names = [...volumes.map(({ reference }) => reference), ...(matched > volumes.length ? [`${matched - volumes.length} more`] : [])];
   return matched > 0 && html`<p><${State} mark="warn">It has ${count(matched, "volume")}:<//> ${list(names)}. ${children}</p>`;

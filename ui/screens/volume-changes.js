@@ -1,5 +1,5 @@
 // @ts-check
-// Moving, exporting and deleting a volume, each with its dialog.
+// Moving, exporting, adopting and deleting a volume, each with its dialog.
 
 import { html, useEffect, useState } from "../lib/html.js";
 import { ConfirmDialog, ErrorMessage, State } from "../lib/parts.js";
@@ -7,6 +7,7 @@ import { bytes, list, shell } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { go, href } from "../lib/router.js";
 import { pathTo, request, send } from "../lib/api.js";
+import { isCopy } from "../lib/volumes.js";
 
 /** @typedef {{ volume: Api["Volume"], close: () => void }} Asked */
 
@@ -63,10 +64,25 @@ export function Export({ volume: { id, reference, usedBytes }, close }) {
 }
 
 /** @param {Asked} props */
+export function Adopt({ volume: { id, reference, node, state }, close }) {
+  const [keeps, setKeeps] = useState(false), [current] = reference.split("@");
+  const answer = async (/** @type {boolean} */ isYes) => {
+    if (!isYes) return close();
+    const { volume } = await request("POST", pathTo("/drover/v1/volumes/{id}/adopt", { id: keeps ? current.replace(/^\//, "") : id }));
+    go(href("volume", volume.id));
+  };
+  return html`<${ConfirmDialog} title=${`Choose the data of ${current}`} confirm=${keeps ? "Keep the current volume" : "Adopt this copy"}
+    command=${`drover volumes adopt ${shell(keeps ? current : reference)}`} onAnswer=${answer}>
+    <p>${keeps ? "Its tasks keep their directory." : `Its tasks start again on ${node}, with this copy.`} Nothing is deleted: all other directories stay as superseded.</p>
+    ${state === "found" && html`<p><label><input type="checkbox" checked=${keeps} onChange=${() => setKeeps(!keeps)} /> Keep the current volume instead</label></p>`}
+  <//>`;
+}
+
+/** @param {Asked} props */
 export function Delete({ volume, close }) {
   // The request must do what the dialog says, even if the node fails while it is open.
   const [{ id, reference, app, job, node, usedBytes, isOrphaned, state }] = useState(volume);
-  const force = state === "lost" || state === "unreachable";
+  const force = state === "lost" || state === "unreachable" || isCopy(state);
   const answer = async (/** @type {boolean} */ isYes) => {
     if (!isYes) return close();
     await request("DELETE", pathTo("/drover/v1/volumes/{id}", { id }), { query: { force } });
@@ -74,8 +90,8 @@ export function Delete({ volume, close }) {
   };
   return html`<${ConfirmDialog} title=${`Delete ${reference} with its data?`} confirm="Delete data" danger name=${reference}
     command=${`drover volumes delete ${shell(reference)}${force ? " --force" : ""}`} onAnswer=${answer}>
-    <p>The ${usedBytes === undefined ? "data" : bytes(usedBytes)} that ${app ?? job} has stored in it on ${node} ${usedBytes === undefined ? "is" : "are"} deleted permanently. drover has no other copy.</p>
+    <p>The ${usedBytes === undefined ? "data" : bytes(usedBytes)} that ${app ?? job} has stored in it on ${node} ${usedBytes === undefined ? "is" : "are"} deleted permanently. drover has no other copy of this data.</p>
     ${state === "unreachable" && html`<p><${State} mark="warn">${node} is only unreachable.<//> If it returns, the data is deleted there.</p>`}
-    ${!isOrphaned && html`<p><${State} mark="warn">It is still needed.<//> The next task of ${app ?? job} starts with an empty one.</p>`}
+    ${!isOrphaned && !isCopy(state) && html`<p><${State} mark="warn">It is still needed.<//> The next task of ${app ?? job} starts with an empty one.</p>`}
   <//>`;
 }

@@ -9,13 +9,13 @@ import { markOf, worst } from "../lib/marks.js";
 import { href } from "../lib/router.js";
 import { pathTo, request } from "../lib/api.js";
 import { definitionPath } from "../lib/jobs.js";
-import { EVERY, isOfVolumes, NEARLY_FULL, ownerLink, Progress, progressOf, shareOf, Use, stateOf } from "../lib/volumes.js";
-import { Delete, Export, Move } from "./volume-changes.js";
+import { EVERY, isCopy, isOfVolumes, NEARLY_FULL, ownerLink, Progress, progressOf, shareOf, Use, stateOf } from "../lib/volumes.js";
+import { Adopt, Delete, Export, Move } from "./volume-changes.js";
 
 /** Descriptions of states. @type {Record<string, string>} */
 const STATE_TEXTS = {
   "in-use": "is in use", moving: "is being moved", importing: "is being imported", unreachable: "is on an unreachable node",
-  lost: "was lost with its node", deleting: "is being deleted",
+  lost: "was lost with its node", deleting: "is being deleted", found: "waits for a decision",
 };
 
 /** @param {{ id: string }} props */
@@ -30,9 +30,11 @@ function reasonsOf(volume) {
   const restore = `drover volumes import ${shell(reference)} FILE --replace --node NODE`, subject = { kind: "node", name: node };
   return /** @type {Api["Warning"][]} */ ([
     state === "unreachable" && { state: "lost", message: `${node} is unreachable`, subject, because: "The machine, its agent or its network is down.", try: restore,
-      next: "Its tasks wait for the node. If it will not return, restore an export on another node, or delete the volume." },
+      next: "Its tasks wait for the node. If it will not return, restore an export on another node." },
     state === "lost" && { state: "bad", message: `${node} was removed`, because: "The data was only on that node.", try: restore,
-      next: `Its tasks do not start until you restore an export on another node, or delete the volume. If ${node} has joined again, move the volume to it.` },
+      next: `Its tasks do not start until you restore an export on another node. If ${node} has joined again, move the volume to it.` },
+    state === "found" && { state: "bad", message: "It may have the newest data", because: `The masters have no record of what happened to this directory on ${node}.`,
+      try: `drover volumes adopt ${shell(reference)}`, next: "No task starts with this volume until you adopt this copy or another, or keep the current one." },
     lastError && { state: "warn", message: "Its last move or import has not succeeded", because: lastError, next: "The volume is unchanged." },
     shareOf(volume) >= NEARLY_FULL && { state: "warn", message: `It uses ${percent(shareOf(volume))} of its size`, next: "Increase its size in the definition, or remove data." },
   ].filter(Boolean));
@@ -48,7 +50,8 @@ function View({ volume, reload }) {
     html`<${Button} kind=${kind} disabled=${disabled} onClick=${() => ask({ View })}>${text}<//>`;
   const buttons = mayWrite(app ?? group) && (transfer
     ? html`<${Button} onClick=${() => request("DELETE", pathTo("/drover/v1/volumes/{id}/move", { id })).then(reload)}>Cancel ${transfer.step === "receiving" ? "import" : "move"}<//>`
-    : html`${button("Move", Move, isAway && `${node} cannot be reached`)}${button("Export", Export, isAway && `${node} cannot be reached`)}
+    : html`${isCopy(state) ? button("Adopt", Adopt, false) : button("Move", Move, isAway && `${node} cannot be reached`)}
+      ${button("Export", Export, isAway && `${node} cannot be reached`)}
       ${button("Delete", Delete, !isAway && tasks.length > 0 && "A task uses it. Stop its app or run first", "danger")}`);
   const close = () => {
     ask(null);

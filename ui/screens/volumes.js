@@ -44,6 +44,7 @@ function Headline({ counts: { total, states }, where }) {
   const away = (states.lost ?? 0) + (states.unreachable ?? 0), present = Object.keys(states).filter((state) => states[state] > 0);
   const title = !total ? `No volumes${where}`
     : away ? `${number(away)} of ${count(total, "volume")}${where} cannot be reached`
+    : states.found ? `${count(states.found, "volume")}${where} must be adopted or superseded`
     : total === 1 ? `The only volume${where} is available` : `All ${number(total)} volumes${where} are available`;
   const said = present.filter((state) => state !== "in-use").map((state) => `${number(states[state])} ${NAMES[state] ?? state}`);
   return html`<${Head} mark=${total ? worst(present.map((state) => markOf("volume", state)).filter((mark) => mark !== "off")) : "off"} title=${title} command="drover volumes list">
