@@ -63,7 +63,8 @@ def unsettled(cluster: Cluster, since: float) -> list[str]:
     _, answer = cluster.ask("GET", "/drover/v1/volumes")
     expected = [f"{volume['node']}:{volume['directory']}" for volume in answer["volumes"] if volume["state"] == "in-use"]
     found = directories(cluster)
-    return [] if len(expected) == 1 and found == expected else [f"the directories are {found}, the volumes {answer}"]
+    is_settled = len(expected) == len(answer["volumes"]) == 1 and found == expected
+    return [] if is_settled else [f"the directories are {found}, the volumes {answer}"]
 
 
 def check(written: list[Write], events: list[dict[str, Any]]) -> list[str]:

@@ -106,7 +106,8 @@ class Trial:
         work.begin(self.cluster, self.history)
         if self.has_volumes:
             mover.begin(self.cluster)
-            # A power cut before the directory is made needs an operator (docs/guide/volumes.md).
+        if self.has_volumes and self.cluster.release:
+            # With an agent of 0.1.0, a power cut before the directory is made needs an operator.
             self._wait("the volume exists on a node", lambda: mover.directories(self.cluster), bool)
         if self.cluster.release:
             upgrade.begin(self.cluster)

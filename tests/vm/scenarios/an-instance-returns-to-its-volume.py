@@ -73,7 +73,7 @@ with subtest("a job reads the volume beside the app, and one that writes it wait
 with subtest("an instance waits for a node without power"):
     lost = [agent for agent in agents if agent.name == other][0]
     cut_power(lost)
-    wait_why("apps/shop/store", f"/shop/store:data:1 is on {other}", "drover volumes import", "drover volumes delete")
+    wait_why("apps/shop/store", f"/shop/store:data:1 is on {other}", "drover volumes import")
     assert len(tasks_of("/shop/store")) == 2
     power_on(lost)
     wait_node(lost, "up")

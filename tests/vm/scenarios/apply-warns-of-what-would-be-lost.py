@@ -1,0 +1,44 @@
+# nodes: masters=1 agents=1 vm=false images=true alone=true long=true
+"""A volume with a mistyped path, and a copy of a file that would take the job of production, do not pass in silence."""
+
+master = masters[0]
+bring_up_with_images()
+master.succeed("cd /root && umoci config --image oci:tools --tag db --config.volume /var/db")
+push("db", "db")
+
+FILE = """
+[[apps]]
+id = "{group}/db"
+image = "{registry}/db"
+cmd = "mkdir -p /var/db; echo row >> /var/db/rows; exec sleep 9999"
+mem = "32M"
+network = "host"
+settlingSeconds = 0
+taskKillGracePeriodSeconds = 0
+volumes = [{{ name = "data", path = "{path}" }}]
+
+[[jobs]]
+name = "backup"
+group = "{group}"
+command = "true"
+schedule = "@yearly"
+"""
+APPLY = "drover apply -f /root/shop.toml"
+
+
+def write(group, path):
+    write_file(master, "/root/shop.toml", FILE.format(registry=REGISTRY, group=group, path=path))
+
+
+with subtest("a VOLUME of the image that no volume covers is a problem until the path is right"):
+    for path, is_lost in (("/var/bd", True), ("/var/db", False)):
+        write("/shop", path)
+        for output in (master.succeed(f"{APPLY} 2>&1"), master.execute("drover status")[1]):
+            assert ("/shop/db loses what it writes to /var/db" in output) == is_lost, output
+    agents[0].wait_until_succeeds(f"grep row {STATE}/volumes/*/rows", timeout=SOON)
+
+with subtest("a terminal is asked before a group loses its job, and a script is only warned"):
+    write("/staging", "/var/db")
+    code, output = master.execute(f"echo n | script -qec '{APPLY}' /dev/null")
+    assert code == 1 and "/shop loses its job backup to /staging" in output and "[y/N]" in output, output
+    assert "/shop loses its job backup to /staging" in master.succeed(f"{APPLY} 2>&1")
