@@ -163,7 +163,7 @@ pub(crate) async fn apply_documents(
         // The plan guards a project.
         Some(plan::request(context, documents, Vec::new(), request.options.force, &request.owner).await?)
     } else if request.asks
-        || (documents.apps.values().any(may_stop_before_pull) && !request.attempt.as_ref().is_some_and(Attempt::is_at_boot))
+        || (documents.apps.values().any(has_image_and_volumes) && !request.attempt.as_ref().is_some_and(Attempt::is_at_boot))
     {
         // The request itself reports the same errors.
         send(context, routes::Plan::at(), documents, &body).await.ok()
@@ -234,7 +234,21 @@ pub(crate) async fn apply_documents(
     }
     let change =
         Change { deployment: applied.deployment, version: applied.version, apps, removed, removed_jobs, may_scale: false };
-    finish(context, watch, change, &wait).await
+    let exit = finish(context, watch, change, &wait).await?;
+    if !wait.no_block && documents.apps.values().any(has_image_and_volumes) {
+        warn_of_unkept_data(context, documents).await;
+    }
+    Ok(exit)
+}
+
+/// Only a node that has the image knows its `VOLUME`s. The files are applied, so an error of this request is ignored.
+async fn warn_of_unkept_data(context: &CommandContext, documents: &Documents) {
+    let Ok(status) = context.client.read(routes::ShowStatus::at()).await else { return };
+    for drover::Warning { code, subject, message, because, next, .. } in status.warnings {
+        if code.as_deref() == Some("data_not_kept") && subject.is_some_and(|app| documents.apps.contains_key(&app.name)) {
+            warn(&context.screen, &[format!("{message}. {} {}", because.unwrap_or_default(), next.unwrap_or_default())]);
+        }
+    }
 }
 
 /// The same definition of an app gets a new version if its rollout has failed, or if one of its secrets has a new value.
@@ -244,7 +258,7 @@ fn has_new_version(change: &drover::Change) -> bool {
 }
 
 /// Whether an app has images and volumes. Only then is a plan worth its time.
-fn may_stop_before_pull(app: &Value) -> bool {
+fn has_image_and_volumes(app: &Value) -> bool {
     let has_any = |paths: &[&str]| paths.iter().any(|path| app.pointer(path).is_some());
     has_any(&["/image", "/container/docker", "/init", "/sidecars"]) && has_any(&["/volumes", "/container/volumes"])
 }

@@ -26,6 +26,7 @@ mod routing_errors;
 mod status;
 mod tasks;
 mod usage_warnings;
+mod volume_warnings;
 mod warnings;
 
 #[cfg(test)]

@@ -31,6 +31,8 @@ macro_rules! kinds {
 
 kinds! {
     AppDown "app_down" Never,
+    VolumeFound "volume_found" IfItLasts,
+    DataNotKept "data_not_kept" Immediately,
     VolumeFull "volume_full" Immediately,
     DiskFull "disk_full" Immediately,
     NoNodes "no_nodes" IfItLasts,

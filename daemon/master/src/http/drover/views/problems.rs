@@ -4,7 +4,7 @@ use super::app_states::{AppRow, AppStates};
 use super::job_states::JobStates;
 use super::problem_list::{Kind, Problems};
 use super::{certificates, grants, job_warnings, key_warnings, masters, network, notifier_warnings};
-use super::{operator_warnings, usage_warnings, warnings};
+use super::{operator_warnings, usage_warnings, volume_warnings, warnings};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::task_index::TaskIndex;
@@ -52,6 +52,7 @@ pub(super) fn add_of_state<'a>(
     warnings::add_cordoned_nodes(state, now, problems);
     job_warnings::add(state, now, problems);
     operator_warnings::add(state, now, problems);
+    volume_warnings::add(state, problems);
     grants::add_warnings(state, problems);
     survey
 }
