@@ -6,7 +6,7 @@ import { Command, Icon, ErrorMessage, Sprite, State } from "./lib/parts.js";
 import { clock, number, span } from "./lib/format.js";
 import { Announcer, useAnnounced } from "./lib/announce.js";
 import { areOn, KEYS, listen, switchKeys } from "./lib/keys.js";
-import { connection, follow, now, retry, signOut, status, useLive, who } from "./lib/live.js";
+import { connection, follow, now, problemsOf, retry, signOut, status, useLive, who } from "./lib/live.js";
 import { markOf, worst } from "./lib/marks.js";
 import { go, href, route } from "./lib/router.js";
 import { Find } from "./lib/find.js";
@@ -23,6 +23,8 @@ const TROUBLE = ["bad", "lost", "warn"];
 function trouble(kind) {
   const counts = kind && { app: status.value?.apps.states, job: status.value?.jobs.states, node: status.value?.agents.states }[kind];
   const bad = Object.entries(counts ?? {}).map(([state, n]) => ({ mark: markOf(kind ?? "", state), n })).filter(({ mark, n }) => n > 0 && TROUBLE.includes(mark));
+  // The list of problems is cut off, so it only counts what no state shows, such as a full disk.
+  if (kind && !bad.length) bad.push(...problemsOf(kind).map(({ state = "warn" }) => ({ mark: state, n: 1 })));
   const mark = worst(bad.map(({ mark }) => mark));
   return bad.length ? { mark, n: bad.reduce((sum, one) => sum + (one.mark === mark ? one.n : 0), 0) } : null;
 }

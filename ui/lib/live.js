@@ -26,6 +26,9 @@ export const myRole = () => (who.value ? who.value.role : undefined);
 /** The summary of the cluster. @type {{ value: Api["Status"] | null }} */
 export const status = signal(null);
 
+/** The leader's problems with all things of a kind, or with one. @param {string} kind @param {string} [name] */
+export const problemsOf = (kind, name) => (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === kind && (!name || subject.name === name));
+
 /** @typedef {"live" | "no-leader" | "lost"} Connection */
 
 /**

@@ -8,7 +8,7 @@ import { differences, fieldsOf, isDefault, valueText } from "../lib/definition.j
 import { Delete, LastChange, Rebalance, Restart, RollBack, Scale, Stop, endBackoff, Undo } from "./app-changes.js";
 import { OneOffs } from "./app-one-offs.js";
 import { RolloutControl } from "./app-rollout.js";
-import { now, useLive } from "../lib/live.js";
+import { now, problemsOf, useLive } from "../lib/live.js";
 import { MARKS, markOf, taskState } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
 import { ChangeLog, useChanges } from "../lib/changes.js";
@@ -37,6 +37,8 @@ export default function App({ id, query }) {
   if (app.problem?.status === 404) return html`<${Missing} id=${id} />`;
   return html`<${Loaded} of=${app}>${(/** @type {Data<typeof app>} */ data) => {
     const versions = listed.data?.versions ?? [];
+    // The response for the app has those of its instances and its rollout.
+    const others = problemsOf("app", id).filter(({ code = "" }) => !/^(app|rollout)_/.test(code));
     const close = () => {
       ask(null);
       app.reload();
@@ -46,8 +48,8 @@ export default function App({ id, query }) {
     return html`<${Fragment}>
       <${Headline} data=${data} />
       <${LastChange} id=${id} data=${data} />
-      <${Reasons} warnings=${data.warnings} actions=${(/** @type {Api["Warning"]} */ { state }) => html`
-        ${state === "bad" && versions.length > 1 && html`<${Button} kind="main" allowed=${mayWrite(id)} onClick=${open(RollBack, { versions })}>Roll back<//>`}
+      <${Reasons} warnings=${[...data.warnings, ...others]} actions=${(/** @type {Api["Warning"]} */ { state, code }) => !code && html`
+        ${state === "bad" && data.app.state === "failing" && versions.length > 1 && html`<${Button} kind="main" allowed=${mayWrite(id)} onClick=${open(RollBack, { versions })}>Roll back<//>`}
         ${isDelayed(data) && html`<${Button} allowed=${mayWrite(id)} onClick=${() => endBackoff(id).then(app.reload)}>Try now<//>`}
         ${mayWrite(id) && html`<a class="btn" href=${href("edit", id)}>Edit</a>`}`} />
       ${data.app.cells.waiting > 0 && html`<${Why} app=${id} command=${`drover why ${id}`} />`}

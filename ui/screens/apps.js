@@ -4,7 +4,7 @@
 import { html, signal, useEffect, useState } from "../lib/html.js";
 import { Bar, Button, Cells, Chips, Command, Empty, Head, Icon, Loaded, mayWrite, Memory, More, Reasons, Section, State } from "../lib/parts.js";
 import { bytes, clock, count, cpus, day, list, millis, number } from "../lib/format.js";
-import { myRole, now, status, useLive } from "../lib/live.js";
+import { myRole, now, problemsOf, status, useLive } from "../lib/live.js";
 import { markOf, MARKS } from "../lib/marks.js";
 import { limitsOf } from "../lib/limits.js";
 import { href, withQuery } from "../lib/router.js";
@@ -45,7 +45,7 @@ function Group({ group, query }) {
     if (apps.data) setTotal(apps.data.total);
   }, [apps.data]);
   return html`<${Loaded} of=${apps}>${(/** @type {Data<typeof apps>} */ { apps: items, total, matched, states }) => {
-    const warnings = (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "app" && isIn(subject.name, group));
+    const warnings = problemsOf("app").filter(({ subject }) => subject && isIn(subject.name, group));
     const isFiltered = Boolean(filter.search || filter.state.length);
     const add = myRole() !== "viewer" && html`<a class="btn main" href=${href("new", "", { group: isRoot ? "" : group })}>New app</a>`;
     return html`

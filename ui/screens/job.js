@@ -5,7 +5,7 @@ import { html, useRef, useState } from "../lib/html.js";
 import { Button, Chips, Command, Head, Icon, Loaded, Reasons, Section, State, mayWrite } from "../lib/parts.js";
 import { bytes, clock, count, date, day, list, millis, moment, number, period, shell, span, zoneHere } from "../lib/format.js";
 import { linesOf } from "../lib/definition.js";
-import { status, useLive } from "../lib/live.js";
+import { problemsOf, useLive } from "../lib/live.js";
 import { markOf, runState, worst } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
 import { startOf, definitionPath, resultText, allWaitingFor, waitingEdges, isOfJobs, isOnRequest, pathOf, RunNow, skippedText, duration, durationText, Until, when } from "../lib/jobs.js";
@@ -72,7 +72,7 @@ function Headline({ job, group, runs, graph }) {
     failed: `${name} failed${held ? `, ${count(held, "job is", "jobs are")} waiting for it` : ""}`,
     waiting: job.blockedBy && !job.live ? `${name} is blocked: ${job.blockedBy} failed` : `${name} ${job.reason ?? "is waiting"}`, running: `${name} is running`, succeeded: `${name} succeeded`, idle: `${name} has not run yet`, disabled: `${name} is ${job.reason ?? "disabled"}`,
   }[/** @type {string} */ (state)] ?? name;
-  const warnings = (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "job" && subject.name === name);
+  const warnings = problemsOf("job", name);
   const waits = why.data && !warnings.length ? [{ message: "It is waiting", state: "warn", since: job.since, because: why.data.summary, try: `drover why ${name}` }] : warnings;
   const output = useLastOutput(state === "failed" ? runs.find((run) => runState(run).mark === "bad")?.id : undefined);
   const withOutput = (/** @type {{ state?: string, because?: string }} */ warning) => (output && warning.state === "bad" ? { ...warning, because: html`${warning.because} It printed: <code>${output}</code>` } : warning);

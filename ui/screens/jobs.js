@@ -4,7 +4,7 @@
 import { computed, html } from "../lib/html.js";
 import { Ago, Chips, Command, Empty, Head, Icon, Loaded, Reasons, Section } from "../lib/parts.js";
 import { clock, count, date, day as nameOf, list, millis, moment, number, span, zoneHere } from "../lib/format.js";
-import { myRole, now, status, useLive } from "../lib/live.js";
+import { myRole, now, problemsOf, status, useLive } from "../lib/live.js";
 import { href, withQuery } from "../lib/router.js";
 import { markOf, runState } from "../lib/marks.js";
 import { afterText, resultText, isOfJobs, isOnRequest, NextRuns, RunNow, duration, Until, when } from "../lib/jobs.js";
@@ -35,10 +35,10 @@ function Jobs({ query }) {
   const jobs = useLive("/drover/v1/jobs", { search, state: query.getAll("state"), offset, limit: SHOWN }, { concerns: isOfJobs });
   return html`<${Loaded} of=${jobs}>${(/** @type {Data<typeof jobs>} */ answer) => {
     if (!answer.total) return html`<${NoJobs} />`;
-    const warnings = (status.value?.warnings ?? []).filter((warning) => warning.subject?.kind === "job");
+    const warnings = problemsOf("job");
     const upcoming = status.value?.jobs.nextOfEach ?? [];
     return html`<${Headline} answer=${answer} />
-      <${Reasons} warnings=${warnings} actions=${(/** @type {Api["Warning"] & { subject: Api["Subject"] }} */ { subject, state }) => state === "bad" && html`
+      <${Reasons} warnings=${warnings} actions=${(/** @type {Api["Warning"] & { subject: Api["Subject"] }} */ { subject, code }) => code === "job_failed" && html`
         <${RunNow} job=${subject.name} kind=${warnings.length === 1 ? "main" : ""} /><a class="btn" href=${href("job", subject.name)}>Log</a>`} />
       <${Day} answer=${answer} query=${query} offset=${offset} />
       <${Section} title="Next runs" note=${`times in ${zoneHere()}`} end=${html`<a href=${href("graph")}>Dependencies</a>`}>

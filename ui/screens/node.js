@@ -3,9 +3,9 @@
 
 import { html, useEffect, useState } from "../lib/html.js";
 import { Ago, Button, Head, Loaded, Reasons, Section, Allocated } from "../lib/parts.js";
-import { bytes, bytesOf, count, cpus, moment, number, shell, span } from "../lib/format.js";
+import { bytes, bytesOf, count, cpus, moment, shell, span } from "../lib/format.js";
 import { markOfNode, placeOf, pressureOf, stateOf } from "../lib/nodes.js";
-import { events, myRole, status, useLive } from "../lib/live.js";
+import { events, myRole, problemsOf, useLive } from "../lib/live.js";
 import { Search, States } from "../lib/lists.js";
 import { go, href } from "../lib/router.js";
 import { SLOW, Usage } from "../lib/chart.js";
@@ -34,17 +34,10 @@ export default function NodeScreen({ name }) {
 /** Descriptions of states. @type {Record<string, string>} */
 const STATE_TEXTS = { up: "is up", unreachable: "is unreachable", absent: "has no running agent", down: "is shut down", cordoned: "is cordoned", draining: "is being drained", drained: "is drained" };
 
-/** The problems of a node, if the master has no warnings about it. @param {Api["Node"]} node @returns {any[]} */
+/** What is worth knowing about a node, although it is no problem. @param {Api["Node"]} node @returns {any[]} */
 function reasonsOf(node) {
-  const { name, state, unreachableSince: since, tasks, cordon } = node;
-  const its = tasks ? `its ${tasks === 1 ? "task" : `${number(tasks)} tasks`}` : "";
+  const { name, tasks, cordon } = node;
   const slow = pressureOf(node);
-  if (state === "unreachable") {
-    return [{ state: "lost", message: `${name} is unreachable`, since, because: "The machine, its agent or its network is down.",
-      next: its ? `If it does not return in time, ${its} ${tasks === 1 ? "starts" : "start"} elsewhere, except for apps that have their data there.` : "No task is running there. If the node will not return, remove it." }];
-  }
-  if (state === "absent") return [{ state: "warn", message: `The agent of ${name} is stopped`, since, because: "An operator stopped it.", next: its ? `${its[0].toUpperCase()}${its.slice(1)} ${tasks === 1 ? "continues" : "continue"} for now.` : "" }];
-  if (state === "down") return [{ state: "lost", message: `${name} was shut down`, since, because: "Its agent reported the shutdown.", next: "It returns when the machine starts." }];
   if (cordon?.state === "draining") return [{ state: "busy", message: `${name} is being drained`, since: cordon.since, because: `It still has ${count(tasks, "task")}.`, next: `What is left at ${moment(cordon.deadline)} is killed.` }];
   if (cordon) return [{ state: "off", message: `${name} is ${cordon.state}`, since: cordon.since, because: "Nothing starts there, because an operator has requested that.", next: "If its maintenance is over, let it run tasks again.", try: `drover nodes resume ${shell(name)}` }];
   if (slow && slow.share >= SLOW) return [{ state: "warn", message: `${name} is short of ${slow.of}`, because: `Its tasks wait for ${slow.of} ${Math.round(100 * slow.share)} % of the time.`, next: "drover stops no tasks because of this." }];
@@ -58,9 +51,9 @@ function View({ node, others }) {
   const [isDraining, setDraining] = useState(false);
   const [left, setLeft] = useState(others);
   const isAdmin = myRole() === "admin";
-  const said = (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "node" && subject.name === name);
+  const said = problemsOf("node", name);
   const again = left.map((other) => ({ state: "warn", message: `An old node ${name} is still listed`, because: `The machine was reinstalled and has a new id. The old node is ${other.state}.`, next: "Remove the old node.", other }));
-  const reasons = [...(said.length ? said : reasonsOf(node)), ...again];
+  const reasons = [...said, ...(said.some(({ code }) => code === "node_cordoned") ? [] : reasonsOf(node)), ...again];
   const happened = events.value.filter((event) => ["node-changed", "cordon-changed"].includes(event.type) && event.node === name).reverse().map((event) => ({ at: event.at, text: event.state }));
   const marks = happened.length || !unreachableSince ? happened : [{ at: unreachableSince, text: state }];
   const done = () => {
@@ -88,7 +81,7 @@ function View({ node, others }) {
 /** @typedef {import("../lib/frameworks.js").Scalar} Scalar */
 
 /** A table of resources: total, allocated to tasks, and in use. @param {{ node: Api["Node"] }} props */
-function ResourcesTable({ node: { resources, used, use: measured, reserved } }) {
+function ResourcesTable({ node: { resources, used, use: measured, reserved, fileSystems = [] } }) {
   const amounts = /** @type {[string, Scalar, (amount: number) => string][]} */ ([["CPUs", "cpus", cpus], ["Memory", "memBytes", bytes], ["Disk", "diskBytes", bytes], ["GPUs", "gpus", String]]).filter(([, key]) => resources[key]);
   /** @type {Partial<Record<Scalar, number>> | undefined} */ const use = measured;
   const roles = Object.entries(reserved ?? {});
@@ -99,6 +92,7 @@ function ResourcesTable({ node: { resources, used, use: measured, reserved } }) 
       ${Object.entries(resources.custom ?? {}).map(([name, all]) => html`<tr><th scope="row">${name}</th><td class="n">${[all].flat().join(", ")}</td><td class="n">${[used.custom?.[name] ?? 0].flat().join(", ")}</td><td class="n m">–</td><td class="m"></td></tr>`)}
       ${roles.map(([role, kept]) => html`<tr><th scope="row">Reserved for ${role}</th><td colspan="4">${amounts.filter(([, key]) => kept[key]).map(([name, key, text]) => `${text(kept[key] ?? 0)} ${name === "Memory" || name === "Disk" ? `of ${name.toLowerCase()}` : name}`).join(", ")}</td></tr>`)}</tbody>
   </table>
+  ${fileSystems.map(({ path, usedBytes, totalBytes }) => html`<p class="more dim">In use on the disk of <code>${path}</code>: ${bytesOf(usedBytes, totalBytes)}.</p>`)}
   ${resources.ports && resources.ports.length > 0 && html`<p class="more dim">Ports for tasks: ${resources.ports.join(", ")}. In use: ${used.ports?.length ? used.ports.join(", ") : "none"}.</p>`}`;
 }
 

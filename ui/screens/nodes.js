@@ -7,7 +7,7 @@ import { bytes, bytesOf, count, cpus, list, millis, number, percent } from "../l
 import { markOfNode, NodeState, placeOf, places, pressureOf } from "../lib/nodes.js";
 import { SortableHeading, Rows } from "../lib/rows.js";
 import { Search, States } from "../lib/lists.js";
-import { events, myRole, read, status, useLive } from "../lib/live.js";
+import { events, myRole, problemsOf, read, status, useLive } from "../lib/live.js";
 import { markOf, worst } from "../lib/marks.js";
 import { go, href, withQuery } from "../lib/router.js";
 import { SLOW } from "../lib/chart.js";
@@ -39,7 +39,7 @@ function All({ query }) {
   const noMatch = html`<${Empty} title=${search ? `No node matches “${search}”` : "No node is in this state"}><a class="btn" href=${withQuery({ search: null, state: null })}>Show all</a><//>`;
   return html`<${Loaded} of=${few}>${(/** @type {Data<typeof few>} */ { nodes, total, states }) => {
     if (!total) return html`<${NoNodes} />`;
-    const warnings = (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "node");
+    const warnings = problemsOf("node");
     return html`
       <${Headline} warnings=${warnings} total=${total} states=${states} />
       <${Reasons} warnings=${warnings.slice(0, REASONS_MAX)} />

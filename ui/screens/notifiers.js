@@ -6,7 +6,7 @@ import { Ago, Button, Command, Empty, Head, Icon, Loaded, More, Reasons, Section
 import { count, millis, moment, number, shell } from "../lib/format.js";
 import { useAnnounced } from "../lib/announce.js";
 import { linesOf } from "../lib/definition.js";
-import { myRole, status, useLive } from "../lib/live.js";
+import { myRole, problemsOf, useLive } from "../lib/live.js";
 import { href } from "../lib/router.js";
 import { pathTo, request } from "../lib/api.js";
 
@@ -19,9 +19,6 @@ const OFTEN = { every: 3000, concerns: (/** @type {Api["Event"]} */ { type }) =>
 /** The list, or one notifier: `/ui/notifiers`, `/ui/notifiers/NAME`. @param {{ path: string[] }} props */
 export default ({ path: [name] }) => (name ? html`<${Notifier} key=${name} name=${name} />` : html`<${Notifiers} />`);
 
-/** The master's warnings about one notifier, or about all. @param {string} [name] */
-const warningsOf = (name) => (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "notifier" && (!name || subject.name === name));
-
 function Notifiers() {
   const answer = useLive("/drover/v1/notifiers", {}, OFTEN);
   const [test, result] = useTest(answer.reload);
@@ -31,7 +28,7 @@ function Notifiers() {
       <${Head} mark=${failing ? "bad" : notifiers.length ? "ok" : "off"} command="drover notifiers list"
         title=${failing ? `${number(failing)} of ${all} cannot deliver` : notifiers.length ? all : "No notifiers"}>
         They report failures and recoveries of the apps and jobs that name them in <code>notify</code>.<//>
-      <${Reasons} warnings=${warningsOf()} />
+      <${Reasons} warnings=${problemsOf("notifier")} />
       ${result}
       <${Section} title="All notifiers">${notifiers.length ? html`<table class="mid">
         <thead><tr><th scope="col">Notifier</th><th scope="col" class="w">Kind</th><th scope="col" class="w">Used by</th><th scope="col">Waiting</th><th scope="col" class="m">Last attempt</th><th scope="col"><span class="vh">Test</span></th></tr></thead>
@@ -54,7 +51,7 @@ function Notifier({ name }) {
       <${Head} mark=${failing ? "bad" : waiting ? "busy" : "ok"} crumbs=${[["Notifiers", href("notifiers")], [name, href("notifier", name)]]}
         title=${failing ? `${name} cannot deliver` : waiting ? `${count(waiting, "notice waits", "notices wait")} for ${name}` : `Nothing waits for ${name}`} end=${test(name, "")} command=${`drover notifiers show ${shell(name)}`}>
         It reports on ${usersText(notifier)}.${dropped > 0 && ` ${count(dropped, "notice was", "notices were")} dropped; the next message says so.`}<//>
-      <${Reasons} warnings=${warningsOf(name)} />
+      <${Reasons} warnings=${problemsOf("notifier", name)} />
       ${result}
       ${notices.length > 0 && html`<${Section} title="Waiting">
         <ol class="events">${notices.toReversed().map(({ id, at, headline }) => html`<li key=${id}><${Icon} mark="busy" /><time class="dim" dateTime=${at}>${moment(at)}</time><span>${headline}</span></li>`)}</ol>
@@ -71,7 +68,7 @@ function Notifier({ name }) {
 }
 
 /** `2 apps, 1 job, nodes`. @param {Api["NotifierItem"]} notifier */
-const usersText = ({ apps, jobs, nodes }) => [apps.length && count(apps.length, "app"), jobs.length && count(jobs.length, "job"), nodes && "all nodes"].filter(Boolean).join(", ") || "no app or job";
+const usersText = ({ apps, jobs, nodes, covers = [] }) => [...covers.map((path) => (path === "/" ? "the whole cluster" : `all in ${path}`)), apps.length && count(apps.length, "app"), jobs.length && count(jobs.length, "job"), nodes && "all nodes"].filter(Boolean).join(", ") || "no app or job";
 
 /** @param {{ of: Api["NotifierItem"] }} props */
 const Waiting = ({ of: { waiting, waitingSince, failing } }) => (waiting || failing

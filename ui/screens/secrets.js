@@ -6,7 +6,7 @@ import { Button, ConfirmDialog, Empty, Head, Icon, Loaded, mayWrite, More, Reaso
 import { count, list, moment, number, shell } from "../lib/format.js";
 import { useAnnounced } from "../lib/announce.js";
 import { Search } from "../lib/lists.js";
-import { myRole, useLive, who } from "../lib/live.js";
+import { myRole, problemsOf, useLive, who } from "../lib/live.js";
 import { href } from "../lib/router.js";
 import { pathTo, request } from "../lib/api.js";
 
@@ -30,8 +30,7 @@ export default function Secrets({ path, query }) {
   return html`<${Loaded} of=${answer}>${(/** @type {Data<typeof answer>} */ { secrets }) => {
     const found = secrets.filter((secret) => (!only || secret.name === only) && [secret.name, ...usersOf(secret).map(([, user]) => user)].some((name) => name.toLowerCase().includes(search)));
     const locked = secrets.filter(({ readable }) => !readable).length;
-    const warnings = locked ? [{ state: "bad", message: `The leader has no key for ${count(locked, "secret")}`, because: "A backup does not contain the key.",
-      next: "No task that needs one of them starts. Restore the key, or set the values again.", try: "drover cluster snapshot restore-key FILE" }] : [];
+    const warnings = problemsOf("master").filter(({ code }) => code === "key_missing");
     return html`
       <${Head} mark=${locked ? "bad" : secrets.length ? "ok" : "off"} command="drover secrets list"
         title=${locked ? `${number(locked)} of ${count(secrets.length, "secret")} cannot be read` : secrets.length ? count(secrets.length, "secret") : "No secrets"}

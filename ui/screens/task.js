@@ -5,7 +5,7 @@ import { html, useEffect, useRef, useState } from "../lib/html.js";
 import { Ago, Button, Command, Head, Loaded, Loading, mayWrite, Reasons, Section, State } from "../lib/parts.js";
 import { bytes, millis, moment, percent, shell, span, shortTask, taskWord } from "../lib/format.js";
 import { FULL, SLOW, Usage } from "../lib/chart.js";
-import { events, myRole, status, useLive } from "../lib/live.js";
+import { events, myRole, problemsOf, useLive } from "../lib/live.js";
 import { markOf, taskState, worst } from "../lib/marks.js";
 import { href } from "../lib/router.js";
 import { limitsOf, limitsText } from "../lib/limits.js";
@@ -85,7 +85,7 @@ function ActiveTask({ task, unit, processes, missing, openTerminal }) {
   const [isAsking, ask] = useState(false);
   const { id, app, job, node, startedAt, stagedAt, statusText, ending, version } = task;
   const { mark, word } = taskState(task);
-  const known = (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "task" && subject.name === id);
+  const known = problemsOf("task", id);
   const reasons = known.length ? known : reasonsOf(task, task.use);
   const isSlow = mark === "ok" && (task.use?.memPressure ?? 0) >= SLOW;
   const does = isSlow ? "is waiting for memory" : STATE_TEXTS[word] ?? TERMINAL_TEXTS[word] ?? `is ${word}`;

@@ -3,13 +3,13 @@
 
 import { html, useState } from "../lib/html.js";
 import { Ago, Button, Head, Loaded, mayWrite, Reasons, Section } from "../lib/parts.js";
-import { moment, percent, shell, shortTask } from "../lib/format.js";
-import { useLive } from "../lib/live.js";
+import { moment, shell, shortTask } from "../lib/format.js";
+import { problemsOf, useLive } from "../lib/live.js";
 import { markOf, worst } from "../lib/marks.js";
 import { href } from "../lib/router.js";
 import { pathTo, request } from "../lib/api.js";
 import { definitionPath } from "../lib/jobs.js";
-import { EVERY, isCopy, isOfVolumes, NEARLY_FULL, ownerLink, Progress, progressOf, shareOf, Use, stateOf } from "../lib/volumes.js";
+import { EVERY, isCopy, isOfVolumes, ownerLink, Progress, progressOf, Use, stateOf } from "../lib/volumes.js";
 import { Adopt, Delete, Export, Move } from "./volume-changes.js";
 
 /** Descriptions of states. @type {Record<string, string>} */
@@ -36,7 +36,7 @@ function reasonsOf(volume) {
     state === "found" && { state: "bad", message: "It may have the newest data", because: `The masters have no record of what happened to this directory on ${node}.`,
       try: `drover volumes adopt ${shell(reference)}`, next: "No task starts with this volume until you adopt this copy or another, or keep the current one." },
     lastError && { state: "warn", message: "Its last move or import has not succeeded", because: lastError, next: "The volume is unchanged." },
-    shareOf(volume) >= NEARLY_FULL && { state: "warn", message: `It uses ${percent(shareOf(volume))} of its size`, next: "Increase its size in the definition, or remove data." },
+    ...problemsOf(volume.app ? "app" : "job").filter(({ code, message }) => code === "volume_full" && message.includes(` ${reference} `)),
   ].filter(Boolean));
 }
 
