@@ -72,7 +72,14 @@ let
           {option}`services.drover.jobs`, or the name of a job that is declared elsewhere.
         '';
       };
-      nodes = mkMember types.bool { description = "Whether it also gets a message when a node is lost, and when it returns."; };
+      nodes = mkMember types.bool { description = "Whether it also gets the problems of nodes, such as a loss or a full disk."; };
+      covers = mkMember (types.listOf (types.strMatching "/.*")) {
+        example = [ "/shop" ];
+        description = ''
+          It gets the problems of all apps and jobs at or below these paths, which need no `notify` for that. `"/"` includes
+          the nodes and the cluster.
+        '';
+      };
     };
   };
 in
@@ -107,7 +114,7 @@ in
         ops = {
           webhook.secret = "/ops/chat-url";
           format = "slack";
-          nodes = true;
+          covers = [ "/" ];
         };
       }
     '';

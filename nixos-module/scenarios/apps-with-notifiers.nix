@@ -12,6 +12,7 @@
       webhook.secret = "/ops/chat-url";
       format = "slack";
       nodes = true;
+      covers = [ "/shop" ];
     };
     notifiers.mail.mail = {
       server = "smtp.example.org";

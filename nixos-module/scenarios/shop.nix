@@ -37,7 +37,6 @@
         }
       ];
       reachableFrom = [ "/reports" ];
-      notify = [ "ops" ];
     };
 
     apps."shop/web" = {
@@ -85,7 +84,6 @@
         promote = "15s";
         rollback = true;
       };
-      notify = [ "ops" ];
     };
     apply.timeout = "10min";
 
@@ -107,7 +105,6 @@
           path = "/dumps";
         }
       ];
-      notify = [ "ops" ];
     };
 
     jobs.check-backup = {
@@ -123,7 +120,6 @@
           readOnly = true;
         }
       ];
-      notify = [ "ops" ];
     };
 
     jobs.revenue = {
@@ -135,7 +131,7 @@
     notifiers.ops = {
       webhook.secret = "ops/chat-url";
       format = "slack";
-      nodes = true;
+      covers = [ "/" ];
     };
   };
 }
