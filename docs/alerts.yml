@@ -55,6 +55,20 @@ groups:
         expr: max without (instance) (changes(drover_master_app_last_failure_timestamp_seconds[15m])) > 3
         keep_firing_for: 2m
         annotations: { summary: "Instances of {{ $labels.name }} fail again and again. Run: drover why {{ $labels.name }}" }
+      - alert: DroverDiskIsAlmostFull
+        expr: max without (instance) (drover_master_problems{code="disk_full"}) > 0
+        keep_firing_for: 2m
+        annotations: { summary: "A node is short of disk space or inodes. Run: drover status" }
+      - alert: DroverVolumeIsAlmostFull
+        expr: max without (instance) (drover_master_volume_used_bytes / drover_master_volume_size_bytes) >= 0.9
+        keep_firing_for: 2m
+        annotations: { summary: "The volume {{ $labels.name }} is almost full. Raise its size." }
+      # The codes that are left out have rules of their own, or are what an operator has asked for.
+      - alert: DroverHasProblems
+        expr: max without (instance) (drover_master_problems{code!~".*_full|job_failed|certificate_expiring|notifier_failing|rollout_held"}) > 0
+        for: 5m
+        keep_firing_for: 2m
+        annotations: { summary: "The cluster has the problem {{ $labels.code }}. Run: drover status" }
       - alert: DroverTroubleIsLeftOut
         expr: max without (instance, state) (drover_master_names_left_out{state="trouble"}) > 0
         for: 10m

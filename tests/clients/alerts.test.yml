@@ -96,3 +96,28 @@ tests:
         exp_alerts:
           - exp_labels: { instance: n1 }
             exp_annotations: { summary: "n1 cannot write its history. See its log, and the free space of its disk." }
+
+  - interval: 1m
+    input_series:
+      - { series: 'drover_master_problems{instance="n1",code="disk_full"}', values: "1x10" }
+      - { series: 'drover_master_problems{instance="n1",code="app_down"}', values: "1x10" }
+      - { series: 'drover_master_problems{instance="n1",code="node_lost"}', values: "0x10" }
+      - { series: 'drover_master_volume_used_bytes{instance="n1",name="/db:data:0"}', values: "89 90x9" }
+      - { series: 'drover_master_volume_size_bytes{instance="n1",name="/db:data:0"}', values: "100x10" }
+    alert_rule_test:
+      - { alertname: DroverVolumeIsAlmostFull, eval_time: 0m, exp_alerts: [] }
+      - alertname: DroverVolumeIsAlmostFull
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { name: "/db:data:0" }
+            exp_annotations: { summary: "The volume /db:data:0 is almost full. Raise its size." }
+      - alertname: DroverDiskIsAlmostFull
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { code: disk_full }
+            exp_annotations: { summary: "A node is short of disk space or inodes. Run: drover status" }
+      - alertname: DroverHasProblems
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { code: app_down }
+            exp_annotations: { summary: "The cluster has the problem app_down. Run: drover status" }
