@@ -89,6 +89,8 @@ def start_again():
     receiver.succeed(": > /root/received")
 
 
+# The nodes may share the disk of the machine below, which must cause no notice.
+MASTER_SETTINGS += "limits.disk_warning = 100\n"
 bring_up_cluster()
 key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2"
 receiver.succeed(
