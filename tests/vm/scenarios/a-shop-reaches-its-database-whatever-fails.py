@@ -97,7 +97,7 @@ with subtest("the app writes to db:5432, encrypted"):
 
 with subtest("another group and a machine outside get no connection"):
     eventually("the blog has tried", lambda: any("no response" in line for line in app_journal("/blog/web")))
-    address = front.succeed("dig +short @127.0.0.1 -p 8653 db.shop.drover.internal").strip()
+    address = front.succeed("dig +short @127.0.0.1 -p 8653 db-0.shop.drover.internal").strip()
     front.wait_for_open_port(5432, address, timeout=SOON)
     masters[0].succeed(f"ip route add {address} via $(getent ahostsv4 {db['node']} | head -1 | cut -d' ' -f1)")
     masters[0].fail(f"timeout 2 bash -c 'exec 3<> /dev/tcp/{address}/5432'")
@@ -131,7 +131,7 @@ with subtest("the database has its address again after a reboot of its node"):
     assert log.index(f"Stopped drover-{db['id']}") < log.index("Stopping droverd-wireguard"), "it has its network while it stops"
     eventually("another db runs", lambda: set(ids(running("/shop/db"))) - {db["id"]})
     has_every_row()
-    assert front.succeed("dig +short @127.0.0.1 -p 8653 db.shop.drover.internal").strip() == address
+    assert front.succeed("dig +short @127.0.0.1 -p 8653 db-0.shop.drover.internal").strip() == address
 
 with subtest("the app's node loses power"):
     cut_power(front)

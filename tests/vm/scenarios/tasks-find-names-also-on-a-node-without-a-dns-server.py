@@ -30,12 +30,13 @@ with subtest("without the cluster network, the node gets no services"):
 with subtest("a task in its network that is launched with the network's start resolves an app without ports, and its instance"):
     apply_file(app("/shop/db", right, 'network = "cluster"\nvolumes = [{ name = "data", path = "/data" }]') + app("/shop/web", left))
     [db], [web] = (wait_running(name, 1) for name in ("/shop/db", "/shop/web"))
-    address = eventually("db is ready", lambda: right.succeed("dig +short -p 8653 @127.0.0.1 db.shop.drover.internal").strip())
-    assert address.startswith("10.208."), address
+    address = eventually("db has an address", lambda: right.succeed("dig +short -p 8653 @127.0.0.1 db.shop.drover.internal").strip())
+    assert address.startswith("10.223."), address
     eventually("db has a name", lambda: resolved(web, "db") == address)
     # An unknown short name would end at the node's resolver, which on NixOS waits for LLMNR.
-    assert (resolved(web, "db-0"), resolved(web, "db-1.shop.drover.internal.")) == (address, "")
-    assert resolved(web, f"-x {address}").endswith(".db.shop.drover.internal.")
+    instance = resolved(web, "db-0")
+    assert instance.startswith("10.208.") and resolved(web, "web-0.shop.drover.internal.") == "", instance
+    eventually("its address has a name", lambda: resolved(web, f"-x {instance}").endswith(".db.shop.drover.internal."))
 
 with subtest("a run searches from the group of its job, and its first attempt succeeds"):
     apply_file(f'[[jobs]]\nname = "ask"\ngroup = "/shop"\nnetwork = "cluster"\ncmd = "getent hosts db"\n{placed(left)}')
@@ -44,7 +45,7 @@ with subtest("a run searches from the group of its job, and its first attempt su
 
 with subtest("Prometheus gets the address of the instance"):
     targets = ask("GET", "/drover/v1/discovery/prometheus?port=9187")
-    assert [group["targets"] for group in targets] == [[f"{address}:9187"]], targets
+    assert [group["targets"] for group in targets] == [[f"{instance}:9187"]], targets
 
 with subtest("a resolver only responds to its own node"):
     router = inside(web, "head -1 /etc/resolv.conf")[1].split()[1]

@@ -77,7 +77,7 @@ with subtest("they reach each other by name, and the packets between the nodes a
     capture.stop("plain-text")
 
 with subtest("another group and a machine outside get no connection, unless reachableFrom names the group"):
-    assert address_of(db) in inside(blog, "nslookup -type=a db.shop.drover.internal")[1]
+    assert address_of(db) in inside(blog, "nslookup -type=a _all.db.shop.drover.internal")[1]
     assert not echoes(blog, address_of(db)) and "bad address" in inside(blog, "nc db 7")[1]
     outsider.succeed(f"ip route add 10.208.0.0/12 via $(getent ahostsv4 {right.name} | head -1 | cut -d' ' -f1)")
     assert get(left, address_of(web)) == address_of(web) and get(outsider, address_of(web)) == ""
@@ -121,7 +121,7 @@ with subtest("with systemd-resolved, tasks resolve the cluster's names and the o
     left.succeed("ln -sf /run/systemd/resolve/stub-resolv.conf /etc/resolv.conf")
     apply_file(asking("/shop/late", "web"))
     eventually("a new task gets the page", lambda: address_of(web) in app_journal("/shop/late"))
-    eventually("db resolves both", lambda: inside(db, "dig +short +search outside.example web")[1].split() == ["192.0.2.7", address_of(web)], timeout=20)
+    eventually("db resolves both", lambda: inside(db, "dig +short +search outside.example _all.web.shop.drover.internal")[1].split() == ["192.0.2.7", address_of(web)], timeout=20)
 
 with subtest("a declared port is published, and nothing is left of stopped tasks"):
     apply_file(app("/shop/old", right, f'image = "{REGISTRY}/tools"\ncmd = \'{HTTPD.replace("80", "$PORT0")}\'\nportDefinitions = [{{ port = 0 }}]'))

@@ -63,7 +63,7 @@ def configure_network(settings):
 
 
 bring_up_cluster()
-reports("network", 0, "10.208.0.0/12  not in use", "2048 nodes")
+reports("network", 0, "10.208.0.0/12  not in use", "1984 nodes")
 old = network_node(third)["endpoint"].partition(":")[0]
 link = third.succeed(f"ip -oneline address show to {old}").split()[1]
 
