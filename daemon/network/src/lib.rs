@@ -16,6 +16,7 @@ mod client;
 mod error;
 mod firewall;
 mod forwarding;
+mod guard;
 mod namespace;
 mod network;
 mod plan;

@@ -7,6 +7,7 @@ use crate::client::Status;
 use crate::error::{Error, cannot};
 use crate::firewall::Firewall;
 use crate::forwarding;
+use crate::guard::Guard;
 use crate::namespace::{Namespace, has_link, set};
 use crate::plan::{Apps, NODE_LINK, Plan, Protocol, ROUTER_NAMESPACE, Transport};
 use crate::programs::{ip, ip_where_possible, nft, remove_connections, run};
@@ -64,6 +65,7 @@ pub(crate) struct Network {
     /// See [`Firewall::own`].
     node_table_handle: Option<u64>,
     groups: Vec<ControlGroup>,
+    guard: Option<Guard>,
     opened: BTreeMap<String, bool>,
     udp_ports: BTreeSet<(u16, Ipv4Addr)>,
     /// The error of the last inspection.
@@ -105,6 +107,7 @@ impl Network {
             node_table: None,
             node_table_handle: None,
             groups: Vec::new(),
+            guard: None,
             opened: BTreeMap::new(),
             udp_ports: BTreeSet::new(),
             inspection: None,
@@ -268,6 +271,11 @@ impl Network {
         };
         // systemd may remove a control group before nft has found it.
         let is_replaced = load().or_else(|_| load()).or_else(|_| load())?;
+        let wanted = self.groups.first().map(|tasks| rules::of_guard(plan, tasks));
+        self.guard.take_if(|guard| !guard.has(wanted.as_deref()));
+        if self.guard.is_none() {
+            self.guard = wanted.map(Guard::start).transpose()?;
+        }
         forwarding::turn_on(&self.opened)?;
         // A flow that started without its rule would stay untranslated for as long as it sends.
         let mut filters = Vec::new();

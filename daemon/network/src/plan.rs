@@ -52,7 +52,8 @@ pub struct Plan {
     /// The node's tasks that have an address, by a name of letters, digits and `_.-+@`. Tasks that leave the plan are disconnected.
     pub tasks: BTreeMap<String, Task>,
     /// The audiences of the tasks in the node's network, by the path of their control group, such as `drover.slice/drover-apps.slice`.
-    /// The deepest group around a process counts. Processes outside all of them are the node's own, and reach every address.
+    /// The first contains all others, and the deepest around a process counts.
+    /// Processes outside all of them are the node's own, and reach every address.
     pub control_groups: BTreeMap<String, BTreeSet<String>>,
     /// The addresses that each audience may reach, on all nodes. Only the audiences of this node's tasks matter.
     pub reachable: BTreeMap<String, BTreeSet<Ipv4Addr>>,

@@ -26,6 +26,9 @@ const CONTROL_GROUP_LEVELS: u8 = 20;
 const KNOWN: [&str; 3] =
     ["ct direction reply accept", "tcp flags & syn == 0 ct state established accept", "ct state related accept"];
 
+/// The class of traffic of the packets that the node's rules have checked. Unlike a mark it affects no route, and like one a task cannot set it.
+const CHECKED: &str = "d707:1";
+
 /// A control group of the plan that exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ControlGroup {
@@ -95,11 +98,8 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
     table.sets.extend([("tasks".to_owned(), by_group), ("published".to_owned(), published)]);
 
     // Before the translation of published ports, which are open to all tasks.
-    let mut output = vec![
-        format!("ip daddr != {range} accept"),
-        format!("ip daddr {{ {}, {node}, {} }} accept", subnet.router(), subnet.refusing()),
-    ];
-    output.extend(KNOWN.map(str::to_owned));
+    let mut output = unchecked(plan);
+    output.push(format!("meta priority set {CHECKED}"));
     output.extend((1..=CONTROL_GROUP_LEVELS).rev().map(|level| format!("socket cgroupv2 level {level} vmap @tasks")));
     table.add_chain("output", Some("type filter hook output priority -110"), output);
 
@@ -121,6 +121,24 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
     }
     table.add_chain("forward", Some("type filter hook forward priority 0"), forward);
     table
+}
+
+/// The table of the [guard](crate::guard). While the node's rules are missing, the `tasks` in its network open no connection.
+pub(crate) fn of_guard(plan: &Plan, tasks: &ControlGroup) -> String {
+    let mut rules = unchecked(plan);
+    // With the id, the text changes when the path means another group.
+    rules.push(format!("meta priority {CHECKED} accept comment \"{}\"", tasks.id));
+    rules.extend((1..=CONTROL_GROUP_LEVELS).map(|level| format!("socket cgroupv2 level {level} \"{}\" drop", tasks.path)));
+    format!(
+        "table ip drover_guard {{ flags owner; chain output {{ type filter hook output priority -109; {}; }}; }}",
+        rules.join("; ")
+    )
+}
+
+/// The rules for the node's packets that need no permission.
+fn unchecked(plan: &Plan) -> Vec<String> {
+    let open = format!("ip daddr {{ {}, {}, {} }} accept", plan.subnet.router(), plan.subnet.node(), plan.subnet.refusing());
+    [format!("ip daddr != {} accept", plan.range), open].into_iter().chain(KNOWN.map(str::to_owned)).collect()
 }
 
 /// Adds the chain that decides for members of these audiences, and returns its name. Tasks with the same permissions share it.

@@ -90,6 +90,15 @@ with subtest("the same holds for tasks in their node's network"):
     eventually("the other is refused", lambda: {"curl 7", "curl 28"} & set(app_journal("/blog/ask")))
     assert address_of(web) not in app_journal("/blog/ask")
 
+with subtest("without the node's rules, these tasks reach nothing, and its own programs everything"):
+    left.succeed("kill -STOP $(systemctl show --value --property=MainPID droverd-network.service)")
+    reload_firewall(left)
+    tried = len(app_journal("/blog/ask"))
+    eventually("the other has tried again", lambda: len(app_journal("/blog/ask")) > tried + 1)
+    assert address_of(web) not in app_journal("/blog/ask") and get(left, address_of(web)) == address_of(web)
+    left.succeed("systemctl kill --signal=CONT droverd-network.service")
+    eventually("the group gets the page again", lambda: app_journal("/shop/eu/ask")[-1] == address_of(web))
+
 with subtest("a connection lasts through a restart of the agents and a reload of the firewall"):
     talk = "while sleep 0.1; do echo line; done | nc db 7"
     right.succeed(f"systemd-run --unit=talk --service-type=exec --setenv=PATH=/bin --property=StandardOutput=file:/root/talk $(command -v nsenter) --target={pid} --mount --net /bin/sh -c '{talk}'")
