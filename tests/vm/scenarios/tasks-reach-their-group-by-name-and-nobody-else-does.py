@@ -90,6 +90,10 @@ with subtest("the same holds for tasks in their node's network"):
     eventually("the other is refused", lambda: {"curl 7", "curl 28"} & set(app_journal("/blog/ask")))
     assert address_of(web) not in app_journal("/blog/ask")
 
+with subtest("a download has the names and the permissions of its task"):
+    apply_file(app("/shop/copy", left, f'image = "{REGISTRY}/tools"\nfetch = [{{ uri = "http://web/index.html" }}]\ncmd = "cat $MESOS_SANDBOX/index.html; exec sleep infinity"'))
+    eventually("it has the page", lambda: address_of(web) in app_journal("/shop/copy"))
+
 with subtest("without the node's rules, these tasks reach nothing, and its own programs everything"):
     left.succeed("kill -STOP $(systemctl show --value --property=MainPID droverd-network.service)")
     reload_firewall(left)

@@ -167,7 +167,7 @@ impl Keeper {
         if spec.options.network.is_none() {
             return Some(FetchOutcome::Present);
         }
-        let name = container_name(task);
+        let name = container_name(spec.assigned_task(task));
         let can_start = status.has_router && status.problem.is_none() && self.plan.as_ref()?.tasks.contains_key(&name);
         can_start.then(|| status.failed_tasks.get(&name).cloned().map_or(FetchOutcome::Present, FetchOutcome::Failed))
     }

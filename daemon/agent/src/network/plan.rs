@@ -8,7 +8,7 @@ use drover_core::model::container::PortMapping;
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::network::{self, Scope};
 use drover_core::model::task::TaskSpec;
-use drover_core::node::unit::{container_name, slice_of};
+use drover_core::node::unit::{container_name, download_unit_name, slice_of};
 use drover_network::{Peer, Plan, Protocol, PublishedPort, Subnet, Task, Transport};
 use drover_systemd::cgroup::group_of_slice;
 use itertools::Itertools;
@@ -81,6 +81,10 @@ pub(super) fn plan(
             let is_container = spec.image.is_some() && !spec.options.has_steps();
             plan.tasks.insert(container_name(task), Task { address, is_container, audiences, ports });
         }
+    }
+    for (task, spec) in tasks.iter().filter(|(_, spec)| !spec.options.downloads.is_empty()) {
+        let unit = format!("{}/{}", control_group(task_slice), download_unit_name(task));
+        plan.control_groups.insert(unit, audiences(&spec.network_scope()));
     }
     for target in services.addresses.values() {
         add_reachable(&mut plan, target.address, &target.scope, &target.reachable_from);

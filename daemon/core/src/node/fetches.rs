@@ -91,9 +91,10 @@ impl Steps {
             spec.options.volumes.iter().filter(|request| request.is_own()).filter_map(|request| request.bound.as_ref());
         let volumes = (spec.step_kind().is_none() && own.any(|bound| bound.is_new || image.is_some()))
             .then(|| Needs::Volumes(task.clone()));
-        let network = (spec.uses_cluster_resolver() && spec.step_kind().is_none()).then(|| Needs::Network(task.clone()));
+        let network = (spec.uses_cluster_resolver() && (spec.step_kind().is_none() || downloads.is_some()))
+            .then(|| Needs::Network(task.clone()));
         Self {
-            all: [contents, paths, image, downloads, volumes, network]
+            all: [contents, paths, image, network, downloads, volumes]
                 .into_iter()
                 .flatten()
                 .filter(|needs| needs.count() > 0)

@@ -6,6 +6,7 @@
 use super::facts::NodeFacts;
 use super::fetch::properties_for_task;
 use super::name::{download_unit_name, sandbox_directory, slice_of};
+use super::network;
 use super::plan::SKELETON;
 use super::volumes::disk_limit;
 use crate::model::download::Download;
@@ -60,6 +61,7 @@ pub(crate) fn plan_download(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -
         let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect_vec();
         sandbox::hide(&mut properties, &asked, &own, &format!("{}/{SKELETON}", facts.runtime));
     }
+    network::add_to_download(&mut properties, task, spec, facts);
     let unit = download_unit_name(task);
     let own = [
         // Until the agent has seen the result, which may be the next agent.

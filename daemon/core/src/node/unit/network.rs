@@ -107,6 +107,24 @@ pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, task: &TaskI
     }
 }
 
+/// Gives the unit with the downloads of a task the same names. It has neither the task's image nor its files.
+pub(super) fn add_to_download(
+    properties: &mut BTreeMap<String, PropertyValue>,
+    task: &TaskId,
+    spec: &TaskSpec,
+    facts: &NodeFacts,
+) {
+    if spec.uses_cluster_resolver() {
+        let mut plain = TaskSpec { image: None, ..spec.clone() };
+        plain.options.files.clear();
+        add(properties, task, &plain, facts);
+        // nscd would resolve them with the node's file.
+        if let Some(PropertyValue::Texts(hidden)) = properties.get_mut("InaccessiblePaths") {
+            hidden.push("-/run/nscd".to_owned());
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::contents_tests::{facts, in_image, spec};
