@@ -322,8 +322,10 @@ impl<'a> Planner<'a, '_> {
             let settling = Settling::of(self.state, app);
             instances.new.iter().any(|&instance| settling.has_come_up(instance, self.clock))
         };
-        let is_needed = self.state.definition_of_lost(&app.id).is_some() && !has_come_up();
-        if is_needed { self.record.healthy_count().min(app.instances) as usize } else { 0 }
+        let Some(healthy) = self.state.definition_of_lost(&app.id).filter(|_| !has_come_up()) else { return 0 };
+        // A resize makes an old instance a new one. It is not lost.
+        let resized = if healthy.grows_into(app) { instances.new.len() } else { 0 };
+        (self.record.healthy_count().min(app.instances) as usize).saturating_sub(resized)
     }
 
     fn replace_lost(self, plan: &mut Plan<'a>, instances: &Instances<'_>, needed: usize) {

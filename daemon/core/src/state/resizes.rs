@@ -24,6 +24,13 @@ impl Agent {
     }
 }
 
+impl App {
+    /// Whether its instances only need other resources to become those of `app`, and can get them while they run.
+    pub(crate) fn grows_into(&self, app: &App) -> bool {
+        self.runs_same_program(app) && can_grow(&self.resources, self.options.limits, app)
+    }
+}
+
 impl ClusterState {
     /// The instances of older configurations that can continue as instances of `app`, if their nodes have the resources. The definition
     /// need not be the current one.
@@ -106,7 +113,7 @@ impl ClusterState {
 
 /// Whether a running unit can get the limits of `app`. The kernel would kill a program that uses more than a lower limit of memory, and a
 /// process keeps the OOM score that a limit above the reservation has given it. Without `mem` there is no limit.
-pub(super) fn can_grow(resources: &Scalars, limits: ResourceLimits, app: &App) -> bool {
+fn can_grow(resources: &Scalars, limits: ResourceLimits, app: &App) -> bool {
     let (before, after) = (resources.mem_bytes, app.resources.mem_bytes);
     let has_enough = before == after || (0 < before && before < after);
     let limits = (limits.mem_above(resources), app.options.limits.mem_above(&app.resources));

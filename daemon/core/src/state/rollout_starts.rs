@@ -1,6 +1,5 @@
 //! Which [rollout](crate::model::rollout) a new definition of an app starts, and what that keeps of an unfinished one.
 
-use super::resizes::can_grow;
 use super::{AppChange, AppRecord, ClusterState};
 use crate::model::app::{App, Failures};
 use crate::model::feature::Feature;
@@ -51,8 +50,7 @@ impl ClusterState {
             |healthy: &App| healthy.can_keep_instances(app) && before.is_some_and(|before| !before.app.can_keep_instances(app));
         // More resources are no risk, and instances get them without a restart.
         let is_tried = |healthy: &App| {
-            let only_grows = healthy.runs_same_program(app) && can_grow(&healthy.resources, healthy.options.limits, app);
-            keeps_instances(healthy) || returns(healthy) || (only_grows && !healthy.same_config(app))
+            keeps_instances(healthy) || returns(healthy) || (healthy.grows_into(app) && !healthy.same_config(app))
         };
         let has_canaries = app.rollout.canary > 0
             && !is_rollback

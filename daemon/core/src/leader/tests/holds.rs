@@ -356,6 +356,16 @@ fn a_lost_instance_is_replaced_by_the_healthy_version_until_a_new_one_has_come_u
 }
 
 #[test]
+fn a_resized_instance_is_not_lost() {
+    let mut sim = running(&["/web"]);
+    let before = sim.state.tasks.keys().cloned().collect_vec();
+    update(&mut sim, "/web", false, |app| (app.resources.cpus_milli, app.settling) = (200, Some(Millis(60_000))));
+    assert!(terminate(&mut sim, |task| task.id == before[0], TaskState::Failed));
+    sim.pass_with_decisions(5);
+    assert!(sim.state.tasks.len() == 2 && sim.state.tasks.contains_key(&before[1]));
+}
+
+#[test]
 fn the_new_version_gets_the_only_place_before_the_old_one() {
     let mut sim = Sim::new(&["a1"]);
     let unique = Constraint { field: "hostname".into(), operator: Operator::Unique, value: None };
