@@ -4,6 +4,7 @@ use super::problem_list::{Kind, Problems, warning};
 use super::words::sentence;
 use drover_api::drover::{ApiVersion, Network, NetworkNode, Severity, SubjectKind, Warning};
 use drover_core::model::agent::Agent;
+use drover_core::model::feature::Feature;
 use drover_core::model::network::{NetworkSettings, NoAddress, Transport};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
@@ -50,7 +51,7 @@ pub(crate) fn endpoint_of(agent: &Agent, settings: &NetworkSettings) -> Option<S
     })
 }
 
-/// Settings that do not apply yet, and nodes on which no task gets an address.
+/// Settings that do not apply yet, apps without an address, and nodes on which no task gets an address.
 pub(crate) fn network_warnings(state: &ClusterState, configured: &NetworkSettings) -> Vec<Warning> {
     let mut problems = Problems::default();
     add(state, configured, &mut problems);
@@ -71,6 +72,27 @@ pub(super) fn add(state: &ClusterState, configured: &NetworkSettings, problems: 
                     configured.range, configured.node_prefix
                 )),
                 next: Some("That applies when no task has an address. Stop these tasks, or restore the setting.".to_owned()),
+                remedy: Some("drover network".to_owned()),
+                ..warning(SubjectKind::Cluster, "", Severity::Warning, message)
+            },
+        );
+    }
+    let has_none_left =
+        state.has(Feature::AppAddresses) && state.app_range.as_ref().is_none_or(|range| range.free_count() == 0);
+    let mut on_network = state.apps.values().map(|record| &record.app).filter(|app| app.options.network.is_some());
+    if has_none_left && let Some(app) = on_network.find(|app| !state.app_addresses.contains_key(&app.id)) {
+        let because = match settings.app_range() {
+            Some(range) if state.app_range.is_some() => format!("Other apps have all addresses of {range}."),
+            Some(range) => format!("They would be in {range}, where a node has its subnet."),
+            None => format!("The range {} has fewer than four subnets.", settings.range),
+        };
+        let message = format!("apps such as {} have no address of their own", app.id);
+        problems.add_named(
+            Kind::NetworkBroken,
+            "app addresses",
+            Warning {
+                because: Some(because),
+                next: Some("Their names list the instances, until [master.network] has a larger range.".to_owned()),
                 remedy: Some("drover network".to_owned()),
                 ..warning(SubjectKind::Cluster, "", Severity::Warning, message)
             },
