@@ -27,7 +27,7 @@
 //! record, so it gets an [alias](ALIAS). Go needs an address, so it gets one that refuses it if it would find another app.
 
 use drover_core::decide::services::{
-    InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services, Target,
+    InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services, Target, TaskAddress,
 };
 use drover_core::model::ids::{AppId, TaskId};
 use hickory_proto::rr::rdata::{CNAME, PTR, SOA, SRV};
@@ -100,6 +100,8 @@ enum Resolution<'a> {
     Suffix,
     Addresses(BTreeSet<IpAddr>),
     Ports(Vec<HostPort<'a>>),
+    /// A port without instances, at which the search of a task must end.
+    Unavailable,
     /// The HTTP API of the leader.
     Api,
 }
@@ -230,7 +232,11 @@ impl Zones {
                 (records, additional) =
                     leader.map(|(target, address)| srv_records(name, target, address, self.api_port)).into_iter().unzip();
             }
-            Resolution::Suffix | Resolution::Ports(_) | Resolution::Api => {}
+            // RFC 2782 gives the target `.` this meaning.
+            Resolution::Unavailable if kind == RecordType::SRV => {
+                records.push(Record::from_rdata(name.clone(), TTL, RData::SRV(SRV::new(0, 0, 0, Name::root()))));
+            }
+            Resolution::Suffix | Resolution::Ports(_) | Resolution::Unavailable | Resolution::Api => {}
         }
         if name == zone && is_requested(&authority) {
             records.push(authority.clone());
@@ -251,9 +257,11 @@ impl Zones {
             [port, protocol @ ("_tcp" | "_udp"), app @ ..] => {
                 let (apps, is_all) = self.find_apps(app)?;
                 let port = port.strip_prefix('_')?;
-                self.ports(apps, is_all, self.is_on_network, |service| {
+                let ports = self.ports(apps, is_all, self.is_on_network, |service| {
                     find_port(service, port, Protocol::of(protocol)).into_iter().collect()
-                })
+                });
+                let has_any = matches!(&ports, Some(Resolution::Ports(ports)) if !ports.is_empty());
+                if !has_any && self.hides_another(app) { Some(Resolution::Unavailable) } else { ports }
             }
             _ => match self.named(labels) {
                 Some(addresses) if addresses.is_empty() && self.hides_another(labels) => {
@@ -283,22 +291,30 @@ impl Zones {
     fn app_on_network(&self, app: &AppId, service: &Service) -> Vec<IpAddr> {
         let ready = || instances(service, false).map(|(_, instance)| instance);
         let (name, has_none) = (self.services.names.get(app), ready().next().is_none());
-        // An instance may listen on the name of its app, or check itself there.
-        let client = self.task.and_then(|address| self.services.addresses.get(self.tasks_at.get(&address)?));
-        let own = client.filter(|task| task.is_instance && task.scope.as_str() == app.as_str());
-        let own = own.filter(|_| has_none || name.is_some_and(|name| name.is_single)).map(|task| task.address);
+        match self.client_in(app) {
+            // It may listen on the name of its app, or check itself there.
+            Some(own) if name.is_some_and(|name| name.is_single) => return vec![own.address.into()],
+            // All get the same response. An instance that only found itself might found a cluster of its own.
+            Some(_) if has_none => return self.launched(app).map(|task| task.address.into()).collect(),
+            _ => {}
+        }
         // The address of an app does not lead to instances of a version in another network.
         let stable =
             name.filter(|name| has_none || (name.is_stable && ready().any(|instance| instance.cluster_address().is_some())));
-        match own.or(stable.and_then(|name| name.address)) {
+        match stable.and_then(|name| name.address) {
             Some(address) => vec![address.into()],
             None => ready().filter_map(|instance| address_of(instance, true)).collect(),
         }
     }
 
-    /// Whether a group further up has an app or an instance with the same short name.
+    /// The client, if it is an instance of this app on the cluster network.
+    fn client_in(&self, app: &AppId) -> Option<&TaskAddress> {
+        self.services.addresses.get(self.tasks_at.get(&self.task?)?).filter(|task| is_instance_of(task, app))
+    }
+
+    /// Whether the client is a task, and its search could continue with an app or an instance of a group further up.
     fn hides_another(&self, labels: &[&str]) -> bool {
-        (2..=labels.len()).any(|group| self.named(&[&labels[..1], &labels[group..]].concat()).is_some())
+        self.task.is_some() && further_up(labels).any(|other| self.named(&other).is_some())
     }
 
     /// For a task, an address that refuses it.
@@ -421,28 +437,34 @@ impl Zones {
         let (first, group) = labels.split_first()?;
         let (name, digits) = first.rsplit_once('-')?;
         let number = digits.parse::<u32>().ok().filter(|number| number.to_string() == digits)?;
-        let apps = self.apps.get(&join_from_root(&[&[name], group].concat()))?;
+        let of_app = [&[name], group].concat();
+        let apps = self.apps.get(&join_from_root(&of_app))?;
         let numbered = self.services_of(apps).flat_map(|(_, service)| service.instances.values());
         if let Some(started) = numbered.filter(|instance| instance.number == Some(number)).min_by_key(|instance| instance.state)
         {
             return Some(address_of(started, self.is_on_network).into_iter().collect());
         }
-        let count = apps.iter().filter_map(|app| self.services.names.get(app)?.numbered).max()?;
-        Some(match apps.iter().find_map(|app| self.launched(app, number)).filter(|_| self.is_on_network) {
-            Some(address) => [IpAddr::V4(address)].into(),
-            // Some programs exit if they cannot resolve a peer.
-            None if number < count => self.refusing(),
+        let count_of = |apps: &Vec<AppId>| apps.iter().filter_map(|app| self.services.names.get(app)?.numbered).max();
+        let Some(count) = count_of(apps) else {
+            // An app without numbers hides the instances of its namesakes, but no machine and no app `db-1`.
+            let hides = further_up(&of_app).any(|other| self.apps.get(&join_from_root(&other)).and_then(count_of).is_some());
+            return hides.then(BTreeSet::new);
+        };
+        let launched = apps.iter().flat_map(|app| self.launched(app)).find(|task| task.number == Some(number));
+        Some(match launched.filter(|_| self.is_on_network) {
+            Some(task) => [IpAddr::V4(task.address)].into(),
+            // Some programs exit if they cannot resolve a peer. Other clients might keep this address.
+            None if number < count && apps.iter().any(|app| self.client_in(app).is_some()) => self.refusing(),
             None => BTreeSet::new(),
         })
     }
 
-    /// The address that the instance with this number has on the cluster network, also before it has started.
-    fn launched(&self, app: &AppId, number: u32) -> Option<Ipv4Addr> {
+    /// The instances of an app on the cluster network, also before they have started.
+    fn launched<'a>(&'a self, app: &'a AppId) -> impl Iterator<Item = &'a TaskAddress> {
         let prefix = TaskId::of_app(app, "");
-        let tasks =
-            self.services.addresses.range::<TaskId>(&prefix..).take_while(|(id, _)| id.as_str().starts_with(prefix.as_str()));
-        let found = tasks.map(|(_, task)| task).find(|task| task.number == Some(number) && task.scope.as_str() == app.as_str());
-        found.map(|task| task.address)
+        let tasks = self.services.addresses.range::<TaskId>(prefix.clone()..);
+        let tasks = tasks.take_while(move |(id, _)| id.as_str().starts_with(prefix.as_str()));
+        tasks.map(|(_, task)| task).filter(move |task| is_instance_of(task, app))
     }
 
     /// `is_direct`: whether instances on the cluster network have their own addresses.
@@ -499,6 +521,15 @@ fn labels_below(zone: &Name, name: &Name) -> Option<Vec<String>> {
         false => "?".to_owned(),
     };
     zone.zone_of(name).then(|| name.iter().take(name.iter().count() - zone.iter().count()).map(text).collect())
+}
+
+/// The names that the search of a task can try after this one: those without one or more of its groups.
+fn further_up<'a>(labels: &[&'a str]) -> impl Iterator<Item = Vec<&'a str>> {
+    (2..=labels.len()).flat_map(move |group| (1..group).map(move |kept| [&labels[..kept], &labels[group..]].concat()))
+}
+
+fn is_instance_of(task: &TaskAddress, app: &AppId) -> bool {
+    task.is_instance && task.scope.as_str() == app.as_str()
 }
 
 /// The address at which a client reaches an instance, if it does.

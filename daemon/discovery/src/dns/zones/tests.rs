@@ -265,6 +265,8 @@ fn the_search_of_a_task_ends_at_the_nearest_app() {
         ("/staging/db", json!({"address": "10.223.128.7", "numbered": 0}), vec![]),
         ("/staging/eu/many", json!({}), vec![]),
         ("/staging/host", json!({}), vec![]),
+        ("/test/db", json!({}), vec![]),
+        ("/test/staging/host", json!({}), vec![]),
     ] {
         services["names"][app] = name;
         services["apps"][app] = json!({"definition": {"ports": []}, "instances": {}});
@@ -292,15 +294,20 @@ fn the_search_of_a_task_ends_at_the_nearest_app() {
         (5, "many", "10.208.0.5, 10.208.0.6"),
         (7, "stable", "10.223.128.5"),
         (3, "db", "10.223.128.6"),
-        (10, "db", "10.208.0.10"),
+        (9, "db", "10.208.0.9, 10.208.0.10"),
+        (10, "db", "10.208.0.9, 10.208.0.10"),
         (9, "db-0", "10.208.0.9"),
         (9, "db-1", "10.208.0.10"),
         (9, "db-2", "10.208.0.255"),
         (9, "db-3", "-"),
+        (3, "db-2", "-"),
         (2, "db.staging", "10.223.128.7"),
         (2, "db-0.staging", "10.208.0.255"),
         (2, "many.eu.staging", "10.208.0.255"),
         (2, "host.staging", "-"),
+        (2, "db-0.test", "10.208.0.255"),
+        (2, "_all.db.staging", "10.208.0.255"),
+        (2, "host.staging.test", "10.208.0.255"),
     ] {
         zones.set_task([10, 208, 0, client].into());
         let alias = format!("_address.{name}.drover.internal");
@@ -309,5 +316,7 @@ fn the_search_of_a_task_ends_at_the_nearest_app() {
             assert_eq!(ask(&zones, &format!("{name}.drover.internal {kind}")), answer.replace('-', &format!("{alias}.")));
         }
     }
+    assert_eq!(ask(&zones, "_pg._tcp.db.staging.drover.internal SRV"), "0 0 0 .");
+    assert_eq!(ask(&zones, "host-1.staging.drover.internal A"), "no such name");
     assert_eq!(ask(&zones, "one.staging.drover.internal A"), "no such name");
 }
