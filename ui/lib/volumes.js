@@ -74,7 +74,7 @@ export function volumeRow(volume) {
 
 /** The volumes of an app, a job or a node, if it has any. @param {{ of: { app?: string, job?: string, node?: string } }} props */
 export function VolumesOf({ of }) {
-  const { volumes, matched = 0 } = useLive("/drover/v1/volumes", { ...of, limit: LISTED }, { every: 5000, concerns: isOfVolumes }).data ?? {};
+  const { volumes, matched = 0 } = useLive("/drover/v1/volumes", { ...of, copies: true, limit: LISTED }, { every: 5000, concerns: isOfVolumes }).data ?? {};
   return Boolean(volumes?.length) && html`<${Section} id="volumes" title="Volumes" command="drover volumes list"><table class="long">
     <thead><tr><th scope="col" class="name">Volume</th><th scope="col">State</th><th scope="col" class="few m">Node</th><th scope="col" class="n amounts w">Used</th></tr></thead>
     <tbody>${volumes?.map(volumeRow)}</tbody></table>
@@ -84,7 +84,7 @@ export function VolumesOf({ of }) {
 /** For a dialog about a node: a warning with its volumes, if it has any. @param {{ node: string, children?: any }} props  children: what happens to them */
 export function VolumesOn({ node, children }) {
   const state = ["in-use", "unused", "moving", "importing", "unreachable", "found"];
-  const { volumes = [], matched = 0 } = useLive("/drover/v1/volumes", { node, state, limit: 5 }, { concerns: isOfVolumes }).data ?? {};
+  const { volumes = [], matched = 0 } = useLive("/drover/v1/volumes", { node, state, copies: true, limit: 5 }, { concerns: isOfVolumes }).data ?? {};
   const names = [...volumes.map(({ reference }) => reference), ...(matched > volumes.length ? [`${matched - volumes.length} more`] : [])];
   return matched > 0 && html`<p><${State} mark="warn">It has ${count(matched, "volume")}:<//> ${list(names)}. ${children}</p>`;
 }

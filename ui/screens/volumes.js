@@ -34,7 +34,7 @@ function List({ query }) {
       <table class="long">
         <thead><tr><${SortableHeading} order="name" class="name">Volume<//><${SortableHeading} order="trouble">State<//>
           <${SortableHeading} order="node" class="few m">Node<//><${SortableHeading} order="-used" class="n amounts w">Used<//></tr></thead>
-        <${Rows} items="volumes" query=${{ app, job, node, search, state, order }} columns=${4} every=${EVERY} concerns=${isOfVolumes}
+        <${Rows} items="volumes" query=${{ app, job, node, search, state, order, copies: true }} columns=${4} every=${EVERY} concerns=${isOfVolumes}
           row=${volumeRow} empty=${empty} onAnswer=${setCounts} />
       </table><//>`;
 }

@@ -166,7 +166,10 @@ pub(crate) async fn apply_documents(
         || (documents.apps.values().any(has_image_and_volumes) && !request.attempt.as_ref().is_some_and(Attempt::is_at_boot))
     {
         // The request itself reports the same errors.
-        send(context, routes::Plan::at(), documents, &body).await.ok()
+        match send(context, routes::Plan::at(), documents, &body).await {
+            Err(failure) if request.asks && failure.is_transient() => return Err(failure),
+            plan => plan.ok(),
+        }
     } else {
         None
     };

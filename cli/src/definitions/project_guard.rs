@@ -37,7 +37,7 @@ pub(crate) async fn check(
         return Ok(());
     }
     let mut volumes = context.client.read(routes::ListVolumes::at().with("search", group.as_str())).await?.volumes;
-    volumes.retain(|volume| !matches!(volume.state, VolumeState::Deleting | VolumeState::Superseded));
+    volumes.retain(|volume| volume.state != VolumeState::Deleting);
     let exists = |app: &str, name: &str| volumes.iter().any(|volume| volume.app.as_deref() == Some(app) && volume.name == name);
     let mut because = Vec::new();
     for volume in &volumes {

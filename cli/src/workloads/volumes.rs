@@ -134,7 +134,9 @@ pub(crate) async fn run(context: &CommandContext, command: VolumesCommand) -> Re
 
 /// The volumes of an `app`, a `job` or a `node`, without directories that are being deleted. Masters of earlier releases have none.
 pub(crate) async fn of(context: &CommandContext, kind: &str, name: &str) -> Result<Vec<Volume>, Failure> {
-    let Some(reply) = context.client.find(routes::ListVolumes::at().with(kind, name)).await? else { return Ok(Vec::new()) };
+    let Some(reply) = context.client.find(routes::ListVolumes::at().with("copies", true).with(kind, name)).await? else {
+        return Ok(Vec::new());
+    };
     Ok(reply.decode()?.volumes.into_iter().filter(|volume| volume.state != VolumeState::Deleting).collect())
 }
 
@@ -144,7 +146,10 @@ async fn list(context: &CommandContext, search: Option<String>, node: Option<Str
         Some(node) => Some(names::node(context, &node).await.map_or(node, |found| found.id)),
         None => None,
     };
-    let reply = context.client.call(routes::ListVolumes::at().with_all("search", search).with_all("node", node)).await?;
+    let reply = context
+        .client
+        .call(routes::ListVolumes::at().with("copies", true).with_all("search", search).with_all("node", node))
+        .await?;
     let (volumes, screen) = (reply.decode()?.volumes, &context.screen);
     screen.list(&Listing {
         kind: "volumes",

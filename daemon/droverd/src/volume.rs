@@ -106,7 +106,7 @@ fn prepare(
         .try_for_each(|one| prepare_one(one).with_context(|| format!("the volume {} cannot be used", one.record.volume)))
 }
 
-/// Makes the directory of a new volume, and the record of any. The caller syncs the names.
+/// Makes the directory of a new volume, and the record of any. It syncs no name.
 fn create(volume: &PlannedVolume) -> anyhow::Result<()> {
     let directory = Path::new(&volume.directory);
     let parent = directory.parent().context("it has no parent")?;

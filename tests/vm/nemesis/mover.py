@@ -60,7 +60,7 @@ def unsettled(cluster: Cluster, since: float) -> list[str]:
     # Report only this: each failed task changes `answer`, which the caller counts as progress.
     if not any(write.at > since for write in writes(cluster)):
         return [f"{APP} does not write"]
-    _, answer = cluster.ask("GET", "/drover/v1/volumes")
+    _, answer = cluster.ask("GET", "/drover/v1/volumes?copies=true")
     expected = [f"{volume['node']}:{volume['directory']}" for volume in answer["volumes"] if volume["state"] == "in-use"]
     found = directories(cluster)
     is_settled = len(expected) == len(answer["volumes"]) == 1 and found == expected

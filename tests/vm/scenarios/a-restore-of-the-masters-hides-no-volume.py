@@ -11,7 +11,7 @@ def volumes(arguments):
 
 
 def copy_of(app, state):
-    [copy] = eventually(f"a copy is {state}", lambda: ask("GET", f"/drover/v1/volumes?app={app}&state={state}")["volumes"])
+    [copy] = eventually(f"a copy is {state}", lambda: ask("GET", f"/drover/v1/volumes?copies=true&app={app}&state={state}")["volumes"])
     return copy["reference"]
 
 

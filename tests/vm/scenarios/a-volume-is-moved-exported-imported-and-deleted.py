@@ -64,7 +64,8 @@ with subtest("an import before the first start, and one over a volume in use, br
     first.fail(f"test -e {counter.place()[1]}/later")
 
 with subtest("the replaced content stays until it is deleted"):
-    [copy] = ask("GET", "/drover/v1/volumes?app=/counter&state=superseded")["volumes"]
+    assert not ask("GET", "/drover/v1/volumes?state=superseded")["volumes"]
+    [copy] = ask("GET", "/drover/v1/volumes?copies=true&app=/counter&state=superseded")["volumes"]
     first.succeed(f"test -e {STATE}/volumes/{copy['directory']}/later")
     assert "is deleted" in volumes(f"delete {copy['reference']} --yes")
     wait_for_directories(counter.record()["id"], [(first.name, counter.record()["directory"])])

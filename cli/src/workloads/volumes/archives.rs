@@ -160,8 +160,11 @@ pub(super) async fn import(context: &CommandContext, args: ImportArgs) -> Result
         warn(screen, &[warning]);
     }
     // The import has succeeded, whether or not this request does.
-    let replaced =
-        if replace { context.client.read(routes::ListVolumes::at().with("search", &directory)).await.ok() } else { None };
+    let replaced = if replace {
+        context.client.read(routes::ListVolumes::at().with("copies", true).with("search", &directory)).await.ok()
+    } else {
+        None
+    };
     for copy in replaced.iter().flat_map(|list| &list.volumes).filter(|volume| volume.state.is_copy()) {
         screen.notice(&format!("its former content stays on {} as {}", copy.node, copy.reference));
     }

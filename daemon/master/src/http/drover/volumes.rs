@@ -38,6 +38,8 @@ type Parameters = [(String, String)];
 
 pub(super) fn list(api: &Api, parameters: &Parameters) -> Result<Volumes, ProblemResponse> {
     let query = ListQuery::read::<api::Volume>(parameters)?;
+    // Programs that move or export each row of the list must not get them.
+    let has_copies = flag(parameters, "copies")?;
     let is_wanted = |volume: &&Volume| {
         let allows = |names: &[&str], values: &[&str]| {
             let mut wanted = parameters.iter().filter(|(name, _)| names.contains(&name.as_str())).peekable();
@@ -46,8 +48,9 @@ pub(super) fn list(api: &Api, parameters: &Parameters) -> Result<Volumes, Proble
         allows(&["app", "job"], &[volume.owner.as_str()]) && allows(&["node"], &[volume.agent.as_str(), &volume.host])
     };
     api.read(|state| {
+        let copies = state.copies.all().filter(|_| has_copies);
         let mut found: Vec<&Volume> =
-            state.volumes.values().chain(state.copies.all()).chain(state.discarded.values()).filter(is_wanted).collect_vec();
+            state.volumes.values().chain(copies).chain(state.discarded.values()).filter(is_wanted).collect_vec();
         found.sort_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
         let (volumes, counts) = query.select(found.into_iter().map(|volume| view(api, state, volume)));
         Ok(Volumes { api_version: ApiVersion, volumes, counts })

@@ -12,7 +12,8 @@ pub(super) fn add(state: &ClusterState, problems: &mut Problems) {
         let wait = state.wait_of_copy(copy);
         let found = Warning {
             because: Some(
-                "The masters cannot tell which directory is right, so no further task starts with this volume.".to_owned(),
+                "The masters cannot tell which directory is right. No further task starts with a volume of that name."
+                    .to_owned(),
             ),
             next: way_out_of(&wait),
             remedy: Some(format!("drover volumes list {copy}")),
