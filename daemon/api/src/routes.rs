@@ -428,11 +428,12 @@ table! {
         PruneImages POST "/drover/v1/nodes/{id}/images/prune" WriteCluster, (id) () => d::ImageOperation { statuses: &[202] };
         /// The progress of pulling or pruning.
         ShowImageOperation GET "/drover/v1/nodes/{id}/images/operations/{operation}" ReadCluster, (id, operation) () => d::ImageOperation;
-        /// The volumes of apps and jobs, their copies, and the directories that their nodes still have to delete.
+        /// The volumes of apps and jobs, and the directories that their nodes still have to delete.
         ListVolumes GET "/drover/v1/volumes" Read, () () => d::Volumes { kind: Kind::SharedList, query: &[
             many("app", "Only volumes of this app."),
             many("job", "Only volumes of this job."),
             many("node", "Only volumes on the node with this name or id."),
+            one("copies", Flag, "Also the copies that are found or superseded."),
             SEARCH, STATE, ORDER, OFFSET, LIMIT,
         ] };
         /// A volume, by its id or as `OWNER:NAME[:INSTANCE]`.

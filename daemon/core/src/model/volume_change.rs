@@ -68,6 +68,8 @@ pub enum VolumeConflict {
     Busy { volume: String, phase: String },
     #[error("{host} is not up")]
     TargetLost { host: String },
+    #[error("{host} has reported no directory of {volume}")]
+    NoDirectory { volume: String, host: String },
     #[error("the cluster has {VOLUMES_MAX} volumes, or as many copies, which is the limit")]
     TooMany,
 }

@@ -58,6 +58,11 @@ impl Copies {
         self.found.values().chain(self.superseded.values().filter(|copy| !self.found.contains_key(&copy.id)))
     }
 
+    /// Higher for the copy that more probably has the newest data.
+    pub(crate) fn age_rank(&self, copy: &Volume) -> (bool, Timestamp) {
+        (!self.superseded.contains_key(&copy.id), copy.created_at)
+    }
+
     pub(crate) fn take(&mut self, id: &VolumeId) -> Option<Volume> {
         self.found.remove(id).or(self.superseded.remove(id)).map(std::sync::Arc::unwrap_or_clone)
     }

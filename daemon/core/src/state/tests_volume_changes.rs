@@ -324,13 +324,27 @@ fn after_a_recovery_an_instance_gets_its_only_directory_or_waits() {
         // A superseded copy may have been adopted or deleted since.
         ("import v b 1, switch 1, recover, list a v, list b, list c", "v--1@b ready, ?v@a", "adopt /db:data:0@v`"),
         ("import v b 1, switch 1, recover, list a, list b v--1, list c", "v--1@b ready", ""),
-        ("import v b 1, switch 1, remove b", "v--1@b ready, ~v@a", "adopt /db:data:0@v`"),
+        // A disk that is mounted after the first listing.
+        ("recover, list a v, list b, list c, list b w", "v@a ready, ?w@b", "keep the data on a"),
+        ("recover, list a, list b w, lose c, !adopt v, list a v, adopt v", "v@a ready, ~w@b", ""),
     ] {
         let (state, owner) = (check(steps, expected), VolumeOwner::App(app_id("/db")));
         let wait = state.volume_site(&owner, state.requests_of(&owner), 0, &|_| false).wait;
         assert_eq!(wait.is_none(), way_out.is_empty(), "{steps}: {wait:?}");
         let said = wait.and_then(|wait| wait.way_out()).unwrap_or_default();
         assert!(said.contains(way_out) && !said.contains("delete"), "{steps}: {said}");
+    }
+}
+
+#[test]
+fn the_removal_of_the_node_with_the_newest_data_leaves_a_lost_volume() {
+    for (steps, expected) in [
+        ("delete v, confirm v, recover, list a, list b w, remove b, list c", "w@b ready"),
+        ("import v b 1, switch 1, remove b", "v--1@b ready, ~v@a"),
+    ] {
+        let (state, owner) = (check(steps, expected), VolumeOwner::App(app_id("/db")));
+        let wait = state.volume_site(&owner, state.requests_of(&owner), 0, &|_| false).wait;
+        assert!(wait.unwrap().way_out().unwrap().starts_with("get its data back"), "{steps}");
     }
 }
 

@@ -89,7 +89,11 @@ impl ClusterState {
             VolumeChange::Abort { transfer, .. } => require(self.volumes_in_transfer(transfer).next().is_some()),
             VolumeChange::RecordListing { agent, .. } => require(self.agents.contains_key(agent)),
             VolumeChange::Adopt { volume } => {
-                let Some(copy) = self.copies.get(volume) else { return self.idle_volume(volume).map(drop) };
+                let Some(copy) = self.copies.get(volume) else {
+                    let kept = self.idle_volume(volume)?;
+                    let missing = VolumeConflict::NoDirectory { volume: kept.to_string(), host: kept.host.clone() };
+                    return if self.copies.missing.contains_key(volume) { Err(missing) } else { Ok(()) };
+                };
                 if !self.is_agent_up(&copy.agent) {
                     return Err(VolumeConflict::TargetLost { host: copy.host.clone() });
                 }
@@ -172,8 +176,9 @@ impl ClusterState {
         }
     }
 
-    /// A removed agent gets no more orders, and no task waits for its copies.
+    /// A removed agent gets no more orders, and no task waits for its copies. The last one of a name becomes a lost volume.
     pub(super) fn forget_directories(&mut self, agent: &AgentId, events: &mut EventSink) {
+        self.last_copies_on(agent).iter().for_each(|id| self.adopt(id, events));
         self.supersede_found(|copy| copy.agent == *agent);
         self.stop_awaiting(agent, events);
         let there = self.discarded.values().filter(|volume| volume.agent == *agent);
@@ -195,7 +200,7 @@ impl ClusterState {
             self.kill_users(&old.id, &format!("its volume {old} is replaced with the copy on {}", new.host), events);
             self.take_volume(&old.id);
             (new.size, new.created_at) = (old.size, old.created_at);
-            self.supersede(old);
+            self.supersede(Volume { created_at: events.at, ..old });
         }
         self.supersede_found(|copy| copy.slot() == new.slot());
         report(&new, VolumeEvent::Adopted, events);
@@ -274,9 +279,10 @@ impl ClusterState {
         report(&new, if is_imported { VolumeEvent::Imported } else { VolumeEvent::Moved }, events);
         self.supersede_found(|copy| is_imported && copy.slot() == new.slot());
         self.insert_volume(new);
-        match is_imported && self.has(Feature::VolumeCopies) {
+        let may_have_data = !old.is_new || self.tasks_of_volume(&old.id).next().is_some();
+        match is_imported && may_have_data && self.has(Feature::VolumeCopies) {
             _ if is_first => {}
-            true => self.supersede(old),
+            true => self.supersede(Volume { created_at: events.at, ..old }),
             false => self.discard(old),
         }
     }

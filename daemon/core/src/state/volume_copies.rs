@@ -11,7 +11,7 @@ use itertools::Itertools;
 use std::collections::BTreeSet;
 
 /// The job under which a directory without a record is shown.
-const UNKNOWN_OWNER: &str = "lost-and-found";
+pub(super) const UNKNOWN_OWNER: &str = "lost-and-found";
 
 impl ClusterState {
     /// What the leader proposes for the directories of an agent; `None` if they are no news. Agents of earlier releases list none.
@@ -35,16 +35,23 @@ impl ClusterState {
         };
         let unused = listed().filter(|one| one.id.as_str().len() <= NAME_BYTES_MAX && !self.is_directory_used(&one.id));
         let copies = unused.filter_map(copy_in).take(self.room_for_copies()).collect_vec();
+        // A disk was mounted late.
+        let is_due = is_awaited || listed().any(|one| self.is_missing_on(agent, &one.id));
         let mut missing = Vec::new();
-        if is_awaited && directories.is_some_and(|all| all.len() < DIRECTORIES_MAX) {
+        if (is_due || !copies.is_empty())
+            && self.first_generation > 0
+            && directories.is_some_and(|all| all.len() < DIRECTORIES_MAX)
+        {
             let there: BTreeSet<&VolumeId> = listed().map(|directory| &directory.id).collect();
             let expected = self.volumes.values().chain(self.copies.all()).filter(|one| one.agent == *agent && !one.is_new);
             missing.extend(expected.map(|one| &one.id).filter(|id| !there.contains(id)).cloned());
         }
-        (is_awaited || !copies.is_empty()).then(|| VolumeChange::RecordListing { agent: agent.clone(), copies, missing })
+        (is_due || !copies.is_empty()).then(|| VolumeChange::RecordListing { agent: agent.clone(), copies, missing })
     }
 
     pub(super) fn record_listing(&mut self, agent: &AgentId, copies: &[Volume], missing: &[VolumeId]) {
+        let before = self.copies.missing.keys().filter(|id| self.is_missing_on(agent, id)).cloned().collect_vec();
+        before.iter().for_each(|id| _ = self.copies.missing.remove(id));
         for id in missing {
             if self.copies.take(id).is_none() && self.volumes.contains_key(id) {
                 self.copies.missing.insert(id.clone(), ());
@@ -54,9 +61,9 @@ impl ClusterState {
             if self.is_directory_used(&copy.id) {
                 continue;
             }
-            // Unless the masters have lost a part of their history, the volume that they know is the newer one.
             let is_awaited = self.copies.unlisted.contains_key(agent);
-            let is_replaced = !is_awaited && self.volume_of(&copy.owner, copy.instance, &copy.name).is_some();
+            // Unless the masters were ever recovered, the volume that they know is the newer one. A disk can be mounted after its listing.
+            let is_replaced = self.first_generation == 0 && self.volume_of(&copy.owner, copy.instance, &copy.name).is_some();
             let is_superseded = is_replaced || self.copies.superseded.contains_key(&copy.id);
             if is_superseded {
                 self.copies.superseded.insert(copy.id.clone(), copy.clone());
@@ -71,14 +78,26 @@ impl ClusterState {
     pub(super) fn sole_copies(&self) -> Vec<VolumeId> {
         let all = self.copies.all().sorted_by(|a, b| a.slot().cmp(&b.slot()));
         let sole = all.dedup_by_with_count(|a, b| a.slot() == b.slot()).filter(|(count, copy)| {
-            let is_missing =
-                |volume: &Volume| self.copies.missing.contains_key(&volume.id) && volume.phase.transfer().is_none();
-            *count == 1
-                && !self.copies.superseded.contains_key(&copy.id)
-                && copy.owner.as_str() != UNKNOWN_OWNER
-                && self.volume_of(&copy.owner, copy.instance, &copy.name).is_none_or(is_missing)
+            *count == 1 && !self.copies.superseded.contains_key(&copy.id) && self.would_replace_nothing(copy)
         });
         sole.map(|(_, copy)| copy.id.clone()).collect_vec()
+    }
+
+    /// The found copies of an agent without which their instances would wait for nothing, the newest last.
+    pub(super) fn last_copies_on(&self, agent: &AgentId) -> Vec<VolumeId> {
+        let (here, elsewhere): (Vec<&Volume>, Vec<&Volume>) = self.copies.found.values().partition(|copy| copy.agent == *agent);
+        let elsewhere: BTreeSet<_> = elsewhere.into_iter().map(Volume::slot).collect();
+        let last = here.into_iter().filter(|copy| !elsewhere.contains(&copy.slot()) && self.would_replace_nothing(copy));
+        last.sorted_by_key(|copy| self.copies.age_rank(copy)).map(|copy| copy.id.clone()).collect_vec()
+    }
+
+    fn is_missing_on(&self, agent: &AgentId, id: &VolumeId) -> bool {
+        self.copies.missing.contains_key(id) && self.volumes.get(id).is_some_and(|volume| volume.agent == *agent)
+    }
+
+    fn would_replace_nothing(&self, copy: &Volume) -> bool {
+        let is_missing = |volume: &Volume| self.copies.missing.contains_key(&volume.id) && volume.phase.transfer().is_none();
+        copy.owner.as_str() != UNKNOWN_OWNER && self.volume_of(&copy.owner, copy.instance, &copy.name).is_none_or(is_missing)
     }
 
     /// Keeps the directory of a volume that is replaced. If one that was missing appears again, its agent lists it.

@@ -4,6 +4,7 @@
 //!
 //! `apply` uses these rules, so a change of them needs a new cluster version.
 
+use super::volume_copies::UNKNOWN_OWNER;
 use super::{ClusterState, Rejection};
 use crate::model::framework::Launch;
 use crate::model::ids::{AgentId, VolumeId};
@@ -126,11 +127,8 @@ impl ClusterState {
             Some(VolumeWait::Unlisted { host: agent.info.host.clone() })
         };
         let of_copy = || {
-            let is_removed = volume.is_some_and(|volume| !self.agents.contains_key(&volume.agent));
-            let older = self.copies.superseded.values().take_while(|_| is_removed);
-            let copies = self.copies.found.values().chain(older);
-            let copies = copies.filter(|copy| copy.slot() == slot && self.agents.contains_key(&copy.agent));
-            copies.max_by_key(|copy| copy.created_at).map(|copy| self.wait_of_copy(copy))
+            let found = self.copies.found.values().filter(|copy| copy.slot() == slot);
+            found.max_by_key(|copy| self.copies.age_rank(copy)).map(|copy| self.wait_of_copy(copy))
         };
         let has_no_data = volume.is_none_or(|volume| self.copies.missing.contains_key(&volume.id));
         unlisted(false).or_else(of_copy).or_else(|| unlisted(has_no_data))
@@ -257,16 +255,21 @@ impl VolumeWait {
         match self {
             Self::Unreachable { volume, host } => Some(format!("start {host}; if it is lost, {}", import(volume))),
             Self::Removed { volume, host } => Some(format!(
-                "get its data back with `drover volumes move {volume} --to {host}`, if that machine has joined again; otherwise {}. \
-                 If neither its disk nor an export is left, `drover volumes delete {volume} --force` lets the instance start empty",
+                "get its data back with `drover volumes move {volume} --to {host}`, if that machine has joined again; otherwise {}, \
+                 or adopt an older copy from `drover volumes list`. If none of these is left, \
+                 `drover volumes delete {volume} --force` lets the instance start empty",
                 import(volume)
             )),
             Self::Unlisted { host } => Some(format!("start {host}; if its disk is lost, run `drover nodes remove {host}`")),
+            Self::Copy { copy, .. } if copy.starts_with(UNKNOWN_OWNER) => {
+                Some(format!("its owner is unknown: read it with `drover volumes export {copy} FILE`, and import that"))
+            }
             Self::Copy { volume, copy, current, .. } => {
-                let keep =
-                    current.as_ref().map(|host| format!(", or keep the data on {host} with `drover volumes adopt {volume}`"));
-                let keep = keep.unwrap_or_default();
-                Some(format!("see `drover volumes list {volume}`; use the copy with `drover volumes adopt {copy}`{keep}"))
+                let keep = |host: &String| format!("keep the data on {host} with `drover volumes adopt {volume}`, or ");
+                Some(format!(
+                    "{}use the copy with `drover volumes adopt {copy}`",
+                    current.as_ref().map(keep).unwrap_or_default()
+                ))
             }
             Self::Apart { volume, other_host, .. } => {
                 Some(format!("bring them together with `drover volumes move {volume} --to {other_host}`"))

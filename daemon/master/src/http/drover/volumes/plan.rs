@@ -184,6 +184,7 @@ VolumeConflict::NodeLost { host, .. } if matches!(change, VolumeChange::DeleteVo
             "if the node does not return: `drover volumes import {volume} FILE --replace --node NODE` restores it"
         )),
         VolumeConflict::Busy { volume, .. } => problem.remedy(format!("drover volumes move {volume} --cancel   # or wait")),
+VolumeConflict::NoDirectory { volume, .. } => problem.remedy(format!("drover volumes list {volume}   # adopt a copy, with its @TAG")),
         VolumeConflict::Outdated | VolumeConflict::TargetLost { .. } | VolumeConflict::TooMany => problem,
     })
 }
