@@ -7,6 +7,7 @@ use drover_api::drover::{ApplyRequest, SecretValue, code};
 use drover_api::routes::{Call, Target};
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use std::collections::BTreeSet;
 
 /// The remedy for files that are too large for one request.
 pub(crate) const TOO_LARGE_REMEDY: &str =
@@ -53,13 +54,28 @@ pub(crate) fn request_of(documents: &Documents, force: bool, owner: &OwnerArgs) 
 }
 
 /// Sends the request to `/apply` or `/plan`. Errors name the file and the app or job.
-pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOwned>>(
+pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOwned> + Clone>(
     context: &CommandContext,
     target: Target<C>,
     documents: &Documents,
     request: &ApplyRequest,
 ) -> Result<C::Response, Failure> {
-    context.client.send(target, request).await.and_then(|reply| reply.decode()).map_err(|mut failure| {
+    let mut result = context.client.send(target.clone(), request).await.and_then(|reply| reply.decode());
+    // A leader of 0.1.0 does not support this field, which every service of Compose has.
+    let names_field = |failure: &Failure| failure.because.iter().any(|line| line.contains("stableAddress"));
+    if let Some(project) = documents.project.as_ref().filter(|_| result.as_ref().is_err_and(names_field)) {
+        let mut request = request.clone();
+        let ids: BTreeSet<_> = project.translation.apps.values().filter_map(|app| app["id"].as_str()).collect();
+        for app in request.apps.iter_mut().filter(|app| app["network"] == "cluster" && app["stableAddress"] == true) {
+            if app["id"].as_str().is_some_and(|id| ids.contains(id))
+                && let Some(members) = app.as_object_mut()
+            {
+                members.remove("stableAddress");
+            }
+        }
+        result = context.client.send(target, &request).await.and_then(|reply| reply.decode());
+    }
+    result.map_err(|mut failure| {
         let lines = failure.because.iter().map(|line| documents.with_source(line));
         failure.because = lines.collect();
         // A leader of an earlier release does not support these. The next leader may.

@@ -54,6 +54,7 @@ def start_all(start_machines=start_all):
     start_machines()
     for machine in machines:
         if machine.execute(f"test -e {OLD_CLIENT}")[0] != 0:
+            machine.succeed("cp /usr/bin/drover /usr/local/bin/drover-current")
             machine.install_release(RELEASE)
             machine.succeed(f"cp /usr/bin/drover {OLD_CLIENT}")
 
@@ -84,6 +85,10 @@ with subtest("the release runs tasks of each kind"):
     assert len(before) == 11, before
 
 visitors, clerk, start = Visitors(n1, agents, "shop.example"), Clerk(n4), start_ticking()
+
+with subtest("the current client applies a Compose file to masters of the release"):
+    write_file(n1, "/root/compose.yaml", f"name: idle\nservices:\n  web: {{image: '{REGISTRY}/tools', deploy: {{replicas: 0}}}}\n")
+    n1.succeed("/usr/local/bin/drover-current apply -f /root/compose.yaml")
 
 with subtest("a master and an agent are upgraded and go back, then each machine is upgraded"):
     for machine, programs in [(n2, None), (n2, RELEASE), (n5, None), (n5, RELEASE), *((machine, None) for machine in machines)]:
