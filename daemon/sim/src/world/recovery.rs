@@ -462,8 +462,9 @@ impl World {
     fn clean_up(&mut self) {
         let requests: Vec<Request> = (0..3)
             .filter(|app| {
-                let record = self.reference.state.apps.get(&client::app_id(*app));
-                record.is_some_and(|record| !runs_forever(&record.app.program))
+                let (state, id) = (&self.reference.state, client::app_id(*app));
+                let current = state.apps.get(&id).map(|record| &record.app);
+                current.into_iter().chain(state.definition_of_lost(&id)).any(|app| !runs_forever(&app.program))
             })
             .map(|app| Request::DeleteApp { app })
             .chain((0..3).map(|job| Request::DeleteJob { job }))
