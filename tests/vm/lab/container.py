@@ -14,7 +14,7 @@ import time
 import uuid
 from pathlib import Path
 
-from . import nixos, releases, toil
+from . import nixos, releases, roots, toil
 from .enclosure import mount, remove_cgroup
 from .host import LabError, run
 from .machine import ENVIRONMENT, Machine, copy_tree
@@ -79,6 +79,10 @@ class Container(Machine):
     def install_toil(self) -> None:
         """See `toil.install`."""
         toil.install(self)
+
+    def copy_layer(self, name: str, target: str) -> None:
+        """See `roots.layer`."""
+        self.copy_from_host(str(roots.layer(name)), target)
 
     # Power.
 

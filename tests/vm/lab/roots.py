@@ -46,6 +46,12 @@ CRON_PACKAGES = ("cron",)
 # An app for every node.
 EXPORTER_PACKAGES = ("prometheus-node-exporter",)
 
+# Images of Debian with these packages. Those of `patroni` are the ones that examples/postgres-ha names.
+LAYERS = {"rabbitmq": ["rabbitmq-server", "python3-pika"], "patroni": ["postgresql", "patroni", "python3-etcd", "etcd-server"]}
+
+# Every node would unpack these: the compiler of PostgreSQL's largest queries, and its empty database.
+NOT_IN_LAYERS = ["./dev/*", "libLLVM*", "libz3*", "llvmjit*", "./var/lib/postgresql/*"]
+
 # Units that are useless on a node of a lab. Edges have their own unit for HAProxy.
 MASKED = [
     "apt-daily.timer", "apt-daily-upgrade.timer", "dpkg-db-backup.timer", "e2scrub_all.timer", "e2scrub_reap.service",
@@ -165,6 +171,18 @@ def _nixos_root(has_postgres: bool) -> Path:
 
     kind = "postgres-" * has_postgres + NIXOS
     return _cached(f"{kind}-{_digest([*packages, *RECIPE, Path(nixos_root.__file__).read_text()])}", build)
+
+
+def layer(name: str) -> Path:
+    """The only layer of one of `LAYERS`, as a tar archive. A lab cannot build it, because it has a network of its own."""
+
+    def build(target: Path) -> None:
+        target.mkdir()
+        _mmdebstrap("trixie", LAYERS[name], target / "root")
+        host.run("tar", "--numeric-owner", *(f"--exclude={path}" for path in NOT_IN_LAYERS), "-cf", f"{target}/layer.tar", "-C", f"{target}/root", ".")
+        shutil.rmtree(target / "root")
+
+    return _cached(f"layer-{name}-{_digest([*LAYERS[name], *NOT_IN_LAYERS])}", build) / "layer.tar"
 
 
 def kernel_root() -> Path:

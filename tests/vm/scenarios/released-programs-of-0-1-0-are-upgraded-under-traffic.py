@@ -126,7 +126,9 @@ with subtest("no task was restarted, nothing was lost, and all masters have the 
     eventually("all masters have the same state", agree)
 
 with subtest("the tasks of the release can be replaced"):
+    host_name = n1.succeed("drover exec /shop/db -- hostname")
     n1.succeed("drover apps promote /web", "drover apps restart /shop/db", "drover apps restart /counter")
     wait_running("/web", 2)
     wait_database()
     counter.check()
+    assert n1.succeed("drover exec /shop/db -- hostname") == host_name, "its data may be stored under that name"
