@@ -44,9 +44,10 @@ class Manual(unittest.TestCase):
                 else:
                     self.assertEqual(errors_in_configuration(example), "")
 
-    def test_the_example_with_a_source_is_valid(self) -> None:
-        done = subprocess.run([DROVER, "validate", "-f", ROOT / "examples/shop/shop.toml"], capture_output=True, text=True)
-        self.assertEqual(done.returncode, 0, done.stderr)
+    def test_the_examples_in_folders_are_valid(self) -> None:
+        for file in ROOT.glob("examples/*/*.toml"):
+            done = subprocess.run([DROVER, "validate", "-f", file], capture_output=True, text=True)
+            self.assertEqual(done.returncode, 0, done.stderr)
 
     def test_each_key_of_the_configuration_is_in_the_right_table(self) -> None:
         keys = [f"{table}.{key}".lstrip(".") for table, key in configuration_keys()]
