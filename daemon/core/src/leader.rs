@@ -380,7 +380,10 @@ impl Scheduler {
         let bytes_max = commands.iter().chain(&examined.rollouts).map(bytes_in_proposal).sum::<u64>() + launched.bytes_max;
         commands.extend(launched.commands);
         // After the launches, which would be rejected once their rollout has failed.
-        commands.extend(examined.rollouts);
+        let changes_apps = |step: &Command| step.members().iter().any(|member| matches!(member, Command::ChangeApps { .. }));
+        let (changes, steps): (Vec<_>, Vec<_>) = examined.rollouts.into_iter().partition(changes_apps);
+        // A second change of apps would be stale. It is decided again.
+        commands.extend(steps.into_iter().chain(changes.into_iter().next()));
         commands.retain(|command| state.supports(command));
         // The rest is decided again, because of `recheck`.
         let fitting = if bytes_max <= self.proposal_bytes_max {
