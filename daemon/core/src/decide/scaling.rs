@@ -261,11 +261,12 @@ impl<'a> Planner<'a, '_> {
         let mut old = instances.old.clone();
         old.sort_by_key(|&instance| instances.kill_order(app, instance));
         let needed = self.old_needed(&instances).min(limits.min_healthy);
-        // Replacements of lost ones stay while they start.
+        // Replacements of lost ones stay while they start, and while they exit: a kill would hide that from the back-off.
         let is_needed =
             |it: Instance<'_>| instances.old.len() <= needed && it.version() == record.fallback().map(|app| app.version);
         old.retain(|&it| {
-            !(is_needed(it) && it.is_active() && !state.is_leaving(it.task())) && group.budget.take_old(instances.service(it))
+            !(is_needed(it) && it.unreachable_since().is_none() && !state.is_leaving(it.task()))
+                && group.budget.take_old(instances.service(it))
         });
         let others = instances.new.len() + instances.new_killed + instances.old_killed;
         self.replace_lost(plan, &instances, needed.min(limits.max_capacity.saturating_sub(others)));
@@ -329,7 +330,8 @@ impl<'a> Planner<'a, '_> {
     }
 
     fn replace_lost(self, plan: &mut Plan<'a>, instances: &Instances<'_>, needed: usize) {
-        let lost = needed.saturating_sub(instances.old.len());
+        // The new version gets the first try at the place of one that terminates.
+        let lost = needed.saturating_sub(instances.old.len() + instances.old_killed);
         match self.back_off(self.record.old_failures()).filter(|_| lost > 0) {
             None => plan.lost = number(lost),
             until => plan.wake(until),
