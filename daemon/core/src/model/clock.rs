@@ -107,7 +107,8 @@ impl ClockMemory {
     /// Returns whether the time of day was set since the last call. Then the caller examines everything again.
     pub(crate) fn advance(&mut self, now: Now) -> bool {
         let before = std::mem::replace(&mut self.now, now);
-        let is_set = offset(before).abs_diff(offset(now)) > DRIFT_MAX.0;
+        // A clock that stands still would otherwise count as set whenever two decisions are far enough apart.
+        let is_set = before.time != now.time && offset(before).abs_diff(offset(now)) > DRIFT_MAX.0;
         self.last_step = is_set.then_some(Step { before, after: now }).or(self.last_step);
         if now.monotonic >= self.cleaned_at + UNUSED_MAX {
             self.cleaned_at = now.monotonic;
