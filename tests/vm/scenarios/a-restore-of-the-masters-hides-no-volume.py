@@ -54,7 +54,7 @@ with subtest("with two directories the instance waits, and no message advises de
     assert not running("/replaced")
     volumes(f"adopt {copy}")
     continues(replaced, counts["/replaced"]).succeed(f"test -e {replaced.place()[1]}/newer")
-    volumes(f"delete {copy_of('/replaced', 'superseded')} --yes")
+    assert "is deleted" in volumes(f"delete {copy_of('/replaced', 'superseded')} --yes")
     wait_for_directories(replaced.record()["id"], [(replaced.place()[0].name, replaced.record()["directory"])])
 
 with subtest("a node that returns after an import elsewhere keeps its directory, which can be exported and adopted"):

@@ -9,6 +9,7 @@
 //!  some time after a task ─▶ its views are released, and its user
 //! ```
 
+mod host_names;
 mod listing;
 mod meter;
 mod order;

@@ -57,11 +57,7 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
         let mut why = of_app(state, &queue, record, clock::now(), &mut staging_task);
         why.summary
             .extend(CanaryErrors::of(state, record, &|task| edges.requests(task)).map(|errors| format!("; so far {errors}")));
-        Some(Why {
-            not_served: routing_errors(state, &record.app, &reports),
-            warnings: certificate_warnings(api, &id),
-            ..why
-        })
+        Some(Why { not_served: routing_errors(state, &record.app, &reports), warnings: certificate_warnings(api, &id), ..why })
     });
     Ok(with_progress(api, why.ok_or_else(missing)?, staging_task, parameters).await)
 }

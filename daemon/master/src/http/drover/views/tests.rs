@@ -658,7 +658,7 @@ fn an_app_that_runs_after_a_power_cut_is_healthy() {
 }
 
 #[test]
-fn an_app_that_never_passes_its_check_is_down() {
+fn instances_that_never_pass_their_check_are_a_problem() {
     let mut cluster = Cluster::new(&["n1"]);
     cluster.put("/web", |app| (app.instances, app.checks.health) = (1, vec![tcp_check(3)]));
     cluster.run(59);
