@@ -39,7 +39,7 @@ class Manual(unittest.TestCase):
         self.assertGreater(len(examples), 15)
         for example in [*examples, *(file.read_text() for file in ROOT.glob("examples/*.toml"))]:
             with self.subTest(example):
-                if tomllib.loads(example).keys() & {"apps", "jobs"}:
+                if tomllib.loads(example).keys() & {"apps", "jobs", "notifiers"}:
                     self.assertEqual(errors_in(example, DROVER, "validate", "-f"), "")
                 else:
                     self.assertEqual(errors_in_configuration(example), "")
