@@ -7,6 +7,7 @@ use crate::model::feature::Feature;
 use crate::model::ids::AgentId;
 use crate::model::time::{Millis, Timestamp};
 use itertools::Itertools;
+use std::sync::Arc;
 
 /// How long a removed node is on the list: longer than any certificate is valid.
 pub const REMOVED_KEPT: Millis = Millis::from_secs(6 * 365 * 24 * 3600);
@@ -48,6 +49,7 @@ impl ClusterState {
             self.revoke_node(id, at);
         }
         self.forget_transfers();
+        self.app_range.iter_mut().for_each(|range| Arc::make_mut(range).record_recovery());
         if self.has(Feature::TokenUpkeep) {
             self.tokens.clear();
             self.index.tokens = ByTime::default();

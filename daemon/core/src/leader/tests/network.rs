@@ -225,6 +225,23 @@ fn delete(sim: &mut Sim, path: &str) {
 }
 
 #[test]
+fn restored_masters_skip_the_addresses_that_lost_ones_may_have_given() {
+    let addresses = [false, true].map(|is_restored| {
+        let mut sim = cluster(&["a1"]);
+        sim.scheduler.set_network(small("10.9.0.0/26"));
+        run(&mut sim, "/web", 1);
+        if is_restored {
+            assert_eq!(sim.apply(Command::RecoverCluster { lost: Vec::new(), at: sim.now }).result, Ok(()));
+            sim.new_leader();
+            sim.scheduler.set_network(small("10.9.0.0/26"));
+        }
+        run(&mut sim, "/other", 0);
+        address_of_app(&sim, "/other")
+    });
+    assert_eq!(addresses, [Some(52), Some(57)]);
+}
+
+#[test]
 fn an_app_keeps_its_address_and_another_gets_it_last() {
     let mut sim = cluster(&["a1", "b1", "c1", "d1"]);
     sim.scheduler.set_network(small("10.9.0.0/26"));

@@ -18,6 +18,9 @@ use std::net::Ipv4Addr;
 /// For how many terminated instances a node remembers the address.
 const PREVIOUS_KEPT: usize = 64;
 
+/// For how many apps that are newer than a backup a recovery leaves the addresses unused.
+const SKIPPED_AT_RECOVERY: u32 = 1000;
+
 /// How long an agent that has returned may take to request the kill of an expunged task.
 const RETURN_MARGIN: Millis = Millis::from_secs(600);
 
@@ -89,6 +92,11 @@ impl Addresses {
         if self.previous.len() > PREVIOUS_KEPT {
             self.previous.remove(0);
         }
+    }
+
+    /// Lost masters may have given out the next addresses, which clients still use. So these are reused last.
+    pub(crate) fn record_recovery(&mut self) {
+        self.numbers.skip(SKIPPED_AT_RECOVERY, self.subnet.task_count());
     }
 
     pub(crate) fn has_lost(&self) -> bool {

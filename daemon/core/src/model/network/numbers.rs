@@ -38,6 +38,13 @@ impl Numbers {
         self.next = number + 1;
     }
 
+    /// Puts up to `skipped` of the unused numbers below `count` behind the others, but at most half of them.
+    pub(crate) fn skip(&mut self, skipped: u32, count: u32) {
+        let next = self.next + skipped.min(count.saturating_sub(self.next) / 2);
+        self.released.extend(self.next..next);
+        self.next = next;
+    }
+
     pub(crate) fn release(&mut self, number: u32) {
         if !self.is_free(number) {
             self.released.push(number);
