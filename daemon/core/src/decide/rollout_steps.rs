@@ -193,11 +193,12 @@ fn next(
         None if state.is_wait_over(record) => return Next::Step(RolloutStep::EndWait),
         None => {}
     }
-    if crate::is_default(&policy) || rollout.phase == RolloutPhase::Failed || is_idle(record, rollout) {
-        return Next::Wait(None);
-    }
+    // Canaries also get requests during a pause.
     if let Some(errors) = errors.take_if(|errors| errors.exceeds_limit(false)) {
         return Next::TooManyErrors(errors);
+    }
+    if crate::is_default(&policy) || rollout.phase == RolloutPhase::Failed || is_idle(record, rollout) {
+        return Next::Wait(None);
     }
     let has_canaries = rollout.phase.has_canaries();
     let wanted = if has_canaries { record.canaries() } else { app.instances };

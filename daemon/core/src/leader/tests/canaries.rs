@@ -147,13 +147,14 @@ fn the_promotion_waits_a_while_for_an_edge_that_has_disconnected() {
 }
 
 #[test]
-fn errors_end_no_pause_and_count_after_it() {
+fn errors_also_fail_a_paused_rollout() {
     let mut sim = with_limit(500);
     request(&mut sim, RolloutStep::Pause);
-    count(&mut sim, "v2", &[(9, 9)]);
+    count(&mut sim, "v2", &[(5, 5)]);
     wait(&mut sim, 40);
     assert_eq!(programs(&sim, "/web"), "v1 v1 v1 v2");
-    request(&mut sim, RolloutStep::Resume);
+    count(&mut sim, "v2", &[(9, 9)]);
+    sim.pass_with_decisions(2);
     assert_eq!(programs(&sim, "/web"), "v1 v1 v1");
 }
 
