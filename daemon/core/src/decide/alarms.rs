@@ -53,12 +53,12 @@ pub fn is_down(state: &ClusterState, app: &App) -> bool {
 
 fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, clock: Clock<'_>) -> Step {
     let (app, now) = (&record.app, clock.now);
-    if app.instances == 0 {
-        return unwatched(alarm);
-    }
     let after = app.notify.after.unwrap_or(DOWN_AFTER_DEFAULT);
     let end_of = |start| clock.start(app.id.as_str(), start) + after;
     let notice = |cause| Notice::new(Subject::App(app.id.clone()), cause, now);
+    if app.instances == 0 && alarm.is_none_or(|alarm| alarm.calm_since.is_none()) {
+        return unwatched(alarm);
+    }
     if !is_down(state, app) {
         // A start is no outage that the next one continues.
         let has_only_started = record.rollout.is_some() && record.last_failure.is_none();
@@ -68,14 +68,18 @@ fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, clock:
         return calm(alarm, end_of, || notice(Cause::Up), now);
     }
     let Some(before) = alarm else { return Step::Set(Some(Alarm { since: now, is_notified: false, calm_since: None }), None) };
-    let alarm = Alarm { calm_since: None, ..before };
+    let failure = record.last_failure.as_ref().filter(|failure| failure.at + FAILURE_AGE_MAX >= before.since);
+    // Planned stops, such as those of moves, are separate outages.
+    let is_planned = failure.is_none() && state.instances_of_app(&app.id).all(|it| it.is_being_killed() || !it.has_started());
+    let is_separate = is_planned && before.calm_since.is_some() && !before.is_notified;
+    let alarm = Alarm { since: if is_separate { now } else { before.since }, calm_since: None, ..before };
     // A new version gets the whole time to come up.
     let due = (!alarm.is_notified).then(|| end_of(alarm.since).max(end_of(app.last_config_change_at)));
     if due.is_none_or(|due| due > now) {
         return if alarm == before { Step::Wait(due) } else { Step::Set(Some(alarm), None) };
     }
     let mut notice = Notice { since: Some(alarm.since), failures: record.failures.count.into(), ..notice(Cause::Down) };
-    if let Some(failure) = record.last_failure.as_ref().filter(|failure| failure.at + FAILURE_AGE_MAX >= alarm.since) {
+    if let Some(failure) = failure {
         let (task, agent, host) = (Some(failure.task.clone()), Some(failure.agent.clone()), Some(failure.host.clone()));
         notice = Notice { task, agent, host, ..notice.because(&failure.message) };
     }

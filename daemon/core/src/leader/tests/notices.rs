@@ -65,6 +65,26 @@ fn an_app_that_flaps_has_one_notice_and_one_when_it_stays_up() {
 }
 
 #[test]
+fn short_planned_stops_are_no_outage_and_a_stop_loses_no_recovery() {
+    let mut sim = Sim::with_webhook(&["a1"]);
+    let backoff = Backoff { initial: Millis(1000), factor_milli: 1000, max: Millis(1000) };
+    sim.put(|app| (app.instances, app.notify, app.backoff) = (1, ops(), backoff));
+    for round in 0..5 {
+        sim.pass_with_decisions(6);
+        assert!(sim.headlines().is_empty(), "{round}");
+        sim.crashing = round == 4;
+        let task = sim.state.tasks.keys().next().unwrap().clone();
+        assert_eq!(sim.apply(Command::KillTask { task, why: "it moves".into(), at: sim.now }).result, Ok(()));
+    }
+    sim.pass_with_decisions(13);
+    sim.crashing = false;
+    sim.pass_with_decisions(6);
+    sim.put(|app| app.instances = 0);
+    sim.pass_with_decisions(11);
+    assert_eq!(sim.headlines(), ["app /web is down", "app /web is up again"]);
+}
+
+#[test]
 fn a_change_of_notify_keeps_the_instances_and_a_rollback_keeps_notify() {
     let mut sim = Sim::with_webhook(&["a1"]);
     sim.put(|_| {});
