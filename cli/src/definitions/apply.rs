@@ -49,7 +49,7 @@ pub(crate) struct ApplyArgs {
     /// files that were not accepted before are dropped if newer ones were applied. On a machine that is up, wait for a leader until --timeout
     #[arg(long, value_name = "FILE", requires = "owner", conflicts_with = "dry_run")]
     record: Option<PathBuf>,
-    /// Do not ask before a job is taken from a group that has apps; without a terminal it never asks
+    /// Do not ask before data outside volumes is lost, or a job is taken from a group that has apps; without a terminal it never asks
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -85,7 +85,9 @@ pub(crate) struct ApplyOptions {
 /// `drover apply -f …`.
 pub(crate) async fn run(context: &CommandContext, args: ApplyArgs) -> Result<Exit, Failure> {
     let (documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
-    let asks = context.screen.interactive && !args.yes && !documents.jobs.is_empty();
+    let asks = context.screen.interactive
+        && !args.yes
+        && (!documents.jobs.is_empty() || documents.apps.values().any(has_image_and_volumes));
     let mut request = Request { options: args.options, owner: args.owner.or_of(&documents), attempt: None, asks };
     if let (Some(path), Some(owner), []) = (args.record, &request.owner.owner, errors.as_slice()) {
         let (boot, is_starting) = (service::current_boot().await, service::is_starting().await);

@@ -33,6 +33,10 @@ def write(group, path):
 with subtest("a VOLUME of the image that no volume covers is a problem until the path is right"):
     for path, is_lost in (("/var/bd", True), ("/var/db", False)):
         write("/shop", path)
+        if not is_lost:
+            code, output = master.execute(f"echo n | script -qec '{APPLY}' /dev/null")
+            assert code == 1 and "this deletes what /shop/db has written to /var/db" in output, output
+            assert master.succeed("drover exec /shop/db -- cat /var/db/rows") == "row\n"
         for output in (master.succeed(f"{APPLY} 2>&1"), master.execute("drover status")[1]):
             assert ("/shop/db loses what it writes to /var/db" in output) == is_lost, output
     agents[0].wait_until_succeeds(f"grep row {STATE}/volumes/*/rows", timeout=SOON)

@@ -23,7 +23,7 @@ use crate::requests::declaration::{self, Declaration};
 use crate::requests::job_change::{JobChangeError, plan_removals, plan_set};
 use crate::requests::notifier_change;
 use crate::requests::secret_change;
-use crate::state::{ClusterState, Command, NotifierConflict, Outcome};
+use crate::state::{AppChange, ClusterState, Command, NotifierConflict, Outcome};
 use fits::Fits;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,7 +143,7 @@ pub fn plan(
     let change_apps = (!apps.changes.is_empty()).then(|| apps.command());
     let mut commands: Vec<Command> =
         puts.into_iter().chain(set_owners).chain(change_apps).chain(jobs).chain(notifiers).collect();
-    warnings.extend(taken_jobs(state, &commands));
+    warnings.extend(losses(state, &commands));
     warnings.extend(volumes::warn_if_left(state, &commands));
     match declaration {
         Some(declaration) if !commands.is_empty() => {
@@ -161,13 +161,23 @@ pub fn plan(
     Ok(Plan { commands: state.atomic(commands), apps, warnings, owner_scope, fits })
 }
 
-/// A warning for each job that these commands take from a group that keeps apps. A copy of its file for another group does that.
-pub fn taken_jobs(state: &ClusterState, commands: &[Command]) -> Vec<String> {
+/// The warnings that a user confirms: these commands stop an instance whose data no volume keeps, or take a job from a group that keeps
+/// apps, as a copy of its file for another group does.
+pub fn losses(state: &ClusterState, commands: &[Command]) -> Vec<String> {
     let members = || commands.iter().flat_map(Command::members);
     let changes = members().flat_map(|command| match command {
         Command::ChangeApps { changes, .. } => changes.as_slice(),
         _ => &[],
     });
+    let unkept = |AppChange { id, to, .. }: &AppChange| {
+        let before = state.apps.get(id).map(|record| &record.app).filter(|app| app.has_own_volumes())?;
+        let paths = state.tasks_of_app(id).find_map(|task| task.health.unkept_paths.as_deref())?;
+        let stays = to.as_ref().is_some_and(|to| to.instances >= before.instances && before.grows_into(to));
+        (!stays).then(|| {
+            format!("this deletes what {id} has written to {paths}, which no volume covers; `drover cp` saves it before")
+        })
+    };
+    let of_data = changes.clone().filter_map(unkept);
     let removed: BTreeSet<&AppId> = changes.filter(|change| change.to.is_none()).map(|change| &change.id).collect();
     let warning = |command: &Command| {
         let Command::PutJob { job, .. } = command else { return None };
@@ -180,7 +190,7 @@ pub fn taken_jobs(state: &ClusterState, commands: &[Command]) -> Vec<String> {
             )
         })
     };
-    members().filter_map(warning).collect_vec()
+    of_data.chain(members().filter_map(warning)).collect_vec()
 }
 
 /// The changes of the apps in the request, and the removals of the owner's other apps.

@@ -15,7 +15,7 @@ use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{
     ApiVersion, Change, ChangeKind, FieldChange, OwnerChange, Plan, PlannedChange, SubjectKind, changed_fields,
 };
-use drover_core::requests::definition_change::taken_jobs;
+use drover_core::requests::definition_change::losses;
 use drover_core::state::{ClusterState, Command};
 use effect::Effects;
 use itertools::Itertools;
@@ -63,7 +63,7 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
     let changes = apps.chain(jobs).chain(notifiers).map(|(kind, change)| planned(kind, change)).collect_vec();
     let (secrets, pulls) = (response.secrets.clone(), pulls::of_commands(state, commands));
     let warnings = response.warnings.iter().cloned().chain(effects.warning()).collect_vec();
-    Plan { api_version: ApiVersion, changes, secrets, pulls, warnings, to_confirm: taken_jobs(state, commands) }
+    Plan { api_version: ApiVersion, changes, secrets, pulls, warnings, to_confirm: losses(state, commands) }
 }
 
 /// The apps and jobs that a command changes. They cannot be confused: the id of an app begins with a slash.
