@@ -69,5 +69,8 @@ with subtest("a node that returns after an import elsewhere keeps its directory,
     assert continues(replaced, 0) is other
     copy = copy_of("/replaced", "superseded")
     assert len(master.succeed(f"drover volumes export {copy} - | tar -xO --wildcards '*log'").split()) >= count
+    master.succeed(f"drover nodes cordon {lost.name}")
+    assert "is cordoned" in master.fail(f"drover volumes adopt {copy} 2>&1")
+    master.succeed(f"drover nodes resume {lost.name}")
     volumes(f"adopt {copy}")
     continues(replaced, count).succeed(f"test -e {replaced.place()[1]}/newer")

@@ -101,6 +101,13 @@ pub(super) async fn adopt(api: &Api, caller: &Caller, text: &str) -> Result<Volu
     let (_, state) = api.consensus.copy();
     let volume = plan::writable(&state, &caller.grant, text)?;
     ProposeError::require(state.version, Feature::VolumeCopies)?;
+    let is_cordoned = state.agents.get(&volume.agent).is_some_and(|agent| agent.cordon.is_some());
+    if is_cordoned && state.copies.get(&volume.id).is_some() {
+        let host = &volume.host;
+        return Err(ProblemResponse::conflict(format!(
+            "{host} is cordoned, so no task could start: run `drover nodes resume {host}` first"
+        )));
+    }
     submit(api, caller, &state, VolumeChange::Adopt { volume: volume.id.clone() }, false).await?;
     show(api, volume.id.as_str())
 }
