@@ -332,7 +332,10 @@ impl<'a> Planner<'a, '_> {
     fn replace_lost(self, plan: &mut Plan<'a>, instances: &Instances<'_>, needed: usize) {
         // The new version gets the first try at the place of one that terminates.
         let lost = needed.saturating_sub(instances.old.len() + instances.old_killed);
-        match self.back_off(self.record.old_failures()).filter(|_| lost > 0) {
+        // One that is resized fails as a new instance.
+        let is_resized = lost > 0 && self.record.fallback().is_some_and(|healthy| healthy.grows_into(&self.record.app));
+        let of_new = is_resized.then(|| self.back_off(self.record.failures)).flatten();
+        match self.back_off(self.record.old_failures()).max(of_new).filter(|_| lost > 0) {
             None => plan.lost = number(lost),
             until => plan.wake(until),
         }

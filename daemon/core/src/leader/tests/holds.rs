@@ -361,6 +361,7 @@ fn a_resized_instance_is_not_lost() {
     let before = sim.state.tasks.keys().cloned().collect_vec();
     update(&mut sim, "/web", false, |app| (app.resources.cpus_milli, app.settling) = (200, Some(Millis(60_000))));
     assert!(terminate(&mut sim, |task| task.id == before[0], TaskState::Failed));
+    assert_eq!(sim.state.tasks.len(), 1, "the back-off applies");
     sim.pass_with_decisions(5);
     assert!(sim.state.tasks.len() == 2 && sim.state.tasks.contains_key(&before[1]));
 }
