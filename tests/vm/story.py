@@ -1021,7 +1021,7 @@ def push_postgres(start):
 
 def push_debian(name):
     """Makes an image of Debian with the packages that `LAYERS` in lab/roots.py has under this name."""
-    masters[0].copy_layer(name, "/root/layer.tar")
+    getattr(masters[0], "copy_layer")(name, "/root/layer.tar")
     masters[0].succeed(f"cd /root && umoci new --image oci:{name} && umoci raw add-layer --image oci:{name} layer.tar && rm layer.tar")
     push(name, name)
 
