@@ -1,9 +1,9 @@
 //! The Nix store paths that this node's tasks name. Missing paths are fetched before a task starts, and all are kept
 //! for as long as a task names them. The image of a task takes the same way, with `Effect::Pull`, after the paths, of which
 //! one may be its archive. So do its secrets and files,
-//! with `Effect::FetchContents`; they come first, because a pull may need a secret. Its downloads follow, with `Effect::Download`,
-//! because one may copy a store path. Then its new volumes are made (`Effect::PrepareVolumes`): once its start is recorded, no task
-//! may make them. Last, it waits for the cluster network (`Effect::JoinNetwork`), which the agent prepares meanwhile.
+//! with `Effect::FetchContents`; they come first, because a pull may need a secret. It then waits for the cluster network
+//! (`Effect::JoinNetwork`). Its downloads follow, with `Effect::Download`, because one may copy a store path or come from an app.
+//! Last, its new volumes are made (`Effect::PrepareVolumes`): once its start is recorded, no task may make them.
 //!
 //! ```text
 //!  a task is to start ─▶ Wanted ─▶ Effect::Fetch ─▶ Present ──▶ the task starts
