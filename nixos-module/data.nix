@@ -1,5 +1,5 @@
-# The options for the data of apps and jobs: their `volumes`, `files` and `env`, and services.drover.secrets. `render.nix` reports the errors
-# in them.
+# The options for the data of apps and jobs: their `volumes`, `backup`, `files` and `env`, and services.drover.secrets. `render.nix` reports
+# the errors in them.
 {
   lib,
   mkMember,
@@ -39,6 +39,31 @@ let
       readOnly = mkMember types.bool {
         description = "Whether the task can only read the volume. With {option}`of`, it can then run at the same time as the owner.";
       };
+    };
+  };
+
+  duration = types.either types.ints.unsigned (types.strMatching "[0-9P].*" // { description = "duration with a unit"; });
+
+  backup = types.submodule {
+    options = {
+      schedule = mkMember types.nonEmptyStr {
+        example = "@hourly";
+        description = "A cron line or `OnCalendar=…`, in UTC unless it names a time zone. If `null`, it is `@daily`.";
+      };
+      keep = {
+        within = mkMember duration { description = "All backups of this time are kept. If `null`, it is one day."; };
+        daily = mkMember types.ints.unsigned { description = "Number of days whose last backup is kept. If `null`, it is 14."; };
+        monthly = mkMember types.ints.unsigned { description = "Number of months whose last backup is kept. If `null`, it is 6."; };
+      };
+      maxFreeze = mkMember duration {
+        example = "30s";
+        description = "Longest time for which a snapshot freezes the instance. If `null`, it is 5 seconds.";
+      };
+      cmd = mkMember types.nonEmptyStr {
+        example = "pg_basebackup -Ft -X fetch -D -";
+        description = "Command line for `/bin/sh -c` in the instance that prints a tar archive of its only volume, instead of a snapshot.";
+      };
+      check = mkMember duration { description = "Time between two checks, or 0 for none. If `null`, it is 30 days."; };
     };
   };
 
@@ -140,6 +165,18 @@ in
       description = ''
         Directories that outlive the tasks; see {file}`docs/guide/volumes.md`. Each instance has its own, and returns to their node. No switch
         and no rollback deletes a volume: only {command}`drover volumes delete` does.
+      '';
+    };
+
+    backup = mkMember (types.either (types.enum [ false ]) backup) {
+      example = {
+        schedule = "@hourly";
+        keep.daily = 30;
+      };
+      description = ''
+        How the {option}`volumes` are backed up once the cluster has {option}`services.drover.backups`, or `false` for no backups. The
+        members are `schedule`, `keep.within`, `keep.daily`, `keep.monthly`, `maxFreeze`, `cmd` and `check`; see
+        {file}`docs/reference/backups.md`. A duration without a unit is in seconds. If `null`, they are backed up daily.
       '';
     };
 

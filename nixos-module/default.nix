@@ -6,6 +6,7 @@
 # | `names.nix`, `edge.nix`   | DNS names of apps, and traffic from outside   |
 # | `network.nix`             | the cluster network, and certificates         |
 # | `upgrade.nix`             | how `drover nodes upgrade` switches it        |
+# | `backups.nix`             | where backups go, and the return from them    |
 # | `apps.nix`, `apply.nix`   | apps and jobs, and how a switch applies them  |
 # | `data.nix`                | their volumes, files and secrets              |
 # | `sidecars.nix`            | the init and the sidecars of apps             |
@@ -61,6 +62,7 @@ in
     ./edge.nix
     ./network.nix
     ./upgrade.nix
+    ./backups.nix
     ./apps.nix
     ./apply.nix
   ];

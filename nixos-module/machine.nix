@@ -110,6 +110,7 @@ let
       description,
       role,
       withAgent ? false,
+      path ? [ ],
       serviceConfig ? { },
       arguments,
     }:
@@ -117,10 +118,10 @@ let
       roles = [ role ] ++ optionals withAgent [ "agent" ];
     in
     preparation {
-      inherit description;
+      inherit description path;
       next = map (role: "droverd-${role}.service") roles;
       unitConfig.ConditionPathExists = map (role: "|!${stateDir}/${role}/pki/identity.json") roles;
-      serviceConfig = serviceConfig // {
+      serviceConfig = {
         StateDirectory = "droverd";
         # The command reads the file with the secret itself, wherever it is, and can say that it is missing.
         ProtectHome = "read-only";
@@ -138,22 +139,28 @@ let
             ++ optionals withAgent [ "--agent" ]
           )
         }";
-      };
+      }
+      // serviceConfig;
     };
 
   clusterInit = identity {
-    description = "Create a drover cluster";
+    description = if restores then "Restore a drover cluster" else "Create a drover cluster";
     role = "master";
     withAgent = cfg.agent.enable;
-    # A machine that has applied apps was in a cluster. Its other masters may still run them, even if none responds now.
-    serviceConfig = optionalAttrs (builtins.length cfg.masters > 1) {
-      ExecStartPre = "/bin/sh -c '! test -e ${appliedFile} || echo another machine >${stateDir}/existing-cluster'";
-    };
+    # The system's path has restic, and ssh for SFTP.
+    path = optionals restores [ "/run/current-system/sw" ];
+    serviceConfig =
+      # A machine that has applied apps was in a cluster. Its other masters may still run them, even if none responds now.
+      optionalAttrs (builtins.length cfg.masters > 1) {
+        ExecStartPre = "/bin/sh -c '! test -e ${appliedFile} || echo another machine >${stateDir}/existing-cluster'";
+      }
+      // optionalAttrs restores sandboxOfRestic;
     arguments = [
       "cluster"
       "init"
     ]
-    ++ flag "--authority-file" cfg.master.authorityFile
+    # The backup contains the authority.
+    ++ (if restores then restoreArguments else flag "--authority-file" cfg.master.authorityFile)
     ++ flag "--peer" cfg.masters;
   };
 
@@ -171,6 +178,53 @@ let
       ++ flag "--token-file" cfg.${role}.join.tokenFile
       ++ flag "--master" cfg.${role}.join.master;
     };
+
+  # Backups. The lab's machines have only those of these options that they set.
+
+  hasDestination = cfg.backups.repository or null != null;
+  restores = hasDestination && cfg.backups.restore or false;
+  isRehearsal = restores && cfg.backups.rehearsal or false;
+  destination = [
+    cfg.backups.repository
+  ]
+  ++ flag "--env-file" cfg.backups.environmentFile or null
+  ++ flag "--key-file" cfg.backups.keyFile;
+
+  restoreArguments = [ "--restore" ] ++ destination ++ optionals isRehearsal [ "--rehearsal" ];
+
+  # restic writes temporary files, and a lock into the repository.
+  sandboxOfRestic = {
+    PrivateTmp = "yes";
+    ReadWritePaths = optionals (match "/.*" cfg.backups.repository != null) [
+      (replaceStrings [ "%" ] [ "%%" ] (toJSON "-${cfg.backups.repository}"))
+    ];
+  };
+
+  # The files can change while no unit does. This unit exits when it has succeeded, so every switch starts it again. It repeats the command
+  # itself, because a switch counts a unit as failed while that waits for its restart.
+  setDestination = preparation {
+    description = "Destination of the backups of the drover cluster";
+    next = [ ];
+    unitConfig = { };
+    serviceConfig = {
+      inherit (applyUnit.serviceConfig) SupplementaryGroups;
+      ProtectHome = "read-only";
+      PrivateTmp = "no";
+      ExecStart = "/bin/sh ${
+        command (
+          [
+            "-c"
+            ''pause=5; until "$@"; do sleep $pause; pause=$((pause < 150 ? 2 * pause : 300)); done''
+            "sh"
+            drover
+            "backups"
+            "init"
+          ]
+          ++ destination
+        )
+      }";
+    };
+  };
 
   # Apps and jobs.
 
@@ -344,16 +398,18 @@ in
 {
   inherit hasBridge hasPublicApi networkLinks;
 
-  # The agent finds the programs of the cluster network in the system's path.
-  systemPackages = optionals hasNetwork (
-    map (name: pkgs.${name}) [
-      "conntrack-tools"
-      "iproute2"
-      "nftables"
-      "wireguard-tools"
-      "wireguard-go"
-    ]
-  );
+  # The agent finds the programs of the cluster network and of backups in the system's path. A master needs restic to be restored.
+  systemPackages =
+    optionals hasNetwork (
+      map (name: pkgs.${name}) [
+        "conntrack-tools"
+        "iproute2"
+        "nftables"
+        "wireguard-tools"
+        "wireguard-go"
+      ]
+    )
+    ++ optionals ((cfg.agent.enable || cfg.master.enable) && pkgs ? restic) [ pkgs.restic ];
   kernelModules = optionals hasNetwork [ "wireguard" ];
 
   services =
@@ -367,6 +423,7 @@ in
     // optionalAttrs cfg.master.clusterInit { droverd-cluster-init = clusterInit; }
     // optionalAttrs (cfg.master.join != null) { droverd-join-master = join "master"; }
     // optionalAttrs (cfg.agent.join != null) { droverd-join-agent = join "agent"; }
+    // optionalAttrs (hasDestination && !isRehearsal) { droverd-backups = setDestination; }
     // optionalAttrs cfg.apply.enable { droverd-apply = apply; }
     // optionalAttrs hasSecrets { droverd-secrets = secrets; }
     // optionalAttrs awaitsNodes { droverd-await-nodes = awaitNodes; }

@@ -70,6 +70,7 @@ let
     # Name -> value, or `{ secret = NAME; }`.
     environment = { };
     volumes = [ ];
+    backup = null;
     files = [ ];
     serviceConfig = { };
     after = [ ];
@@ -208,6 +209,8 @@ let
       }
     );
 
+  backupOf = backup: if isAttrs backup then withoutEmpty (backup // { keep = withoutNull backup.keep or { }; }) else backup;
+
   # Interpolation copies a source into the store. Its path there changes with its content, and so do the definitions.
   fileOf =
     declared:
@@ -266,6 +269,7 @@ let
     devices = map (device: if isAttrs device then withoutNull device else device) declared.devices;
     fetch = map withoutNull declared.fetch;
     volumes = map volumeOf declared.volumes;
+    backup = backupOf declared.backup;
     files = map fileOf declared.files;
     unit = unitOf declared;
   };
@@ -540,6 +544,20 @@ let
     else
       [ ];
 
+  faultsOfBackup =
+    kind: name: declared:
+    let
+      backup = backupOf declared.backup;
+      own = length (filter (volume: volume.of or null == null) declared.volumes);
+      # `drover validate` counts the volumes in `definition`.
+      isCounted = !(declared.definition ? volumes || declared.definition ? container);
+      whyNot = if backup ? schedule then schedules.whyNot backup.schedule else null;
+    in
+    faultIf (isCounted && own == 0 && !elem backup [ null { } ]) kind name ".backup"
+      "needs a volume of its own in `volumes`; one with `of` is backed up with its owner"
+    ++ faultIf (isCounted && own > 1 && backup ? cmd) kind name ".backup.cmd" "prints the archive of one volume, but there are ${toString own}"
+    ++ faultIf (whyNot != null) kind name ".backup.schedule" whyNot;
+
   unitSuffix = ".*\\.(service|socket|device|mount|automount|swap|target|path|timer|slice|scope)";
 
   # `elsewhere` says how to name an app or job that is declared elsewhere.
@@ -580,6 +598,7 @@ let
     ++ concatMap (faultsOfProperty kind name declared) (attrNames declared.serviceConfig)
     ++ concatMap (faultsOfCredential kind name declared) (attrNames declared.credentials)
     ++ concatMap (faultsOfFile kind name) declared.files
+    ++ faultsOfBackup kind name declared
     ++ concatMap (
       variable: faultsOfSecretName (fault kind name ".env.${quoted variable}.secret") declared.environment.${variable}.secret
     ) (secretVariables declared)

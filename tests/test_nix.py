@@ -7,6 +7,7 @@ tests/test_nix.py --write    updates nix/declared.json after a change of `render
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -162,6 +163,65 @@ class NixFiles(unittest.TestCase):
                     done = subprocess.run(command, env=environment, capture_output=True, text=True)
                     self.assertEqual((done.returncode, calls.read_text().splitlines()), (code, expected), done.stderr)
 
+    def test_a_mistake_in_the_backups_is_reported_with_its_option(self):
+        unset = {"repository": None, "environmentFile": None, "keyFile": None, "restore": False, "rehearsal": False}
+        good = {"repository": "/mnt/backups", "keyFile": "/run/key"}
+        for backups, master, faults, warnings in (
+            ({}, {"enable": False}, [], []),
+            (good | {"restore": True, "rehearsal": True}, {}, [], []),
+            (good | {"repository": "sftp:backup@host:/shop"}, {}, [], []),
+            (good | {"repository": "rest:https://host:8000/shop"}, {}, [], []),
+            (good | {"repository": "s3:https://host/shop", "environmentFile": "/run/env"}, {}, [], []),
+            ({"keyFile": "/run/key"}, {}, ["repository: must be set"], []),
+            ({"restore": True}, {}, ["repository: must be set"], []),
+            ({"repository": "/mnt/backups"}, {}, ["keyFile: must be set"], []),
+            (good | {"repository": "https://host/shop"}, {}, ["repository: must begin with"], []),
+            (good | {"repository": "/home/backups"}, {}, ["repository: is in a directory of the system"], []),
+            (good, {"enable": False}, ["repository: is set on a machine without a master"], []),
+            (good | {"restore": True}, {"clusterInit": False}, ["restore: is only for the machine with"], []),
+            (good | {"rehearsal": True}, {}, ["rehearsal: needs"], []),
+            (good | {"repository": "rest:https://shop:sesame@host/"}, {}, [], ["repository: the password in the address"]),
+            (good | {"repository": "s3:https://host/shop"}, {}, [], ["environmentFile: is not set"]),
+        ):
+            with self.subTest(backups=backups, master=master):
+                cfg = nix_value({"backups": unset | backups, "master": {"enable": True, "clusterInit": True} | master})
+                said = json.loads(nix("--eval", "--strict", "--json", "--expr", f"import {ROOT}/nixos-module/backup-faults.nix {cfg}"))
+                self.assertEqual((len(said["faults"]), len(said["warnings"])), (len(faults), len(warnings)), said)
+                for message, start in zip(said["faults"] + said["warnings"], faults + warnings):
+                    self.assertRegex(message, f"^services.drover.backups.{start}")
+                    self.assertNotIn("sesame", message)
+
+    def test_the_destination_of_backups_is_set_again_until_that_succeeds(self):
+        self.assertNotIn("droverd-backups", units_of({}))
+        with tempfile.TemporaryDirectory() as folder:
+            calls, programs = Path(folder, "calls"), Path(folder, "bin")
+            programs.mkdir()
+            for name, text in {"drover": f'echo "$#: $*" >> {calls}; [ $(wc -l < {calls}) -gt 16 ]', "sleep": f"echo $1 >> {calls}"}.items():
+                (programs / name).write_text(f"#!/bin/sh\n{text}\n")
+                (programs / name).chmod(0o755)
+            backups = {"repository": "/mnt/100% of $HOME", "environmentFile": "/run/env", "keyFile": "/run/key"}
+            unit = units_of({"package": folder, "backups": backups})["droverd-backups"]
+            self.assertIn("\nType=exec\n", unit)
+            subprocess.run(command_of(unit), env={"PATH": f"{programs}:{os.environ['PATH']}"}, check=True, timeout=60)
+            lines = calls.read_text().splitlines()
+        self.assertEqual(lines[::2], ["7: backups init /mnt/100% of $HOME --env-file /run/env --key-file /run/key"] * 9)
+        self.assertEqual(lines[1::2], ["5", "10", "20", "40", "80", "160", "300", "300"])
+
+    def test_the_first_master_restores_instead_of_creating_a_cluster(self):
+        restore = "--restore /mnt/backups --key-file /run/key"
+        for more, arguments, sets_destination in (
+            ({}, "--authority-file /run/authority", True),
+            ({"restore": True}, restore, True),
+            ({"restore": True, "rehearsal": True}, f"{restore} --rehearsal", False),
+        ):
+            with self.subTest(more):
+                backups = {"repository": "/mnt/backups", "keyFile": "/run/key", **more}
+                units = units_of({"backups": backups, "masters": ["n2:7071"], "master": {"authorityFile": "/run/authority"}})
+                unit = units["droverd-cluster-init"]
+                self.assertRegex(" ".join(command_of(unit)), f"/drover cluster init {arguments} --peer n2:7071 --no-start --wait .* --agent$")
+                self.assertEqual(['ReadWritePaths="-/mnt/backups"' in unit, "PATH=/run/current-system/sw/bin:" in unit], [bool(more)] * 2)
+                self.assertEqual("droverd-backups" in units, sets_destination)
+
     def test_machines_of_a_cluster_must_agree_about_their_owners(self):
         def machine(name, owner, build, *definitions):
             options = "".join(f'"{definition}" = "an option";' for definition in definitions)
@@ -287,6 +347,28 @@ def whys(function: str, schedules: list[str]) -> list[str | None]:
     """What schedule.nix says about each schedule; `None` if it is valid."""
     expression = f"map (import {ROOT}/nixos-module/schedule.nix).{function} {nix_list(schedules)}"
     return json.loads(nix("--eval", "--strict", "--json", "--expr", expression))
+
+
+def units_of(options: dict) -> dict[str, str]:
+    """The texts of the services of a cluster of one machine that also has these values in services.drover."""
+    files = f"""(import {ROOT}/tests/vm/nixos/machine.nix {{
+      name = "n1";
+      pkgs = {nix_value({name: f"/{name}" for name in ("drover", "bash", "coreutils", "findutils", "gnugrep", "gnused", "systemd")})};
+      modules = [ {ROOT}/nixos-module/scenarios/one-machine.nix {{ services.drover = {nix_value(options)}; }} ];
+    }}).files"""
+    texts = json.loads(nix("--eval", "--strict", "--json", "--expr", files))
+    return {Path(path).stem: text for path, text in texts.items() if path.endswith(".service")}
+
+
+def command_of(unit: str) -> list[str]:
+    """The words of its ExecStart=, in which systemd must find nothing to expand."""
+    (line,) = re.findall(r"^ExecStart=(.*)", unit, re.MULTILINE)
+    assert not re.search(r"[%$]", re.sub(r"%%|\$\$", "", line)), line
+    return shlex.split(re.sub(r"([%$])\1", r"\1", line))
+
+
+def nix_value(value) -> str:
+    return f"(builtins.fromJSON {json.dumps(json.dumps(value))})"
 
 
 def nix_list(words) -> str:

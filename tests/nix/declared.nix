@@ -169,6 +169,37 @@ let
       jobs = { inherit dump; };
     };
 
+    # As the module passes them: with null for what is not set.
+    backups = {
+      apps = {
+        store = store // {
+          backup = {
+            schedule = "@hourly";
+            keep = {
+              within = "2d";
+              daily = 30;
+              monthly = null;
+            };
+            maxFreeze = 10;
+            cmd = "tar -C data -c .";
+            check = 0;
+          };
+        };
+        plain = store // {
+          id = "shop/plain";
+          backup = {
+            schedule = null;
+            keep.daily = null;
+          };
+        };
+      };
+      jobs.cache = {
+        command = "true";
+        inherit (store) volumes;
+        backup = false;
+      };
+    };
+
     # Limits, devices, downloads and notifiers. No node of the lab has these devices.
     notifiers = removeAttrs (import ../../nixos-module/scenarios/apps-with-notifiers.nix).services.drover [ "settings" ];
 

@@ -148,6 +148,27 @@ let
       expect = "apps.web.files: web.ini: the source /etc/web.ini is not in the Nix store";
     }
     {
+      declared = job {
+        volumes = [ { name = "data"; path = "data"; of = "/db"; } ];
+        backup.keep.daily = 3;
+      };
+      expect = "jobs.nightly.backup: needs a volume of its own";
+    }
+    {
+      declared = app {
+        volumes = [ { name = "a"; path = "a"; } { name = "b"; path = "b"; } ];
+        backup.cmd = "dump";
+      };
+      expect = "apps.web.backup.cmd: prints the archive of one volume, but there are 2";
+    }
+    {
+      declared = app {
+        volumes = [ { name = "a"; path = "a"; } ];
+        backup.schedule = "daily";
+      };
+      expect = "apps.web.backup.schedule: 'daily' is not a schedule";
+    }
+    {
       declared = unit { User = "web"; };
       expect = "apps.web.serviceConfig.User: use the option `user`";
     }

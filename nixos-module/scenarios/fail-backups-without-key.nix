@@ -1,0 +1,6 @@
+# expect: keyFile: must be set
+{
+  imports = [ ./one-machine.nix ];
+
+  services.drover.backups.repository = "/mnt/backups";
+}
