@@ -107,6 +107,8 @@ let
     || (headerOf file).cron or "false" == "true"
     || (headerOf file).mail or "false" == "true"
     || (headerOf file).exporter or "false" == "true"
+    || (headerOf file).restic or "false" == "true"
+    || (headerOf file).xfs or "false" == "true"
     || (headerOf file).systemd or "" == "nixos"
     || lib.hasInfix "run_version(" (builtins.readFile file)
     || lib.hasInfix "install_release(" (builtins.readFile file)

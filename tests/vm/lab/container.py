@@ -14,7 +14,7 @@ import time
 import uuid
 from pathlib import Path
 
-from . import nixos, releases, roots, toil
+from . import nixos, programs, releases, roots, toil
 from .enclosure import mount, remove_cgroup
 from .host import LabError, run
 from .machine import ENVIRONMENT, Machine, copy_tree
@@ -51,12 +51,18 @@ class Container(Machine):
         machine_id = uuid.uuid4().hex
         (self.root / "etc/machine-id").write_text(machine_id + "\n")
 
-    def give_disk(self, path: str, megabytes: int) -> None:
+    def give_disk(self, path: str, megabytes: int, is_xfs: bool = False) -> None:
         """Mounts a separate file system of this size at `path`. Call it before the node starts. Its content survives a crash of the
-        node. In a lab that is not in memory, it is a directory on the disk of this machine instead, and has no size of its own."""
+        node. In a lab that is not in memory, it is a directory on the disk of this machine instead, and has no size of its own.
+        With `is_xfs` it is always XFS in a file, which the kernel of this machine must support."""
         disk = self.home / "disks" / path.strip("/").replace("/", "-")
         disk.mkdir(parents=True)
-        if self.lab.in_memory:
+        if is_xfs:
+            with open(f"{disk}.xfs", "wb") as file:
+                file.truncate(megabytes << 20)
+            run(str(programs.fetch("mkfs.xfs")), "-K", file.name)
+            run("mount", "-o", "loop", file.name, str(disk))
+        elif self.lab.in_memory:
             mount("tmpfs", str(disk), "tmpfs", 0, f"size={megabytes}m,mode=755")
         self._disks[path] = disk
 
@@ -80,6 +86,10 @@ class Container(Machine):
         """See `toil.install`."""
         toil.install(self)
 
+    def install_program(self, name: str) -> None:
+        """Copies a program of `programs` to /usr/local/bin, where it takes precedence over that in /usr/bin."""
+        self.copy_from_host(str(programs.fetch(name)), f"/usr/local/bin/{Path(name).name}")
+
     def copy_layer(self, name: str, target: str) -> None:
         """See `roots.layer`."""
         self.copy_from_host(str(roots.layer(name)), target)
@@ -92,13 +102,13 @@ class Container(Machine):
         for cgroup in self.cgroups:
             remove_cgroup(cgroup)
             cgroup.mkdir()
-        programs = [f"--bind-ro={path}:{place}" for place, path in self.lab.programs.items()]
+        files = [f"--bind-ro={path}:{place}" for place, path in self.lab.programs.items()]
         disks = [f"--bind={disk}:{path}" for path, disk in self._disks.items()]
         argv = [
             "sh", "-ec", ENTER_CGROUPS, "enter", *map(str, self.cgroups), "--",
             "systemd-nspawn", "--quiet", "--register=no", "--keep-unit", f"--directory={self.root}",
             f"--machine={self.name}", f"--hostname={self.name}", f"--network-bridge={self.lab.bridge}",
-            "--console=pipe", "--link-journal=no", "--resolv-conf=off", "--timezone=off", *programs, *disks, "--boot",
+            "--console=pipe", "--link-journal=no", "--resolv-conf=off", "--timezone=off", *files, *disks, "--boot",
         ]  # fmt: skip
         with open(self.home / "console", "ab") as console:
             self._nspawn = subprocess.Popen(
@@ -122,6 +132,17 @@ class Container(Machine):
         # When PID 1 of the node dies, the kernel kills all other processes in its namespace.
         os.kill(self._find_leader(), signal.SIGKILL)
         self._nspawn.wait(30)
+
+    def replace(self) -> None:
+        """Destroys the node with its own disks. A new one with the same name and address takes its place, switched off."""
+        self.crash()
+        run("umount", "--lazy", str(self.root))
+        for directory in ("upper", "work", "root"):
+            shutil.rmtree(self.home / directory)
+        for disk in self._disks.values():
+            if disk.is_relative_to(self.home):
+                run("find", str(disk), "-mindepth", "1", "-delete")
+        self._make()
 
     def shutdown(self) -> None:
         if not self.is_up():

@@ -35,6 +35,8 @@ class Lab:
         self.roles: tuple[list[str], list[str]] | None = None
         # Whether such nodes are configured for images.
         self.has_images = False
+        # Files of this machine that the nodes have besides drover: see `programs.files`.
+        self.more_programs: dict[str, Path] = {}
         self.in_memory = in_memory
         if not self.nodes_directory.exists():
             self.nodes_directory.mkdir()
@@ -63,11 +65,11 @@ class Lab:
 
     @property
     def programs(self) -> dict[str, Path]:
-        """drover's files for the nodes: path on a node -> path on this machine."""
+        """The programs for the nodes: path on a node -> path on this machine."""
         if self.is_bare:
-            return {f"/root/{host.package().name}": host.package()}
+            return {f"/root/{host.package().name}": host.package()} | self.more_programs
         directory = nixos.PROGRAMS if self.is_nixos else "/usr/bin"
-        return {f"{directory}/{path.name}": self._binaries / path.name for path in host.binaries()}
+        return {f"{directory}/{path.name}": self._binaries / path.name for path in host.binaries()} | self.more_programs
 
     def _make_network(self) -> None:
         run("ip", "link", "set", "lo", "up")

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from . import host, nixos
+from . import host, nixos, programs
 from .nixos_root import link
 
 # Target directories of the files in units/, by suffix.
@@ -40,6 +40,7 @@ def furnish(root: Path, node, lab, accounts: bool = True) -> None:
         for unit in units:
             link(root / f"etc/systemd/system/{target}.wants" / unit, "/dev/null")
     if lab.is_bare:
+        programs.register_restic(root)
         return
     if lab.is_nixos:
         if lab.roles:

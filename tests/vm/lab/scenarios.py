@@ -18,13 +18,15 @@ postgres          (optional) `true`, with `images`: they also have PostgreSQL an
 cron              (optional) `true`: the machines have Debian's cron
 mail              (optional) `true`: the machines have aiosmtpd, a mail server, and openssl, from Debian's packages
 exporter          (optional) `true`: the machines have Prometheus' node exporter, from Debian's package
+restic            (optional) `true`: the machines have the restic of this machine, from Debian's package. Bare ones always have it
+xfs               (optional) `true`: the machines have its mkfs.xfs
 systemd           (optional) `252` or `257`: the scenario runs only on this version. `each`: it tests the behaviour of systemd
                   itself, and runs on each version. By default it runs once, on one of them. `nixos`: it runs only on NixOS-shaped
                   nodes, which have no drover until their `switch_to()`
 nixos             (optional) `true`: where it would run once, that is on NixOS-shaped nodes. Without it they run no scenario with `images`
 long              (optional) `true`: it takes minutes of processor time, and runs only in `./check full` or with `--only`
 
-Only the lab supports `emulated`, `bare`, `nix`, `images`, `cron`, `mail`, `exporter` and `systemd=nixos`. Such scenarios are not NixOS VM tests.
+Only the lab supports `emulated`, `bare`, `nix`, `images`, `cron`, `mail`, `exporter`, `restic`, `xfs` and `systemd=nixos`. Such scenarios are not NixOS VM tests.
 """
 
 import ast
@@ -36,13 +38,14 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from . import programs
 from .host import LabError
 from .machine import Machine
 from .roots import CRON_PACKAGES, EXPORTER_PACKAGES, MAIL_PACKAGES, NIXOS, RELEASES
 
 DIRECTORY = Path(__file__).resolve().parents[1] / "scenarios"
 STORY = Path(__file__).resolve().parents[1] / "story.py"
-KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "emulated", "alone", "bare", "nix", "images", "postgres", "cron", "mail", "exporter", "nixos", "long"], bool)
+KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "emulated", "alone", "bare", "nix", "images", "postgres", "cron", "mail", "exporter", "restic", "xfs", "nixos", "long"], bool)
 EACH = "each"
 
 
@@ -61,6 +64,8 @@ class Scenario:
     cron: bool = False
     mail: bool = False
     exporter: bool = False
+    restic: bool = False
+    xfs: bool = False
     nixos: bool = False
     long: bool = False
     timeout: int = 300
@@ -76,7 +81,8 @@ class Scenario:
         """Whether the flake exports it. `default.nix` has the same rule."""
         text = self.path.read_text()
         needs_lab = any(f"{function}(" in text for function in ("run_version", "install_release", "install_toil", "make_edges")) or "lab-modules" in text
-        return not (self.emulated or self.bare or self.nix or self.images or self.cron or self.mail or self.exporter or self.systemd == NIXOS or needs_lab)
+        needs_debian = self.bare or self.nix or self.images or self.cron or self.mail or self.exporter or self.restic or self.xfs
+        return not (self.emulated or needs_debian or self.systemd == NIXOS or needs_lab)
 
     @property
     def roles(self) -> tuple[list[str], list[str]]:
@@ -95,12 +101,16 @@ class Scenario:
     @property
     def shape(self) -> tuple:
         """Scenarios with the same shape can run one after the other on the same machines."""
-        return self.vm, self.emulated, self.masters, self.agents, self.bare, self.nix, self.images, self.postgres, self.cron, self.mail, self.exporter
+        return self.vm, self.emulated, self.masters, self.agents, self.bare, self.nix, self.images, self.postgres, self.cron, self.mail, self.exporter, self.restic, self.xfs
 
     @property
     def extras(self) -> tuple[bool, bool, bool, tuple[str, ...]]:
         """What its machines have besides the usual packages, as arguments of `roots.node_root`."""
         return self.nix, self.images, self.postgres, CRON_PACKAGES * self.cron + MAIL_PACKAGES * self.mail + EXPORTER_PACKAGES * self.exporter
+
+    def programs(self) -> dict[str, Path]:
+        """The files of this machine that its machines have. Installs those that are missing."""
+        return programs.files(self.restic or self.bare, self.xfs)
 
     @property
     def promise(self) -> str:

@@ -114,6 +114,7 @@ class Stage:
             self.lab.base = roots.node_root(self.systemd, *scenario.extras)
             self.lab.roles = None if scenario.systemd == roots.NIXOS else scenario.roles
             self.lab.has_images = scenario.images
+            self.lab.more_programs = scenario.programs()
             self.lab.make_nodes(scenario.masters + scenario.agents, kind, is_bare=scenario.bare)
             self._shape = scenario.shape
         signal.signal(signal.SIGALRM, out_of_time)
