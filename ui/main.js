@@ -21,6 +21,7 @@ const SCREENS = {
   nodes: () => import("./screens/nodes.js"),
   network: () => import("./screens/network.js"),
   volumes: () => import("./screens/volumes.js"),
+  backups: () => import("./screens/backups.js"),
   secrets: () => import("./screens/secrets.js"),
   notifiers: () => import("./screens/notifiers.js"),
   frameworks: () => import("./screens/frameworks.js"),

@@ -39,7 +39,7 @@ const WORDS = {
   apps: { shows: "all, or one", to: href("apps"), of: "app" }, jobs: { shows: "all, or one", to: href("jobs"), of: "job" },
   tasks: { shows: "all, or one", to: href("tasks"), of: "task" }, nodes: { shows: "all, or one", to: href("nodes"), of: "node" },
   volumes: { shows: "all, or one", to: href("volumes"), of: "volume" }, secrets: { shows: "their names and users", to: href("secrets") },
-  notifiers: { shows: "what waits, and their last deliveries", to: href("notifiers") },
+  backups: { shows: "their age, and restores", to: href("backups") }, notifiers: { shows: "what waits, and their last deliveries", to: href("notifiers") },
   frameworks: { shows: "all, or one", to: href("frameworks"), of: "framework" }, offers: { shows: "what frameworks are offered", to: `${href("frameworks")}#offers` },
   roles: { shows: "weights, quotas and shares", to: `${href("frameworks")}#roles` }, quota: { shows: "the quotas of roles", to: `${href("frameworks")}#roles` },
   events: { shows: "what happened", to: href("events") }, masters: { shows: "the masters, and how many the cluster can lose", to: href("settings") },

@@ -2,7 +2,7 @@
 // The volumes, files, secrets, devices and downloads that the definition of an app or a job gives to its tasks, and who is notified of failures.
 
 import { html } from "./html.js";
-import { bytes, number, span } from "./format.js";
+import { bytes, list, number, period, span } from "./format.js";
 import { downloadsOf, secretOf } from "./definition.js";
 import { limitsText } from "./limits.js";
 import { href } from "./router.js";
@@ -18,6 +18,16 @@ const FILES_MAX = 10;
 export function volumeFacts({ volumes = [] }) {
   return volumes.map((/** @type {any} */ { name, path, size, of, readOnly }) =>
     ["Volume", path, [`${name}${of ? ` of ${of}` : ""}`, size && bytes(size * 2 ** 20), readOnly && "read-only"].filter(Boolean).join(", ")]);
+}
+
+/** What the definition changes about the backups of its volumes. @param {Definition} definition @returns {Fact[]} */
+export function backupFacts({ backup }) {
+  if (backup === false) return [["Backups", "", "none"]];
+  const { schedule, keep: { within, daily, monthly } = /** @type {Definition} */ ({}), maxFreeze, cmd, check } = backup ?? {};
+  const kept = [within !== undefined && `all for ${period(within)}`, daily !== undefined && `${daily} daily`, monthly !== undefined && `${monthly} monthly`].filter((part) => part !== false);
+  const notes = [kept.length > 0 && `keeps ${list(kept)}`, maxFreeze && `freezes for at most ${period(maxFreeze)}`,
+    check !== undefined && (/[1-9]/.test(check) ? `checked every ${period(check)}` : "never checked")].filter(Boolean);
+  return /** @type {Fact[]} */ ([(schedule || notes.length > 0) && ["Backups", schedule ?? "", notes.join("; ")], cmd && ["Backup command", cmd, ""]].filter(Boolean));
 }
 
 /** The files and secrets. @param {Definition} definition @returns {Fact[]} */

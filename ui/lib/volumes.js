@@ -4,6 +4,7 @@
 import { html } from "./html.js";
 import { Allocated, More, Section, State } from "./parts.js";
 import { bytes, bytesOf, count, list, percent } from "./format.js";
+import { LastBackup, setOf, useBackups } from "./backups.js";
 import { useLive } from "./live.js";
 import { markOf } from "./marks.js";
 import { href } from "./router.js";
@@ -61,13 +62,17 @@ export function Use({ volume }) {
 /** @param {{ transfer: Api["VolumeTransfer"] }} props */
 export const Progress = ({ transfer }) => html`<${Allocated} total=${transfer.totalBytes ?? 0} taken=${0} used=${transfer.totalBytes ? transfer.bytes : 0} label=${progressOf(transfer)} />`;
 
-/** A row of a table of volumes: name, state, node and usage. @param {Api["Volume"] & { hasLeft?: boolean }} volume */
-export function volumeRow(volume) {
+/** Whether the backups of its instance are of this directory. @param {Api["Volume"]} volume */
+export const isBackedUp = ({ state, isOrphaned }) => !isCopy(state) && state !== "deleting" && !isOrphaned;
+
+/** A row of a table of volumes: name, state, node, last backup and usage. @param {Api["Volume"] & { hasLeft?: boolean }} volume @param {Api["BackupSet"][]} [sets] */
+export function volumeRow(volume, sets) {
   const { id, directory, reference, state, node, hasLeft } = volume, note = !hasLeft && noteOf(volume);
   return html`<tr key=${directory}>
     <th scope="row" title=${reference}>${state === "deleting" ? reference : html`<a href=${href("volume", id)}>${reference}</a>`}</th>
     <td><${State} mark=${hasLeft ? "off" : markOf("volume", state)}>${hasLeft ? "changed or deleted" : stateOf(volume)}<//>${note && html` <span class="dim" title=${note}>${note}</span>`}</td>
     <td class="m"><a href=${href("node", node)}>${node}</a></td>
+    <td class="w"><${LastBackup} set=${isBackedUp(volume) && setOf(sets, volume)} /></td>
     <td class="n w"><${Use} volume=${volume} /></td>
   </tr>`;
 }
@@ -75,9 +80,11 @@ export function volumeRow(volume) {
 /** The volumes of an app, a job or a node, if it has any. @param {{ of: { app?: string, job?: string, node?: string } }} props */
 export function VolumesOf({ of }) {
   const { volumes, matched = 0 } = useLive("/drover/v1/volumes", { ...of, copies: true, limit: LISTED }, { every: 5000, concerns: isOfVolumes }).data ?? {};
+  const sets = useBackups(Boolean(volumes?.length), of.app ?? of.job);
   return Boolean(volumes?.length) && html`<${Section} id="volumes" title="Volumes" command="drover volumes list"><table class="long">
-    <thead><tr><th scope="col" class="name">Volume</th><th scope="col">State</th><th scope="col" class="few m">Node</th><th scope="col" class="n amounts w">Used</th></tr></thead>
-    <tbody>${volumes?.map(volumeRow)}</tbody></table>
+    <thead><tr><th scope="col" class="name">Volume</th><th scope="col">State</th><th scope="col" class="few m">Node</th>
+      <th scope="col" class="amounts w">Last backup</th><th scope="col" class="n amounts w">Used</th></tr></thead>
+    <tbody>${volumes?.map((volume) => volumeRow(volume, sets))}</tbody></table>
     <${More} shown=${LISTED} total=${matched} noun="volumes" to=${href("volumes", "", of)} /><//>`;
 }
 

@@ -21,7 +21,7 @@ import { TaskTerminal } from "../lib/terminal.js";
 import { Why } from "../lib/why.js";
 import { crumbsOf, factsOf } from "../lib/apps.js";
 import { pathTo } from "../lib/api.js";
-import { contentFacts, Facts, notifyFacts, resourceFacts, volumeFacts } from "../lib/task-data.js";
+import { backupFacts, contentFacts, Facts, notifyFacts, resourceFacts, volumeFacts } from "../lib/task-data.js";
 import { VolumesOf } from "../lib/volumes.js";
 
 /** The number of instances and versions that are shown at first. */
@@ -211,7 +211,7 @@ function About({ app: { id, version, owner } }) {
   const definition = useVersion(id, version).data;
   return definition && html`<${Section} title="About" command=${`drover apps show ${id}`}><dl class="facts">
     ${factsOf(definition).map(([name, text, note]) => html`<dt>${name}</dt><dd><code>${text}</code> ${note && html`<span class="dim">${note}</span>`}</dd>`)}
-    <${Facts} facts=${[...volumeFacts(definition), ...contentFacts(definition), ...resourceFacts(definition), ...notifyFacts(definition, "it is down")]} />
+    <${Facts} facts=${[...volumeFacts(definition), ...backupFacts(definition), ...contentFacts(definition), ...resourceFacts(definition), ...notifyFacts(definition, "it is down")]} />
     ${owner && html`<dt>Owner</dt><dd>It belongs to the files of <b>${owner}</b>. When they are applied again, changes made here are undone.</dd>`}
   </dl><//>`;
 }

@@ -18,7 +18,7 @@ import { Log, useLastOutput } from "../lib/log.js";
 import { StopTask } from "../lib/tasks.js";
 import { Why } from "../lib/why.js";
 import { pathTo } from "../lib/api.js";
-import { contentFacts, Facts, notifyFacts, resourceFacts, volumeFacts } from "../lib/task-data.js";
+import { backupFacts, contentFacts, Facts, notifyFacts, resourceFacts, volumeFacts } from "../lib/task-data.js";
 import { VolumesOf } from "../lib/volumes.js";
 
 /** The number of columns in the chart of runs. */
@@ -299,7 +299,7 @@ function changed(times, zone) {
 
 /** Members of a definition that have their own line below, or that drover computes. */
 const SAID = new Set(["name", "command", "parents", "schedule", "scheduleTimeZone", "owner", "ownerName", "description", "retries", "cpus", "mem", "disk", "disabled", "shell",
-  "successCount", "errorCount", "lastSuccess", "lastError", "errorsSinceLastSuccess", "arguments", "group", "taskKillGracePeriodSeconds", "volumes", "files", "env",
+  "successCount", "errorCount", "lastSuccess", "lastError", "errorsSinceLastSuccess", "arguments", "group", "taskKillGracePeriodSeconds", "volumes", "backup", "files", "env",
   "resourceLimits", "enforceDisk", "gpus", "devices", "fetch", "uris", "notify", "notifyAfter", "ping", "schedules", "runOn", "retryDelayMax", "missedMax"]);
 
 /** The policies in words: label and text. @type {Record<string, [string, (value: any, job: Api["ChronosJob"]) => string]>} */
@@ -334,7 +334,7 @@ function Definition({ job, answer, children }) {
         <dt>Attempts</dt><dd>${retries ? `at most ${retries + 1}` : "one"}</dd>
         <dt>Resources</dt><dd>${cpus} CPUs, ${bytes(mem * 2 ** 20)} of memory, ${bytes(disk * 2 ** 20)} of disk</dd>
         ${grace !== undefined && html`<dt>Stop</dt><dd>SIGKILL ${span(1000 * grace)} after SIGTERM</dd>`}
-        <${Facts} facts=${[...volumeFacts(definition), ...contentFacts(definition), ...resourceFacts(definition), ...notifyFacts(definition, "a run is late")]} />
+        <${Facts} facts=${[...volumeFacts(definition), ...backupFacts(definition), ...contentFacts(definition), ...resourceFacts(definition), ...notifyFacts(definition, "a run is late")]} />
         <dt>Runs</dt><dd>${number(job.successCount)} succeeded, ${number(job.errorCount)} failed</dd>
         ${more.map(([key, value]) => (POLICIES[key] ? html`<dt>${POLICIES[key][0]}</dt><dd>${POLICIES[key][1](value, definition)}</dd>`
           : html`<dt><code>${key}</code></dt><dd>${linesOf(value).map((line) => html`<p><code>${line}</code></p>`)}</dd>`))}

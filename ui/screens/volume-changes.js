@@ -4,7 +4,7 @@
 import { html, useEffect, useState } from "../lib/html.js";
 import { ConfirmDialog, ErrorMessage, State } from "../lib/parts.js";
 import { bytes, list, shell } from "../lib/format.js";
-import { useLive } from "../lib/live.js";
+import { status, useLive } from "../lib/live.js";
 import { go, href } from "../lib/router.js";
 import { pathTo, request, send } from "../lib/api.js";
 import { isCopy } from "../lib/volumes.js";
@@ -90,7 +90,7 @@ export function Delete({ volume, close }) {
   };
   return html`<${ConfirmDialog} title=${`Delete ${reference} with its data?`} confirm="Delete data" danger name=${reference}
     command=${`drover volumes delete ${shell(reference)}${force ? " --force" : ""}`} onAnswer=${answer}>
-    <p>The ${usedBytes === undefined ? "data" : bytes(usedBytes)} that ${app ?? job} has stored in it on ${node} ${usedBytes === undefined ? "is" : "are"} deleted permanently. drover has no other copy of this data.</p>
+    <p>The ${usedBytes === undefined ? "data" : bytes(usedBytes)} that ${app ?? job} has stored in it on ${node} ${usedBytes === undefined ? "is" : "are"} deleted permanently. ${status.value?.backups?.destination ? "Only its backups stay, if it has any." : "drover has no other copy of this data."}</p>
     ${state === "unreachable" && html`<p><${State} mark="warn">${node} is only unreachable.<//> If it returns, the data is deleted there.</p>`}
     ${!isOrphaned && !isCopy(state) && html`<p><${State} mark="warn">It is still needed.<//> The next task of ${app ?? job} starts with an empty one.</p>`}
   <//>`;

@@ -9,7 +9,8 @@ import { markOf, worst } from "../lib/marks.js";
 import { href } from "../lib/router.js";
 import { pathTo, request } from "../lib/api.js";
 import { definitionPath } from "../lib/jobs.js";
-import { EVERY, isCopy, isOfVolumes, ownerLink, Progress, progressOf, Use, stateOf } from "../lib/volumes.js";
+import { EVERY, isBackedUp, isCopy, isOfVolumes, ownerLink, Progress, progressOf, Use, stateOf } from "../lib/volumes.js";
+import { LastBackup, nameOf, setOf, useBackups } from "../lib/backups.js";
 import { Adopt, Delete, Export, Move } from "./volume-changes.js";
 
 /** Descriptions of states. @type {Record<string, string>} */
@@ -24,15 +25,17 @@ export function Volume({ id }) {
   return html`<${Loaded} of=${detail}>${(/** @type {Data<typeof detail>} */ { volume }) => html`<${View} volume=${volume} reload=${detail.reload} />`}<//>`;
 }
 
-/** @param {Api["Volume"]} volume @returns {Api["Warning"][]} */
-function reasonsOf(volume) {
+/** @param {Api["Volume"]} volume @param {Api["BackupSet"]} [set] @returns {Api["Warning"][]} */
+function reasonsOf(volume, set) {
   const { state, node, reference, lastError } = volume;
-  const restore = `drover volumes import ${shell(reference)} FILE --replace --node NODE`, subject = { kind: "node", name: node };
+  const [restore, source] = set?.generations.length ? [`drover backups restore ${shell(set.name)}`, `the backup of ${moment(set.generations[0].at)}`]
+    : [`drover volumes import ${shell(reference)} FILE --replace --node NODE`, "an export"];
+  const subject = { kind: "node", name: node };
   return /** @type {Api["Warning"][]} */ ([
     state === "unreachable" && { state: "lost", message: `${node} is unreachable`, subject, because: "The machine, its agent or its network is down.", try: restore,
-      next: "Its tasks wait for the node. If it will not return, restore an export on another node." },
+      next: `Its tasks wait for the node. If it will not return, restore ${source} on another node.` },
     state === "lost" && { state: "bad", message: `${node} was removed`, because: "The data was only on that node.", try: restore,
-      next: `Its tasks do not start until you restore an export on another node. If ${node} has joined again, move the volume to it.` },
+      next: `Its tasks do not start until you restore ${source} on another node. If ${node} has joined again, move the volume to it.` },
     state === "found" && { state: "bad", message: "It may have the newest data", because: `The masters have no record of what happened to this directory on ${node}.`,
       try: `drover volumes adopt ${shell(reference)}`, next: "No task starts with this volume until you adopt this copy or another, or keep the current one." },
     lastError && { state: "warn", message: "Its last move or import has not succeeded", because: lastError, next: "The volume is unchanged." },
@@ -45,7 +48,8 @@ function View({ volume, reload }) {
   const { id, reference, app, job, name, instance, isOrphaned, node, directory, state, sizeBytes, isSizeEnforced, tasks = [], createdAt, transfer } = volume;
   const [Asked, ask] = useState(/** @type {any} */ (null));
   const group = useLive(job && !isOrphaned ? definitionPath(job) : null, {}, { every: 60_000, concerns: () => false }).data?.group;
-  const isAway = state === "lost" || state === "unreachable", reasons = reasonsOf(volume);
+  const sets = useBackups(isBackedUp(volume), nameOf(volume)), set = setOf(sets, volume);
+  const isAway = state === "lost" || state === "unreachable", reasons = reasonsOf(volume, set);
   const button = (/** @type {string} */ text, /** @type {any} */ View, /** @type {string | false} */ disabled, kind = "") =>
     html`<${Button} kind=${kind} disabled=${disabled} onClick=${() => ask({ View })}>${text}<//>`;
   const buttons = mayWrite(app ?? group) && (transfer
@@ -70,6 +74,7 @@ function View({ volume, reload }) {
       ${app && html`<dt>Instance</dt><dd>${instance}</dd>`}
       <dt>Node</dt><dd>${state === "lost" ? node : html`<a href=${href("node", node)}>${node}</a>`}</dd>
       <dt>Used</dt><dd><${Use} volume=${volume} /> <span class="dim">${!sizeBytes ? "without a limit" : isSizeEnforced === false && "not enforced: the file system has no project quotas"}</span></dd>
+      ${set && html`<dt>Last backup</dt><dd><${LastBackup} set=${set} /></dd>`}
       <dt>Tasks</dt><dd>${tasks.length ? tasks.map((task) => html`<p><a href=${href("task", task)}>${shortTask(task)}</a></p>`) : html`<span class="dim">none</span>`}</dd>
       <dt>Created</dt><dd>${moment(createdAt)}</dd>
       <dt>Directory</dt><dd><code>volumes/${directory}</code> <span class="dim">in the node's data directory</span></dd>

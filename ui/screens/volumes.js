@@ -1,7 +1,7 @@
 // @ts-check
 // All volumes. The server filters, sorts and pages the list.
 
-import { html, useState } from "../lib/html.js";
+import { html, useMemo, useState } from "../lib/html.js";
 import { Empty, Head, Section } from "../lib/parts.js";
 import { count, list, number } from "../lib/format.js";
 import { Rows, SortableHeading } from "../lib/rows.js";
@@ -9,6 +9,7 @@ import { Search, States } from "../lib/lists.js";
 import { markOf, worst } from "../lib/marks.js";
 import { href } from "../lib/router.js";
 import { EVERY, isOfVolumes, volumeRow } from "../lib/volumes.js";
+import { useBackups } from "../lib/backups.js";
 import { Volume } from "./volume.js";
 
 /** The names of states that would mislead. @type {Record<string, string>} */
@@ -23,6 +24,9 @@ export default function Volumes({ path, query }) {
 function List({ query }) {
   const [counts, setCounts] = useState(/** @type {Api["Volumes"] | null} */ (null));
   const [app, job, node, search, order] = ["app", "job", "node", "search", "order"].map((name) => query.get(name)), state = query.getAll("state");
+  const sets = useBackups(Boolean(counts?.total), app ?? job ?? undefined);
+  // With another function, all rows are drawn again.
+  const row = useMemo(() => (/** @type {Api["Volume"]} */ volume) => volumeRow(volume, sets), [sets]);
   const where = app || job ? ` of ${app ?? job}` : node ? ` on ${node}` : "";
   const all = html`<a class="btn" href=${href("volumes")}>Show all</a>`;
   const empty = search || where || state.length ? html`<${Empty} title="No volume matches">${all}<//>`
@@ -33,9 +37,9 @@ function List({ query }) {
       between=${html`${counts && html`<${States} kind="volume" names=${NAMES} states=${counts.states} total=${counts.total} />`}<${Search} label="Find volumes" />`}>
       <table class="long">
         <thead><tr><${SortableHeading} order="name" class="name">Volume<//><${SortableHeading} order="trouble">State<//>
-          <${SortableHeading} order="node" class="few m">Node<//><${SortableHeading} order="-used" class="n amounts w">Used<//></tr></thead>
-        <${Rows} items="volumes" query=${{ app, job, node, search, state, order, copies: true }} columns=${4} every=${EVERY} concerns=${isOfVolumes}
-          row=${volumeRow} empty=${empty} onAnswer=${setCounts} />
+          <${SortableHeading} order="node" class="few m">Node<//><th scope="col" class="amounts w">Last backup</th><${SortableHeading} order="-used" class="n amounts w">Used<//></tr></thead>
+        <${Rows} items="volumes" query=${{ app, job, node, search, state, order, copies: true }} columns=${5} every=${EVERY} concerns=${isOfVolumes}
+          row=${row} empty=${empty} onAnswer=${setCounts} />
       </table><//>`;
 }
 
