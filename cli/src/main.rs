@@ -151,6 +151,9 @@ enum Command {
     /// Volumes: the data of apps and jobs
     #[command(subcommand, visible_alias = "volume")]
     Volumes(workloads::volumes::VolumesCommand),
+    /// Backups: of every volume and of the masters
+    #[command(subcommand, visible_alias = "backup")]
+    Backups(workloads::backups::BackupsCommand),
     /// Masters: the members of the Raft cluster
     #[command(subcommand, visible_alias = "master")]
     Masters(operate::masters::MastersCommand),
@@ -250,6 +253,7 @@ async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
         Some(Command::Events(args)) => events::run(context, args).await,
         Some(Command::Nodes(command)) => operate::nodes::run(context, command).await,
         Some(Command::Images(command)) => operate::images::run(context, command).await,
+        Some(Command::Backups(command)) => workloads::backups::run(context, command).await,
         Some(Command::Volumes(command)) => workloads::volumes::run(context, command).await,
         Some(Command::Masters(command)) => operate::masters::run(context, command).await,
         Some(Command::Token(command)) => operate::token::run(context, command).await,

@@ -3,6 +3,7 @@
 pub(crate) mod cluster_secrets;
 pub(crate) mod defaults;
 pub(crate) mod doctor;
+pub(crate) mod from_backups;
 pub(crate) mod init;
 pub(crate) mod join;
 pub(crate) mod machine;

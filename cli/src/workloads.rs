@@ -2,6 +2,7 @@
 
 pub(crate) mod apps;
 pub(crate) mod attached;
+pub(crate) mod backups;
 pub(crate) mod container;
 pub(crate) mod exec;
 pub(crate) mod files;

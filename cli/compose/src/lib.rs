@@ -47,6 +47,17 @@ pub struct Translation {
     pub refusals: Vec<Finding>,
 }
 
+/// Reads a file of variables as Compose reads `.env`, without the variables of the environment.
+///
+/// # Errors
+/// All its mistakes, also a `$` whose variable the file does not set.
+pub fn read_variables(text: &str, file: &str) -> Result<variables::Variables, Vec<Finding>> {
+    let (findings, mut own) = (findings::Findings::default(), variables::Variables::new());
+    variables::read_file(text, file, false, &variables::Variables::new(), &mut own, &findings);
+    let mistakes: Vec<Finding> = findings.refusals.take().into_iter().chain(findings.reports.take()).collect();
+    if mistakes.is_empty() { Ok(own) } else { Err(mistakes) }
+}
+
 /// Whether a text is a Compose file or an override, even one with errors.
 pub fn is_compose(text: &str) -> bool {
     let is_project = |document: &Value| {

@@ -18,6 +18,9 @@ pub(super) const WEBSOCKET: &str = "*/*";
 /// The slowest connection on which a large request does not time out, in bytes per second.
 const UPLOAD_RATE_MIN: u64 = 32 << 10;
 
+/// For the head of a response that waits for the destination of backups. The leader's limits are shorter.
+const SLOW_TIMEOUT: Duration = Duration::from_secs(600);
+
 /// How long the client waits for a master.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Timeouts {
@@ -44,6 +47,8 @@ pub(super) struct RequestTemplate<'a> {
     pub(super) body: Option<Bytes>,
     /// Whether the body is a file that is sent in place of `body`.
     pub(super) is_upload: bool,
+    /// Whether the leader may take minutes.
+    pub(super) is_slow: bool,
     pub(super) last_event_id: Option<&'a str>,
     pub(super) if_match: Option<&'a str>,
 }
@@ -59,7 +64,17 @@ impl<'a> RequestTemplate<'a> {
         let route = route.route();
         let method = route.methods[0].clone();
         let is_read = method == Method::GET || route.only_reads;
-        Self { method, is_read, path, accept, body, is_upload: false, last_event_id: None, if_match: None }
+        Self {
+            method,
+            is_read,
+            path,
+            accept,
+            body,
+            is_upload: false,
+            is_slow: route.is_slow,
+            last_event_id: None,
+            if_match: None,
+        }
     }
 
     /// The failure if the response was lost.
@@ -74,6 +89,7 @@ impl<'a> RequestTemplate<'a> {
         match self.accept {
             // Every master has events, and sends the head immediately.
             EVENTS => timeouts.next_master,
+            _ if self.is_slow => SLOW_TIMEOUT,
             // The master first writes the file.
             FILE if is_last => Duration::MAX,
             FILE => timeouts.progress,

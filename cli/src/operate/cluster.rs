@@ -119,7 +119,7 @@ pub(crate) enum SnapshotCommand {
     /// Write the replicated state to a file; run it on a master
     #[command(after_help = "\
 The cluster keeps running. The file contains the private key of the cluster's certificate authority: keep it secret. It has
-the secrets, but not their key: see save-key. It has neither the history nor the data of volumes: see `drover volumes export`.
+the secrets, but not their key: see save-key. It has neither the history nor the data of volumes: see `drover backups init`.
 
 Examples:
   drover cluster snapshot save /var/backups/drover

@@ -6,6 +6,7 @@
 //! a master with the same authority does     join its cluster as a new master
 //! another master does                       fail
 //! ```
+//! With `--restore`, it restores a cluster in place of creating one, and fails if this machine or a peer is a master.
 
 use crate::context::CommandContext;
 use crate::definitions::documents::Format;
@@ -13,7 +14,7 @@ use crate::exit::{Exit, Failure};
 use crate::retry::{AttemptError, retry};
 use crate::setup::defaults::{CONFIG_FILE, DATA_DIR};
 use crate::setup::machine::{MachineArgs, directory_failure, print_next, with_port};
-use crate::setup::{cluster_secrets, join};
+use crate::setup::{cluster_secrets, from_backups, join, recover};
 use drover_pki::client::{ClientError, ClusterClient, error_chain};
 use drover_pki::join::JoinOptions;
 use drover_pki::secrets::AuthorityKey;
@@ -49,6 +50,8 @@ pub(crate) struct InitArgs {
     /// and ask peers that do not respond for 30 s. A machine that is a master of any cluster stays one
     #[arg(long)]
     wait: bool,
+    #[command(flatten)]
+    from_backups: from_backups::RestoreArgs,
 }
 
 /// `drover cluster init`.
@@ -75,7 +78,20 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
     let deadline = Instant::now() + timeout.unwrap_or(PEER_TIMEOUT);
     let ask = async || ask_peers(context, &peers, key.as_ref(), &machine.data_dir, deadline).await;
     let has_cluster = before.master.is_none() && retry(&context.screen, timeout, ask).await?;
+    let is_restored = args.from_backups.restore.is_some();
     let identity = match &key {
+        _ if is_restored => {
+            // At a boot, the files and the network may come later.
+            let fetch = async || match from_backups::fetch(context, &args.from_backups, &machine.data_dir).await {
+                Err(failure) if args.wait => Err(AttemptError::Temporary(vec![failure])),
+                result => Ok(result?),
+            };
+            let backup = retry(&context.screen, timeout, fetch).await?;
+            let restored = backup.restore(&machine.data_dir, &name, &advertise);
+            // Unless it was moved to its place.
+            backup.history.iter().for_each(|file| _ = std::fs::remove_file(file));
+            restored.map_err(|error| recover::failure("the cluster was not restored", &error))?
+        }
         Some(key) if has_cluster => {
             let options =
                 JoinOptions { data_dir: &machine.data_dir, role: Role::Master, name: &name, advertise: Some(&advertise) };
@@ -87,6 +103,9 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
     machine.complete(context, &identity, args.agent, &before).await?;
     if !machine.no_start && key.is_none() {
         print_next(context, "drover token create   # for each further machine; it prints what to run there");
+        if is_restored {
+            print_next(context, "drover backups restore --all   # when they have joined");
+        }
     }
     Ok(Exit::Ok)
 }

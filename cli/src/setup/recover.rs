@@ -48,9 +48,7 @@ pub(crate) async fn save(context: &CommandContext, file: &Path, data_dir: &Path)
     let snapshot = context.client.download(routes::Snapshot::at()).await?;
     backup::write(file, &credentials, &snapshot).map_err(|error| failure("the backup failed", &error))?;
     context.screen.notice(&format!("{}: keep it secret, it gives full control of this cluster", file.display()));
-    context
-        .screen
-        .notice("it contains neither the history nor the data of volumes; save each volume: drover volumes export VOLUME FILE");
+    context.screen.notice("it contains neither the history nor the data of volumes; `drover backups init` saves everything");
     if backup::has_secrets(&snapshot) {
         context
             .screen

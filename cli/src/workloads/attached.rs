@@ -20,7 +20,7 @@ pub(crate) fn ping(definition: &Value) -> String {
 }
 
 /// The labels and texts for the definition of an app or a job. A text is empty if there is nothing to say.
-pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 4] {
+pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 5] {
     let items = |list: &'_ Value| list.as_array().cloned().unwrap_or_default();
     // In Marathon's form, a definition has names of its own for secrets.
     let secret = |reference: &Value| {
@@ -61,8 +61,31 @@ pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 4] {
     let downloads = ["fetch", "uris"].map(|name| items(&definition[name])).into_iter().find(|list| !list.is_empty());
     let downloads = downloads.iter().flatten().map(download).collect();
 
-    [("Data", volumes), ("Files", files), ("Secrets", secrets), ("Downloads", downloads)]
-        .map(|(label, all)| (label, all.join("\n")))
+    [
+        ("Data", volumes),
+        ("Backup", backup(&definition["backup"])),
+        ("Files", files),
+        ("Secrets", secrets),
+        ("Downloads", downloads),
+    ]
+    .map(|(label, all)| (label, all.join("\n")))
+}
+
+/// What `backup` changes, a line each.
+fn backup(policy: &Value) -> Vec<String> {
+    let span = |value: &Value| Some(text::span(text::millis(drover_api::units::duration(value.as_str()?)?)));
+    let keep = &policy["keep"];
+    let lines = [
+        (*policy == false).then(|| "off".to_owned()),
+        policy["schedule"].as_str().map(str::to_owned),
+        policy["cmd"].as_str().map(|line| format!("by {line}")),
+        span(&keep["within"])
+            .map(|within| format!("keeps all of {within}, {} daily, {} monthly", keep["daily"], keep["monthly"])),
+        span(&policy["maxFreeze"]).map(|limit| format!("freezes for at most {limit}")),
+        span(&policy["check"])
+            .map(|pause| if policy["check"] == "PT0S" { "never checked".to_owned() } else { format!("checked every {pause}") }),
+    ];
+    lines.into_iter().flatten().collect()
 }
 
 /// `https://example.org/tool (as bin/tool, executable, cached)`.

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 mod archives;
 pub(crate) mod moves;
-mod progress;
+pub(crate) mod progress;
 pub(crate) mod view;
 
 /// How long `delete` waits for the node, and how often it asks.

@@ -161,7 +161,16 @@ impl Driver {
         let logs = Logs::new(info.host.clone(), session.streams.clone(), config.limits.log_streams, journal);
         let tree = Tree::find();
         let upgrader = Upgrader::new(config.upgrade.clone(), info.boot_id.clone(), &config.data_dir.join("agent"));
-        let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts, images, network.clone(), upgrader);
+        let prober = Prober::new(facts.clone(), address.clone());
+        let queries = NodeQueries::new(
+            session.streams.clone(),
+            tree.clone(),
+            &facts,
+            images,
+            network.clone(),
+            upgrader,
+            prober.freezes.clone(),
+        );
         let execs = Execs::new(session.streams.clone(), &facts, config);
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
         let slices = Slices::new(&facts, tree.clone(), &manager, &config.data_dir.join("agent"));
@@ -176,7 +185,6 @@ impl Driver {
         let ports = PortWatch::new(Ports::from_ranges(offered.collect_vec()));
         let environments = Path::new(&facts.runtime).join(ENVIRONMENTS);
         let task_slice = facts.task_slice.clone();
-        let prober = Prober::new(facts.clone(), address.clone());
         let executors = Executors::new(&info);
         let state = AgentState::new(recorded, facts, info.boot_id, last_contact_at, now());
         Self {
@@ -408,6 +416,10 @@ impl Driver {
                 MasterMessage::CloseStream { stream } => return self.logs.close(&stream),
                 MasterMessage::Query { stream, query: NodeQuery::DeleteVolume { volume } } if self.state.has_reconciled() => {
                     return self.queries.delete_volume(stream, volume, &self.volumes, &self.state);
+                }
+                MasterMessage::Query { stream, query: NodeQuery::Backup(backup) } => {
+                    let command = self.execs.unit_of_backup(&stream, &backup.order, &self.state, *self.address.borrow());
+                    return self.queries.back_up(stream, *backup, command, self.state.ledger());
                 }
                 MasterMessage::Query { stream, query: NodeQuery::Exec(order) } => {
                     return self.execs.start(stream, order, &self.state, *self.address.borrow());

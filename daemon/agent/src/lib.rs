@@ -19,6 +19,7 @@
 //! * `store` looks up the Nix store paths that a task names, and fetches missing ones in a unit, 8 at a time.
 //! * `images` pulls the image of a task in a unit, 8 at a time, and removes unused ones in another. It does both for operators, too.
 //! * `transfers` runs the units that copy, export and import volumes, at most 8, and forwards their streams.
+//! * `backups` runs restic for the leader, and connects it to such a unit or to a command in a task.
 //! * `exec` runs a unit for each command, copy and forwarded connection in a task, 64 by default, and forwards its frames.
 //! * `volumes` prepares and deletes volumes in units, and measures them on a blocking thread.
 //! * `devices` copies the device nodes of a task in a unit, as a part of its start.
@@ -41,6 +42,7 @@
 //! * A log stream (`logs`) is a blocking reader and a sender, at most 64. All of them share one connection to the
 //!   leader (`streams`).
 
+mod backups;
 mod bridge;
 mod certificates;
 mod clock;
@@ -48,6 +50,7 @@ mod companion;
 mod config;
 mod driver;
 mod executors;
+mod freezes;
 mod inspect;
 mod last_contact;
 mod ledger;
@@ -79,7 +82,7 @@ pub use network::NetworkConfig;
 pub use prepare::downloads::DownloadsConfig;
 pub use prepare::executable::Execution;
 pub use prepare::images::{DIGEST_FILE, IMAGES_FILE, ImagesConfig, NodeImages, PROGRESS_FILE};
-pub use prepare::transfers::TransferJob;
+pub use prepare::transfers::{TransferJob, TransferWork};
 pub use prepare::volumes::{TreeEntry, VOLUME_SUFFIXES, VolumeOrder, VolumeUser, walk_tree};
 #[doc(hidden)]
 pub use prober::check_tasks;

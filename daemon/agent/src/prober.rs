@@ -21,6 +21,7 @@ pub use standalone::check_tasks;
 pub(crate) use standalone::{facts, ledger, spec};
 
 use crate::clock::{now, sleep_until};
+use crate::freezes::Freezes;
 use crate::metrics;
 use command::Command;
 use drover_core::model::health::{Endpoint, Health, PortRef, Probe, ProbeReport, ProbeResult};
@@ -63,6 +64,8 @@ pub(crate) struct Prober {
     own_addresses: HashMap<TaskId, IpAddr>,
     /// Running tasks that have a command check.
     command_contexts: HashMap<TaskId, CommandContext>,
+    /// Transfers record their freezes here.
+    pub(crate) freezes: Freezes,
 }
 
 /// Properties of the task that its command checks share.
@@ -79,6 +82,7 @@ struct CommandContext {
 struct FinishedProbe {
     task: TaskId,
     check: usize,
+    started_at: Instant,
     report: ProbeReport,
 }
 
@@ -101,6 +105,7 @@ impl Prober {
             systemd: None,
             own_addresses: HashMap::new(),
             command_contexts: HashMap::new(),
+            freezes: Freezes::default(),
         }
     }
 
@@ -161,7 +166,12 @@ impl Prober {
         }
     }
 
-    fn record(&mut self, FinishedProbe { task, check, report }: FinishedProbe, now: Now) {
+    fn record(&mut self, FinishedProbe { task, check, started_at, mut report }: FinishedProbe, now: Now) {
+        if matches!(report.result, ProbeResult::TimedOut | ProbeResult::Failed(_) | ProbeResult::Exited(1..))
+            && self.freezes.has_since(&task, started_at)
+        {
+            report = ProbeResult::NotRun.into();
+        }
         metrics::PROBES.inc([label(&report.result)]);
         self.schedule.record(&task, check, report, now);
     }
@@ -210,7 +220,12 @@ impl Prober {
 
 impl RunningProbe {
     fn new(request: &ProbeRequest, results: mpsc::UnboundedSender<FinishedProbe>) -> Self {
-        let finished = FinishedProbe { task: request.task.clone(), check: request.check, report: ProbeResult::NotRun.into() };
+        let finished = FinishedProbe {
+            task: request.task.clone(),
+            check: request.check,
+            started_at: Instant::now(),
+            report: ProbeResult::NotRun.into(),
+        };
         Self { finished: Some(finished), results }
     }
 

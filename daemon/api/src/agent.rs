@@ -25,12 +25,14 @@
 //! ([`MasterMessage::OpenLogs`]), the agent opens a request `POST /agent/v1/streams/{id}` whose body has one [`LogLine`] a
 //! line. The reply to a [`MasterMessage::Query`] is sent in the same way: one [`NodeReply`].
 
+mod backups;
 mod contents;
 mod files;
 mod services;
 mod transfers;
 mod usage;
 
+pub use backups::{BackupOrder, BackupSource, BackupTarget, NodeBackup};
 pub use contents::{CONTENTS_PATH, content_head, contents_of, split_contents};
 pub use files::{FileEntry, FileError, FileList, FilePage, FileQuery, PAGE_BYTES_MAX, names_in};
 pub use services::{EncodedChanges, EncodedServices};

@@ -22,6 +22,7 @@
 mod access;
 mod app;
 mod apply;
+mod backup;
 mod certificate;
 mod cluster;
 mod drain;
@@ -61,6 +62,10 @@ pub use app::{
     AppCells, AppDetail, AppItem, AppState, Apps, Instance, Replacement, Rollout, RolloutStep, StepAction, StepApp, StepState,
 };
 pub use apply::{APPLY_BYTES_DEFAULT, Applied, ApplyRequest, Change, OwnerChange};
+pub use backup::{
+    BackupDestination, BackupGeneration, BackupOperation, BackupOperations, BackupRequest, BackupSet, BackupState,
+    BackupStatus, Backups, DestinationRequest, DestinationSet, RestoreRequest,
+};
 pub use certificate::{CertificateItem, CertificateState, Certificates};
 pub use cluster::{
     AgentCounts, AppCounts, AppProgress, Capacity, Cell, CustomAmount, HeldState, InstanceCounts, JobCounts, Leader, LogEnd,

@@ -13,6 +13,7 @@ pub mod membership_status;
 pub mod mesos;
 pub mod notifier;
 pub mod request_id;
+pub mod restic;
 pub mod routes;
 pub mod schema;
 pub mod secret;

@@ -45,6 +45,8 @@ pub struct Route {
     pub is_body_optional: bool,
     /// Whether it changes nothing although its method is not `GET`, so that a client may repeat it.
     pub only_reads: bool,
+    /// Whether the response can take minutes, because it waits for the destination of backups.
+    pub is_slow: bool,
     /// The parameters of the query.
     pub query: &'static [Parameter],
     /// The statuses of success.
@@ -64,6 +66,7 @@ const DEFAULTS: Route = Route {
     body_limit: BodyLimit::Body,
     is_body_optional: false,
     only_reads: false,
+    is_slow: false,
     query: &[],
     statuses: &[200],
     content_type: "application/json",
@@ -428,6 +431,18 @@ table! {
         PruneImages POST "/drover/v1/nodes/{id}/images/prune" WriteCluster, (id) () => d::ImageOperation { statuses: &[202] };
         /// The progress of pulling or pruning.
         ShowImageOperation GET "/drover/v1/nodes/{id}/images/operations/{operation}" ReadCluster, (id, operation) () => d::ImageOperation;
+        /// The backups of each instance with volumes and of the masters, and the operations in progress.
+        ListBackups GET "/drover/v1/backups" Read, () () => d::Backups { query: &[
+            one("name", Text, "Only those of this app, `APP:INSTANCE`, job, or `@masters`.")
+        ] };
+        /// Tests a destination from the nodes, and sends all further backups there.
+        SetDestination PUT "/drover/v1/backups/destination" WriteCluster, () d::DestinationRequest => d::DestinationSet { is_slow: true };
+        /// Starts backups now.
+        CreateBackups POST "/drover/v1/backups/create" WriteApps, () d::BackupRequest => d::BackupOperations { statuses: &[202], is_body_optional: true };
+        /// Starts to restore the newest backups into scratch directories.
+        CheckBackups POST "/drover/v1/backups/check" WriteApps, () d::BackupRequest => d::BackupOperations { statuses: &[202], is_body_optional: true };
+        /// Stops instances, and starts to replace their volumes with a backup. The former content stays as superseded copies.
+        RestoreBackup POST "/drover/v1/backups/restore" WriteApps, () d::RestoreRequest => d::BackupOperations { statuses: &[202], is_slow: true };
         /// The volumes of apps and jobs, and the directories that their nodes still have to delete.
         ListVolumes GET "/drover/v1/volumes" Read, () () => d::Volumes { kind: Kind::SharedList, query: &[
             many("app", "Only volumes of this app."),

@@ -88,6 +88,7 @@ pub fn job() -> Value {
         ("parents", list(name()), "In place of a schedule: the job runs when each of these jobs has succeeded."),
         ("container", job_container(), "The options of an image."),
         ("arguments", list(word()), "Arguments of the command: $1, $2 and so on."),
+        ("backup", parts::backup(), parts::BACKUP),
         ("retries", whole(), "The number of attempts after the first. Default: 2."),
         ("retryDelay", period(), "The delay before a retry, such as \"90s\". Default: 1 min."),
         ("maxCompletionTime", duration(), "An attempt is stopped after this time. Default: no limit."),

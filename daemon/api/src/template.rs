@@ -3,6 +3,7 @@
 //! drover's own API has one name for each such field, which is Marathon's. A job may also use Chronos' name, and must in Chronos'
 //! API.
 
+pub(crate) mod backup;
 mod constraints;
 pub(crate) mod downloads;
 pub(crate) mod files;

@@ -30,6 +30,7 @@ bodies! {
     DefinedFiles ServiceList ServiceLine EdgeList TargetGroup Timeline JobGraph Upcoming Masters HeldState NodeRemoval RaiseRequest Why
     DrainRequest DrainPreview Images PullRequest ImageOperation Network NetworkTest Certificates
     Volumes VolumeDetail MoveRequest RebalanceRequest RebalancePlan RolloutRequest RolloutChanged OneOffCommand OneOffQueued
+    Backups BackupOperations BackupRequest DestinationRequest DestinationSet RestoreRequest
     UpgradeRequest UpgradeCancellation UpgradeStatus
     RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled
     JobHistory RecordedChanges

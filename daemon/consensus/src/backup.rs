@@ -9,11 +9,11 @@ use crate::handle::Consensus;
 use crate::wire;
 
 impl Consensus {
-    /// Returns a snapshot file that contains at least every entry that is applied on this master now.
+    /// Returns a snapshot file that contains at least every entry that is applied on this master now, and the index of its last.
     ///
     /// # Errors
     /// Consensus has stopped, or the snapshot cannot be written or read.
-    pub async fn backup(&self) -> io::Result<Body> {
+    pub async fn backup(&self) -> io::Result<(u64, Body)> {
         let wanted = *self.applied().borrow();
         let mut metrics = self.inner.raft.metrics();
         while metrics.borrow_and_update().snapshot.is_none_or(|end| end.index < wanted) {
@@ -22,6 +22,9 @@ impl Consensus {
             metrics.changed().await.map_err(io::Error::other)?;
         }
         let newest = self.inner.snapshots.newest()?.ok_or_else(|| io::Error::other("there is no snapshot"))?;
-        Ok(wire::file_body(None, tokio::fs::File::from_std(newest.snapshot.file)))
+        Ok((
+            newest.meta.last_log_id.map_or(0, |last| last.index),
+            wire::file_body(None, tokio::fs::File::from_std(newest.snapshot.file)),
+        ))
     }
 }

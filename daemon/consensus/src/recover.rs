@@ -15,6 +15,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use drover_core::model::backup::BackupChange;
 use drover_core::state::{ClusterState, ClusterVersion, Command, supported_version};
 use openraft::{EntryPayload, Membership};
 use serde::Deserialize;
@@ -42,6 +43,9 @@ const ENTRIES_PER_READ: usize = 32;
 pub(crate) struct Request {
     /// Whether this master becomes the only member.
     pub(crate) alone: bool,
+    /// Whether the cluster then is a rehearsal.
+    #[serde(default)]
+    pub(crate) rehearsal: bool,
 }
 
 pub(crate) fn read_request(dir: &Path) -> Result<Option<Request>, StoreError> {
@@ -104,7 +108,12 @@ fn file_id(file: &Path) -> io::Result<String> {
 /// Makes this master the only member of the cluster, and writes a snapshot with the content of its log. Safe to repeat after a crash.
 ///
 /// The last entries of the log may not have been committed. They are applied too, because no other master can tell any more.
-pub(crate) fn become_only_member(dir: &Path, identity: LogIdentity, local: &Master) -> Result<(), StoreError> {
+pub(crate) fn become_only_member(
+    dir: &Path,
+    identity: LogIdentity,
+    local: &Master,
+    is_rehearsal: bool,
+) -> Result<(), StoreError> {
     let (snapshots, newest) = SnapshotDir::open(dir, identity.cluster)?;
     let Content { meta, mut state } =
         newest.unwrap_or_else(|| Content { meta: SnapshotMeta::default(), state: ClusterState::default() });
@@ -139,6 +148,9 @@ pub(crate) fn become_only_member(dir: &Path, identity: LogIdentity, local: &Mast
     // This master is the only one, so the newest version is supported everywhere.
     let _raised = state.apply(&Command::RaiseVersion { to: ClusterVersion(supported_version()), at });
     let _recovered = state.apply(&Command::RecoverCluster { lost: lost.clone(), at });
+    if is_rehearsal {
+        let _started = state.apply(&Command::ChangeBackups { change: Box::new(BackupChange::Rehearse), at });
+    }
     // This master may itself have been removed earlier.
     state.removed.remove(&local.id.to_string());
     let node = MasterNode { name: local.name.clone(), address: local.address.clone() };

@@ -160,7 +160,7 @@ fn prepare_dir(
     recover::check_location(dir, log_identity, request.is_some())?;
     if let Some(request) = request {
         if request.alone {
-            recover::become_only_member(dir, log_identity, local)?;
+            recover::become_only_member(dir, log_identity, local, request.rehearsal)?;
         }
         recover::remove_request(dir)?;
     }

@@ -2,6 +2,7 @@
 
 pub mod alarms;
 pub mod allocator;
+pub mod backups;
 pub mod canary_errors;
 pub mod change;
 pub mod data_nodes;

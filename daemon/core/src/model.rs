@@ -5,6 +5,7 @@ pub mod agent;
 pub mod app;
 pub mod app_spec;
 pub mod assignment;
+pub mod backup;
 pub mod certificate;
 pub mod clock;
 pub(crate) mod command_line;

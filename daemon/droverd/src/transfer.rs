@@ -1,17 +1,19 @@
-//! `droverd transfer`: one pass of a move, an export or an import, in a unit that the agent has started.
+//! `droverd transfer`: one pass of a move, an export, an import, or the same for a backup, in a unit that the agent has started.
 //!
 //! Standard input and output are one socket for the bytes. Standard error is a socket for the reports, and the process exits when
 //! the agent closes that. The work is done by [`drover_volumes`], which can be killed at any time.
 
 use crate::volume::{beside, quota, write_record};
-use drover_agent::TransferJob;
+use drover_agent::{TransferJob, TransferWork};
 use drover_api::agent::{TransferOrder, TransferProgress, TransferReport};
+use drover_api::exec::{Frame, PAYLOAD_BYTES_MAX};
 use drover_pki::batch::write_line;
-use drover_volumes::{Error, ImportRules, Numbers, Progress};
+use drover_volumes::{Error, ImportRules, Numbers, Progress, Source, Stage};
 use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -31,7 +33,8 @@ pub(crate) struct Options {
 }
 
 pub(crate) fn main(Options { clean_up, job }: Options) -> ExitCode {
-    let result = if clean_up { drover_volumes::clean_up_export(&job.directory) } else { run(&job) };
+    let result =
+        if clean_up { job.scratch().map_or(Ok(()), |scratch| drover_volumes::clean_up_snapshot(&scratch)) } else { run(&job) };
     result.map_or_else(
         |error| {
             // The agent may have closed the socket.
@@ -43,33 +46,58 @@ pub(crate) fn main(Options { clean_up, job }: Options) -> ExitCode {
 }
 
 /// A transfer that fails is reported, and no error here.
-fn run(TransferJob { directory, order, writers, record }: &TransferJob) -> std::io::Result<()> {
+fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> std::io::Result<()> {
     let mut stream = &UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned()?);
     let mut agent = UnixStream::from(std::io::stderr().as_fd().try_clone_to_owned()?);
     agent.set_read_timeout(Some(REPORT_INTERVAL))?;
+    let scratch = job.scratch().unwrap_or_default();
+    let watched = scratch.clone();
     std::thread::spawn(move || {
         use std::io::ErrorKind::{Interrupted, WouldBlock};
         // The agent sends nothing, so a read ends with the timeout or with the socket.
         while agent.read(&mut [0]).is_err_and(|error| matches!(error.kind(), WouldBlock | Interrupted)) {
             let numbers @ Numbers { steps, waits_for_disk, .. } = PROGRESS.numbers();
             report(&TransferReport::Running { progress: shown(numbers), steps, waits_for_disk });
+            // Tasks fill the disk too, and with reflinks each block that they overwrite counts twice.
+            if watched.is_dir()
+                && let Err(error) = drover_volumes::check_snapshot_room(&watched, 0)
+            {
+                report(&TransferReport::Failed { reason: error.to_string() });
+                break;
+            }
         }
         std::process::exit(0);
     });
-    if matches!(order, TransferOrder::Receive | TransferOrder::Import { .. }) {
+    if matches!(work, TransferWork::Order(TransferOrder::Receive | TransferOrder::Import { .. })) {
         // The transfer reports a directory that cannot be made, and the first start sets a project that is missing.
         quota::create_with_project(&beside(directory, ".partial")).ok();
         record.iter().for_each(|record| write_record(directory, record));
     }
-    let result = match *order {
-        TransferOrder::Send { is_last } => drover_volumes::send(directory, is_last, stream, &PROGRESS),
-        TransferOrder::Receive => drover_volumes::receive(directory, stream, &PROGRESS),
-        TransferOrder::Export => {
-            let announce = |consistency| report(&TransferReport::Exporting { consistency });
-            drover_volumes::export(directory, writers, &mut stream, &announce, &PROGRESS)
-        }
-        TransferOrder::Import { size, is_privileged } => {
+    let export = |further: &[PathBuf], output: &mut (dyn Write + Send), written: &dyn Fn()| {
+        let volumes = [std::slice::from_ref(directory), further].concat();
+        let source = Source { volumes: &volumes, snapshot: &scratch, writers, max_freeze: job.max_freeze() };
+        let announce = |stage| match stage {
+            Stage::Freezing => report(&TransferReport::Freezing),
+            Stage::Consistent(consistency) => report(&TransferReport::Exporting { consistency }),
+            Stage::Written => written(),
+        };
+        drover_volumes::export(&source, output, &announce, &PROGRESS)
+    };
+    let result = match *work {
+        TransferWork::Order(TransferOrder::Send { is_last }) => drover_volumes::send(directory, is_last, stream, &PROGRESS),
+        TransferWork::Order(TransferOrder::Receive) => drover_volumes::receive(directory, stream, &PROGRESS),
+        TransferWork::Order(TransferOrder::Export) => export(&[], &mut stream, &|| ()),
+        TransferWork::Order(TransferOrder::Import { size, is_privileged }) => {
             drover_volumes::import(directory, ImportRules { size, is_privileged }, &mut stream, &PROGRESS)
+        }
+        // If the end of an archive cannot be sent, the agent does not count it.
+        TransferWork::Backup { ref further, .. } => {
+            export(further, &mut Framed(stream), &|| _ = { stream }.write_all(&Frame::Exit(0).encode()))
+        }
+        TransferWork::Check { is_privileged } => {
+            // A power failure may have left the last one.
+            drover_volumes::clean_up_snapshot(&scratch)?;
+            drover_volumes::import(&scratch.join("check"), ImportRules { size: None, is_privileged }, &mut stream, &PROGRESS)
         }
     };
     report(&match result {
@@ -80,6 +108,20 @@ fn run(TransferJob { directory, order, writers, record }: &TransferJob) -> std::
     // Otherwise the stream would only end with the unit.
     stream.shutdown(Shutdown::Both).ok();
     Ok(())
+}
+
+/// Writes bytes as frames.
+struct Framed<'a>(&'a UnixStream);
+
+impl Write for Framed<'_> {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        let piece = &bytes[..bytes.len().min(PAYLOAD_BYTES_MAX)];
+        self.0.write_all(&Frame::Stdout(piece.to_vec().into()).encode()).map(|()| piece.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
 }
 
 fn shown(Numbers { files, bytes, bytes_total, bytes_written, .. }: Numbers) -> TransferProgress {

@@ -23,6 +23,13 @@ pub(crate) struct Span {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Coverage(Vec<Span>);
 
+impl Gap {
+    /// All entries up to the one with this index.
+    pub fn up_to(index: u64) -> Self {
+        Self { after: 0, upto: index }
+    }
+}
+
 impl Coverage {
     pub(crate) fn add(&mut self, span: Span) {
         self.0.insert(self.0.partition_point(|known| known.after <= span.after), span);

@@ -252,6 +252,11 @@ impl Agents {
         self.contacts().values().filter(|contact| contact.to_agent.is_some()).count()
     }
 
+    /// Whether an agent gets messages.
+    pub(crate) fn is_connected(&self, agent: &AgentId) -> bool {
+        self.contacts().get(agent).is_some_and(|contact| contact.is_welcomed && contact.to_agent.is_some())
+    }
+
     /// The time of the last message of each agent, by the monotonic clock.
     pub(crate) fn last_contacts(&self) -> BTreeMap<AgentId, Duration> {
         self.contacts().iter().map(|(id, contact)| (id.clone(), contact.last_contact)).collect()

@@ -106,6 +106,7 @@ impl CommandLog {
             Command::Atomic(_)
             | Command::ChangeRepair { .. }
             | Command::ChangeVolumes { .. }
+            | Command::ChangeBackups { .. }
             | Command::ChangeGroups { .. }
             | Command::PutContents { .. }
             | Command::AdmitAgent { .. }
@@ -284,6 +285,7 @@ fn describe(command: &Command) -> String {
         Command::AcknowledgeNotices { receipt, .. } => format!("{} notices leave the outbox", receipt.numbers.len()),
         Command::SetNetwork { settings, .. } => format!("the cluster network has {settings}"),
         Command::AssignSubnet { subnet, .. } => format!("the node gets the subnet {subnet}"),
+        Command::ChangeBackups { change, .. } => change.to_string(),
         Command::ChangeCertificates { change, .. } => change.to_string(),
         Command::ChangeUpgrade { change, .. } => change.to_string(),
         Command::SetBounds { bounds, .. } => format!("{bounds:?}"),

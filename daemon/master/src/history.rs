@@ -5,16 +5,18 @@ use crate::http::{empty, json};
 use drover_consensus::{Consensus, Member, Observer, Progress};
 use drover_history::{History, PIECE_BYTES_MAX, Piece, PieceRequest, Retention};
 use drover_pki::Credentials;
+use drover_pki::backup::RESTORED_HISTORY;
 use drover_pki::client::{self, Body, ClusterClient, error_chain};
 use drover_pki::tls::Expect;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
-use std::path::Path;
+use std::io::{BufReader, ErrorKind};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 /// The path at which a master serves pieces of its history to the others. Earlier releases respond with 404.
 pub(crate) const HISTORY_PATH: &str = "/cluster/v1/history";
@@ -57,8 +59,13 @@ pub(crate) async fn serve(history: Arc<History>, request: Request<Incoming>) -> 
     response.await.unwrap_or_else(|_| empty(StatusCode::INTERNAL_SERVER_ERROR))
 }
 
-/// Closes the gaps of the history, as far as the other masters have their records. Never returns.
-pub(crate) async fn fill_gaps(history: Arc<History>, consensus: Consensus, credentials: Credentials) {
+/// Closes the gaps of the history, as far as a restored backup or the other masters have their records. Never returns.
+pub(crate) async fn fill_gaps(history: Arc<History>, consensus: Consensus, credentials: Credentials, data_dir: PathBuf) {
+    let (restoring, file) = (Arc::clone(&history), data_dir.join(RESTORED_HISTORY));
+    match tokio::task::spawn_blocking(move || restore(&restoring, &file)).await {
+        Ok(Err(error)) if error.kind() != ErrorKind::NotFound => warn!(%error, "the history is restored at the next start"),
+        _ => {}
+    }
     let (mut known, mut delay) = (Vec::new(), RETRY_DELAY_MIN);
     loop {
         let are_new = timeout(if known.is_empty() { Duration::MAX } else { delay }, history.other_gaps(&known)).await.is_ok();
@@ -82,6 +89,17 @@ pub(crate) async fn fill_gaps(history: Arc<History>, consensus: Consensus, crede
             info!("the history is complete");
         }
     }
+}
+
+/// Adds the pieces in a file, and removes it. Blocks, and can be repeated.
+fn restore(history: &History, file: &Path) -> std::io::Result<()> {
+    for piece in serde_json::Deserializer::from_reader(BufReader::new(std::fs::File::open(file)?)).into_iter() {
+        if !history.add(piece?) {
+            return Err(std::io::Error::other("a piece was not written"));
+        }
+    }
+    history.sync();
+    std::fs::remove_file(file)
 }
 
 /// Fetches all that one master has of the gaps, one piece at a time.

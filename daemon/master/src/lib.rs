@@ -24,6 +24,7 @@ mod acme;
 mod agents;
 mod api_listener;
 mod api_socket;
+mod backups;
 mod clock;
 mod cluster_listener;
 mod command_log;

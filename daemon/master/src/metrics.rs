@@ -99,8 +99,10 @@ drover_telemetry::instruments! {
     APP_MEMORY: ComputedMetric<1> = ComputedMetric::gauge("drover_master_app_memory_bytes", &["name"], "Memory that all tasks of the app use, including the page cache.");
     VOLUME_USED: ComputedMetric<1> = ComputedMetric::gauge("drover_master_volume_used_bytes", &["name"], "What the volume uses of its node's disk.");
     VOLUME_SIZE: ComputedMetric<1> = ComputedMetric::gauge("drover_master_volume_size_bytes", &["name"], "The size of the volume, if it has one.");
+    BACKUP_LAST_SUCCESS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_backup_last_success_timestamp_seconds", &["name"], "The time of the newest backup of the instance, or of @masters; 0 without one. Only with a destination.");
+    BACKUP_SIZE: ComputedMetric<1> = ComputedMetric::gauge("drover_master_backup_size_bytes", &["name"], "The size of that backup, before deduplication and compression.");
     PROBLEMS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_problems", &["code"], "The problems in drover status, by their code.");
-    LEFT_OUT: ComputedMetric<2> = ComputedMetric::gauge("drover_master_names_left_out", &["kind", "state"], "Jobs, apps and volumes without series because of [master.limits] named_metrics, by state: trouble, other.");
+    LEFT_OUT: ComputedMetric<2> = ComputedMetric::gauge("drover_master_names_left_out", &["kind", "state"], "Jobs, apps, volumes and backups without series because of [master.limits] named_metrics, by state: trouble, other.");
 }
 
 /// Records a request and its response.
@@ -177,6 +179,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::ReportAttempt { .. } => "report-attempt",
         Command::ChangeRepair { .. } => "change-repair",
         Command::ChangeVolumes { .. } => "change-volumes",
+        Command::ChangeBackups { .. } => "change-backups",
         Command::MarkJobSuccess { .. } => "mark-job-success",
         Command::SubscribeFramework { .. } => "subscribe-framework",
         Command::DisconnectFramework { .. } => "disconnect-framework",

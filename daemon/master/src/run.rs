@@ -3,6 +3,7 @@
 use crate::agents::Agents;
 use crate::api_listener;
 use crate::api_socket;
+use crate::backups::local::keep_snapshots;
 use crate::cluster_listener::{ClientHandler, ClusterListener, Handler};
 use crate::config::{MasterConfig, Protection};
 use crate::connections::{BACKLOG, ConnectionLimiter};
@@ -128,7 +129,8 @@ async fn serve(
         let task = stop.clone().run_until_cancelled_owned(task);
         tracker.spawn(async move { _ = task.await });
     };
-    until_stop(Box::pin(history::fill_gaps(history, consensus.clone(), credentials.clone())));
+    until_stop(Box::pin(history::fill_gaps(history, consensus.clone(), credentials.clone(), config.data_dir.clone())));
+    until_stop(Box::pin(keep_snapshots(consensus.clone(), credentials.clone(), config.data_dir.clone())));
     let limits = config.limits;
     let limiter = ConnectionLimiter::new("cluster", limits.cluster_connections, limits.cluster_connections_per_peer);
     let cluster_listener =
@@ -139,6 +141,7 @@ async fn serve(
         Box::pin(async move { api.task_index.remove_unused().await })
     });
     until_stop(Box::pin(Arc::clone(&api.volume_transfers).run()));
+    until_stop(Box::pin(Arc::clone(&api.backups).run()));
     until_stop(Box::pin(Arc::clone(&api.node_upgrades).run()));
     until_stop(Box::pin(Arc::clone(&api.acme).run()));
     until_stop({

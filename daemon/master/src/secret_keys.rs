@@ -369,5 +369,6 @@ impl SecretKeys {
 /// The keys of the current values and of new ones. A lost key is not among them once all its values are set again.
 fn named_keys(state: &ClusterState) -> BTreeSet<SecretKeyId> {
     let of_values = state.secrets.values().filter_map(|record| Some(&record.current()?.key));
-    of_values.chain(&state.secret_key).cloned().collect()
+    let of_backups = state.backups.destination.iter().map(|destination| &destination.settings.key);
+    of_values.chain(of_backups).chain(&state.secret_key).cloned().collect()
 }

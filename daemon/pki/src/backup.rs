@@ -9,6 +9,7 @@
 //! With a backup, one can join the cluster as any node. A restored cluster has one master with a new identity. If a previous
 //! master returns, it is rejected.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::authority::AuthorityError;
 use crate::directory::{self, Credentials, Error as DirectoryError};
 use crate::identity::{self, Identity, Role};
+use crate::sealing::SealingKey;
 use crate::{Authority, files, sha256_hex};
 
 const FORMAT: u32 = 1;
@@ -29,6 +31,9 @@ const SNAPSHOT: &str = "snapshot";
 const RECOVER: &str = "recover";
 /// Exists after a master has started with this directory.
 const LOG: &str = "raft.json";
+
+/// The file below a data directory from which a master fills its history at its start, with a piece in each line.
+pub const RESTORED_HISTORY: &str = "master/restored-history";
 
 /// Why a backup could not be written, read or restored.
 #[derive(Debug, thiserror::Error)]
@@ -64,6 +69,14 @@ struct Head {
     key: String,
 }
 
+/// The first line of a backup.
+pub(crate) fn head_of(authority: &Authority) -> Vec<u8> {
+    let head = Head { format: FORMAT, certificate: authority.certificate_pem().to_owned(), key: authority.key_pem() };
+    let mut bytes = serde_json::to_vec(&head).expect("plain data can be encoded");
+    bytes.push(b'\n');
+    bytes
+}
+
 /// The cluster of a snapshot, from its header.
 fn cluster_of(snapshot: &[u8]) -> Option<uuid::Uuid> {
     #[derive(Deserialize)]
@@ -95,9 +108,7 @@ pub fn write(path: &Path, credentials: &Credentials, snapshot: &[u8]) -> Result<
     if cluster_of(snapshot) != Some(authority.cluster()) {
         return Err(BackupError::OtherCluster);
     }
-    let head = Head { format: FORMAT, certificate: authority.certificate_pem().to_owned(), key: authority.key_pem() };
-    let mut bytes = serde_json::to_vec(&head).expect("plain data can be encoded");
-    bytes.push(b'\n');
+    let mut bytes = head_of(&authority);
     bytes.extend_from_slice(snapshot);
     let checksum = sha256_hex(&bytes);
     bytes.extend_from_slice(checksum.as_bytes());
@@ -109,6 +120,12 @@ pub struct Backup {
     authority: Authority,
     bytes: Vec<u8>,
     snapshot_at: usize,
+    /// The keys of its secrets, if it has them.
+    pub keys: Vec<SealingKey>,
+    /// A file with its history, in the file system of the data directory. The restore moves it to [`RESTORED_HISTORY`].
+    pub history: Option<PathBuf>,
+    /// Whether the restored cluster is a rehearsal.
+    pub is_rehearsal: bool,
 }
 
 impl Backup {
@@ -121,6 +138,12 @@ impl Backup {
             return Err(corrupt("the checksum is wrong"));
         }
         bytes.truncate(end);
+        Self::parse(bytes, path)
+    }
+
+    /// Validates a backup without its checksum. `path` is for errors.
+    pub fn parse(bytes: Vec<u8>, path: &Path) -> Result<Self, BackupError> {
+        let corrupt = |what: &str| BackupError::Corrupt { path: path.to_owned(), what: what.to_owned() };
         let line = bytes.iter().position(|byte| *byte == b'\n').ok_or_else(|| corrupt("the authority is missing"))?;
         let head: Head = serde_json::from_slice(&bytes[..line]).map_err(|error| corrupt(&error.to_string()))?;
         if head.format != FORMAT {
@@ -128,7 +151,7 @@ impl Backup {
         }
         let authority = Authority::from_pem(&head.certificate, &head.key);
         let authority = authority.map_err(|error: AuthorityError| corrupt(&error.to_string()))?;
-        Ok(Self { authority, bytes, snapshot_at: line + 1 })
+        Ok(Self { authority, bytes, snapshot_at: line + 1, keys: Vec::new(), history: None, is_rehearsal: false })
     }
 
     /// Id of the cluster.
@@ -160,7 +183,15 @@ impl Backup {
         files::create_dir(&dir).map_err(directory::io_error("make the directory", &dir))?;
         let snapshot = dir.join(SNAPSHOT);
         files::write_atomically(&snapshot, &self.bytes[self.snapshot_at..]).map_err(directory::io_error("write", &snapshot))?;
-        request_recovery(data_dir, true)?;
+        write_request(data_dir, &serde_json::json!({ "alone": true, "rehearsal": self.is_rehearsal }))?;
+        self.keys.iter().try_for_each(|key| key.store(data_dir))?;
+        if let Some(file) = &self.history {
+            let target = data_dir.join(RESTORED_HISTORY);
+            std::fs::metadata(&dir)
+                .and_then(|owner| std::os::unix::fs::lchown(file, Some(owner.uid()), Some(owner.gid())))
+                .and_then(|()| std::fs::rename(file, &target))
+                .map_err(directory::io_error("write", &target))?;
+        }
         directory::inherit_owner(&dir).map_err(directory::io_error("hand over", &dir))?;
         if was_restored {
             return Ok(Credentials::load(data_dir, Role::Master)?.with_address(advertise)?.identity);
@@ -175,8 +206,11 @@ impl Backup {
 /// Requests recovery at the master's next start: the master then accepts that its directory is a copy, and with `alone`,
 /// continues without the other masters.
 pub fn request_recovery(data_dir: &Path, alone: bool) -> Result<(), BackupError> {
-    let mark = data_dir.join(RAFT).join(RECOVER);
-    let text = serde_json::json!({ "alone": alone }).to_string();
+    write_request(data_dir, &serde_json::json!({ "alone": alone }))
+}
+
+fn write_request(data_dir: &Path, request: &serde_json::Value) -> Result<(), BackupError> {
+    let (mark, text) = (data_dir.join(RAFT).join(RECOVER), request.to_string());
     Ok(files::write_atomically(&mark, text.as_bytes()).map_err(directory::io_error("write", &mark))?)
 }
 

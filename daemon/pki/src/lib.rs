@@ -37,6 +37,8 @@ pub mod backup;
 
 pub mod sealing;
 
+pub mod recovery;
+
 pub mod host_certificate;
 
 mod files;

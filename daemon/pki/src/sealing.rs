@@ -1,5 +1,5 @@
-//! The keys that seal the values of secrets, and their files: `master/secret-keys/<id>` in the data directory. They are in no log, snapshot
-//! or backup.
+//! The keys that seal the values of secrets, and their files: `master/secret-keys/<id>` in the data directory. They are in no log or
+//! snapshot, and only encrypted in the [masters' archive](crate::recovery).
 //!
 //! A cluster usually has one key. It gets another one only if no master has the first any more.
 
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 pub const ERROR_FILE: &str = "master/secret-key-error";
 
 /// A key is written as this prefix, its id, `-` and its bytes in hexadecimal. The id shows if a copy has a mistake.
-const PREFIX: &str = "drover-secret-key-";
+pub(crate) const PREFIX: &str = "drover-secret-key-";
 
 /// The length of an id.
 const ID_DIGITS: usize = 16;

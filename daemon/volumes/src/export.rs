@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::Write;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
 
 use rustix::fs::{self, FileType, OFlags, Timespec};
 use tar::{EntryType, Header};
@@ -15,6 +14,7 @@ use crate::blocks::{BLOCK_BYTES, identity, next_extent};
 use crate::error::{Context, Error, Result};
 use crate::members::{EXTENTS_MAX, RECORD_BYTES};
 use crate::progress::Progress;
+use crate::snapshot::{Source, Stage};
 use crate::tree::{self, Entry, Step, Unchanged};
 use crate::wire::{BUFFER_BYTES, Output};
 use crate::{acl, snapshot};
@@ -44,27 +44,20 @@ struct Head {
     records: Vec<u8>,
 }
 
-/// Writes the state of one moment as an archive. `writers` are the directories of the control groups of the tasks that write the
-/// volume. Before the first byte, `announce` gets a sentence that says what was done about them.
-/// [`clean_up_export`](crate::clean_up_export) must follow.
+/// Writes the state of one moment as archives, one after the other. [`clean_up_snapshot`](crate::clean_up_snapshot) must follow.
 ///
 /// # Errors
-/// There is no such state, or it cannot be read or written. The archive then lacks its end.
-pub fn export(
-    volume: &Path,
-    writers: &[PathBuf],
-    output: &mut (dyn Write + Send),
-    announce: &dyn Fn(String),
-    progress: &Progress,
-) -> Result<()> {
-    let root = tree::open_root(volume)?;
-    if writers.is_empty() {
-        announce("no task writes the volume, so it was read as it is".to_owned());
-        return write(root.as_fd(), Some(Unchanged::from_now()), output, progress);
+/// There is no such state, or it cannot be read or written. An archive then lacks its end.
+pub fn export(source: &Source, output: &mut (dyn Write + Send), announce: &dyn Fn(Stage), progress: &Progress) -> Result<()> {
+    let roots = source.volumes.iter().map(|volume| tree::open_root(volume)).collect::<Result<Vec<_>>>()?;
+    let mut write_one =
+        |root: BorrowedFd, unchanged| write(root, unchanged, output, progress).map(|()| announce(Stage::Written));
+    if source.writers.is_empty() {
+        let unchanged = Some(Unchanged::from_now());
+        announce(Stage::Consistent("no task writes the volume, so it was read as it is".to_owned()));
+        return roots.iter().try_for_each(|root| write_one(root.as_fd(), unchanged));
     }
-    let (copy, sentence) = snapshot::take(volume, root.as_fd(), writers, progress)?;
-    announce(sentence);
-    write(copy.data(), None, output, progress)
+    snapshot::take(source, &roots, announce, progress)?.iter().try_for_each(|copy| write_one(copy.data(), None))
 }
 
 fn write(root: BorrowedFd, unchanged: Option<Unchanged>, output: &mut (dyn Write + Send), progress: &Progress) -> Result<()> {

@@ -18,6 +18,9 @@ use crate::tree::{self, remove_tree};
 /// A transfer leaves this much of the disk to the tasks of the node, in bytes.
 const RESERVE_BYTES: u64 = 32 << 20;
 
+/// A snapshot leaves this percentage, because it lies beside a volume in use.
+const SNAPSHOT_RESERVE_PERCENT: u64 = 5;
+
 /// The name of the tree in the directory.
 pub(crate) const DATA: &str = "data";
 
@@ -27,6 +30,7 @@ pub(crate) struct Partial {
     pub(crate) directory: Locked,
     /// The tree.
     pub(crate) data: OwnedFd,
+    is_snapshot: bool,
 }
 
 /// A locked directory. Closing it would not be enough: a child that any thread has just forked shares the lock until it executes its program.
@@ -57,10 +61,10 @@ impl Partial {
         Self::with_lock(path, directory).map(Some)
     }
 
-    /// Creates the directory, or empties it.
-    pub(crate) fn empty(path: PathBuf) -> Result<Self> {
+    /// Creates the directory of a snapshot, or empties it.
+    pub(crate) fn for_snapshot(path: PathBuf) -> Result<Self> {
         let directory = lock(&path)?;
-        Self::cleared(path, directory)
+        Ok(Self { is_snapshot: true, ..Self::cleared(path, directory)? })
     }
 
     /// Removes what earlier attempts have left.
@@ -75,7 +79,7 @@ impl Partial {
 
     fn with_lock(path: PathBuf, directory: Locked) -> Result<Self> {
         create(&path.join(DATA))?;
-        Ok(Self { data: tree::open_root(&path.join(DATA))?, path, directory })
+        Ok(Self { data: tree::open_root(&path.join(DATA))?, path, directory, is_snapshot: false })
     }
 
     pub(crate) fn data(&self) -> BorrowedFd<'_> {
@@ -84,6 +88,9 @@ impl Partial {
 
     /// Fails unless the disk has room for this many more bytes.
     pub(crate) fn check_room(&self, bytes: u64) -> Result<()> {
+        if self.is_snapshot {
+            return check_snapshot_room(&self.path, bytes);
+        }
         let disk = fs::fstatvfs(&self.directory).of_state()?;
         let (free, needed) = (disk.f_bavail.saturating_mul(disk.f_frsize), bytes.saturating_add(RESERVE_BYTES));
         if bytes == 0 || needed <= free {
@@ -107,6 +114,28 @@ impl Partial {
         fs::renameat(&self.directory, DATA, CWD, volume).cannot("create", b"")?;
         finish(&self.path)
     }
+}
+
+/// Fails if this many more bytes would take the part of the disk of `directory` that snapshots and checks leave free.
+///
+/// # Errors
+/// They would.
+pub fn check_snapshot_room(directory: &Path, bytes: u64) -> Result<()> {
+    let disk = fs::statvfs(directory).of_state()?;
+    check_reserve(bytes, disk.f_bavail.saturating_mul(disk.f_frsize), disk.f_blocks.saturating_mul(disk.f_frsize))
+}
+
+fn check_reserve(bytes: u64, free: u64, size: u64) -> Result<()> {
+    let reserve = (size / 100 * SNAPSHOT_RESERVE_PERCENT).max(RESERVE_BYTES);
+    if bytes.saturating_add(reserve) <= free {
+        return Ok(());
+    }
+    let needs = if bytes > 0 { format!("needs {} MiB and ", bytes.div_ceil(1 << 20)) } else { String::new() };
+    Err(Error::Failed(format!(
+        "the disk is full: the copy {needs}must leave {} MiB to the tasks, and {} MiB are free",
+        reserve.div_ceil(1 << 20),
+        free >> 20
+    )))
 }
 
 /// Persists the name of the volume, and removes the directory in which it was made.
@@ -136,6 +165,13 @@ fn lock(path: &Path) -> Result<Locked> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_snapshot_leaves_a_twentieth_of_the_disk() {
+        for (needed, free, fits) in [(0, 501, true), (0, 499, false), (1000, 1501, true), (1000, 1499, false)] {
+            assert_eq!(super::check_reserve(needed << 20, free << 20, 10_000 << 20).is_ok(), fits, "{needed} of {free}");
+        }
+    }
+
     #[test]
     fn an_inherited_descriptor_does_not_keep_the_lock() {
         let directory = tempfile::tempdir().unwrap();

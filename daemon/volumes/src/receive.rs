@@ -125,8 +125,11 @@ pub(crate) fn receive_tree(
 }
 
 /// The result of two threads, each of which closes the other's stream when it fails.
-pub(crate) fn first_cause(one: Result<()>, other: Result<()>) -> Result<()> {
-    if matches!(other, Err(Error::Failed(_))) { other } else { one.and(other) }
+pub(crate) fn first_cause<T>(one: Result<T>, other: Result<()>) -> Result<T> {
+    match other {
+        Err(error @ Error::Failed(_)) => Err(error),
+        other => one.and_then(|value| other.map(|()| value)),
+    }
 }
 
 /// Asks for the files in `list`. With a `seed`, it sends the checksums of what they contain now.

@@ -10,6 +10,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use rustix::fs::{self, FileType, OFlags};
 use rustix::io::Errno;
@@ -46,16 +47,17 @@ struct Sender<'a> {
 /// # Errors
 /// The volume cannot be read, it changes during the last pass, or the stream is closed.
 pub fn send(volume: &Path, is_last: bool, stream: &UnixStream, progress: &Progress) -> Result<()> {
-    send_tree(tree::open_root(volume)?.as_fd(), None, is_last, stream, progress)
+    send_tree(tree::open_root(volume)?.as_fd(), None, is_last, stream, progress).map(drop)
 }
 
+/// Returns how long the pass has taken after its sync.
 pub(crate) fn send_tree(
     root: BorrowedFd,
     clone_into: Option<BorrowedFd>,
     is_last: bool,
     stream: &UnixStream,
     progress: &Progress,
-) -> Result<()> {
+) -> Result<Duration> {
     let (mut reader, mut writer) = (stream, stream);
     let mut sender = Sender {
         root,
@@ -71,19 +73,20 @@ pub(crate) fn send_tree(
     sender.output.number(wire::MAGIC).byte(is_last.into()).number(sender.seed).flush().of_stream()?;
     match sender.input.byte()? {
         wire::READY => {}
-        wire::COMPLETE => return Ok(()),
+        wire::COMPLETE => return Ok(Duration::ZERO),
         _ => return Err(wire::invalid()),
     }
     if !is_last && NOTICE_STORES.contains(&(fs::fstatfs(root).cannot("read", b"")?.f_type as u32)) {
         sender.quiet_before = tree::now() - QUIET_NANOSECONDS;
         progress.wait_for_disk(|| fs::syncfs(root)).cannot("sync", b"")?;
     }
+    let started = Instant::now();
     tree::walk(root, &mut |step| sender.send_step(step))?;
     sender.output.flush().of_stream()?;
     loop {
         match sender.input.byte()? {
             wire::WANT => sender.send_file()?,
-            wire::END => return sender.output.byte(wire::END).flush().of_stream(),
+            wire::END => return sender.output.byte(wire::END).flush().of_stream().map(|()| started.elapsed()),
             _ => return Err(wire::invalid()),
         }
     }

@@ -1,13 +1,13 @@
-//! A copy of a volume beside it, with the state of one moment: the state that its tasks would find after a power failure.
+//! Copies of volumes beside them, with the state of one moment: the state that their tasks would find after a power failure.
 //!
-//! The first pass runs while the tasks do, the second while their control groups are frozen. Where the file system has reflinks,
+//! The first passes run while the tasks do, the last while their control groups are frozen. Where the file system has reflinks,
 //! the copy shares the volume's blocks.
 
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::net::Shutdown;
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -21,67 +21,112 @@ use crate::receive::{first_cause, keep_known, read_hello, receive_tree};
 use crate::send::send_tree;
 use crate::tree::remove_tree;
 
-/// How long tasks may be frozen.
-const FREEZE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Most passes before the freeze.
+const PASSES_MAX: u32 = 5;
 
 /// The file that lists the control groups which must be thawed. It is written before they are frozen.
 const FROZEN: &str = "frozen";
 
-/// Makes the snapshot. Returns it, and a sentence that says how it was made. `writers` are directories of control groups.
-pub(crate) fn take(volume: &Path, root: BorrowedFd, writers: &[PathBuf], progress: &Progress) -> Result<(Partial, String)> {
-    let copy = progress.wait_for_disk(|| Partial::empty(directory_of(volume)))?;
-    let is_cloned = has_reflinks(&copy).of_state()?;
+/// What is exported.
+#[derive(Debug, Clone, Copy)]
+pub struct Source<'a> {
+    /// The directories of the volumes, at least one.
+    pub volumes: &'a [PathBuf],
+    /// The directory for their snapshot, beside them.
+    pub snapshot: &'a Path,
+    /// The directories of the control groups of the tasks that write them.
+    pub writers: &'a [PathBuf],
+    /// How long these may be frozen.
+    pub max_freeze: Duration,
+}
+
+/// What an export announces.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Stage {
+    /// It is about to freeze the writers.
+    Freezing,
+    /// They run, and the first byte follows. The sentence says what was done about them.
+    Consistent(String),
+    /// An archive is whole.
+    Written,
+}
+
+/// Makes a copy of each volume.
+pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage), progress: &Progress) -> Result<Vec<Partial>> {
+    // The first directory contains the others, so that one removal cleans up.
+    let directory = |index| if index == 0 { source.snapshot.to_owned() } else { source.snapshot.join(format!("{index}")) };
+    let copies = (0..roots.len()).map(|index| progress.wait_for_disk(|| Partial::for_snapshot(directory(index))));
+    let copies = copies.collect::<Result<Vec<_>>>()?;
+    let is_cloned = has_reflinks(&copies[0]).of_state()?;
     let pass = |is_last, (one, other): &(UnixStream, UnixStream)| {
         let stop_other = |_: &Error| _ = one.shutdown(Shutdown::Both);
-        std::thread::scope(|scope| {
-            let sending =
-                scope.spawn(|| send_tree(root, is_cloned.then(|| copy.data()), is_last, one, progress).inspect_err(stop_other));
-            let received = read_hello(other).and_then(|hello| receive_tree(&copy, hello, is_cloned, other, progress));
-            let received = received.inspect_err(stop_other);
-            first_cause(sending.join().expect("it does not panic"), received)
-        })
+        let of_volume = |(root, copy): (&OwnedFd, &Partial)| {
+            std::thread::scope(|scope| {
+                let send = || send_tree(root.as_fd(), is_cloned.then(|| copy.data()), is_last, one, progress);
+                let sending = scope.spawn(move || send().inspect_err(stop_other));
+                let received = read_hello(other).and_then(|hello| receive_tree(copy, hello, is_cloned, other, progress));
+                let received = received.and_then(|()| keep_known(copy)).inspect_err(stop_other);
+                first_cause(sending.join().expect("it does not panic"), received)
+            })
+        };
+        roots.iter().zip(&copies).map(of_volume).sum::<Result<Duration>>()
     };
-    pass(false, &UnixStream::pair().of_state()?).and_then(|()| keep_known(&copy)).map_err(with_remedy)?;
+    let with_remedy = |error| match error {
+        Error::Failed(reason) => Error::Failed(format!("{reason}; {}", remedies(is_cloned))),
+        other => other,
+    };
+    approach(source.max_freeze, || pass(false, &UnixStream::pair().of_state()?)).map_err(with_remedy)?;
 
-    // Exports take turns to freeze. Otherwise that of another volume of the same task could thaw it too early.
-    let turn = File::open(copy.path.join("..")).of_state()?;
+    // Snapshots take turns to freeze. Otherwise that of another volume of the same task could thaw it too early.
+    let turn = File::open(source.snapshot.join("..")).of_state()?;
     progress.wait_for_disk(|| turn.lock()).of_state()?;
+    announce(Stage::Freezing);
     let (streams, started) = (UnixStream::pair().of_state()?, Instant::now());
     let result = std::thread::scope(|scope| {
         let (to_timer, result) = mpsc::channel();
-        let (copy, streams, pass) = (&copy, &streams, &pass);
-        let frozen = freeze(&copy.path, writers, started + FREEZE_TIMEOUT);
+        let (streams, pass) = (&streams, &pass);
+        let frozen = freeze(source, started);
         // In another thread, so that the tasks are thawed in time even if a system call takes long.
         scope.spawn(move || to_timer.send(frozen.and_then(|()| pass(true, streams))));
-        let result = result.recv_timeout(FREEZE_TIMEOUT.saturating_sub(started.elapsed()));
-        let thawed = thaw(&copy.path).map_err(|error| Error::Failed(format!("cannot thaw the volume's tasks: {error}")));
+        let result = result.recv_timeout(source.max_freeze.saturating_sub(started.elapsed()));
+        let thawed = thaw(source.snapshot).map_err(|error| Error::Failed(format!("cannot thaw the volume's tasks: {error}")));
         drop(turn);
         streams.0.shutdown(Shutdown::Both).ok();
-        thawed.and(result.unwrap_or_else(|_: RecvTimeoutError| Err(too_slow())))
+        thawed.and(result.unwrap_or_else(|_: RecvTimeoutError| Err(too_slow(source))))
     });
     result.map_err(with_remedy)?;
     let milliseconds = started.elapsed().as_millis();
-    let sentence = match is_cloned {
+    announce(Stage::Consistent(match is_cloned {
         true => format!("the volume's tasks were frozen for {milliseconds} ms, for a reflink copy"),
         false => format!(
             "the file system has no reflinks, so the volume was copied on its node, and its tasks were frozen for {milliseconds} ms to \
              complete the copy"
         ),
-    };
-    Ok((copy, sentence))
+    }));
+    Ok(copies)
 }
 
-/// Thaws what an export of `volume` has left frozen, and removes its snapshot. For after an export, however that has ended.
+/// Repeats a pass until it takes at most `max_freeze`. The next one, which is frozen, has no more to do.
+fn approach(max_freeze: Duration, mut pass: impl FnMut() -> Result<Duration>) -> Result<()> {
+    let (mut before, mut last, mut passes) = (Duration::MAX, pass()?, 1);
+    while last > max_freeze {
+        // Files that are written all the time are read whole in each pass.
+        if last > before / 4 * 3 || passes == PASSES_MAX {
+            return Err(Error::Failed(format!(
+                "nothing was frozen, because that would have taken about {last:.1?}, and the limit is {max_freeze:?}"
+            )));
+        }
+        (before, last, passes) = (last, pass()?, passes + 1);
+    }
+    Ok(())
+}
+
+/// Thaws what an export has left frozen, and removes its [snapshot](Source::snapshot). For after an export, however that has ended.
 ///
 /// # Errors
 /// A control group cannot be thawed, or the snapshot cannot be removed.
-pub fn clean_up_export(volume: &Path) -> io::Result<()> {
-    let directory = directory_of(volume);
-    thaw(&directory).and_then(|()| remove_tree(&directory))
-}
-
-fn directory_of(volume: &Path) -> PathBuf {
-    volume.with_added_extension("export")
+pub fn clean_up_snapshot(snapshot: &Path) -> io::Result<()> {
+    thaw(snapshot).and_then(|()| remove_tree(snapshot))
 }
 
 fn has_reflinks(copy: &Partial) -> io::Result<bool> {
@@ -90,26 +135,26 @@ fn has_reflinks(copy: &Partial) -> io::Result<bool> {
     Ok(rustix::fs::ioctl_ficlone(File::create(other)?, File::open(one)?).is_ok())
 }
 
-fn freeze(directory: &Path, writers: &[PathBuf], deadline: Instant) -> Result<()> {
+fn freeze(source @ Source { snapshot, writers, .. }: &Source, started: Instant) -> Result<()> {
     let failed = |error: io::Error| match error.kind() {
         // The task that replaces it would not be frozen.
         ErrorKind::NotFound => Error::Interrupted("a task that writes the volume has terminated during the export".to_owned()),
         _ => Error::Failed(format!("cannot freeze the volume's tasks: {error}")),
     };
     let mut running = Vec::new();
-    for group in writers {
+    for group in *writers {
         // What an operator has frozen stays frozen.
         if std::fs::read(group.join("cgroup.freeze")).map_err(failed)?.starts_with(b"0") {
             running.push(group);
         }
     }
     let list: Vec<&[u8]> = running.iter().map(|group| group.as_os_str().as_bytes()).collect();
-    std::fs::write(directory.join(FROZEN), list.join(&0)).of_state()?;
+    std::fs::write(snapshot.join(FROZEN), list.join(&0)).of_state()?;
     running.iter().try_for_each(|group| std::fs::write(group.join("cgroup.freeze"), "1")).map_err(failed)?;
-    for group in writers {
+    for group in *writers {
         while !std::fs::read_to_string(group.join("cgroup.events")).map_err(failed)?.contains("frozen 1") {
-            if Instant::now() > deadline {
-                return Err(too_slow());
+            if started.elapsed() > source.max_freeze {
+                return Err(too_slow(source));
             }
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -132,13 +177,37 @@ fn thaw(directory: &Path) -> io::Result<()> {
     result.and_then(|()| std::fs::remove_file(directory.join(FROZEN)))
 }
 
-fn too_slow() -> Error {
-    Error::Failed(format!("the volume's tasks would be frozen for more than {} s", FREEZE_TIMEOUT.as_secs()))
+fn too_slow(source: &Source) -> Error {
+    Error::Failed(format!(
+        "the volume's tasks were thawed at the limit of {:?}, before the copy was complete",
+        source.max_freeze
+    ))
 }
 
-fn with_remedy(error: Error) -> Error {
-    match error {
-        Error::Failed(reason) => Error::Failed(format!("{reason}; an export needs no snapshot if no task writes the volume")),
-        other => other,
+fn remedies(is_cloned: bool) -> String {
+    let reflinks =
+        if is_cloned { "" } else { "keep volumes on XFS or Btrfs, where a snapshot needs little time and space, or " };
+    format!(
+        "{reflinks}stop the tasks first; backups can also use a `cmd` or a higher `maxFreeze` (docs/reference/backups.md#snapshots)"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passes_are_repeated_until_one_is_short_or_they_stop_getting_shorter() {
+        for (seconds, is_short) in [
+            (&[5][..], true),
+            (&[60, 20, 4], true),
+            (&[60, 20, 19], false),
+            (&[6, 9], false),
+            (&[900, 300, 100, 30, 10], false),
+        ] {
+            let mut passes = seconds.iter().map(|seconds| Duration::from_secs(*seconds));
+            let result = approach(Duration::from_secs(5), || Ok(passes.next().unwrap()));
+            assert_eq!((result.is_ok(), passes.next()), (is_short, None), "{seconds:?}");
+        }
     }
 }

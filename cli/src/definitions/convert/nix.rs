@@ -3,8 +3,9 @@
 use serde_json::{Map, Value};
 
 /// Members that are options of the same name. The others go into the option `definition`.
-const OPTIONS: [&str; 20] = [
+const OPTIONS: [&str; 21] = [
     "args",
+    "backup",
     "beforeDeploy",
     "constraints",
     "cpus",

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 const INTERVAL: Duration = Duration::from_secs(3);
 
 /// The progress of one volume.
-pub(super) struct Progress<'a> {
+pub(crate) struct Progress<'a> {
     screen: &'a Screen,
     name: &'a str,
     started: Instant,
@@ -17,19 +17,19 @@ pub(super) struct Progress<'a> {
 }
 
 impl<'a> Progress<'a> {
-    pub(super) fn new(screen: &'a Screen, name: &'a str) -> Self {
+    pub(crate) fn new(screen: &'a Screen, name: &'a str) -> Self {
         Self { screen, name, started: Instant::now(), printed_at: Instant::now(), step: String::new() }
     }
 
     /// Prints a line if the step is new, or if the last line is old. The step of a transfer that has only one is empty.
-    pub(super) fn report(&mut self, step: &str, line: impl FnOnce() -> String) {
+    pub(crate) fn report(&mut self, step: &str, line: impl FnOnce() -> String) {
         if step != self.step || self.printed_at.elapsed() >= INTERVAL {
             (self.step, self.printed_at) = (step.to_owned(), Instant::now());
             self.screen.notice(&format!("{}  {}  {}", self.name, line(), self.elapsed()));
         }
     }
 
-    pub(super) fn elapsed(&self) -> String {
+    pub(crate) fn elapsed(&self) -> String {
         text::span(text::millis(self.started.elapsed()))
     }
 }

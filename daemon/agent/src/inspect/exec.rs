@@ -16,8 +16,8 @@ use crate::prepare::programs;
 use crate::prober::output::Output;
 use crate::streams::StreamOpener;
 use bytes::Bytes;
-use drover_api::agent::TRANSFERS_PATH;
-use drover_api::exec::{Decoder, Frame, NodeExec};
+use drover_api::agent::{BackupOrder, BackupSource, TRANSFERS_PATH};
+use drover_api::exec::{Decoder, Frame, NodeExec, Open};
 use drover_core::model::ids::TaskId;
 use drover_core::model::permissions::Permissions;
 use drover_core::node::AgentState;
@@ -57,7 +57,7 @@ pub(crate) struct Execs {
 }
 
 /// The unit of a stream.
-struct Unit {
+pub(crate) struct Unit {
     name: String,
     plan: Companion,
     systemd: Systemd,
@@ -106,9 +106,7 @@ impl Execs {
         }
         let opener = self.opener.clone();
         tokio::spawn(async move {
-            let Some((leader, mut connection)) = opener.leader().await else {
-                return unit.iter().for_each(|unit| unit.stopped.cancel());
-            };
+            let Some((leader, mut connection)) = opener.leader().await else { return };
             let leader = leader.for_transfer();
             let (to_leader, frames) = mpsc::channel::<Bytes>(2);
             let body = stream::unfold(frames, |mut frames| async move {
@@ -123,13 +121,6 @@ impl Execs {
             tokio::select! {
                 result = serving => result.unwrap_or_else(|error| warn!("a stream into a task has failed: {error:#}")),
                 _ = connection.changed() => {}
-            }
-            if let Ok(unit) = &unit {
-                // The program exits by itself, unless a process of the task has suspended it.
-                if let Err(error) = unit.systemd.stop(&unit.name).await {
-                    debug!(unit = unit.name, "not stopped: {}", error_chain(&error));
-                }
-                unit.stopped.cancel();
             }
         });
     }
@@ -147,6 +138,25 @@ impl Execs {
                 self.streams_max
             ));
         }
+        self.plan(name, order, state, address)
+    }
+
+    /// The unit for the `cmd` of a backup. That is part of a definition, like a command check, so the settings for clients do not apply.
+    pub(crate) fn unit_of_backup(
+        &mut self,
+        name: &str,
+        order: &BackupOrder,
+        state: &AgentState,
+        address: IpAddr,
+    ) -> Option<Result<Unit, String>> {
+        let BackupOrder::Save { source: BackupSource::Command { task, .. }, .. } = order else { return None };
+        let open = Open::Command { command: Vec::new(), terminal: None };
+        self.open.retain(|(_, stopped)| !stopped.is_cancelled());
+        Some(self.plan(name, &NodeExec { task: task.clone(), open, by: String::new() }, state, address))
+    }
+
+    fn plan(&mut self, name: &str, order: &NodeExec, state: &AgentState, address: IpAddr) -> Result<Unit, String> {
+        let node = self.facts.name.as_deref().unwrap_or_default();
         let systemd = self.systemd.clone().ok_or_else(|| format!("the systemd of the node {node} does not respond"))?;
         let found = (state.ledger().tasks.get(&order.task), state.units().get(&unit_name(&order.task)));
         let plan = plan::plan(order, found, (&self.droverd, address), &self.facts)?;
@@ -185,9 +195,22 @@ async fn serve(unit: &Result<Unit, String>, open: Frame, input: Incoming, to_lea
     }
 }
 
+/// Stops the unit. Its program exits by itself, unless a process of the task has suspended it.
+impl Drop for Unit {
+    fn drop(&mut self) {
+        let (name, systemd, stopped) = (self.name.clone(), self.systemd.clone(), self.stopped.clone());
+        tokio::spawn(async move {
+            if let Err(error) = systemd.stop(&name).await {
+                debug!(unit = name, "not stopped: {}", error_chain(&error));
+            }
+            stopped.cancel();
+        });
+    }
+}
+
 impl Unit {
     /// Runs it until it has stopped. Returns the error for the client, in case that the unit has sent no last frame.
-    async fn run(&self, socket: &BlockingStream) -> String {
+    pub(crate) async fn run(&self, socket: &BlockingStream) -> String {
         let (output, pipe) = match Output::new() {
             Ok(ends) => ends,
             Err(error) => return format!("a pipe cannot be created: {error}"),

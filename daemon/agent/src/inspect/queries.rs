@@ -1,7 +1,10 @@
 //! Replies to the leader's queries about a task: its unit, its processes, its resource usage and its files, and about
 //! the node's images. Each reply is a stream of one line.
 
+use crate::backups;
 use crate::clock::now;
+use crate::freezes::Freezes;
+use crate::inspect::exec;
 use crate::inspect::files::Files;
 use crate::inspect::usage::UsageMeter;
 use crate::machine::upgrade::Upgrader;
@@ -10,7 +13,7 @@ use crate::prepare::images::Images;
 use crate::prepare::transfers::Transfers;
 use crate::prepare::volumes::Volumes;
 use crate::streams::StreamOpener;
-use drover_api::agent::{FileError, NodeQuery, NodeReply};
+use drover_api::agent::{FileError, NodeBackup, NodeQuery, NodeReply};
 use drover_api::drover::{TaskProcess, TaskUnit};
 use drover_core::model::ids::{TaskId, VolumeId};
 use drover_core::node::AgentState;
@@ -75,8 +78,9 @@ impl NodeQueries {
         images: Option<Images>,
         network: Network,
         upgrader: Upgrader,
+        freezes: Freezes,
     ) -> Self {
-        let (files, transfers) = (Files::new(&facts.state_root), Transfers::new(opener.clone(), tree.clone(), facts));
+        let (files, transfers) = (Files::new(&facts.state_root), Transfers::new(opener.clone(), tree.clone(), facts, freezes));
         Self { opener, tree, lookups: Lookups::default(), files, transfers, images, network, upgrader, systemd: None }
     }
 
@@ -94,6 +98,17 @@ impl NodeQueries {
             (None, Some(systemd)) => volumes.clone().delete(volume, systemd.clone()).boxed(),
         };
         send(self.opener.clone(), name, reply);
+    }
+
+    /// Starts a step of a backup, whose streams have this name. `command`: the unit of its `cmd`.
+    pub(crate) fn back_up(
+        &self,
+        name: String,
+        backup: NodeBackup,
+        command: Option<Result<exec::Unit, String>>,
+        ledger: &Ledger,
+    ) {
+        backups::start(&self.transfers, name, backup, command, (ledger, self.systemd.clone()));
     }
 
     /// Sends the reply as stream `name`. `is_journal_late`: the journal may lack the last lines of a task.
@@ -132,7 +147,9 @@ impl NodeQueries {
             NodeQuery::ProbeNetwork { routers } => {
                 return send(self.opener.clone(), name, self.network.clone().probe(routers));
             }
-            NodeQuery::Exec(_) | NodeQuery::Unknown => failed("its version of drover does not support this query"),
+            NodeQuery::Exec(_) | NodeQuery::Backup(_) | NodeQuery::Unknown => {
+                failed("its version of drover does not support this query")
+            }
             NodeQuery::Unit { task, arguments } => match &self.systemd {
                 None => failed("its systemd does not respond"),
                 Some(systemd) => {

@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Where programs are looked for: on NixOS, and on other distributions.
-const DIRECTORIES: &[&str] = &["/run/current-system/sw/bin", "/usr/local/bin", "/usr/bin", "/bin", "/usr/sbin", "/sbin"];
+pub(crate) const DIRECTORIES: &[&str] =
+    &["/run/current-system/sw/bin", "/usr/local/bin", "/usr/bin", "/bin", "/usr/sbin", "/sbin"];
 
 /// Time between two attempts to start a unit while an earlier one with its name exists.
 const EXISTS_DELAY: Duration = Duration::from_millis(500);

@@ -8,12 +8,14 @@
 //!
 //! When the leader closes the reply or is lost, or the agent stops, these sockets are closed, and the program exits.
 
+use crate::freezes::Freezes;
 use crate::prepare::programs;
 use crate::streams::StreamOpener;
 use bytes::BytesMut;
 use drover_api::agent::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferReport};
-use drover_core::model::ids::VolumeId;
+use drover_core::model::ids::{TaskId, VolumeId};
 use drover_core::model::sandbox::Manager;
+use drover_core::model::time::Millis;
 use drover_core::model::volume::VolumeRequest;
 use drover_core::node::unit::{Ledger, NodeFacts, PropertyValue, VolumeRecord, exec, is_volume_id, unit_name, volume_path};
 use drover_pki::batch::write_line;
@@ -59,17 +61,39 @@ const CLEAN_UP_TIMEOUT_US: u64 = 3_600_000_000;
 /// and CAP_SETFCAP.
 const CAPABILITIES: u64 = 0b1_1111 | 1 << 21 | 1 << 27 | 1 << 31;
 
+/// How long an export may freeze tasks.
+const EXPORT_FREEZE_MAX: Duration = Duration::from_secs(30);
+
 /// What the agent passes to `droverd transfer`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TransferJob {
     /// The directory of the volume.
     pub directory: PathBuf,
     /// What to do with it.
-    pub order: TransferOrder,
+    pub work: TransferWork,
     /// The directories of the control groups of the running tasks that write it.
     pub writers: Vec<PathBuf>,
     /// What to write beside a new directory.
     pub record: Option<Box<VolumeRecord>>,
+}
+
+/// What `droverd transfer` does.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum TransferWork {
+    /// What the leader has ordered.
+    Order(TransferOrder),
+    /// Exports several volumes at one moment, as [frames](drover_api::agent::BackupSource).
+    Backup {
+        /// The directories of the other volumes.
+        further: Vec<PathBuf>,
+        /// How long their writers may be frozen.
+        max_freeze: Millis,
+    },
+    /// Imports an archive into its [scratch directory](TransferJob::scratch).
+    Check {
+        /// Whether the archive may contain files that grant privileges.
+        is_privileged: bool,
+    },
 }
 
 /// Starts transfers. Clones share their limit.
@@ -82,42 +106,94 @@ struct Shared {
     facts: NodeFacts,
     droverd: String,
     permits: Semaphore,
+    freezes: Freezes,
 }
 
-/// One transfer.
-struct Running {
+/// One order of the leader.
+pub(crate) struct Running {
     shared: Arc<Shared>,
-    systemd: Systemd,
+    pub(crate) systemd: Systemd,
     /// The name of its streams.
-    name: String,
-    transfer: NodeTransfer,
-    /// The units of the tasks that may write the volume.
-    writers: Vec<String>,
+    pub(crate) name: String,
+    /// The tasks that may write its volumes.
+    writers: Vec<TaskId>,
     reports: mpsc::Sender<Vec<u8>>,
 }
 
+impl TransferJob {
+    /// The directory beside the volume in which it makes a copy, and which is removed afterwards.
+    pub fn scratch(&self) -> Option<PathBuf> {
+        let has_one = !matches!(&self.work, TransferWork::Order(order) if *order != TransferOrder::Export);
+        has_one.then(|| self.directory.with_added_extension(self.kind()))
+    }
+
+    /// How long it may freeze the writers.
+    pub fn max_freeze(&self) -> Duration {
+        if let TransferWork::Backup { max_freeze, .. } = self.work { max_freeze.to_duration() } else { EXPORT_FREEZE_MAX }
+    }
+
+    /// Only one unit has this name at a time. The deletion of a volume stops these units.
+    fn unit(&self) -> String {
+        format!("droverd-transfer-{}-{}.service", self.directory.file_name().unwrap_or_default().display(), self.kind())
+    }
+
+    fn kind(&self) -> &'static str {
+        match self.work {
+            TransferWork::Order(TransferOrder::Send { .. }) => "send",
+            TransferWork::Order(TransferOrder::Receive) => "receive",
+            TransferWork::Order(TransferOrder::Export) => "export",
+            TransferWork::Order(TransferOrder::Import { .. }) => "import",
+            TransferWork::Backup { .. } | TransferWork::Check { .. } => "backup",
+        }
+    }
+}
+
 impl Transfers {
-    pub(crate) fn new(opener: StreamOpener, tree: Option<Tree>, facts: &NodeFacts) -> Self {
-        let droverd = programs::droverd();
-        Self(Arc::new(Shared { opener, tree, facts: facts.clone(), droverd, permits: Semaphore::new(TRANSFERS_MAX) }))
+    pub(crate) fn new(opener: StreamOpener, tree: Option<Tree>, facts: &NodeFacts, freezes: Freezes) -> Self {
+        let (facts, droverd) = (facts.clone(), programs::droverd());
+        Self(Arc::new(Shared { opener, tree, facts, droverd, permits: Semaphore::new(TRANSFERS_MAX), freezes }))
+    }
+
+    /// The tasks that may write any of these volumes.
+    pub(crate) fn writers_of(volumes: &[&VolumeId], ledger: &Ledger) -> Vec<TaskId> {
+        let writes = |request: &VolumeRequest| request.id().is_some_and(|id| volumes.contains(&id)) && request.may_write();
+        let writers = ledger.tasks.iter().filter(|(_, task)| task.spec.options.volumes.iter().any(writes));
+        writers.map(|(task, _)| task.clone()).collect_vec()
     }
 
     /// Starts a transfer, whose streams have this name.
     pub(crate) fn start(&self, name: String, transfer: NodeTransfer, ledger: &Ledger, systemd: Option<Systemd>) {
-        let writes = |request: &VolumeRequest| request.id() == Some(&transfer.volume) && request.may_write();
-        let writers = ledger.tasks.iter().filter(|(_, task)| task.spec.options.volumes.iter().any(writes));
-        let writers = writers.map(|(task, _)| unit_name(task)).collect_vec();
+        self.serve(name, Self::writers_of(&[&transfer.volume], ledger), systemd, move |running| async move {
+            let Ok(_permit) = running.shared.permits.try_acquire() else {
+                return interrupted(format!("{TRANSFERS_MAX} transfers of volumes are in progress already"));
+            };
+            let Err(last) = running.transfer(transfer).await;
+            last
+        });
+    }
+
+    /// Runs `work` and sends its result as the last report, until the leader closes the reply with this name or is lost.
+    pub(crate) fn serve<F: Future<Output = TransferReport> + Send>(
+        &self,
+        name: String,
+        writers: Vec<TaskId>,
+        systemd: Option<Systemd>,
+        work: impl FnOnce(Running) -> F + Send + 'static,
+    ) {
         let shared = Arc::clone(&self.0);
         tokio::spawn(async move {
             let (reports, lines) = mpsc::channel(4);
             let work = async {
-                let Err(last) = match (systemd, shared.permits.try_acquire()) {
-                    (None, _) => Err(interrupted("systemd does not respond")),
-                    (_, Err(_)) => Err(interrupted(format!("{TRANSFERS_MAX} transfers of volumes are in progress already"))),
-                    (Some(systemd), Ok(_permit)) => {
-                        let (shared, name, reports) = (Arc::clone(&shared), name.clone(), reports.clone());
-                        Running { shared, systemd, name, transfer, writers, reports }.run().await
-                    }
+                let running = |systemd| Running {
+                    shared: Arc::clone(&shared),
+                    systemd,
+                    name: name.clone(),
+                    writers,
+                    reports: reports.clone(),
+                };
+                let last = match systemd.map(running) {
+                    Some(running) => work(running).await,
+                    None => interrupted("systemd does not respond"),
                 };
                 report(&reports, &last).await;
                 std::future::pending().await
@@ -132,26 +208,33 @@ impl Transfers {
 }
 
 impl Running {
+    pub(crate) fn facts(&self) -> &NodeFacts {
+        &self.shared.facts
+    }
+
+    pub(crate) async fn report(&self, next: &TransferReport) {
+        report(&self.reports, next).await;
+    }
+
     /// Returns a last report, unless the unit has sent one. Then it continues to forward bytes, until the leader has all of them.
-    async fn run(&self) -> Result<Infallible, TransferReport> {
-        let job = self.job().await?;
-        let (leader, _) = self.shared.opener.leader().await.ok_or_else(|| interrupted("the leader was lost"))?;
-        let ((bytes, bytes_of_unit), (reports, reports_of_unit)) = (socket_pair()?, socket_pair()?);
-        let connection = leader.for_transfer();
-        let (to_unit, from_leader) = self.connect(&connection, bytes).await?;
-        let unit = async {
-            let result = self.run_unit(&job, &bytes_of_unit, &reports_of_unit).await;
-            // systemd may still have them open.
-            for socket in [&bytes_of_unit, &reports_of_unit] {
-                socket.shutdown(Shutdown::Both).ok();
-            }
-            result
-        };
-        // Stays open, because the program exits when it is closed.
-        let mut reports = BufReader::new(reports);
+    async fn transfer(&self, NodeTransfer { volume, order, record }: NodeTransfer) -> Result<Infallible, TransferReport> {
+        let directory = self.directory_of(&volume).map_err(|reason| TransferReport::Failed { reason })?;
+        let needs_one_moment = matches!(order, TransferOrder::Export | TransferOrder::Send { is_last: true });
+        let writers = if needs_one_moment { self.groups_of_writers().await? } else { Vec::new() };
+        if order != TransferOrder::Export && !writers.is_empty() {
+            return Err(interrupted("a task that writes the volume has not stopped"));
+        }
+        let job = TransferJob { directory, work: TransferWork::Order(order), writers, record };
+        let (bytes, bytes_of_unit) = socket_pair().map_err(interrupted)?;
+        let (_connection, to_unit, from_leader) = self.connect(bytes).await.map_err(interrupted)?;
+        let mut has_reported = false;
         let forwarded = async {
-            let (unit, has_reported) = tokio::join!(unit, self.forward_reports(&mut reports));
-            if has_reported { std::future::pending().await } else { unit }
+            let last = self.run_job(&job, bytes_of_unit, |report| {
+                has_reported |= !matches!(report, TransferReport::Running { .. } | TransferReport::Exporting { .. });
+                true
+            });
+            let last = last.await;
+            if has_reported { std::future::pending().await } else { last }
         };
         tokio::select! {
             last = forwarded => Err(last),
@@ -159,33 +242,26 @@ impl Running {
         }
     }
 
-    async fn job(&self) -> Result<TransferJob, TransferReport> {
-        let NodeTransfer { volume, order, record } = &self.transfer;
-        if !is_volume_id(volume) {
-            return Err(TransferReport::Failed { reason: format!("{volume} is not the id of a volume") });
-        }
-        let mut writers = Vec::new();
-        for unit in
-            self.writers.iter().filter(|_| matches!(order, TransferOrder::Export | TransferOrder::Send { is_last: true }))
-        {
-            let details = self.systemd.describe(unit).await.map_err(|error| interrupted(error_chain(&error)))?;
-            let Some(group) = details.map(|details| details.control_group).filter(|group| !group.is_empty()) else { continue };
-            let missing = || TransferReport::Failed { reason: "tasks cannot be frozen without cgroup v2".to_owned() };
-            writers.extend(self.shared.tree.as_ref().ok_or_else(missing)?.directory_if_populated(&group));
-        }
-        if *order != TransferOrder::Export && !writers.is_empty() {
-            return Err(interrupted("a task that writes the volume has not stopped"));
-        }
-        Ok(TransferJob {
-            directory: volume_path(&self.shared.facts.data_dir, volume).into(),
-            order: order.clone(),
-            writers,
-            record: record.clone(),
-        })
+    pub(crate) fn directory_of(&self, volume: &VolumeId) -> Result<PathBuf, String> {
+        let directory = is_volume_id(volume).then(|| volume_path(&self.shared.facts.data_dir, volume).into());
+        directory.ok_or_else(|| format!("{volume} is not the id of a volume"))
     }
 
-    /// Opens the stream of bytes, whose request carries what the unit writes to `socket`.
-    async fn connect(&self, leader: &ClusterClient, socket: UnixStream) -> Result<(OwnedWriteHalf, Incoming), TransferReport> {
+    /// The directories of the control groups of the writers that run.
+    pub(crate) async fn groups_of_writers(&self) -> Result<Vec<PathBuf>, TransferReport> {
+        let mut groups = Vec::new();
+        for task in &self.writers {
+            let details = self.systemd.describe(&unit_name(task)).await.map_err(|error| interrupted(error_chain(&error)))?;
+            let Some(group) = details.map(|details| details.control_group).filter(|group| !group.is_empty()) else { continue };
+            let missing = || TransferReport::Failed { reason: "tasks cannot be frozen without cgroup v2".to_owned() };
+            groups.extend(self.shared.tree.as_ref().ok_or_else(missing)?.directory_if_populated(&group));
+        }
+        Ok(groups)
+    }
+
+    /// Opens the stream of bytes on a connection of its own. Its request carries what arrives at `socket`.
+    pub(crate) async fn connect(&self, socket: UnixStream) -> Result<(ClusterClient, OwnedWriteHalf, Incoming), String> {
+        let leader = self.shared.opener.leader().await.ok_or("the leader was lost")?.0.for_transfer();
         let (from_unit, to_unit) = socket.into_split();
         let pieces = stream::unfold(from_unit, |mut from_unit| async move {
             let mut piece = BytesMut::with_capacity(PIECE_BYTES);
@@ -194,16 +270,41 @@ impl Running {
             Some((Ok::<_, BodyError>(Frame::data(piece.freeze())), from_unit))
         });
         let request = Request::post(format!("{TRANSFERS_PATH}{}", self.name)).body(StreamBody::new(pieces).boxed_unsync());
-        let response = leader.send(request.map_err(|error| interrupted(error.to_string()))?).await;
-        match response.map_err(|error| interrupted(error_chain(&error)))? {
-            response if response.status() == StatusCode::OK => Ok((to_unit, response.into_body())),
-            response => Err(interrupted(format!("the leader responded with {}", response.status()))),
+        let response = leader.send(request.map_err(|error| error.to_string())?).await;
+        match response.map_err(|error| error_chain(&error))? {
+            response if response.status() == StatusCode::OK => Ok((leader, to_unit, response.into_body())),
+            response => Err(format!("the leader responded with {}", response.status())),
         }
+    }
+
+    /// Runs the unit of a job until it has stopped, and returns the last report. The leader gets those that `is_forwarded` selects.
+    pub(crate) async fn run_job(
+        &self,
+        job: &TransferJob,
+        bytes: BlockingStream,
+        is_forwarded: impl FnMut(&TransferReport) -> bool,
+    ) -> TransferReport {
+        let (reports, reports_of_unit) = match socket_pair() {
+            Ok(pair) => pair,
+            Err(reason) => return interrupted(reason),
+        };
+        let unit = async {
+            let result = self.run_unit(job, &bytes, &reports_of_unit).await;
+            // systemd may still have them open.
+            for socket in [&bytes, &reports_of_unit] {
+                socket.shutdown(Shutdown::Both).ok();
+            }
+            result
+        };
+        // Stays open, because the program exits when it is closed.
+        let mut reports = BufReader::new(reports);
+        let (of_systemd, last) = tokio::join!(unit, self.read_reports(job, &mut reports, is_forwarded));
+        last.unwrap_or(of_systemd)
     }
 
     /// Runs the unit. Returns what to report if it has not.
     async fn run_unit(&self, job: &TransferJob, bytes: &BlockingStream, reports: &BlockingStream) -> TransferReport {
-        let (unit, properties) = (unit_of(&self.transfer.volume, &job.order), self.properties(job));
+        let (unit, properties) = (job.unit(), self.properties(job));
         let (streams, started) = ([Some(bytes.as_fd()), Some(bytes.as_fd()), Some(reports.as_fd())], Instant::now());
         loop {
             match self.systemd.run_with_streams(&unit, &properties, streams).await {
@@ -220,24 +321,37 @@ impl Running {
         }
     }
 
-    /// Returns whether the unit has sent a last report.
-    async fn forward_reports(&self, reports: &mut BufReader<UnixStream>) -> bool {
-        let (volume, order, mut line) = (&self.transfer.volume, &self.transfer.order, Vec::new());
+    /// Returns the last report, if the unit sends one.
+    async fn read_reports(
+        &self,
+        job: &TransferJob,
+        reports: &mut BufReader<UnixStream>,
+        mut is_forwarded: impl FnMut(&TransferReport) -> bool,
+    ) -> Option<TransferReport> {
+        let (unit, mut line, mut is_frozen) = (job.unit(), Vec::new(), false);
         while reports.read_until(b'\n', &mut line).await.is_ok_and(|length| length > 0) {
-            match serde_json::from_slice(&line) {
-                Ok(next @ (TransferReport::Running { .. } | TransferReport::Exporting { .. })) => {
-                    report(&self.reports, &next).await
-                }
-                Ok(last) => {
-                    info!(%volume, ?order, result = ?last, "a transfer of the volume {volume} has finished");
-                    report(&self.reports, &last).await;
-                    return true;
-                }
-                Err(_) => warn!(%volume, "the transfer of the volume {volume}: {}", String::from_utf8_lossy(&line).trim_end()),
+            let line = std::mem::take(&mut line);
+            let Ok(next) = serde_json::from_slice::<TransferReport>(&line) else {
+                warn!(unit, "a transfer of a volume: {}", String::from_utf8_lossy(&line).trim_end());
+                continue;
+            };
+            if next == TransferReport::Freezing {
+                self.shared.freezes.record(&self.writers, &self.name, job.max_freeze());
+                is_frozen = true;
+                continue;
             }
-            line.clear();
+            if !matches!(next, TransferReport::Running { .. }) && std::mem::take(&mut is_frozen) {
+                self.shared.freezes.record(&self.writers, &self.name, Duration::ZERO);
+            }
+            if is_forwarded(&next) {
+                self.report(&next).await;
+            }
+            if !matches!(next, TransferReport::Running { .. } | TransferReport::Exporting { .. }) {
+                info!(unit, result = ?next, "a transfer of a volume has finished");
+                return Some(next);
+            }
         }
-        false
+        None
     }
 
     fn properties(&self, job: &TransferJob) -> Vec<(String, PropertyValue)> {
@@ -246,7 +360,7 @@ impl Running {
         let job_text = drover_core::model::json::to_string(job);
         let command = |words: &[&str]| exec(words.iter().map(|word| (*word).to_owned()).collect_vec());
         let mut all = vec![("ExecStart", command(&[droverd, "transfer", &job_text]))];
-        if job.order == TransferOrder::Export {
+        if job.scratch().is_some() {
             // systemd runs it however the program has ended, so no task stays frozen.
             let clean_up = command(&[droverd, "transfer", "--clean-up", &job_text]);
             all.extend([("ExecStopPost", clean_up), ("TimeoutStopUSec", V::U64(CLEAN_UP_TIMEOUT_US))]);
@@ -272,19 +386,8 @@ impl Running {
     }
 }
 
-/// Only one unit has this name at a time. The deletion of a volume stops these units.
-fn unit_of(volume: &VolumeId, order: &TransferOrder) -> String {
-    let kind = match order {
-        TransferOrder::Send { .. } => "send",
-        TransferOrder::Receive => "receive",
-        TransferOrder::Export => "export",
-        TransferOrder::Import { .. } => "import",
-    };
-    format!("droverd-transfer-{volume}-{kind}.service")
-}
-
 /// Writes the leader's response to the unit, which then reads the end of its input.
-async fn forward_bytes(mut from_leader: Incoming, mut to_unit: OwnedWriteHalf) -> Infallible {
+pub(crate) async fn forward_bytes(mut from_leader: Incoming, mut to_unit: OwnedWriteHalf) -> Infallible {
     while let Some(Ok(frame)) = from_leader.frame().await
         && to_unit.write_all(&frame.into_data().unwrap_or_default()).await.is_ok()
     {}
@@ -294,12 +397,12 @@ async fn forward_bytes(mut from_leader: Incoming, mut to_unit: OwnedWriteHalf) -
 }
 
 /// The agent's end, and the unit's.
-fn socket_pair() -> Result<(UnixStream, BlockingStream), TransferReport> {
+pub(crate) fn socket_pair() -> Result<(UnixStream, BlockingStream), String> {
     let pair = BlockingStream::pair().and_then(|(own, other)| {
         own.set_nonblocking(true)?;
         Ok((UnixStream::from_std(own)?, other))
     });
-    pair.map_err(|error| interrupted(format!("a socket cannot be created: {error}")))
+    pair.map_err(|error| format!("a socket cannot be created: {error}"))
 }
 
 fn interrupted(reason: impl Into<String>) -> TransferReport {

@@ -71,6 +71,8 @@ pub enum TransferReport {
         /// Whether it waits for the disk in a call that shows no progress.
         waits_for_disk: bool,
     },
+    /// The writers are about to be frozen. The agent does not pass this on.
+    Freezing,
     /// The archive of an export follows.
     Exporting {
         /// What was done to make it consistent.

@@ -146,6 +146,8 @@ pub enum NodeQuery {
     },
     /// Sends or receives the contents of a volume. The reply consists of [`TransferReport`](super::TransferReport)s.
     Transfer(NodeTransfer),
+    /// Runs restic. The reply consists of [`TransferReport`](super::TransferReport)s.
+    Backup(Box<super::backups::NodeBackup>),
     /// Opens a stream into a task. It has no reply: see [`exec`](crate::exec).
     Exec(NodeExec),
     /// The images in the node's store.

@@ -7,7 +7,7 @@ use crate::members::Search;
 use crate::notifier::read_notify;
 use crate::read::{Dialect, JsonField, Reading};
 use crate::template::network::NetworkMode;
-use crate::template::{SECONDS_MAX, SharedMembers};
+use crate::template::{SECONDS_MAX, SharedMembers, backup};
 use drover_core::model::ids::{GroupId, JobName};
 use drover_core::model::job::{
     EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger,
@@ -159,6 +159,8 @@ impl<'a> Reader<'a, '_> {
         let [owner, owner_name, description] =
             ["owner", "ownerName", "description"].map(|name| self.text(name).unwrap_or_default());
         let notify = read_notify(&self.document, self.errors);
+        let backup = self.document.get_own("backup").map(|at| backup::read(&at, self.errors)).unwrap_or_default();
+        backup::check(&backup, &options, "", self.errors);
         // Return early only now, so that all errors are reported together.
         let job = Job {
             name: name?,
@@ -185,6 +187,7 @@ impl<'a> Reader<'a, '_> {
             lease,
             kill_grace,
             notify: notify.into(),
+            backup: backup.into(),
             policies: policies.into(),
             options: options.into(),
             changed_at: Timestamp(0),

@@ -4,6 +4,7 @@ use super::container::ContainerView;
 use super::policies::PoliciesView;
 use crate::notifier::NotifyView;
 use crate::secret::Secret;
+use crate::template::backup::BackupView;
 use crate::template::downloads::DownloadView;
 use crate::template::network::CLUSTER_NETWORK;
 use crate::template::options::OptionsView;
@@ -90,6 +91,8 @@ pub struct JobView<'a> {
     options: OptionsView<'a>,
     #[serde(flatten)]
     notify: NotifyView<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backup: Option<BackupView<'a>>,
     #[serde(flatten)]
     policies: PoliciesView<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -174,6 +177,7 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
         task_kill_grace_period_seconds: job.kill_grace.map(|span| span.0 as f64 / 1000.0),
         options: OptionsView::of(&job.options),
         notify: NotifyView::of(&job.notify),
+        backup: BackupView::of(&job.backup),
         policies: PoliciesView::of(job),
         parents,
         schedule: schedule(entry),

@@ -13,7 +13,7 @@ use drover_core::state::JobEntry;
 use serde_json::Value;
 
 /// Completes a job that was `read` from a `document` in Chronos' API with what clients of Chronos do not know. The group, the
-/// notifications and the time to stop stay as they are in `before`, and so do the GPUs, the volumes and the options in
+/// notifications, `backup` and the time to stop stay as they are in `before`, and so do the GPUs, the volumes and the options in
 /// `template::options::FIELDS` unless the document has those members.
 /// A job stays on the cluster network, unless its container names another one.
 /// The policies stay, except those that the new trigger or `concurrent` contradict.
@@ -89,6 +89,7 @@ pub fn keep_own_members(
     Ok(Job {
         kill_grace: before.job.kill_grace,
         notify: before.job.notify.clone(),
+        backup: before.job.backup.clone(),
         policies: policies.into(),
         options: options.into(),
         ..job

@@ -45,6 +45,9 @@ pub struct Status {
     /// Resource usage of all tasks, as far as their nodes measure it.
     #[serde(rename = "use", default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<Use>,
+    /// The backups; missing if the cluster has neither a destination nor volumes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backups: Option<super::BackupStatus>,
     /// The problems of the cluster, the most harmful first.
     #[serde(default)]
     pub warnings: Vec<Warning>,

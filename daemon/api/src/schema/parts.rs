@@ -96,6 +96,26 @@ pub(crate) fn rollout() -> Value {
     ])
 }
 
+/// The description of `backup`.
+pub(crate) const BACKUP: &str = "How its volumes are backed up, or false. Default: daily, once the cluster has a destination.";
+
+#[rustfmt::skip]
+pub(crate) fn backup() -> Value {
+    let keep = object([
+        ("within", duration(), "All backups of this time are kept. Default: 1d."),
+        ("daily", whole(), "The last backup of each of this many days is kept. Default: 14."),
+        ("monthly", whole(), "The last backup of each of this many months is kept. Default: 6."),
+    ]);
+    let tuned = object([
+        ("schedule", text(), "A cron line, or OnCalendar= with a calendar event of systemd. Default: @daily."),
+        ("keep", keep, "Which backups stay besides the newest."),
+        ("maxFreeze", duration(), "How long a snapshot may freeze the tasks. Default: 5 s."),
+        ("cmd", text(), "In place of a snapshot: a command line in the instance that prints a tar archive of the volume."),
+        ("check", duration(), "The time between two trial restores; 0 for none. Default: 30d."),
+    ]);
+    json!({ "anyOf": [boolean(), tuned] })
+}
+
 pub(crate) fn before_deploy() -> Value {
     object([
         ("cmd", text(), "A command line for /bin/sh -c."),

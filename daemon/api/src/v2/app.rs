@@ -13,6 +13,7 @@ use super::task::Task;
 use super::{Decimal, Time};
 use crate::drover::RolloutStatus;
 use crate::notifier::NotifyView;
+use crate::template::backup::BackupView;
 use crate::template::downloads::DownloadView;
 use crate::template::network::NetworkMode;
 use crate::template::options::OptionsView;
@@ -154,6 +155,9 @@ struct Definition<'a> {
     /// An extension of drover: its name gives one lasting address also if it has several instances.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     stable_address: bool,
+    /// An extension of drover: how its volumes are backed up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backup: Option<BackupView<'a>>,
     cpus: Decimal,
     mem: Decimal,
     disk: Decimal,
@@ -280,6 +284,7 @@ impl<'a> Definition<'a> {
             instances: app.instances,
             every_node: app.every_node,
             stable_address: app.has_stable_address,
+            backup: BackupView::of(&app.backup),
             cpus: Decimal::milli(app.resources.cpus_milli),
             mem: Decimal::mebibytes(app.resources.mem_bytes),
             disk: Decimal::mebibytes(app.resources.disk_bytes),

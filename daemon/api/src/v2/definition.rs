@@ -287,6 +287,8 @@ pub(crate) const FIELDS: &[Field<Read>] = &[
         |at, app, errors| set(&mut app.kill_selection, fields::kill_selection(at, errors))),
     ("beforeDeploy", parts::before_deploy, "A command that runs once for each new version, before any instance is replaced.",
         |at, app, errors| app.before_deploy = one_off::read(at, errors).map(Box::new)),
+    ("backup", parts::backup, parts::BACKUP,
+        |at, app, errors| app.backup = crate::template::backup::read(at, errors).into()),
     ("rollout", parts::rollout, "Canaries, and when a change has failed.",
         |at, app, errors| set(&mut app.rollout, rollout::read(at, errors))),
     ("upgradeStrategy", parts::upgrade, "How many instances run during a change of version.",
@@ -433,6 +435,7 @@ impl AppMembers {
         every_node::check(&app, path, errors);
         rollout::check(&app, path, errors);
         check_volumes(&app, self.has_residency, path, errors);
+        crate::template::backup::check(&app.backup, &app.options, path, errors);
         checks::resolve_ports(&mut app, path, errors);
         routes::check(&app, path, errors);
         sidecars::check(&app, path, errors);

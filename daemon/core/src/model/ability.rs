@@ -32,6 +32,8 @@ pub enum Ability {
     Devices,
     /// It makes, mounts and copies the volumes of apps and jobs.
     Volumes,
+    /// It saves and restores volumes with restic. No task needs this.
+    Backups,
     /// It mounts shared directories for tasks without an image.
     SharedDirectories,
     /// It runs executors in images.
@@ -86,7 +88,7 @@ macro_rules! named {
     };
 }
 
-named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats");
+named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Backups "backups", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -123,6 +125,7 @@ impl fmt::Display for Ability {
             Self::Restarts => ("restarts without masters", "them"),
             Self::Devices => ("devices", "them"),
             Self::Volumes => ("volumes", "them"),
+            Self::Backups => ("backups", "them"),
             Self::SharedDirectories => ("volumes without an image", "them"),
             Self::ExecutorImages => ("executors in images", "them"),
             Self::Downloads => ("downloads", "them"),

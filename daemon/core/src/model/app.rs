@@ -1,6 +1,7 @@
 //! Apps: programs that are kept running in a number of instances. The fields are the supported part of Marathon's app
 //! definition.
 
+use crate::model::backup::BackupPolicy;
 use crate::model::container::{Network, PortMapping};
 use crate::model::health::{AddressKind, Checks, Endpoint, PortRef};
 use crate::model::ids::{AppId, Role};
@@ -11,6 +12,7 @@ use crate::model::resources::Scalars;
 use crate::model::rollout::RolloutPolicy;
 use crate::model::route::Route;
 use crate::model::secret::SecretNotation;
+use crate::model::sparse::Sparse;
 use crate::model::task_options::TaskOptions;
 use crate::model::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -225,6 +227,9 @@ pub struct App {
     /// Which notifiers get its notices.
     #[serde(default, skip_serializing_if = "crate::model::sparse::is_unset")]
     pub notify: Notify,
+    /// How its volumes are backed up.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub backup: Sparse<BackupPolicy>,
     /// The host names and paths under which edges serve it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
@@ -274,6 +279,7 @@ impl App {
             options: TaskOptions::default(),
             secret_notation: SecretNotation::default(),
             notify: Notify::default(),
+            backup: Sparse::default(),
             routes: Vec::new(),
             pod: None,
             version: Timestamp::default(),
@@ -377,6 +383,7 @@ impl App {
         copy.unreachable = self.unreachable;
         copy.dependencies.clone_from(&self.dependencies);
         copy.notify.clone_from(&self.notify);
+        copy.backup.clone_from(&self.backup);
         copy.routes.clone_from(&self.routes);
         copy.has_stable_address = self.has_stable_address;
         if let Some((network, own)) = copy.options.network.as_mut().zip(self.options.network.as_ref()) {

@@ -65,7 +65,8 @@ fn app_bytes(app: &App) -> u64 {
     };
     let texts = (&app.user, &app.env, &app.labels, &app.properties, &app.dependencies, &app.accepted_roles, &app.pod);
     let others = (&app.container, &app.ports, &app.constraints, &app.checks, &app.options, &app.secret_notation, &app.notify);
-    APP_BYTES + program + json_bytes(&(texts, others))
+    let backup = app.backup.command.as_ref().map_or(0, |line| line.len() as u64);
+    APP_BYTES + program + backup + json_bytes(&(texts, others))
 }
 
 /// The kinds of event.

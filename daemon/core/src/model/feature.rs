@@ -122,6 +122,8 @@ pub enum Feature {
     VolumeCopies,
     /// Tasks report the `VOLUME`s of their image that nothing covers.
     UnkeptPaths,
+    /// Backups of volumes and of the masters.
+    Backups,
     /// Downloads of tasks.
     Downloads,
     /// Secrets.
@@ -208,7 +210,7 @@ impl Feature {
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ImageArchives => 12,
-            VolumeCopies | UnkeptPaths => 13,
+            VolumeCopies | UnkeptPaths | Backups => 13,
             NodeUpgrades | StatusChecks | Terminals => 12,
             WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,

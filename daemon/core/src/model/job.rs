@@ -2,6 +2,7 @@
 //! Chronos' job definition.
 
 use crate::model::app::Constraint;
+use crate::model::backup::BackupPolicy;
 use crate::model::failures_by_agent::FailuresByAgent;
 use crate::model::ids::{AgentId, JobName, RunId, TaskId};
 use crate::model::image::Container;
@@ -95,6 +96,9 @@ pub struct Job {
     /// Which notifiers get its notices, and its watchdog.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub notify: Sparse<Notify>,
+    /// How its volumes are backed up.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub backup: Sparse<BackupPolicy>,
     /// Newer fields that go to its tasks.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub options: Sparse<TaskOptions>,
@@ -133,6 +137,7 @@ impl Job {
             lease: None,
             kill_grace: None,
             notify: Sparse::default(),
+            backup: Sparse::default(),
             options: Sparse::default(),
             policies: Sparse::default(),
             changed_at: Timestamp(0),

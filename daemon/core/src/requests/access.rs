@@ -83,7 +83,12 @@ pub enum Object<'a> {
 impl<'a> Object<'a> {
     /// Who may write the owner of a volume may read and change its data.
     pub fn of_volume(volume: &'a Volume) -> Self {
-        match &volume.owner {
+        Self::of_owner(&volume.owner)
+    }
+
+    /// An app or a job.
+    pub fn of_owner(owner: &'a VolumeOwner) -> Self {
+        match owner {
             VolumeOwner::App(app) => Self::App(app),
             VolumeOwner::Job { name, group } => Self::Job(name, group.as_ref()),
         }

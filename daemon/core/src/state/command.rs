@@ -5,6 +5,7 @@
 use super::{Bounds, ClusterVersion};
 use crate::model::agent::{AgentInfo, Cordon};
 use crate::model::app::App;
+use crate::model::backup::BackupChange;
 use crate::model::certificate::CertificateChange;
 use crate::model::deployment::Deployment;
 use crate::model::exec::ExecUse;
@@ -71,6 +72,8 @@ pub enum Command {
     ChangeReservation { agent: AgentId, changes: Vec<ReservationChange>, by: Option<FrameworkId>, at: Timestamp },
     /// Deletes, moves or imports volumes of apps and jobs, or makes a step of that.
     ChangeVolumes { change: Box<VolumeChange>, at: Timestamp },
+    /// Sets the destination of backups, or records what it has.
+    ChangeBackups { change: Box<BackupChange>, at: Timestamp },
     /// Starts the cluster network, or changes its settings. With another range or `node_prefix` all agents lose their subnets, so that
     /// is rejected while a task has an address.
     SetNetwork { settings: NetworkSettings, at: Timestamp },
@@ -297,6 +300,7 @@ impl Command {
             | Self::ChangeUpgrade { at, .. }
             | Self::ChangeReservation { at, .. }
             | Self::ChangeVolumes { at, .. }
+            | Self::ChangeBackups { at, .. }
             | Self::SetNetwork { at, .. }
             | Self::AssignSubnet { at, .. }
             | Self::ChangeCertificates { at, .. }

@@ -57,6 +57,7 @@ impl Command {
                 _ => Feature::Volumes,
             }),
             Self::SetNetwork { .. } | Self::AssignSubnet { .. } => used.add(Feature::ClusterNetwork),
+            Self::ChangeBackups { .. } => used.add(Feature::Backups),
             Self::ChangeCertificates { .. } => used.add(Feature::Certificates),
             Self::SetBounds { bounds, .. } => used.add_if(bounds.state_bytes.is_some(), Feature::StateSizeLimit),
             Self::ChangeApps { changes, deployment, .. } => {
@@ -74,6 +75,7 @@ impl Command {
                     used.add_if(app.before_deploy.is_some(), Feature::OneOffs);
                     used.add_if(app.every_node, Feature::EveryNode);
                     used.add_if(app.has_stable_address, Feature::AppAddresses);
+                    used.add_if(!crate::is_default(&app.backup), Feature::Backups);
                     used.add_if(app.pod.is_some(), Feature::Pods);
                     used.add_if(!crate::is_default(&app.notify), Feature::Notifiers);
                     used.add_if(!crate::is_default(&app.secret_notation), Feature::Secrets);
@@ -175,6 +177,7 @@ fn add_job(job: &Job, used: &mut Newest) {
     used.add_if(job.lease.is_some(), Feature::Leases);
     used.add_if(job.is_on_request(), Feature::JobsOnRequest);
     used.add_if(!crate::is_default(&job.notify), Feature::Notifiers);
+    used.add_if(!crate::is_default(&job.backup), Feature::Backups);
     used.add_if(job.kill_grace.is_some(), Feature::JobKillGrace);
     used.add_if(!crate::is_default(&job.policies), Feature::JobPolicies);
 }

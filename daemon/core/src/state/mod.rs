@@ -7,6 +7,7 @@ mod agents;
 mod app_addresses;
 mod apps;
 mod atomic;
+mod backups;
 mod bounds;
 mod byte_counts;
 mod certificates;
@@ -96,6 +97,7 @@ pub use volume_sites::{VolumeSite, VolumeWait};
 
 use crate::model::agent::Agent;
 use crate::model::app::{App, Failures};
+use crate::model::backup::Backups;
 use crate::model::certificate::Certificates;
 use crate::model::deployment::Deployment;
 use crate::model::event::{Event, EventKind};
@@ -247,6 +249,9 @@ pub struct ClusterState {
     /// The directories that no volume has, and that stay until an operator deletes them.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub copies: Copies,
+    /// Where backups go, and which there are.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub backups: Backups,
     /// Join tokens that are not used up, by the SHA-256 of their secret in hex.
     pub tokens: Table<String, JoinToken>,
     /// Principals with an API token.
@@ -396,6 +401,7 @@ impl ClusterState {
         }
         self.update_coverage(&events.events);
         self.update_app_addresses(&events.events);
+        self.drop_slots_of_rehearsal(&events.events);
         self.remove_excess_versions();
         self.remove_unnamed_contents();
         debug_assert!(result.is_ok() || events.events.is_empty(), "a rejected command has events: {:?}", events.events);
@@ -429,6 +435,7 @@ impl ClusterState {
                 self.change_reservations(agent, changes, by.as_ref(), events)
             }
             Command::ChangeVolumes { change, at: _ } => self.change_volumes(change, events),
+            Command::ChangeBackups { change, at: _ } => self.change_backups(change, events),
             Command::SetNetwork { settings, at: _ } => self.set_network(*settings, events),
             Command::AssignSubnet { agent, subnet, at: _ } => self.assign_subnet(agent, *subnet, events),
             Command::ChangeCertificates { change, at: _ } => self.change_certificates(change, events),

@@ -109,6 +109,9 @@ impl ClusterState {
     }
 
     fn enqueue(&mut self, (name, owner): Addressee, notice: &Notice) {
+        if self.backups.is_rehearsal {
+            return;
+        }
         let bytes_max = QUEUE_BYTES_MAX.min(OUTBOX_BYTES_MAX / self.notifiers.len().max(1) as u64);
         self.outbox.last_number += 1;
         let notice = Notice { number: self.outbox.last_number, owner, ..notice.clone() };
@@ -117,7 +120,7 @@ impl ClusterState {
 
     /// Adds a ping, if the job has a watchdog.
     pub(super) fn ping(&mut self, job: &JobName, run: Option<&Run>, cause: Cause, at: Timestamp) {
-        if self.jobs.get(job).is_some_and(|entry| entry.job.notify.ping.is_some()) {
+        if self.jobs.get(job).is_some_and(|entry| entry.job.notify.ping.is_some()) && !self.backups.is_rehearsal {
             self.outbox.last_number += 1;
             let notice = Notice { number: self.outbox.last_number, ..self.notice_of_job(job, run, cause, at) };
             self.outbox.pings.push(notice, PINGS_MAX, PING_BYTES_MAX);

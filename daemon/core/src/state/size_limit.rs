@@ -82,8 +82,8 @@ impl ClusterState {
             | Command::SetAlarm { .. }
             | Command::SetProblem { .. }
             | Command::AcknowledgeNotices { .. } => 0,
-            // So have certificates, which must be renewed even if the state is full.
-            Command::ChangeCertificates { .. } => 0,
+            // So have certificates and backups, which must continue even if the state is full.
+            Command::ChangeCertificates { .. } | Command::ChangeBackups { .. } => 0,
             // And groups.
             Command::ChangeGroups { .. } => 0,
             // `members` has unpacked these. Inside a list they are rejected.

@@ -6,6 +6,7 @@
 
 use super::volume_copies::UNKNOWN_OWNER;
 use super::{ClusterState, Rejection};
+use crate::model::backup::BackupSubject;
 use crate::model::framework::Launch;
 use crate::model::ids::{AgentId, VolumeId};
 use crate::model::task::Task;
@@ -31,10 +32,10 @@ pub struct VolumeSite<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "the names of the fields explain them; each variant is documented")]
 pub enum VolumeWait {
-    /// The node with the volume does not answer, or has stopped.
-    Unreachable { volume: String, host: String },
+    /// The node with the volume does not answer, or has stopped. `backup`: the name and the time of its last one.
+    Unreachable { volume: String, host: String, backup: Option<(String, Timestamp)> },
     /// An operator has removed the node with the volume.
-    Removed { volume: String, host: String },
+    Removed { volume: String, host: String, backup: Option<(String, Timestamp)> },
     /// The task needs volumes of two nodes that are up.
     Apart { volume: String, host: String, other: String, other_host: String },
     /// No task of the owner that `of` names has made the volume.
@@ -102,7 +103,13 @@ impl ClusterState {
     pub fn wait_of_unreachable(&self, task: &Task) -> Option<VolumeWait> {
         let volume = task.spec.volume_ids().filter(|_| task.unreachable_since.is_some()).find_map(|id| self.volumes.get(id))?;
         let of_copy = self.copies.found.values().find(|copy| copy.slot() == volume.slot()).map(|copy| self.wait_of_copy(copy));
-        of_copy.or_else(|| Some(VolumeWait::Unreachable { volume: volume.to_string(), host: task.host.clone() }))
+        let backup = self.last_backup_of(volume);
+        of_copy.or_else(|| Some(VolumeWait::Unreachable { volume: volume.to_string(), host: task.host.clone(), backup }))
+    }
+
+    fn last_backup_of(&self, volume: &Volume) -> Option<(String, Timestamp)> {
+        let subject = BackupSubject::Instance { owner: volume.owner.clone(), instance: volume.instance };
+        Some((subject.to_string(), self.backups.record_of(&subject)?.generations.first()?.at))
     }
 
     /// The decision that a copy needs.
@@ -110,6 +117,11 @@ impl ClusterState {
         let current = self.volume_of(&copy.owner, copy.instance, &copy.name).filter(|volume| self.has_directory(volume));
         let current = current.map(|volume| volume.host.clone());
         VolumeWait::Copy { volume: copy.to_string(), copy: copy.name_as_copy(), host: copy.host.clone(), current }
+    }
+
+    /// Whether restored masters still take a node for up that has not connected to them.
+    pub fn awaits_nodes(&self) -> bool {
+        self.copies.unlisted.keys().filter_map(|id| self.agents.get(id)).any(|agent| agent.is_up())
     }
 
     fn has_directory(&self, volume: &Volume) -> bool {
@@ -144,10 +156,10 @@ impl ClusterState {
         if let Some(volume) = all().find(|volume| matches!(volume.phase, Phase::Importing(_))) {
             return Some(VolumeWait::Busy { volume: volume.to_string(), phase: volume.phase.to_string() });
         }
-        let (volume, host) = (other.to_string(), host_of(other));
+        let (volume, host, backup) = (other.to_string(), host_of(other), self.last_backup_of(other));
         Some(match lost {
-            Some(lost) if self.agents.contains_key(&lost.agent) => VolumeWait::Unreachable { volume, host },
-            Some(_) => VolumeWait::Removed { volume, host },
+            Some(lost) if self.agents.contains_key(&lost.agent) => VolumeWait::Unreachable { volume, host, backup },
+            Some(_) => VolumeWait::Removed { volume, host, backup },
             None => VolumeWait::Apart { volume: anchor.to_string(), host: host_of(anchor), other: volume, other_host: host },
         })
     }
@@ -247,14 +259,20 @@ impl<'a> VolumeSite<'a> {
 }
 
 impl VolumeWait {
+    /// The name and the time of the last backup of a volume whose node is lost.
+    pub fn backup(&self) -> Option<&(String, Timestamp)> {
+        if let Self::Unreachable { backup, .. } | Self::Removed { backup, .. } = self { backup.as_ref() } else { None }
+    }
+
     /// What an operator can do about it; `None`: it passes by itself.
     pub fn way_out(&self) -> Option<String> {
-        let import = |volume: &str| {
-            format!("restore it on another node with `drover volumes import {volume} FILE --replace --node NODE`")
+        let import = |volume: &str| match self.backup() {
+            Some((name, _)) => format!("restore it on another node with `drover backups restore {name}`"),
+            None => format!("restore it on another node with `drover volumes import {volume} FILE --replace --node NODE`"),
         };
         match self {
-            Self::Unreachable { volume, host } => Some(format!("start {host}; if it is lost, {}", import(volume))),
-            Self::Removed { volume, host } => Some(format!(
+            Self::Unreachable { volume, host, .. } => Some(format!("start {host}; if it is lost, {}", import(volume))),
+            Self::Removed { volume, host, .. } => Some(format!(
                 "get its data back with `drover volumes move {volume} --to {host}`, if that machine has joined again; otherwise {}, \
                  or adopt an older copy from `drover volumes list`. If none of these is left, \
                  `drover volumes delete {volume} --force` lets the instance start empty",
@@ -287,8 +305,10 @@ impl VolumeWait {
 impl fmt::Display for VolumeWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unreachable { volume, host } => write!(f, "the volume {volume} is on {host}, which does not answer"),
-            Self::Removed { volume, host } => write!(f, "the volume {volume} is on {host}, which was removed from the cluster"),
+            Self::Unreachable { volume, host, .. } => write!(f, "the volume {volume} is on {host}, which does not answer"),
+            Self::Removed { volume, host, .. } => {
+                write!(f, "the volume {volume} is on {host}, which was removed from the cluster")
+            }
             Self::Apart { volume, host, other, other_host } => {
                 write!(f, "the volume {volume} is on {host}, but {other} is on {other_host}")
             }

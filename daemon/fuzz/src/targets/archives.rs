@@ -1,7 +1,7 @@
 //! The target for the archives of `drover volumes import`.
 
 use super::disk::directory;
-use drover_volumes::{ImportRules, Progress, export, import};
+use drover_volumes::{ImportRules, Progress, Source, export, import};
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -43,7 +43,8 @@ pub(super) fn volume_archive(bytes: &[u8]) {
     }
     // Without root, an export cannot read every mode.
     let mut archive = Vec::new();
-    if export(&at("volume"), &[], &mut archive, &|_| {}, &Progress::default()).is_ok() {
+    let source = Source { volumes: &[at("volume")], snapshot: &at("snapshot"), writers: &[], max_freeze: Default::default() };
+    if export(&source, &mut archive, &|_| {}, &Progress::default()).is_ok() {
         let rules = ImportRules { size: None, is_privileged: true };
         import(&at("again"), rules, &mut archive.as_slice(), &Progress::default()).expect("an export can be imported");
         assert_eq!(listing(&at("again")), imported, "the volume is different after an export and an import");

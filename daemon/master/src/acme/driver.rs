@@ -96,7 +96,7 @@ impl Acme {
 
     fn decide(&self) -> (Vec<CertificateChange>, Vec<Work>) {
         let ((_, state), edges) = (self.consensus.copy(), self.agents.edges());
-        if self.config.acme.is_none() && state.certificates.hosts.is_empty() {
+        if (self.config.acme.is_none() && state.certificates.hosts.is_empty()) || state.backups.is_rehearsal {
             return Default::default();
         }
         let planner = Planner::new(&state, self.config.acme.as_ref(), &edges, clock::now());

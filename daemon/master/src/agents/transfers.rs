@@ -13,7 +13,8 @@
 
 use super::{Agents, Opened, Piece, Stream, status};
 use bytes::{Bytes, BytesMut};
-use drover_api::agent::{MasterMessage, NodeQuery, NodeTransfer, TransferOrder, TransferProgress, TransferReport};
+use drover_api::agent::{MasterMessage, NodeBackup, NodeQuery, NodeTransfer, TransferOrder, TransferProgress, TransferReport};
+use drover_core::model::agent::AgentInfo;
 use drover_core::model::ids::{AgentId, VolumeId};
 use drover_core::node::unit::VolumeRecord;
 use drover_pki::client::{self, Body, BodyError};
@@ -154,6 +155,47 @@ impl Agents {
         Ok(*progress.borrow())
     }
 
+    /// Has a node carry out a step of a backup. `output` gets the bytes that it sends. Returns what it has done for a consistent state.
+    pub(crate) async fn run_backup(
+        self: &Arc<Self>,
+        node: &AgentInfo,
+        backup: NodeBackup,
+        input: Body,
+        progress: &watch::Sender<TransferProgress>,
+        mut output: impl FnMut(&[u8]) -> Result<(), String>,
+    ) -> Result<Option<String>, TransferError> {
+        let (side, Opened { mut from_agent, to_agent }) =
+            self.ask(&node.id, &node.host, NodeQuery::Backup(Box::new(backup))).await?;
+        to_agent.send(input).ok();
+        let mut sides = [side];
+        let reports = async {
+            let consistency = follow(&mut sides, progress, true).await?;
+            follow(&mut sides, progress, false).await.map(|_| consistency)
+        };
+        let (has_ended, ended) = oneshot::channel();
+        let bytes = async {
+            while let Some(frame) = from_agent.frame().await {
+                // The reports have the reason.
+                let Ok(frame) = frame else { return Ok(false) };
+                output(&frame.into_data().unwrap_or_default()).map_err(TransferError::Failed)?;
+            }
+            Ok(true)
+        };
+        let reports = async {
+            let consistency = reports.await?;
+            // The agent still has the end of its output.
+            timeout(STALL_TIMEOUT, ended)
+                .await
+                .ok()
+                .and_then(Result::ok)
+                .filter(|is_whole| *is_whole)
+                .map(|_| consistency)
+                .ok_or_else(|| TransferError::Interrupted(format!("the connection to node {} was lost", node.host)))
+        };
+        tokio::try_join!(reports, async { bytes.await.map(|is_whole| has_ended.send(is_whole)) })
+            .map(|(consistency, _)| consistency)
+    }
+
     /// Responds to an agent that opens a stream of bytes.
     pub(crate) async fn accept_transfer(&self, agent: &AgentId, name: &str, from_agent: Body) -> Response<Body> {
         let waiting = {
@@ -170,18 +212,22 @@ impl Agents {
         self.transfers.lock().expect("no thread panics while it has this lock")
     }
 
-    /// Sends an order, and waits until the agent has opened the stream of bytes.
     async fn order(self: &Arc<Self>, place: &Place, order: TransferOrder) -> Result<(Side, Opened), TransferError> {
-        let mut side = Side::new(&place.host, self.expect_stream(&place.agent));
+        let query = NodeQuery::Transfer(NodeTransfer { volume: place.volume.clone(), order, record: place.record.clone() });
+        self.ask(&place.agent, &place.host, query).await
+    }
+
+    /// Sends a query, and waits until the agent has opened the stream of bytes.
+    async fn ask(self: &Arc<Self>, agent: &AgentId, host: &str, query: NodeQuery) -> Result<(Side, Opened), TransferError> {
+        let mut side = Side::new(host, self.expect_stream(agent));
         let stream = side.reports.name().to_owned();
         let (waiting, mut opened) = oneshot::channel();
-        self.transfers().insert(stream.clone(), (place.agent.clone(), waiting));
-        if self.contacts().get(&place.agent).is_some_and(|contact| !contact.answers_queries) {
+        self.transfers().insert(stream.clone(), (agent.clone(), waiting));
+        if self.contacts().get(agent).is_some_and(|contact| !contact.answers_queries) {
             return Err(TransferError::Failed(side.sentence("its version of drover does not support volumes")));
         }
-        let query = NodeQuery::Transfer(NodeTransfer { volume: place.volume.clone(), order, record: place.record.clone() });
-        if !self.send(&place.agent, MasterMessage::Query { stream, query }) {
-            return Err(TransferError::Interrupted(format!("node {} is not connected", place.host)));
+        if !self.send(agent, MasterMessage::Query { stream, query }) {
+            return Err(TransferError::Interrupted(format!("node {host} is not connected")));
         }
         // The agent only starts when it has the response. Until then, it can only report that it refuses.
         tokio::select! {

@@ -11,6 +11,7 @@ use super::token_shares::TokenShares;
 use super::ui::WebUi;
 use crate::acme::Acme;
 use crate::agents::Agents;
+use crate::backups::Backups;
 use crate::clock;
 use crate::config::MasterConfig;
 use crate::delivery::Deliveries;
@@ -43,6 +44,7 @@ pub(crate) struct Api {
     /// The frameworks that are subscribed, if this master leads.
     pub(crate) frameworks: Arc<Frameworks>,
     pub(crate) volume_transfers: Arc<VolumeTransfers>,
+    pub(crate) backups: Arc<Backups>,
     pub(crate) node_upgrades: Arc<NodeUpgrades>,
     pub(crate) launch_queue: watch::Receiver<LaunchQueue>,
     pub(crate) config: Arc<MasterConfig>,
@@ -110,6 +112,12 @@ impl Api {
         let limits = config.limits;
         let cluster = credentials.identity.cluster;
         let secret_keys = Arc::new(SecretKeys::new(consensus.clone(), credentials.clone(), config.data_dir.clone()));
+        let volume_transfers = Arc::new(VolumeTransfers::new(consensus.clone(), Arc::clone(&agents)));
+        let backups = Backups::new(
+            (consensus.clone(), Arc::clone(&agents)),
+            (Arc::clone(&secret_keys), Arc::clone(&volume_transfers), Arc::clone(&history)),
+            (credentials.clone(), config.data_dir.clone()),
+        );
         Self {
             cluster,
             authority: credentials.ca_certificate().clone(),
@@ -141,7 +149,8 @@ impl Api {
             token_lookups: Semaphore::new(TOKEN_LOOKUPS_MAX),
             frameworks: Arc::new(Frameworks::new(limits.frameworks)),
             node_upgrades: Arc::new(NodeUpgrades::new(consensus.clone(), Arc::clone(&agents), config.election_timeout)),
-            volume_transfers: Arc::new(VolumeTransfers::new(consensus.clone(), Arc::clone(&agents))),
+            volume_transfers,
+            backups: Arc::new(backups),
             consensus,
             agents,
             launch_queue,

@@ -228,6 +228,7 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::SetQuotas { .. }
         | Command::ChangeReservation { .. }
         | Command::ChangeVolumes { .. }
+        | Command::ChangeBackups { .. }
         | Command::SetNetwork { .. }
         | Command::AssignSubnet { .. }
         | Command::ChangeCertificates { .. }
@@ -295,6 +296,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::ChangeUpgrade { .. }
         | Command::ChangeReservation { .. }
         | Command::ChangeVolumes { .. }
+        | Command::ChangeBackups { .. }
         | Command::SetNetwork { .. }
         | Command::AssignSubnet { .. }
         | Command::ChangeCertificates { .. }

@@ -6,6 +6,7 @@
 use super::task_index::TaskIndex;
 use crate::agents::UsageOfNodes;
 use crate::metrics;
+use drover_core::model::backup::BackupSubject;
 use drover_core::model::job::{Run, RunState};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
@@ -69,6 +70,22 @@ pub(super) fn observe(
         if let Some(size) = volume.size {
             samples.put(&metrics::VOLUME_SIZE, [name.as_str()], size as f64);
         }
+    }
+    if state.backups.destination.is_some() {
+        observe_backups(samples, state, max);
+    }
+}
+
+fn observe_backups(samples: &mut Samples, state: &ClusterState, max: usize) {
+    let subjects = [BackupSubject::Masters].into_iter().chain(state.instances_to_back_up());
+    let subjects = subjects.filter(|subject| !state.backup_policy(subject).is_off).map(|subject| {
+        let record = state.backups.record_of(&subject);
+        let rank = if record.is_some_and(|record| record.failure.is_some()) { Rank::InTrouble } else { Rank::Working };
+        (rank, (subject.to_string(), record.and_then(|record| record.generations.first())))
+    });
+    for (name, newest) in choose(samples, "backup", subjects, max) {
+        samples.put(&metrics::BACKUP_LAST_SUCCESS, [name.as_str()], newest.map_or(0.0, |newest| seconds(newest.at)));
+        samples.put(&metrics::BACKUP_SIZE, [name.as_str()], newest.map_or(0.0, |newest| newest.bytes as f64));
     }
 }
 

@@ -150,6 +150,7 @@ fn is_always_logged(command: &Command) -> bool {
             | Command::CordonAgent { .. }
             | Command::ChangeUpgrade { .. }
             | Command::ChangeVolumes { .. }
+            | Command::ChangeBackups { .. }
             | Command::ChangeCertificates { .. }
             | Command::SetQuotas { .. }
             | Command::SubscribeFramework { .. }

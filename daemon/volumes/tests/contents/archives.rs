@@ -2,16 +2,25 @@ use std::cell::RefCell;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use drover_volumes::{Error, ImportRules, Progress, check_start, clean_up_export, export, import};
+use drover_volumes::{Error, ImportRules, Progress, Source, Stage, check_start, clean_up_snapshot, export, import};
 
 use crate::trees::{assert_same, described, directory, is_root, make_varied, shell};
 
+const LONG: Duration = Duration::from_secs(30);
 const ANYTHING: ImportRules = ImportRules { size: None, is_privileged: true };
 
 fn exported(volume: &Path, writers: &[PathBuf]) -> (Vec<u8>, String) {
     let (mut archive, sentence) = (Vec::new(), RefCell::default());
-    export(volume, writers, &mut archive, &|text| *sentence.borrow_mut() = text, &Progress::default()).unwrap();
+    let source =
+        Source { volumes: &[volume.to_owned()], snapshot: &volume.with_extension("export"), writers, max_freeze: LONG };
+    let announce = |stage| {
+        if let Stage::Consistent(text) = stage {
+            *sentence.borrow_mut() = text;
+        }
+    };
+    export(&source, &mut archive, &announce, &Progress::default()).unwrap();
     (archive, sentence.into_inner())
 }
 
@@ -160,7 +169,7 @@ fn an_export_has_the_state_in_which_its_writers_were_frozen() {
         wait_until(|| state("group") == "1" || exporting.is_finished());
         // As after an export that was killed now.
         shell(&at("killed.export"), "cp ../volume.export/frozen .");
-        clean_up_export(&at("killed")).unwrap();
+        clean_up_snapshot(&at("killed.export")).unwrap();
         assert_eq!(state("group"), "0");
         shell(&at("volume"), "echo 1 >../group/cgroup.freeze; echo last >>second; echo frozen 1 >../group/cgroup.events");
         exporting.join().unwrap()
@@ -169,8 +178,39 @@ fn an_export_has_the_state_in_which_its_writers_were_frozen() {
     assert_eq!([state("group"), state("paused")], ["0", "1"]);
     assert_eq!(imported(&at("import"), ANYTHING, &archive), Ok(()));
     assert_same(&at("volume"), &at("import"));
-    clean_up_export(&at("volume")).unwrap();
+    clean_up_snapshot(&at("volume.export")).unwrap();
     assert!(!at("volume.export").exists());
+}
+
+#[test]
+fn the_volumes_of_an_instance_have_one_moment_or_nothing_is_frozen() {
+    for max_freeze in [LONG, Duration::ZERO] {
+        let directory = directory();
+        let at = |name: &str| directory.path().join(name);
+        let (volumes, stages) = (["data", "log"].map(at), RefCell::new(Vec::new()));
+        volumes.iter().for_each(|volume| shell(volume, "echo early >row"));
+        shell(&at("group"), "echo 0 >cgroup.freeze; echo frozen 1 >cgroup.events");
+        let write_both = |text: &str| volumes.iter().for_each(|volume| fs::write(volume.join("row"), text).unwrap());
+        let announce = |stage| {
+            write_both(if stage == Stage::Freezing { "at the freeze" } else { "late" });
+            if stage == Stage::Written {
+                fs::copy(at("stream"), at(&format!("{}.end", stages.borrow().len()))).unwrap();
+            }
+            stages.borrow_mut().push(stage);
+        };
+        let source = Source { volumes: &volumes, snapshot: &at("data.backup"), writers: &[at("group")], max_freeze };
+        let result = export(&source, &mut fs::File::create(at("stream")).unwrap(), &announce, &Progress::default());
+        clean_up_snapshot(source.snapshot).unwrap();
+        if max_freeze.is_zero() {
+            assert!(result.unwrap_err().to_string().starts_with("nothing was frozen") && stages.borrow().is_empty());
+            continue;
+        }
+        let (first, both) = (fs::read(at("2.end")).unwrap(), fs::read(at("3.end")).unwrap());
+        for (name, archive) in [("first", &first[..]), ("second", &both[first.len()..])] {
+            assert_eq!(imported(&at(name), ANYTHING, archive), Ok(()));
+            assert_eq!(fs::read_to_string(at(name).join("row")).unwrap(), "at the freeze");
+        }
+    }
 }
 
 #[test]
@@ -211,6 +251,8 @@ fn an_export_without_a_snapshot_fails_if_a_task_starts_to_write() {
     }
     let directory = directory();
     shell(directory.path(), "seq 900000 >large");
-    let result = export(directory.path(), &[], &mut Changing(directory.path()), &|_| {}, &Progress::default());
+    let source =
+        Source { volumes: &[directory.path().to_owned()], snapshot: Path::new("unused"), writers: &[], max_freeze: LONG };
+    let result = export(&source, &mut Changing(directory.path()), &|_| {}, &Progress::default());
     assert_eq!(result, Err(Error::Interrupted("a process has changed `large` while the volume was read".into())));
 }

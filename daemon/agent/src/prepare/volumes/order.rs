@@ -56,4 +56,4 @@ pub enum VolumeUser {
 }
 
 /// Suffixes of all files and directories that can belong to a volume, after the name of its own directory.
-pub const VOLUME_SUFFIXES: [&str; 7] = ["", ".deleted", ".partial", ".export", ".seeding", ".draft", ".json"];
+pub const VOLUME_SUFFIXES: [&str; 8] = ["", ".deleted", ".partial", ".export", ".backup", ".seeding", ".draft", ".json"];

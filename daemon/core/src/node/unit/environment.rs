@@ -8,6 +8,7 @@ use super::facts::NodeFacts;
 use super::name::sandbox_directory;
 use crate::model::command_line::Environment;
 use crate::model::ids::TaskId;
+use std::collections::BTreeMap;
 
 /// Directory of the files, below [`NodeFacts::runtime`].
 pub const ENVIRONMENTS: &str = "environment";
@@ -40,6 +41,14 @@ pub fn environment_file_name(task: &TaskId) -> String {
     sandbox_directory(task).replace('/', "-")
 }
 
+impl EnvironmentFile {
+    /// The file of a unit that is no task. systemd must accept the names.
+    pub fn new(path: String, variables: &BTreeMap<String, String>) -> Self {
+        let variables = variables.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        Self { path, content: Environment::new(&variables).text() }
+    }
+}
+
 impl Environment<'_> {
     /// Returns the task's file with these variables.
     pub(super) fn file(&self, task: &TaskId, facts: &NodeFacts) -> EnvironmentFile {
@@ -52,7 +61,6 @@ mod tests {
     use super::*;
     use crate::node::unit::plan::tests::facts;
     use proptest::prelude::*;
-    use std::collections::BTreeMap;
 
     /// Parses the part of systemd's format that is written here (`parse_env_file_internal` in env-file.c).
     fn read(text: &str) -> BTreeMap<String, String> {

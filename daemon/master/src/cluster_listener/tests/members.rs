@@ -305,7 +305,7 @@ async fn a_cluster_is_restored_from_a_backup() {
         first.consensus().propose(weight(at)).await.unwrap();
     }
     let (before, former) = (first.state(), first.consensus().local_master().id.to_string());
-    let snapshot = first.consensus().backup().await.unwrap().collect().await.unwrap().to_bytes();
+    let snapshot = first.consensus().backup().await.unwrap().1.collect().await.unwrap().to_bytes();
     let file = first.data_dir.path().join("backup");
     backup::write(&file, &first.credentials(), &snapshot).unwrap();
     first.consensus().propose(weight(21)).await.unwrap();
@@ -322,6 +322,27 @@ async fn a_cluster_is_restored_from_a_backup() {
     let third = Machine::join(&second, &token, "n2").await;
     third.has_applied(second.consensus().propose(weight(2)).await.unwrap()).await;
     assert_eq!(third.state(), second.state());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_master_keeps_five_snapshots_of_different_states() {
+    use std::time::Duration;
+    let machine = Machine::bootstrap("n1", SETTINGS).await;
+    let directory = machine.data_dir.path().join("snapshots");
+    let save = async |interval| {
+        crate::backups::local::save_if_due(machine.consensus(), &machine.credentials(), &directory, interval).await.unwrap();
+        directory.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect::<std::collections::BTreeSet<_>>()
+    };
+    let mut files = save(Duration::MAX).await;
+    for at in 1..8 {
+        machine.consensus().propose(weight(at)).await.unwrap();
+        assert_eq!(save(Duration::MAX).await, files, "the last one is recent");
+        let newer = save(Duration::ZERO).await;
+        assert_eq!((newer.len(), newer.difference(&files).count()), ((at as usize + 1).min(5), 1));
+        files = save(Duration::ZERO).await;
+        assert_eq!(files, newer, "nothing has changed");
+    }
+    files.iter().for_each(|file| _ = Backup::read(file).unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,6 +2,7 @@
 
 mod agent_details;
 mod apply;
+mod backups;
 mod certificates;
 mod drains;
 mod files;

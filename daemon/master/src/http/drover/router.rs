@@ -2,9 +2,9 @@
 
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
-    agent_details, apply, certificates, drains, files, graph, history, images, join_tokens, logs, network_test, notifiers,
-    one_offs, plan, principals, rebalance, repairs, roles, rollouts, runs, schedule, secrets, services, state, upgrades, views,
-    volumes, why, why_framework,
+    agent_details, apply, backups, certificates, drains, files, graph, history, images, join_tokens, logs, network_test,
+    notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, runs, schedule, secrets, services, state,
+    upgrades, views, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -18,6 +18,7 @@ use crate::http::routing::PathParameters;
 use bytes::Bytes;
 use drover_api::routes::{self as r, Call, Drover};
 use drover_consensus::computing;
+use drover_core::decide::backups::Work;
 use drover_core::model::ids::FrameworkId;
 use drover_core::model::principal::Grant;
 use drover_core::model::time::Timestamp;
@@ -166,6 +167,13 @@ async fn respond(
         Drover::PullImage => ok::<r::PullImage>(&images::pull(api, id, &body).await?),
         Drover::PruneImages => ok::<r::PruneImages>(&images::prune(api, id).await?),
         Drover::ShowImageOperation => ok::<r::ShowImageOperation>(&images::operation(api, id, second_id).await?),
+        Drover::ListBackups => {
+            ok::<r::ListBackups>(&run_blocking(api, move |api| views::backups::list(api, &parameters)).await)
+        }
+        Drover::SetDestination => ok::<r::SetDestination>(&backups::destination::set(api, caller, &body).await?),
+        Drover::CreateBackups => ok::<r::CreateBackups>(&backups::start(api, caller, Work::Backup, &body)?),
+        Drover::CheckBackups => ok::<r::CheckBackups>(&backups::start(api, caller, Work::Check, &body)?),
+        Drover::RestoreBackup => ok::<r::RestoreBackup>(&backups::restore::start(api, caller, &body).await?),
         Drover::ListVolumes => ok::<r::ListVolumes>(&run_blocking(api, move |api| volumes::list(api, &parameters)).await?),
         Drover::ShowVolume => ok::<r::ShowVolume>(&volumes::show(api, id)?),
         Drover::DeleteVolume => ok::<r::DeleteVolume>(&volumes::delete(api, caller, id, &parameters).await?),
@@ -258,6 +266,8 @@ pub(in crate::http) fn decide_on(
         Drover::PreviewDrain => drains::preview(state, id, &query(head), now).map(|_| Vec::new()),
         Drover::StartUpgrade => upgrades::plan(state, body, String::new(), now).map(|_| Vec::new()),
         Drover::CancelUpgrade => upgrades::plan_cancellation(state, body, now).map(|command| vec![command]),
+        Drover::SetDestination => backups::destination::read_request(body).map(|_| Vec::new()),
+        Drover::RestoreBackup => parse(body).and_then(|request| backups::restore::pairs(state, &request)).map(|_| Vec::new()),
         Drover::PullImage => images::read_request(body).map(|_| Vec::new()),
         Drover::ShowSchedule => schedule::upcoming(state, &query(head), now).map(|_| Vec::new()),
         Drover::ListRuns => {
@@ -275,6 +285,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ListTargets | Drover::ListMasters | Drover::ShowState | Drover::Snapshot | Drover::RemoveNode
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
         | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove | Drover::AdoptVolume
+        | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups
         | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier

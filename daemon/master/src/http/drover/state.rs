@@ -35,7 +35,7 @@ pub(super) async fn digest(api: &Arc<Api>) -> HeldState {
 
 /// `GET /snapshot`: the whole state, for a backup.
 pub(super) async fn snapshot(api: &Arc<Api>) -> Result<Response<Body>, ProblemResponse> {
-    let body = api
+    let (_, body) = api
         .consensus
         .backup()
         .await

@@ -31,6 +31,9 @@ mod names;
 mod plan;
 mod view;
 
+pub(super) use names::instance_named;
+pub(super) use plan::{node_for_restore, start_restore};
+
 #[cfg(test)]
 mod tests;
 

@@ -18,7 +18,8 @@ pub(in crate::http::drover) const VOLUME_WAY_OUT: &str =
 
 /// What an operator can do about a wait for a volume, as a sentence.
 pub(in crate::http::drover) fn way_out_of(wait: &VolumeWait) -> Option<String> {
-    wait.way_out().map(|way_out| words::sentence(&way_out))
+    let age = wait.backup().map(|(_, at)| format!(" The last backup is {} old.", words::span(crate::clock::now().since(*at))));
+    wait.way_out().map(|way_out| words::sentence(&way_out) + &age.unwrap_or_default())
 }
 
 /// The best node for a queued launch, and a reason why it does not match.

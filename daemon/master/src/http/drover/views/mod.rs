@@ -4,6 +4,7 @@ mod words;
 
 mod app_states;
 mod apps;
+pub(super) mod backups;
 mod certificates;
 mod closest_match;
 mod frameworks;

@@ -42,6 +42,8 @@ kinds! {
     AppDegraded "app_degraded" IfItLasts,
     AppRecovering "app_recovering" Never,
     AppNotServed "app_not_served" IfItLasts,
+    BackupFailed "backup_failed" IfItLasts,
+    BackupLate "backup_late" Immediately,
     CertificateExpiring "certificate_expiring" Never,
     CertificateNeeded "certificate_needed" IfItLasts,
     JobFailed "job_failed" Never,

@@ -3,7 +3,7 @@
 use super::app_states::{AppRow, AppStates};
 use super::job_states::JobStates;
 use super::problem_list::{Kind, Problems};
-use super::{certificates, grants, job_warnings, key_warnings, masters, network, notifier_warnings};
+use super::{backups, certificates, grants, job_warnings, key_warnings, masters, network, notifier_warnings};
 use super::{operator_warnings, usage_warnings, volume_warnings, warnings};
 use crate::clock;
 use crate::http::api::Api;
@@ -63,6 +63,7 @@ pub(super) fn add_of_leader(api: &Api, state: &ClusterState, now: Timestamp, pro
     warnings::add_edges(state, &api.agents.edges(), problems);
     usage_warnings::add(state, &api.agents.usage(), api.config.limits.disk_warning as u64, problems);
     network::add(state, &api.config.network, problems);
+    backups::add_problems(api, state, now, problems);
     certificates::add(api, state, now, problems);
     problems.add(Kind::KeyMissing, key_warnings::of_masters(api), Some);
     problems.add(Kind::NotifierFailing, notifier_warnings::of_notifiers(api), Some);

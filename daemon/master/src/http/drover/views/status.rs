@@ -3,7 +3,7 @@
 use super::app_states::AppRow;
 use super::problem_list::Problems;
 use super::problems::{self, Survey};
-use super::{masters, nodes};
+use super::{backups, masters, nodes};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::drover::schedule::in_words;
@@ -48,6 +48,7 @@ pub(crate) fn status(api: &Api) -> Status {
         term: leadership.term,
         masters,
         usage: api.agents.usage().of_all(),
+        backups: backups::status(api, &state, now),
         ..status
     }
 }

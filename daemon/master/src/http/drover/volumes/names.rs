@@ -70,16 +70,33 @@ pub(super) fn of_new<'a>(state: &ClusterState, text: &'a str) -> Result<(VolumeO
     let Reference { owner, name, instance } = Reference::parse(text)?.ok_or_else(|| invalid(text))?;
     check_volume_name(name).map_err(|rule| invalid(text).because(format!("its name {rule}")))?;
     let instance = instance.unwrap_or(0);
+    Ok((owner_named(state, owner, instance)?.ok_or_else(|| invalid(text))?, name, instance))
+}
+
+/// The app or job of `OWNER[:INSTANCE]`, as [`of_new`] finds it, and the number if the text has one.
+pub(in crate::http::drover) fn instance_named(
+    state: &ClusterState,
+    text: &str,
+) -> Result<(VolumeOwner, Option<u32>), ProblemResponse> {
+    let invalid =
+        || ProblemResponse::bad_request(format!("{text:?} is not an instance")).because("write APP[:INSTANCE] or JOB");
+    let (owner, number) = text.split_once(':').map_or((text, None), |(owner, number)| (owner, Some(number)));
+    let number = number.map(str::parse).transpose().map_err(|_| invalid())?;
+    let owner = owner_named(state, owner, number.unwrap_or(0))?.ok_or_else(invalid)?;
+    let number = if matches!(owner, VolumeOwner::App(_)) { number } else { Some(0) };
+    Ok((owner, number))
+}
+
+/// `None`: the text or the number is invalid.
+fn owner_named(state: &ClusterState, owner: &str, instance: u32) -> Result<Option<VolumeOwner>, ProblemResponse> {
     let job = JobName::parse(owner).ok().and_then(|name| state.jobs.get(&name));
     let app = AppId::parse(&format!("/{}", owner.trim_start_matches('/'))).ok();
     match (job, app) {
-        (Some(entry), _) if instance == 0 => Ok((VolumeOwner::of_job(&entry.job), name, 0)),
-        (None, Some(app)) if owner.contains('/') || state.apps.contains_key(&app) => {
-            Ok((VolumeOwner::App(app), name, instance))
-        }
+        (Some(entry), _) if instance == 0 => Ok(Some(VolumeOwner::of_job(&entry.job))),
+        (None, Some(app)) if owner.contains('/') || state.apps.contains_key(&app) => Ok(Some(VolumeOwner::App(app))),
         (None, _) if !owner.contains('/') => Err(ProblemResponse::not_found(format!("app or job {owner}"))
             .remedy("define the job first, disabled; or write the id of an app with its first slash")),
-        _ => Err(invalid(text)),
+        _ => Ok(None),
     }
 }
 

@@ -1,6 +1,7 @@
 //! What a request about a volume changes, or why it cannot. Pure functions of the state.
 
 use super::names;
+use crate::clock;
 use crate::http::problem::ProblemResponse;
 use drover_consensus::ProposeError;
 use drover_core::decide::matcher::NoMatchReason;
@@ -38,10 +39,14 @@ pub(super) struct Request<'a> {
 
 impl Request<'_> {
     fn transfer(&self, to: &Agent, is_first: bool) -> Transfer {
-        // Its last part is random. The whole would make the names of directories and units long.
-        let id = self.id.rsplit('-').next().unwrap_or_default().to_owned();
-        Transfer { id, to: to.info.id.clone(), host: to.info.host.clone(), since: self.now, is_first }
+        transfer_to(to, &self.id, self.now, is_first)
     }
+}
+
+fn transfer_to(to: &Agent, uuid: &str, since: Timestamp, is_first: bool) -> Transfer {
+    // Its last part is random. The whole would make the names of directories and units long.
+    let id = uuid.rsplit('-').next().unwrap_or_default().to_owned();
+    Transfer { id, to: to.info.id.clone(), host: to.info.host.clone(), since, is_first }
 }
 
 /// The volume that a text names, if the grant allows to write its owner.
@@ -154,6 +159,50 @@ pub(super) fn start_import(
     Ok((if is_first { Volume { agent: transfer.to.clone(), host: transfer.host.clone(), ..volume } } else { volume }, transfer))
 }
 
+/// The node on which the volumes of an instance are restored from a backup of `bytes`. `node`: the one that the request names.
+pub(in crate::http::drover) fn node_for_restore<'a>(
+    state: &'a ClusterState,
+    owner: &VolumeOwner,
+    instance: u32,
+    node: Option<&str>,
+    bytes: u64,
+) -> Result<&'a Agent, ProblemResponse> {
+    let cannot = |why: String| ProblemResponse::conflict(format!("{owner} cannot be restored")).because(why);
+    let wanted = node.map(|node| find_node(state, node)).transpose()?;
+    let is_wanted = |agent: &&Agent| wanted.is_none_or(|wanted| wanted.info.id == agent.info.id);
+    let site = |volume: &Volume| state.agents.get(volume.phase.target().unwrap_or(&volume.agent)).filter(|agent| agent.is_up());
+    let companions = companions(state, owner, instance).into_iter();
+    let (own, others): (Vec<&Volume>, Vec<&Volume>) =
+        companions.partition(|one| (&one.owner, one.instance) == (owner, instance));
+    if let Some((other, agent)) = others.iter().find_map(|other| Some((other, site(other)?))) {
+        let apart = || cannot(format!("it must be beside {other}, which is on {}", agent.info.host));
+        return Some(agent).filter(is_wanted).ok_or_else(|| apart().remedy("the same command without --node"));
+    }
+    if let Some(agent) = own.iter().find_map(|volume| site(volume)).filter(is_wanted) {
+        return Ok(agent);
+    }
+    let stand_in = unplaced(state, VolumeId::new(""), (owner.clone(), "", instance), Timestamp(0));
+    let volumes = if own.is_empty() { vec![&stand_in] } else { own };
+    choose_node(state, &volumes, &room(state, &volumes, &|_| bytes / volumes.len() as u64), wanted, None).map_err(cannot)
+}
+
+/// The import with which a restore replaces or creates the volume in a slot. Those with the same `id`, a new UUID, are switched together.
+pub(in crate::http::drover) fn start_restore(
+    state: &ClusterState,
+    (owner, instance, name): (&VolumeOwner, u32, &str),
+    to: &Agent,
+    id: &str,
+) -> Result<(Volume, Transfer, VolumeChange), ProblemResponse> {
+    let (known, now) = (state.volume_of(owner, instance, name), clock::now());
+    let transfer = transfer_to(to, id, now, known.is_none());
+    let volume = known.cloned().unwrap_or_else(|| {
+        let new = unplaced(state, VolumeId::new(clock::new_id()), (owner.clone(), name, instance), now);
+        Volume { agent: transfer.to.clone(), host: transfer.host.clone(), ..new }
+    });
+    let change = import_change(&volume, &transfer);
+    check(state, &change).map(|()| (volume, transfer, change))
+}
+
 pub(super) fn import_change(volume: &Volume, transfer: &Transfer) -> VolumeChange {
     match transfer.is_first {
         true => VolumeChange::StartFirstImport { volume: volume.clone(), transfer: transfer.clone() },
@@ -203,20 +252,28 @@ fn check_grant(grant: &Grant, volume: &Volume) -> Result<(), ProblemResponse> {
 
 /// The record of a first import, without its node.
 fn new_volume(state: &ClusterState, request: &Request<'_>) -> Result<Volume, ProblemResponse> {
-    let (owner, name, instance) = names::of_new(state, request.volume)?;
-    Ok(Volume {
-        id: VolumeId::new(request.id.as_str()),
+    Ok(unplaced(state, VolumeId::new(request.id.as_str()), names::of_new(state, request.volume)?, request.now))
+}
+
+fn unplaced(
+    state: &ClusterState,
+    id: VolumeId,
+    (owner, name, instance): (VolumeOwner, &str, u32),
+    created_at: Timestamp,
+) -> Volume {
+    Volume {
+        id,
         size: defined_size(state, &owner, name).flatten(),
         owner,
         name: name.to_owned(),
         instance,
         agent: AgentId::new(""),
         host: String::new(),
-        created_at: request.now,
+        created_at,
         // If the masters ever lose the end of the import, no task gets an empty directory in its place.
         is_new: false,
         phase: Phase::Ready,
-    })
+    }
 }
 
 fn find_node<'a>(state: &'a ClusterState, text: &str) -> Result<&'a Agent, ProblemResponse> {

@@ -1,0 +1,144 @@
+//! `drover backups restore`: shows what would be restored, and restores exactly that.
+
+use super::follow;
+use crate::context::CommandContext;
+use crate::exit::{Exit, Failure};
+use crate::follow::poll;
+use crate::setup::from_backups::time;
+use crate::text;
+use drover_api::drover::{BackupOperation, BackupState, Node, NodeRemoval, NodeState, RestoreRequest};
+use drover_api::routes;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// How long `--all` waits until each node has connected to the leader or is unreachable, and how often it asks.
+const NODES_TIMEOUT: Duration = Duration::from_secs(90);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct RestoreArgs {
+    /// An app with all its instances, `APP:INSTANCE`, or a job
+    #[arg(required_unless_present = "all")]
+    name: Option<String>,
+    /// Every instance whose node is lost
+    #[arg(long, conflicts_with_all = ["name", "into", "node"])]
+    all: bool,
+    /// The newest backup up to this time: `10:30`, `2027-03-01 09:00`, `2h ago` [default: the newest of all]
+    #[arg(long, value_name = "TIME")]
+    at: Option<String>,
+    /// The complete name or id of a node [default: that of the volumes if it is up, otherwise the best one that fits]
+    #[arg(long)]
+    node: Option<String>,
+    /// The app or job that gets the data [default: the same]
+    #[arg(long, value_name = "NAME")]
+    into: Option<String>,
+    /// Only show which backup would be restored, and where
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(), Failure> {
+    let (client, screen) = (&context.client, &context.screen);
+    let at = args.at.as_deref().map(|at| time(context, at)).transpose()?;
+    let (names, replaced_nodes) = match &args.name {
+        Some(name) => (vec![name.clone()], Vec::new()),
+        None => lost(context).await?,
+    };
+    let (mut requests, mut planned, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    for name in names {
+        let request = RestoreRequest { name, into: args.into.clone(), at, node: args.node.clone(), dry_run: true };
+        match client.send(routes::RestoreBackup::at(), &request).await.and_then(|reply| reply.decode()) {
+            Ok(plan) => {
+                // A backup that is made while the user reads may have what they want to undo.
+                let at = plan.operations.iter().filter_map(|operation| Some(operation.backup?.at)).max();
+                requests.push(RestoreRequest { at, dry_run: false, ..request });
+                planned.extend(plan.operations);
+            }
+            Err(failure) if args.all => failures.push(failure),
+            Err(failure) => return Err(failure),
+        }
+    }
+    let mut steps: Vec<String> = planned.iter().map(|operation| describe(context, operation)).collect();
+    steps.extend(replaced_nodes.iter().map(|node| format!("the former node {} is removed", node.name)));
+    if args.dry_run {
+        let value = serde_json::json!({"apiVersion": "drover/v1", "operations": planned});
+        screen.object(&value, "", || steps.iter().map(|step| format!("{step}\n")).collect())?;
+        return all_of(failures);
+    }
+    if !steps.is_empty() {
+        steps.iter().for_each(|step| screen.notice(step));
+        context.confirm("This stops these instances, and replaces their volumes; a node that is lost must be off", args.yes)?;
+    } else if failures.is_empty() {
+        screen.notice("no instance waits for a lost node");
+    }
+    let mut finished = Vec::new();
+    // One after the other, so that each is placed beside the data of those before it.
+    for request in &requests {
+        match client.send(routes::RestoreBackup::at(), request).await.and_then(|reply| reply.decode()) {
+            Ok(started) => finished.extend(follow::wait(context, started.operations).await?),
+            Err(failure) => failures.push(failure),
+        }
+    }
+    for node in &replaced_nodes {
+        failures.extend(client.send(routes::RemoveNode::at(&node.id), &NodeRemoval { force: true }).await.err());
+    }
+    failures.extend(follow::report(context, &finished).err());
+    if !finished.is_empty() {
+        screen.hint("next: drover volumes list   # delete the superseded copies when you no longer need them");
+    }
+    all_of(failures)
+}
+
+/// The names of the instances whose nodes are lost, and those of the nodes whose names other machines have taken.
+async fn lost(context: &CommandContext) -> Result<(Vec<String>, Vec<Node>), Failure> {
+    let (deadline, mut has_waited) = (Instant::now() + NODES_TIMEOUT, false);
+    let nodes = poll(&context.screen, POLL_INTERVAL, async || {
+        let nodes = context.client.read(routes::ListNodes::at()).await?.nodes;
+        // Restored masters first take all former nodes for up.
+        let is_unknown = |node: &Node| node.state == NodeState::Up && node.seen_ago_ms.is_none();
+        let is_known = !nodes.iter().any(is_unknown) || Instant::now() > deadline;
+        if !is_known && !std::mem::replace(&mut has_waited, true) {
+            context.screen.notice("waiting until the former nodes have connected or are unreachable");
+        }
+        Ok(is_known.then_some(nodes))
+    });
+    let nodes = nodes.await?;
+    let has_successor = |node: &&Node| nodes.iter().any(|other| other.name == node.name && other.state == NodeState::Up);
+    let replaced = nodes.iter().filter(|node| node.state != NodeState::Up).filter(has_successor).cloned().collect();
+    let mut by_owner: BTreeMap<String, Vec<_>> = BTreeMap::new();
+    for set in context.client.read(routes::ListBackups::at()).await?.backups {
+        if set.is_node_lost && set.state == BackupState::Off && set.generations.is_empty() {
+            context.screen.notice(&format!("{} has `backup = false`, and waits for its node: drover volumes list", set.name));
+        } else {
+            by_owner.entry(set.app.clone().unwrap_or_else(|| set.name.clone())).or_default().push(set);
+        }
+    }
+    // The instances of an app start together, if all are lost.
+    let names = by_owner.into_iter().flat_map(|(owner, sets)| {
+        match sets.iter().all(|set| set.is_node_lost && !set.generations.is_empty()) {
+            true => vec![owner],
+            false => sets.into_iter().filter(|set| set.is_node_lost).map(|set| set.name).collect(),
+        }
+    });
+    Ok((names.collect(), replaced))
+}
+
+fn describe(context: &CommandContext, BackupOperation { name, node, backup, .. }: &BackupOperation) -> String {
+    let screen = &context.screen;
+    let backup = backup.map(|it| {
+        let at = text::instant(it.at, screen.now_zoned().time_zone());
+        format!("{at} ({}, {})", text::relative(it.at, screen.now()), text::size(it.bytes))
+    });
+    format!("{name} gets the backup of {} on {}", backup.unwrap_or_default(), node.as_deref().unwrap_or_default())
+}
+
+fn all_of(mut failures: Vec<Failure>) -> Result<(), Failure> {
+    if failures.len() <= 1 {
+        return failures.pop().map_or(Ok(()), Err);
+    }
+    let reasons = failures.into_iter().flat_map(|failure| [failure.error].into_iter().chain(failure.because));
+    Err(reasons.fold(Failure::new(Exit::Failed, "not everything was restored"), Failure::because))
+}

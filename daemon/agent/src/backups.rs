@@ -1,0 +1,300 @@
+//! This node's part in backups, checks and restores. restic has the network and the credentials, and the unit that touches a volume has
+//! neither. The agent passes the bytes between them, and parses no archive:
+//!
+//! ```text
+//!  droverd transfer, a command in the task, or the leader ── frames ──▶ agent ──▶ restic backup
+//!  droverd transfer, or the leader ◀────────────────────────────────── agent ◀── restic dump, restic snapshots
+//! ```
+//!
+//! When the leader closes the reply or is lost, all units are stopped.
+
+mod archives;
+mod restic;
+
+use crate::inspect::exec;
+use crate::prepare::transfers::{Running, TransferJob, TransferWork, Transfers, forward_bytes, socket_pair};
+use archives::Archives;
+use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, TransferOrder, TransferProgress, TransferReport};
+use drover_api::exec::{Frame, Open};
+use drover_api::restic::{MARK, MASTERS, MASTERS_FILE, tags_of_mark};
+use drover_core::model::backup::Generation;
+use drover_core::model::ids::VolumeId;
+use drover_core::model::time::{Millis, Timestamp};
+use drover_core::node::unit::Ledger;
+use drover_systemd::Systemd;
+use itertools::Itertools;
+use restic::Restic;
+use std::convert::Infallible;
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
+
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Most bytes that are passed on at a time.
+const PIECE_BYTES: usize = 128 << 10;
+
+/// How long restic may take to open or list a repository. Newer versions try a destination that is gone for 15 minutes.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(45);
+
+const PRUNE_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
+
+/// The leader stops a stream that makes no progress, so this only bounds the unit.
+const STREAM_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
+
+/// One order.
+struct Work<'a> {
+    running: &'a Running,
+    restic: Restic<'a>,
+    /// The bytes that have passed, and a number that increases with any work.
+    progress: Mutex<(u64, u64)>,
+    /// When the snapshot was complete.
+    moment: OnceLock<Instant>,
+}
+
+/// Starts an order, whose streams have this name. `command`: the unit for a [`BackupSource::Command`].
+pub(crate) fn start(
+    transfers: &Transfers,
+    name: String,
+    backup: NodeBackup,
+    command: Option<Result<exec::Unit, String>>,
+    (ledger, systemd): (&Ledger, Option<Systemd>),
+) {
+    let volumes = match &backup.order {
+        BackupOrder::Save { source: BackupSource::Volumes { volumes, .. }, .. } => {
+            volumes.iter().map(|(id, _)| id).collect_vec()
+        }
+        _ => Vec::new(),
+    };
+    let writers = Transfers::writers_of(&volumes, ledger);
+    transfers.serve(name, writers, systemd, move |running| async move {
+        let Err(reason) = serve(&running, &backup, command).await;
+        TransferReport::Failed { reason }
+    });
+}
+
+/// After a success it continues to forward bytes, until the leader has all of them.
+async fn serve(
+    running: &Running,
+    backup: &NodeBackup,
+    command: Option<Result<exec::Unit, String>>,
+) -> Result<Infallible, String> {
+    let (mut leader, of_leader) = UnixStream::pair().map_err(|error| format!("a socket cannot be created: {error}"))?;
+    let (_connection, to_socket, from_leader) = running.connect(of_leader).await?;
+    let is_first = backup.order == BackupOrder::Open { is_first: true };
+    let restic = Restic::new(running, &backup.repository, is_first).await?;
+    let work = Work { running, restic, progress: Mutex::default(), moment: OnceLock::new() };
+    let result = async {
+        tokio::select! {
+            result = work.carry_out(&backup.order, &mut leader, command) => result?,
+            never = work.report_progress(&backup.order) => match never {},
+        }
+        leader.shutdown().await.ok();
+        running.report(&TransferReport::Done { progress: work.progress().0 }).await;
+        std::future::pending().await
+    };
+    tokio::select! {
+        result = result => result,
+        never = forward_bytes(from_leader, to_socket) => match never {},
+    }
+}
+
+impl Work<'_> {
+    async fn carry_out(
+        &self,
+        order: &BackupOrder,
+        leader: &mut UnixStream,
+        command: Option<Result<exec::Unit, String>>,
+    ) -> Result<(), String> {
+        match order {
+            BackupOrder::Open { .. } => {
+                let started = Instant::now();
+                match self.restic.run(&["unlock"], OPEN_TIMEOUT).await {
+                    // No version of restic has to say that a repository is missing. `init` does not touch one that exists.
+                    Err(why) if started.elapsed() < OPEN_TIMEOUT => {
+                        let created = self.restic.run(&["init", "--quiet"], OPEN_TIMEOUT).await;
+                        created.map_err(|other| if other.contains("already") { why } else { other })
+                    }
+                    result => result,
+                }
+            }
+            BackupOrder::Test => self.restic.run(&["cat", "config"], OPEN_TIMEOUT).await,
+            BackupOrder::List => {
+                self.restic.read(&["snapshots", "--no-lock", "--json"], OPEN_TIMEOUT, |from| self.copy(from, leader)).await
+            }
+            BackupOrder::Forget { snapshots } => {
+                let arguments = ["forget", "--quiet", "--prune", "--"].into_iter().chain(snapshots.iter().map(String::as_str));
+                self.restic.run(&arguments.collect_vec(), PRUNE_TIMEOUT).await
+            }
+            BackupOrder::Save { id, now, source } => self.save(id, *now, source, leader, command).await,
+            BackupOrder::Read { snapshot, file, target } => self.read(snapshot, file, target, leader).await,
+        }
+    }
+
+    async fn save(
+        &self,
+        id: &str,
+        now: Timestamp,
+        source: &BackupSource,
+        leader: &mut UnixStream,
+        command: Option<Result<exec::Unit, String>>,
+    ) -> Result<(), String> {
+        let (started, is_of_command) = (Instant::now(), command.is_some());
+        let (mut own, of_unit) = socket_pair()?;
+        let file_of = |(id, name): &(VolumeId, String)| (id.stem().to_owned(), format!("{name}.tar"));
+        let files = match source {
+            BackupSource::Volumes { volumes, .. } => volumes.iter().map(file_of).collect_vec(),
+            BackupSource::Command { volume, .. } => vec![file_of(volume)],
+            BackupSource::Leader => vec![(MASTERS.to_owned(), MASTERS_FILE.to_owned())],
+        };
+        match source {
+            BackupSource::Volumes { volumes, max_freeze } => {
+                let directories = volumes.iter().map(|(id, _)| self.running.directory_of(id)).collect::<Result<Vec<_>, _>>()?;
+                let (directory, further) = directories.split_first().ok_or("the order has no volumes")?;
+                let work = TransferWork::Backup { further: further.to_vec(), max_freeze: *max_freeze };
+                let writers = self.running.groups_of_writers().await.map_err(reason_of)?;
+                let job = TransferJob { directory: directory.clone(), work, writers, record: None };
+                tokio::try_join!(self.run_transfer(&job, of_unit), self.upload(id, &files, Archives::of_drover(&mut own)))?;
+            }
+            BackupSource::Command { line, .. } => {
+                let unit = command.ok_or("the order has no task")??;
+                let open = Open::Command { command: ["/bin/sh", "-c", line].map(str::to_owned).into(), terminal: None };
+                let input = [Frame::Open(open).encode(), Frame::StdinEnd.encode()].concat();
+                own.write_all(&input).await.map_err(|error| format!("cmd cannot be started: {error}"))?;
+                let exited = async {
+                    let reason = unit.run(&of_unit).await;
+                    // Its last frames are read first. This one only counts if they lack an end.
+                    let mut last = UnixStream::from_std(of_unit.set_nonblocking(true).map(|()| of_unit)?)?;
+                    last.write_all(&Frame::Error(reason).encode()).await?;
+                    last.shutdown().await
+                };
+                let upload = self.upload(id, &files, Archives::of_command(&mut own));
+                tokio::select! {
+                    result = upload => result?,
+                    never = async { _ = exited.await; std::future::pending::<Infallible>().await } => match never {},
+                }
+            }
+            BackupSource::Leader => {
+                self.moment.get_or_init(|| started);
+                self.upload(id, &files, Archives::of_drover(leader)).await?;
+            }
+        }
+        // The archive of a command can have data up to its end.
+        let moment = *self.moment.get_or_init(Instant::now);
+        let generation = Generation { at: now + Millis((moment - started).as_millis() as u64), bytes: self.progress().0.bytes };
+        let tags = format!("backup={id},{}", tags_of_mark(generation, files.len(), is_of_command));
+        let names = files.iter().map(|(_, file)| format!("{file}\n")).join("");
+        let write = |mut to: UnixStream| async move { to.write_all(names.as_bytes()).await.map_err(|error| error.to_string()) };
+        self.restic.back_up(&files[0].0, MARK, &tags, STREAM_TIMEOUT, write).await
+    }
+
+    /// `files`: the host and the name of each archive.
+    async fn upload(&self, id: &str, files: &[(String, String)], mut archives: Archives<'_>) -> Result<(), String> {
+        for (host, file) in files {
+            // restic only starts, and locks the repository, when there is something to save.
+            let mut piece = archives.next_piece().await?;
+            let archives = &mut archives;
+            let write = |mut to: UnixStream| async move {
+                while let Some(bytes) = piece {
+                    to.write_all(&bytes).await.map_err(|error| format!("restic does not read: {error}"))?;
+                    self.count(bytes.len());
+                    piece = archives.next_piece().await?;
+                }
+                Ok(())
+            };
+            self.restic.back_up(host, file, &format!("backup={id}"), STREAM_TIMEOUT, write).await?;
+        }
+        Ok(())
+    }
+
+    async fn read(&self, snapshot: &str, file: &str, target: &BackupTarget, leader: &mut UnixStream) -> Result<(), String> {
+        // Without a lock it works with any credentials, and after a node has died with the lock of a prune.
+        let arguments = ["dump", "--no-lock", "--", snapshot, &format!("/{file}")];
+        let (volume, work, record) = match target {
+            BackupTarget::Leader => return self.restic.read(&arguments, STREAM_TIMEOUT, |from| self.copy(from, leader)).await,
+            BackupTarget::Scratch { beside, is_privileged } => {
+                (beside, TransferWork::Check { is_privileged: *is_privileged }, None)
+            }
+            BackupTarget::Volume { record, is_privileged } => {
+                // Where `size` is not enforced, the volume may have had more.
+                let order = TransferOrder::Import { size: None, is_privileged: *is_privileged };
+                (&record.id, TransferWork::Order(order), Some(record.clone()))
+            }
+        };
+        let job = TransferJob { directory: self.running.directory_of(volume)?, work, writers: Vec::new(), record };
+        let (mut own, of_unit) = socket_pair()?;
+        let dump = async {
+            self.restic.read(&arguments, STREAM_TIMEOUT, |from| self.copy(from, &mut own)).await?;
+            // Only now, so that the reason of a failure is restic's, and not that the archive is cut off.
+            own.shutdown().await.ok();
+            Ok(())
+        };
+        tokio::try_join!(dump, self.run_transfer(&job, of_unit)).map(drop)
+    }
+
+    async fn run_transfer(&self, job: &TransferJob, bytes: std::os::unix::net::UnixStream) -> Result<(), String> {
+        let mut steps_of_unit = 0;
+        let last = self.running.run_job(job, bytes, |report| match report {
+            TransferReport::Running { steps, .. } => {
+                if std::mem::replace(&mut steps_of_unit, *steps) != *steps {
+                    self.count(0);
+                }
+                false
+            }
+            TransferReport::Exporting { .. } => {
+                self.moment.get_or_init(Instant::now);
+                true
+            }
+            _ => false,
+        });
+        match last.await {
+            TransferReport::Done { .. } => Ok(()),
+            last => Err(reason_of(last)),
+        }
+    }
+
+    /// A receiver that has stopped reports why, and one that has the end of an archive needs no more. So the rest is dropped.
+    async fn copy(&self, mut from: UnixStream, to: &mut UnixStream) -> Result<(), String> {
+        let mut piece = vec![0; PIECE_BYTES];
+        loop {
+            match from.read(&mut piece).await.map_err(|error| format!("the output of restic cannot be read: {error}"))? {
+                0 => return Ok(()),
+                length => {
+                    to.write_all(&piece[..length]).await.ok();
+                    self.count(length);
+                }
+            }
+        }
+    }
+
+    async fn report_progress(&self, order: &BackupOrder) -> Infallible {
+        loop {
+            tokio::time::sleep(REPORT_INTERVAL).await;
+            // It shows no progress, and has a time limit of its own.
+            if matches!(order, BackupOrder::Forget { .. }) {
+                self.count(0);
+            }
+            let (progress, steps) = self.progress();
+            // restic takes no bytes while it sends a pack, which can take minutes.
+            self.running.report(&TransferReport::Running { progress, steps, waits_for_disk: true }).await;
+        }
+    }
+
+    fn count(&self, bytes: usize) {
+        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        *progress = (progress.0 + bytes as u64, progress.1 + 1);
+    }
+
+    fn progress(&self) -> (TransferProgress, u64) {
+        let (bytes, steps) = *self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        (TransferProgress { bytes, ..TransferProgress::default() }, steps)
+    }
+}
+
+fn reason_of(report: TransferReport) -> String {
+    match report {
+        TransferReport::Failed { reason } | TransferReport::Interrupted { reason } => reason,
+        other => format!("the transfer has ended with {other:?}"),
+    }
+}

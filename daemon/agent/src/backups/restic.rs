@@ -1,0 +1,204 @@
+//! Runs restic in a unit. It is root, for the keys of SSH and so that all nodes can use one directory. But it can write nothing else, and
+//! reaches neither systemd nor drover's files.
+
+use crate::prepare::programs;
+use crate::prepare::transfers::{Running, socket_pair};
+use crate::prober::output::Output;
+use drover_api::restic::{Access, MASTERS, Repository};
+use drover_core::model::sandbox::{self, Manager};
+use drover_core::node::unit::{EnvironmentFile, PropertyValue, SKELETON, exec};
+use drover_pki::client::error_chain;
+use drover_systemd::RunResult;
+use itertools::Itertools;
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::net::Shutdown;
+use std::os::fd::AsFd;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::time::Duration;
+use tokio::net::UnixStream;
+use tracing::debug;
+
+/// How much is kept of its standard error.
+const OUTPUT_BYTES_MAX: usize = 8 << 10;
+
+/// How long it has after SIGINT to remove its lock, in microseconds.
+const STOP_TIMEOUT_US: u64 = 10_000_000;
+
+/// CAP_DAC_OVERRIDE, for a mounted directory whose files all belong to one user.
+const FOR_DIRECTORY: u64 = 1 << 1;
+
+/// CAP_SYS_TTY_CONFIG, which no task can have. So a task that runs as root cannot read the environment in `/proc`.
+const GUARD: u64 = 1 << 26;
+
+/// No destination may be at or below these.
+const SYSTEM_DIRECTORIES: [&str; 14] =
+    ["/bin", "/boot", "/dev", "/etc", "/home", "/lib", "/nix", "/proc", "/root", "/run", "/sys", "/tmp", "/usr", "/var/tmp"];
+
+/// restic with one repository. Dropping it stops the unit, and removes the credentials.
+pub(super) struct Restic<'a> {
+    running: &'a Running,
+    access: Access,
+    program: String,
+    unit: String,
+    /// The file with its variables. Every user can read the properties of a unit.
+    environment: String,
+}
+
+impl<'a> Restic<'a> {
+    /// `is_first`: the destination may be empty.
+    pub(super) async fn new(running: &'a Running, repository: &Repository, is_first: bool) -> Result<Self, String> {
+        let Repository { access: Access { address, env }, name, .. } = repository;
+        let is_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+        let access = Access::new(address, env.clone()).ok().filter(|_| is_name(name) && is_name(&running.name));
+        let access = access.ok_or("the destination is invalid")?;
+        let facts = running.facts();
+        if let Some(directory) = access.directory() {
+            let is_below = |other: &&str| Path::new(directory).starts_with(other);
+            let of_system = SYSTEM_DIRECTORIES.into_iter().chain([facts.data_dir.as_str()]).find(is_below);
+            if let Some(other) = of_system.filter(|_| facts.manager == Manager::System) {
+                return Err(format!(
+                    "backups cannot be below {other}: mount their file system elsewhere, such as at /mnt/backups"
+                ));
+            }
+            let needed = if is_first { directory.to_owned() } else { format!("{directory}/{MASTERS}/config") };
+            let missing =
+                |error| format!("{needed} cannot be read: {error}; mount the same file system at {directory} on all nodes");
+            tokio::fs::metadata(&needed).await.map_err(missing)?;
+        }
+        let program = programs::find("restic", None)?.to_string_lossy().into_owned();
+        let file = EnvironmentFile::new(format!("{}/restic-{}", facts.runtime, running.name), &repository.variables());
+        let restic =
+            Self { running, access, program, unit: format!("droverd-restic-{}.service", running.name), environment: file.path };
+        // The directory is in memory.
+        let created = std::fs::File::options().write(true).create_new(true).mode(0o600).open(&restic.environment);
+        let written = created.and_then(|mut created| created.write_all(file.content.as_bytes()));
+        written.map(|()| restic).map_err(|error| format!("the credentials for restic cannot be written: {error}"))
+    }
+
+    /// Runs a command without input, and drops its output.
+    pub(super) async fn run(&self, arguments: &[&str], timeout: Duration) -> Result<(), String> {
+        self.read(arguments, timeout, |mut from| async move {
+            tokio::io::copy(&mut from, &mut tokio::io::sink()).await.map(drop).map_err(|error| error.to_string())
+        })
+        .await
+    }
+
+    /// Runs a command, whose output `read` gets.
+    pub(super) async fn read<F: Future<Output = Result<(), String>>>(
+        &self,
+        arguments: &[&str],
+        timeout: Duration,
+        read: impl FnOnce(UnixStream) -> F,
+    ) -> Result<(), String> {
+        self.with_stream(arguments, 1, timeout, read).await
+    }
+
+    /// Saves what `write` writes before it drops the stream, also if that then fails.
+    pub(super) async fn back_up<F: Future<Output = Result<(), String>>>(
+        &self,
+        host: &str,
+        file: &str,
+        tags: &str,
+        timeout: Duration,
+        write: impl FnOnce(UnixStream) -> F,
+    ) -> Result<(), String> {
+        let options = [format!("--host={host}"), format!("--stdin-filename={file}"), format!("--tag={tags}")];
+        let arguments = ["backup", "--quiet", "--stdin"].into_iter().chain(options.iter().map(String::as_str));
+        self.with_stream(&arguments.collect_vec(), 0, timeout, write).await
+    }
+
+    /// `descriptor`: 0 for the standard input, 1 for the output.
+    async fn with_stream<F: Future<Output = Result<(), String>>>(
+        &self,
+        arguments: &[&str],
+        descriptor: usize,
+        timeout: Duration,
+        talk: impl FnOnce(UnixStream) -> F,
+    ) -> Result<(), String> {
+        let (own, of_unit) = socket_pair()?;
+        let (output, pipe) = Output::new().map_err(|error| format!("a pipe cannot be created: {error}"))?;
+        let unit = async {
+            let (properties, mut streams) = (self.properties(arguments, timeout), [None, None, Some(pipe.as_fd())]);
+            streams[descriptor] = Some(of_unit.as_fd());
+            let run = async {
+                loop {
+                    match self.running.systemd.run_with_streams(&self.unit, &properties, streams).await {
+                        // systemd has not unloaded that of the last command yet.
+                        Ok(RunResult::Exists) => tokio::time::sleep(Duration::from_millis(10)).await,
+                        result => return result,
+                    }
+                }
+            };
+            let (result, output) = output.keeping(OUTPUT_BYTES_MAX).of(run).await;
+            let what = match result.map_err(|error| error_chain(&error))? {
+                // `talk` sees the end only now, so the reason of a failure is always restic's.
+                RunResult::Succeeded => return of_unit.shutdown(Shutdown::Both).map_err(|error| error.to_string()),
+                RunResult::Failed(unit) if unit.result == "timeout" => format!("got no result in {} s", timeout.as_secs()),
+                RunResult::Failed(unit) if unit.result != "exit-code" => format!("was killed ({})", unit.result),
+                RunResult::Failed(unit) if output.trim().is_empty() => format!("exited with status {}", unit.exec_main_status),
+                RunResult::Failed(_) => "has failed".to_owned(),
+                RunResult::Cancelled(_) | RunResult::Exists => "was stopped".to_owned(),
+            };
+            Err(format!("restic {} {what}: {}", arguments[0], self.access.reason(&output))
+                .trim_end_matches([':', ' '])
+                .to_owned())
+        };
+        tokio::try_join!(unit, talk(own)).map(drop)
+    }
+
+    fn properties(&self, arguments: &[&str], timeout: Duration) -> Vec<(String, PropertyValue)> {
+        use PropertyValue as V;
+        let (facts, text) = (self.running.facts(), |text: &str| V::Text(text.to_owned()));
+        let words = [self.program.as_str(), "--no-cache"].into_iter().chain(arguments.iter().copied()).map(str::to_owned);
+        let own = vec![
+            ("ExecStart", exec(words.collect_vec())),
+            ("EnvironmentFiles", V::Files(vec![self.environment.clone()])),
+            // For ssh.
+            ("Environment", V::Texts(vec![format!("PATH={}", programs::DIRECTORIES.join(":"))])),
+            ("KillSignal", V::I32(nix::libc::SIGINT)),
+            ("TimeoutStopUSec", V::U64(STOP_TIMEOUT_US)),
+            // No memory is reserved for it, and it can be repeated.
+            ("OOMScoreAdjust", V::I32(1000)),
+        ];
+        let mut all: BTreeMap<String, PropertyValue> =
+            programs::oneshot("drover: restic", &facts.task_slice, timeout, own).into_iter().collect();
+        if facts.manager == Manager::System {
+            let directory = self.access.directory();
+            let flags = ["NoNewPrivileges", "PrivateTmp", "PrivateDevices", "ProtectControlGroups", "ProtectKernelTunables"];
+            let sandbox = [
+                ("CapabilityBoundingSet", V::U64(if directory.is_some() { GUARD | FOR_DIRECTORY } else { GUARD })),
+                ("ProtectSystem", text("strict")),
+                ("ProtectHome", text(if self.access.address.starts_with("sftp:") { "read-only" } else { "yes" })),
+                ("ReadWritePaths", V::Texts(directory.map(str::to_owned).into_iter().collect())),
+                ("SystemCallArchitectures", V::Texts(vec!["native".to_owned()])),
+                ("SystemCallFilter", V::Filter(true, vec!["@system-service".to_owned()])),
+                ("SystemCallErrorNumber", V::I32(nix::libc::EPERM)),
+            ];
+            all.extend(
+                flags
+                    .map(|name| (name, V::Bool(true)))
+                    .into_iter()
+                    .chain(sandbox)
+                    .map(|(name, value)| (name.to_owned(), value)),
+            );
+            let (own, skeleton) = ([facts.data_dir.as_str(), &facts.runtime], format!("{}/{SKELETON}", facts.runtime));
+            sandbox::hide(&mut all, &BTreeMap::new(), &own, &skeleton);
+        }
+        all.into_iter().collect_vec()
+    }
+}
+
+impl Drop for Restic<'_> {
+    fn drop(&mut self) {
+        // It may not have been written.
+        std::fs::remove_file(&self.environment).ok();
+        let (systemd, unit) = (self.running.systemd.clone(), self.unit.clone());
+        tokio::spawn(async move {
+            if let Err(error) = systemd.stop(&unit).await {
+                debug!(unit, "not stopped: {}", error_chain(&error));
+            }
+        });
+    }
+}

@@ -1,0 +1,100 @@
+//! What a node does with a [repository](crate::restic). The streams are those of a [transfer](super::transfers).
+
+use crate::restic::Repository;
+use drover_core::model::ids::{TaskId, VolumeId};
+use drover_core::model::time::{Millis, Timestamp};
+use drover_core::node::unit::VolumeRecord;
+use serde::{Deserialize, Serialize};
+
+/// One step of a backup, a check or a restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeBackup {
+    /// The repository.
+    pub repository: Repository,
+    /// What to do with it.
+    pub order: BackupOrder,
+}
+
+/// What a node has restic do.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum BackupOrder {
+    /// Removes the locks of killed processes, or creates the repository.
+    Open {
+        /// Whether the destination may be empty. Otherwise an empty directory is taken for one whose file system is not mounted.
+        is_first: bool,
+    },
+    /// Writes a lock, and reads the repository.
+    Test,
+    /// Sends the output of `restic snapshots --json`.
+    List,
+    /// Makes a backup.
+    Save {
+        /// Its id.
+        id: String,
+        /// The leader's time.
+        now: Timestamp,
+        /// What its archives are.
+        source: BackupSource,
+    },
+    /// Removes snapshots, and the data that only they have.
+    Forget {
+        /// Their ids.
+        snapshots: Vec<String>,
+    },
+    /// Reads an archive.
+    Read {
+        /// The id of its snapshot.
+        snapshot: String,
+        /// The name of its file.
+        file: String,
+        /// Where it goes.
+        target: BackupTarget,
+    },
+}
+
+/// Where the archives of a backup come from. Each source sends them as [frames](crate::exec::Frame): `Stdout`, and `Exit(0)` after each.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum BackupSource {
+    /// A snapshot of volumes.
+    Volumes {
+        /// Their ids and names.
+        volumes: Vec<(VolumeId, String)>,
+        /// How long their writers may be frozen.
+        max_freeze: Millis,
+    },
+    /// A command in a task.
+    Command {
+        /// The id and the name of the volume whose content it prints.
+        volume: (VolumeId, String),
+        /// The task.
+        task: TaskId,
+        /// For `/bin/sh -c`.
+        line: String,
+    },
+    /// The leader, with the encrypted archive of the masters.
+    Leader,
+}
+
+/// Where an archive is restored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
+pub enum BackupTarget {
+    /// In a new directory, as by an [import](super::TransferOrder::Import).
+    Volume {
+        /// The directory, and whose it is.
+        record: Box<VolumeRecord>,
+        /// Whether the archive may contain files that grant privileges.
+        is_privileged: bool,
+    },
+    /// In a directory beside a volume, which is then removed.
+    Scratch {
+        /// The volume.
+        beside: VolumeId,
+        /// As for a volume.
+        is_privileged: bool,
+    },
+    /// The leader gets it.
+    Leader,
+}

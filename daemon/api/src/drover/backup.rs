@@ -1,0 +1,236 @@
+//! The backups of volumes and of the masters.
+
+use super::{ApiVersion, Time};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Response of `GET /backups`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct Backups {
+    /// Always `drover/v1`.
+    pub api_version: ApiVersion,
+    /// Where backups go; missing before `drover backups init`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination: Option<BackupDestination>,
+    /// The masters, and each instance that has volumes or backups.
+    pub backups: Vec<BackupSet>,
+    /// What this leader works on, and the last that it has finished.
+    pub operations: Vec<BackupOperation>,
+}
+
+/// Where backups go.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct BackupDestination {
+    /// Its address, without a password.
+    pub repository: String,
+    /// The public part of the recovery key.
+    pub key_id: String,
+    /// Whether this cluster is a rehearsal, which only reads it.
+    #[serde(default)]
+    pub is_rehearsal: bool,
+}
+
+/// The backups of one instance, or of the masters.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct BackupSet {
+    /// How requests name it: `/shop/db:0`, the name of a job, or `@masters`.
+    pub name: String,
+    /// The app of the instance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app: Option<String>,
+    /// The job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
+    /// Its state.
+    pub state: BackupState,
+    /// The name of its restic repository below the destination.
+    pub repository: String,
+    /// The node that has its volumes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// Whether that node is unreachable, down or removed.
+    #[serde(default)]
+    pub is_node_lost: bool,
+    /// Its backups, the newest first.
+    pub generations: Vec<BackupGeneration>,
+    /// When the next one is due.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_at: Option<Time>,
+    /// When a check has last succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checked_at: Option<Time>,
+    /// Why the last backup has failed, or else the last check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// Why expired backups were not removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prune_error: Option<String>,
+}
+
+/// The state of a [`BackupSet`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum BackupState {
+    /// Its last backup or check has failed.
+    Failed,
+    /// A backup has been due for an hour.
+    Late,
+    /// It has no backup yet.
+    Missing,
+    /// Its last backup has succeeded.
+    Saved,
+    /// Its definition has `backup = false`.
+    Off,
+    /// Its volumes or its definition no longer exist. Its backups stay.
+    Kept,
+    /// A state that only later versions have.
+    #[serde(other)]
+    Unknown,
+}
+
+impl BackupState {
+    /// Text in JSON and in the output of commands.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Failed => "failed",
+            Self::Late => "late",
+            Self::Missing => "missing",
+            Self::Saved => "saved",
+            Self::Off => "off",
+            Self::Kept => "kept",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+/// One backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct BackupGeneration {
+    /// The moment whose data it has.
+    pub at: Time,
+    /// The size of its archives, before deduplication and compression.
+    pub bytes: u64,
+}
+
+/// A backup, a check or a restore of one instance. A change of the leader aborts it, and the new leader does not list it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct BackupOperation {
+    /// Its id.
+    pub id: String,
+    /// `backup`, `check` or `restore`.
+    pub kind: String,
+    /// The name of its [`BackupSet`]; for a restore, that of the target.
+    pub name: String,
+    /// `waiting`, `running`, `succeeded` or `failed`. A dry run has `planned`.
+    pub step: String,
+    /// The node that does the work, once that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// The backup that it reads, or has made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupGeneration>,
+    /// What it has transferred.
+    #[serde(default)]
+    pub bytes: u64,
+    /// How a backup was made consistent, or why the operation has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+}
+
+/// The operations that a request has started. `GET /backups` has their progress.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct BackupOperations {
+    /// Always `drover/v1`.
+    pub api_version: ApiVersion,
+    /// One for each instance.
+    pub operations: Vec<BackupOperation>,
+}
+
+/// Request to set the destination.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct DestinationRequest {
+    /// `s3:…`, `rest:…`, `sftp:…`, or a directory that all nodes have mounted.
+    pub repository: String,
+    /// Variables for restic, such as `AWS_ACCESS_KEY_ID`.
+    #[serde(default)]
+    pub env: BTreeMap<String, String>,
+    /// The recovery key. Default: the present one for the same repository, otherwise a new one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+}
+
+/// Response to a [`DestinationRequest`].
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct DestinationSet {
+    /// Always `drover/v1`.
+    pub api_version: ApiVersion,
+    /// The destination.
+    pub destination: BackupDestination,
+    /// The recovery key, if this request has made it. No other response has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+}
+
+/// Request to make or to check backups. The body is optional.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BackupRequest {
+    /// An app, `APP:INSTANCE`, a job, or `@masters`. Default: all that the caller may write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+}
+
+/// Request to restore volumes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RestoreRequest {
+    /// Whose backups: an app with all its instances, `APP:INSTANCE`, or a job.
+    pub name: String,
+    /// The app or job that gets the data. Default: the same.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub into: Option<String>,
+    /// The newest backup up to this second is restored. Default: the newest of all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<Time>,
+    /// The name or id of a node. Default: that of the volumes if it is up, otherwise the best one that fits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// Only responds with the backups and the nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
+/// The backups in the [status](super::Status).
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct BackupStatus {
+    /// Where backups go; missing before `drover backups init`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination: Option<BackupDestination>,
+    /// The time of the oldest among the last backups of the instances and the masters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest_at: Option<Time>,
+    /// The first instances whose volumes have no backup, without those that opt out.
+    pub missing: Vec<String>,
+    /// The number of all these.
+    pub missing_count: u32,
+}

@@ -1,0 +1,354 @@
+//! How backups are stored with restic. Users and later releases read this layout, so it must not change.
+//!
+//! Each [subject](BackupSubject) has a repository below the destination. A backup is a snapshot for each archive, and then one more that
+//! marks it as complete: restic also saves a stream that was cut off. Nothing is rewritten, so the destination may be append-only.
+//!
+//! | Snapshot | Path        | Host                     | Tags                                                           |
+//! |----------|-------------|--------------------------|----------------------------------------------------------------|
+//! | archive  | `/NAME.tar` | the lasting id of its volume | `backup=ID`                                                |
+//! | mark     | `/complete` | that of the first archive | `backup=ID`, `complete`, `at=MS`, `bytes=N`, `archives=N`, `cmd` |
+
+use crate::drover::ValidationError;
+use drover_core::model::backup::{BackupSubject, Generation};
+use drover_core::model::time::Timestamp;
+use itertools::Itertools;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The name of the masters' repository, and the host of its snapshots.
+pub const MASTERS: &str = "masters";
+
+/// The file with the masters' [archive](crate::agent::BackupSource::Leader).
+pub const MASTERS_FILE: &str = "masters.sealed";
+
+/// The file of a mark, and its tag.
+pub const MARK: &str = "complete";
+
+/// The variables that restic may get. Others could make it run a program or read a file of the node.
+const VARIABLES: [&str; 13] = [
+    "AWS_ACCESS_KEY_ID",
+    "AWS_SECRET_ACCESS_KEY",
+    "AWS_SESSION_TOKEN",
+    "AWS_DEFAULT_REGION",
+    "AWS_REGION",
+    "HTTP_PROXY",
+    "HTTPS_PROXY",
+    "NO_PROXY",
+    "SSL_CERT_FILE",
+    "RESTIC_REST_USERNAME",
+    "RESTIC_REST_PASSWORD",
+    "RESTIC_COMPRESSION",
+    "RESTIC_PACK_SIZE",
+];
+
+/// Size limit of the address, and of a value.
+const TEXT_BYTES_MAX: usize = 4 << 10;
+
+/// Longest readable part of the name of a repository.
+const READABLE_BYTES_MAX: usize = 80;
+
+/// Longest reason that is taken from the output of restic.
+const REASON_CHARS_MAX: usize = 600;
+
+/// A destination with its credentials.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Access {
+    /// In the form of restic's `--repo`, without a slash at its end.
+    pub address: String,
+    /// Variables for restic.
+    pub env: BTreeMap<String, String>,
+}
+
+/// One repository of a destination.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Repository {
+    /// The destination.
+    pub access: Access,
+    /// Its name there.
+    pub name: String,
+    /// Its password.
+    pub password: String,
+}
+
+/// An item of `restic snapshots --json`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct Snapshot {
+    /// Its id.
+    pub id: String,
+    /// The lasting id of its volume.
+    #[serde(default)]
+    pub hostname: String,
+    #[serde(default)]
+    paths: Vec<String>,
+    #[serde(default)]
+    tags: Vec<String>,
+}
+
+/// The snapshots of one backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Backup {
+    /// Its id.
+    pub id: String,
+    /// `None` unless it is complete.
+    pub generation: Option<Generation>,
+    /// Whether a command of the task has written its archive.
+    pub is_of_command: bool,
+    /// Its mark, if it has one.
+    marks: Vec<Snapshot>,
+    /// Its archives.
+    pub archives: Vec<Snapshot>,
+}
+
+/// The name of a subject's repository. The hash distinguishes `/shop/db` from `/shop-db`.
+pub fn repository_name(subject: &BackupSubject) -> String {
+    if *subject == BackupSubject::Masters {
+        return MASTERS.to_owned();
+    }
+    let key = subject.key();
+    let mut readable = key.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).join("-");
+    readable.truncate(READABLE_BYTES_MAX);
+    let hash = ring::digest::digest(&ring::digest::SHA256, key.as_bytes());
+    let name = format!("{}-{}", readable.to_lowercase(), data_encoding::HEXLOWER.encode(&hash.as_ref()[..8]));
+    name.trim_start_matches('-').to_owned()
+}
+
+/// The tags of the mark of a backup, besides its id.
+pub fn tags_of_mark(Generation { at, bytes }: Generation, archives: usize, is_of_command: bool) -> String {
+    format!("{MARK},at={},bytes={bytes},archives={archives}{}", at.0, if is_of_command { ",cmd" } else { "" })
+}
+
+/// Reads the output of `restic snapshots --json`. Returns the newest backup first, and the incomplete ones last. Snapshots that drover has
+/// not made are left out.
+///
+/// # Errors
+/// It is something else.
+pub fn backups(json: &[u8]) -> Result<Vec<Backup>, String> {
+    let snapshots: Option<Vec<Snapshot>> =
+        serde_json::from_slice(json).map_err(|error| format!("restic's list of snapshots is invalid: {error}"))?;
+    let mut by_id: BTreeMap<String, Vec<Snapshot>> = BTreeMap::new();
+    for snapshot in snapshots.into_iter().flatten() {
+        if let Some(id) = snapshot.value("backup") {
+            by_id.entry(id).or_default().push(snapshot);
+        }
+    }
+    let backups = by_id.into_iter().map(|(id, snapshots)| {
+        let (marks, archives): (Vec<Snapshot>, Vec<Snapshot>) = snapshots.into_iter().partition(|one| one.has(MARK));
+        let mark = marks.first().filter(|mark| mark.value("archives") == Some(archives.len()) && !archives.is_empty());
+        let generation =
+            mark.and_then(|mark| Some(Generation { at: Timestamp(mark.value("at")?), bytes: mark.value("bytes")? }));
+        Backup { id, generation, is_of_command: marks.iter().any(|mark| mark.has("cmd")), marks, archives }
+    });
+    Ok(backups.sorted_by_key(|backup| std::cmp::Reverse(backup.generation.map(|generation| generation.at))).collect_vec())
+}
+
+/// The newest complete one of such a list, up to the second of `at`.
+pub fn newest(backups: &[Backup], at: Option<crate::drover::Time>) -> Option<(&Backup, Generation)> {
+    let mut complete = backups.iter().filter_map(|backup| Some((backup, backup.generation?)));
+    complete.find(|(_, generation)| at.is_none_or(|at| generation.at.0.div_euclid(1000) <= at.millis().div_euclid(1000)))
+}
+
+impl Backup {
+    /// All of its snapshots. The mark is first, so that a removal which is interrupted leaves an incomplete backup.
+    pub fn snapshots(&self) -> impl Iterator<Item = &Snapshot> {
+        self.marks.iter().chain(&self.archives)
+    }
+}
+
+impl Snapshot {
+    /// The name of its only file.
+    pub fn file(&self) -> &str {
+        self.paths.first().map_or("", |path| path.trim_start_matches('/'))
+    }
+
+    fn has(&self, tag: &str) -> bool {
+        self.tags.iter().any(|other| other == tag)
+    }
+
+    fn value<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
+        self.tags.iter().find_map(|tag| tag.strip_prefix(name)?.strip_prefix('=')?.parse().ok())
+    }
+}
+
+impl Access {
+    /// Validates what an administrator has given. Nodes do that again.
+    ///
+    /// # Errors
+    /// All mistakes.
+    pub fn new(address: &str, env: BTreeMap<String, String>) -> Result<Self, Vec<ValidationError>> {
+        let address = address.trim().trim_end_matches('/');
+        let mut errors = Vec::new();
+        let mut error = |path: String, message: String| errors.push(ValidationError { path, message });
+        let is_text = |text: &str| text.len() <= TEXT_BYTES_MAX && !text.contains(char::is_control);
+        let is_valid = match address.split_once(':') {
+            _ if address.starts_with('/') => !address.split('/').any(|part| part == "." || part == ".."),
+            Some(("s3", rest)) => rest.rsplit("://").next().is_some_and(|rest| rest.contains('/')),
+            Some(("rest", rest)) => rest.starts_with("http://") || rest.starts_with("https://"),
+            // ssh would take a word with a hyphen as an option.
+            Some(("sftp", rest)) => {
+                rest.contains([':', '/'])
+                    && !rest.trim_start_matches('/').split('@').any(|word| word.starts_with(['-', '%', '[']))
+            }
+            _ => false,
+        };
+        if !is_valid || !is_text(address) {
+            let forms =
+                "s3:https://HOST/BUCKET, rest:https://HOST/PATH, sftp:USER@HOST:/PATH, or the absolute path of a directory";
+            error("/repository".to_owned(), format!("must be {forms}"));
+        }
+        for (name, value) in env.iter().take(100) {
+            if !VARIABLES.contains(&name.as_str()) {
+                error(format!("/env/{name}"), format!("must be left out; restic only gets {}", VARIABLES.join(", ")));
+            } else if !is_text(value) {
+                error(format!("/env/{name}"), format!("must be one line of at most {TEXT_BYTES_MAX} bytes"));
+            }
+        }
+        // Without them, restic would ask the metadata service of each node.
+        for name in
+            VARIABLES[..2].iter().filter(|name| address.starts_with("s3:") && env.get(**name).is_none_or(String::is_empty))
+        {
+            error(format!("/env/{name}"), "is needed for S3: put it into the file of --env-file".to_owned());
+        }
+        if errors.is_empty() { Ok(Self { address: address.to_owned(), env }) } else { Err(errors) }
+    }
+
+    /// Its directory, if it is one.
+    pub fn directory(&self) -> Option<&str> {
+        self.address.starts_with('/').then_some(&self.address)
+    }
+
+    /// The address without a password.
+    pub fn shown(&self) -> String {
+        self.password().map_or_else(|| self.address.clone(), |password| self.address.replace(&format!(":{password}@"), ":***@"))
+    }
+
+    /// Why restic has failed, from its standard error: one line without the credentials.
+    pub fn reason(&self, output: &str) -> String {
+        // With `--json`, newer versions write their last error as JSON.
+        let message = |line: &str| Some(serde_json::from_str::<serde_json::Value>(line).ok()?["message"].as_str()?.to_owned());
+        let text = output.lines().map(|line| message(line).unwrap_or_else(|| line.to_owned())).join("\n");
+        // Older ones follow an error with the frames of a stack trace.
+        let is_sentence = |line: &&str| line.contains(": ") && !line.starts_with('\t');
+        let lines = text.lines().filter(is_sentence).unique().collect_vec();
+        let mut reason = lines[lines.len().saturating_sub(2)..].join("; ").replace("Fatal: ", "");
+        if reason.is_empty() {
+            reason = text.split_whitespace().join(" ");
+        }
+        let hidden = self
+            .env
+            .iter()
+            .filter(|(name, _)| name.starts_with("AWS_S") || name.starts_with("HTTP") || name.ends_with("PASSWORD"));
+        for secret in hidden.map(|(_, value)| value.as_str()).chain(self.password()).filter(|secret| !secret.is_empty()) {
+            reason = reason.replace(secret, "***");
+        }
+        reason.chars().take(REASON_CHARS_MAX).collect()
+    }
+
+    fn password(&self) -> Option<&str> {
+        Some(self.address.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1)
+    }
+}
+
+impl Repository {
+    /// All variables that restic needs for it.
+    pub fn variables(&self) -> BTreeMap<String, String> {
+        let mut address = format!("{}/{}", self.access.address, self.name);
+        let encoded = |name: &str| Some(utf8_percent_encode(self.access.env.get(name)?, NON_ALPHANUMERIC));
+        // restic only reads these variables from 0.16 on.
+        if let (Some(user), Some(password)) = (encoded("RESTIC_REST_USERNAME"), encoded("RESTIC_REST_PASSWORD"))
+            && address.starts_with("rest:")
+            && self.access.password().is_none()
+        {
+            address = address.replacen("://", &format!("://{user}:{password}@"), 1);
+        }
+        let own = [("RESTIC_REPOSITORY", address), ("RESTIC_PASSWORD", self.password.clone())];
+        self.access.env.clone().into_iter().chain(own.map(|(name, value)| (name.to_owned(), value))).collect()
+    }
+}
+
+/// Without the credentials and the password.
+impl fmt::Debug for Repository {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.access.shown(), self.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::drover::Time;
+    use drover_core::model::ids::{AppId, GroupId, JobName};
+    use drover_core::model::volume::VolumeOwner;
+    use serde_json::json;
+
+    #[test]
+    fn the_names_of_repositories_never_change() {
+        let app = |id| VolumeOwner::App(AppId::parse(id).unwrap());
+        let job = VolumeOwner::Job { name: JobName::parse("Dump_1").unwrap(), group: GroupId::parse("/shop").ok() };
+        for (owner, name) in [
+            (app("/shop/db"), "shop-db-0-94e9d05eea80a341"),
+            (app("/shop-db"), "shop-db-0-d4b54417bc184482"),
+            (job, "dump-1-shop-131eb98165b5bc0c"),
+        ] {
+            assert_eq!(repository_name(&BackupSubject::Instance { owner, instance: 0 }), name);
+        }
+    }
+
+    #[test]
+    fn only_a_marked_backup_with_all_its_archives_counts() {
+        let snapshot = |tags: &str| json!({"id": "a", "paths": ["/data.tar"], "tags": tags.split(',').collect_vec()});
+        let mark = |id, seconds: i64, archives| {
+            snapshot(&format!(
+                "backup={id},{}",
+                tags_of_mark(Generation { at: Timestamp(seconds * 1000 + 500), bytes: 1 }, archives, false)
+            ))
+        };
+        let whole = [snapshot("backup=old"), mark("old", 10, 1), snapshot("backup=new"), mark("new", 20, 1)];
+        let others =
+            [snapshot("backup=cut"), snapshot("backup=half"), mark("half", 30, 2), snapshot("foreign"), json!({"id": "b"})];
+        let found = backups(json!([&whole[..], &others].concat()).to_string().as_bytes()).unwrap();
+        assert_eq!(found.iter().map(|backup| backup.generation.is_some()).collect_vec(), [true, true, false, false]);
+        for (second, expected) in [(None, Some(20_500)), (Some(20), Some(20_500)), (Some(19), Some(10_500)), (Some(9), None)] {
+            let at = second.map(|second| Time::from_parts(second * 1000, 0));
+            assert_eq!(newest(&found, at).map(|(_, generation)| generation.at.0), expected);
+        }
+        assert_eq!(backups(b"null\n"), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn a_destination_cannot_make_restic_run_a_program() {
+        for (address, variable, paths) in [
+            ("/mnt/backups/", "NO_PROXY", ""),
+            ("sftp:ann@host:/srv", "NO_PROXY", ""),
+            ("rest:https://ann:pw@host", "RESTIC_PASSWORD_COMMAND", "/env/RESTIC_PASSWORD_COMMAND"),
+            ("s3:https://host", "AWS_ACCESS_KEY_ID", "/repository /env/AWS_SECRET_ACCESS_KEY"),
+            ("sftp:-oProxyCommand=id:/srv", "LD_PRELOAD", "/repository /env/LD_PRELOAD"),
+            ("sftp://ann@-oProxyCommand=id/srv", "NO_PROXY", "/repository"),
+            ("rclone:remote:path", "NO_PROXY", "/repository"),
+            ("/mnt/../etc", "NO_PROXY", "/repository"),
+            ("backups", "NO_PROXY", "/repository"),
+            ("/", "NO_PROXY", "/repository"),
+        ] {
+            let errors = Access::new(address, [(variable.to_owned(), "x".to_owned())].into()).err().unwrap_or_default();
+            assert_eq!(errors.iter().map(|error| &error.path).join(" "), paths, "{address}");
+        }
+    }
+
+    #[test]
+    fn a_reason_is_one_line_without_the_password() {
+        let access = Access::new("rest:https://ann:s3cret@host/shop", BTreeMap::new()).unwrap();
+        assert_eq!(access.shown(), "rest:https://ann:***@host/shop");
+        for (output, reason) in [
+            (
+                "Fatal: unable to open config file: 401\nIs there a repository at the following location?\nrest:https://x\n",
+                "unable to open config file: 401",
+            ),
+            ("{\"message_type\":\"exit_error\",\"message\":\"Fatal: wrong password\"}\n", "wrong password"),
+            ("Head https://ann:s3cret@host: refused\nmain.run\n\t/src/main.go:1\n", "Head https://ann:***@host: refused"),
+            ("killed\n", "killed"),
+        ] {
+            assert_eq!(access.reason(output), reason);
+        }
+    }
+}

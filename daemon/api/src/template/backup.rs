@@ -1,0 +1,189 @@
+//! The member `backup` of an app or a job, an extension of drover.
+
+use crate::read::JsonField;
+use crate::units;
+use crate::validation::ValidationErrors;
+use drover_core::model::backup::{BackupPolicy, Keep};
+use drover_core::model::schedule::{self, Schedule};
+use drover_core::model::task_options::TaskOptions;
+use drover_core::model::time::{Millis, Timestamp};
+use serde::Serialize;
+use std::ops::RangeInclusive;
+
+const COMMAND_BYTES_MAX: usize = 16 << 10;
+
+/// Most days or months that are kept.
+const KEPT_MAX: u32 = 1000;
+
+const FREEZES: RangeInclusive<Millis> = Millis(1)..=Millis::from_secs(600);
+const UP_TO_TEN_YEARS: RangeInclusive<Millis> = Millis(0)..=Millis::from_secs(3650 * 86_400);
+
+/// How the volumes are backed up; `false` for not at all.
+#[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "BackupPolicy"))]
+#[serde(untagged, rename_all_fields = "camelCase")]
+pub(crate) enum BackupView<'a> {
+    Off(bool),
+    Tuned {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        schedule: Option<&'a str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        keep: Option<KeepView>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        max_freeze: Option<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        cmd: Option<&'a str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        check: Option<String>,
+    },
+}
+
+/// Which backups stay.
+#[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "KeptBackups"))]
+pub(crate) struct KeepView {
+    within: String,
+    daily: u32,
+    monthly: u32,
+}
+
+impl<'a> BackupView<'a> {
+    pub(crate) fn of(policy: &'a BackupPolicy) -> Option<Self> {
+        let BackupPolicy { is_off, schedule, keep: keep @ Keep { within, daily, monthly }, max_freeze, command, check } =
+            policy;
+        let tuned = || Self::Tuned {
+            schedule: schedule.as_ref().map(|schedule| schedule.text.as_str()),
+            keep: (*keep != Keep::default()).then(|| KeepView {
+                within: units::period(*within),
+                daily: *daily,
+                monthly: *monthly,
+            }),
+            max_freeze: max_freeze.map(units::period),
+            cmd: command.as_deref(),
+            check: check.map(units::period),
+        };
+        (*policy != BackupPolicy::default()).then(|| if *is_off { Self::Off(false) } else { tuned() })
+    }
+}
+
+pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> BackupPolicy {
+    if !at.value.is_object() {
+        if !at.value.is_boolean() {
+            at.error(errors, "must be false, or an object such as { schedule = \"@hourly\" }");
+        }
+        return BackupPolicy { is_off: at.value == false, ..BackupPolicy::default() };
+    }
+    // In Marathon's API too: a misspelt member would go unnoticed until a backup is needed.
+    at.reject_unknown();
+    let command = at.get("cmd").and_then(|value| {
+        let line = value.text(errors)?;
+        if line.trim().is_empty() || line.len() > COMMAND_BYTES_MAX || line.contains('\0') {
+            value.error(errors, format!("must be a command line of at most {COMMAND_BYTES_MAX} bytes"));
+        }
+        Some(line.to_owned())
+    });
+    BackupPolicy {
+        is_off: false,
+        schedule: at.get("schedule").and_then(|value| calendar(&value, errors)),
+        keep: at.get("keep").filter(|keep| keep.is_object(errors)).map(|keep| read_keep(&keep, errors)).unwrap_or_default(),
+        max_freeze: at.get("maxFreeze").and_then(|value| duration(&value, FREEZES, "from 1ms to 10min", errors)),
+        command,
+        check: at.get("check").and_then(|value| duration(&value, UP_TO_TEN_YEARS, "such as \"7d\", or 0 for none", errors)),
+    }
+}
+
+/// Checks the policy of the complete app or job at `path` against its volumes.
+pub(crate) fn check(policy: &BackupPolicy, options: &TaskOptions, path: &str, errors: &mut ValidationErrors) {
+    match options.volumes.iter().filter(|request| request.is_own()).count() {
+        0 if !policy.is_off && *policy != BackupPolicy::default() => {
+            errors.push(&format!("{path}/backup"), "needs a volume of its own: add one to 'volumes', or leave it out");
+        }
+        2.. if policy.command.is_some() => {
+            errors.push(
+                &format!("{path}/backup/cmd"),
+                "prints one archive, so it needs exactly one volume: leave it out for a snapshot",
+            );
+        }
+        _ => {}
+    }
+}
+
+fn read_keep(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Keep {
+    at.reject_unknown();
+    let default = Keep::default();
+    let within = at.get("within").and_then(|value| duration(&value, UP_TO_TEN_YEARS, "such as \"2d\"", errors));
+    let [daily, monthly] = ["daily", "monthly"].map(|name| at.get(name).and_then(|value| value.whole(errors, 0..=KEPT_MAX)));
+    Keep {
+        within: within.unwrap_or(default.within),
+        daily: daily.unwrap_or(default.daily),
+        monthly: monthly.unwrap_or(default.monthly),
+    }
+}
+
+fn calendar(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Schedule> {
+    let text = at.text(errors)?;
+    // Its start could depend on when it is read, and it could run out.
+    if text.trim_start().starts_with('R') {
+        at.error(errors, "must be a cron line such as \"30 2 * * *\" or \"@hourly\", or OnCalendar= with a calendar event");
+        return None;
+    }
+    let report = |mistakes: Vec<schedule::ValidationError>| mistakes.into_iter().for_each(|one| at.error(errors, one.reason));
+    schedule::parse(text, "", Timestamp(0)).map_err(report).ok()
+}
+
+/// A text with a unit, or a number of seconds.
+fn duration(at: &JsonField<'_>, range: RangeInclusive<Millis>, rule: &str, errors: &mut ValidationErrors) -> Option<Millis> {
+    let of_number = || std::time::Duration::try_from_secs_f64(at.as_number()?).ok();
+    let span = at.value.as_str().and_then(units::duration).or_else(of_number);
+    let span = span.and_then(|span| span.as_millis().try_into().ok()).map(Millis).filter(|span| range.contains(span));
+    if span.is_none() {
+        at.error(errors, format!("must be a duration {rule}"));
+    }
+    span
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::read::{Dialect, Reading};
+    use drover_core::model::volume::VolumeRequest;
+    use serde_json::{Value, json};
+
+    /// What the API shows, or the errors.
+    fn shown(backup: &Value, volumes: usize) -> Result<Value, String> {
+        let (reading, mut errors) = (Reading::own(Dialect::Marathon), ValidationErrors::default());
+        let policy = read(&reading.root(backup, "/backup".to_owned()), &mut errors);
+        check(
+            &policy,
+            &TaskOptions { volumes: vec![VolumeRequest::default(); volumes], ..TaskOptions::default() },
+            "",
+            &mut errors,
+        );
+        if errors.is_empty() { Ok(json!(BackupView::of(&policy))) } else { Err(format!("{errors:?}")) }
+    }
+
+    #[test]
+    fn what_is_shown_is_read_as_the_same() {
+        for (backup, expected) in [
+            (json!(true), Value::Null),
+            (json!(false), json!(false)),
+            (json!({"schedule": "@hourly", "cmd": "dump"}), json!({"schedule": "@hourly", "cmd": "dump"})),
+            (json!({"keep": {"daily": 0}}), json!({"keep": {"within": "PT24H", "daily": 0, "monthly": 6}})),
+            (json!({"maxFreeze": "500ms", "check": 0}), json!({"maxFreeze": "PT0.5S", "check": "PT0S"})),
+        ] {
+            assert_eq!(shown(&backup, 1).as_ref(), Ok(&expected));
+            assert!(expected.is_null() || shown(&expected, 1) == Ok(expected.clone()), "{expected}");
+        }
+    }
+
+    #[test]
+    fn all_mistakes_are_reported_together() {
+        let backup =
+            json!({"schedule": "R1//P1D", "keep": {"daily": -1}, "maxFreeze": "1h", "check": "monthly", "cmd": "dump"});
+        let errors = shown(&backup, 2).unwrap_err();
+        for member in ["schedule", "keep/daily", "maxFreeze", "check", "cmd"] {
+            assert!(errors.contains(&format!("/backup/{member}")), "{member}: {errors}");
+        }
+        assert!(shown(&json!({"cmd": "dump"}), 0).unwrap_err().contains("needs a volume") && shown(&json!(false), 0).is_ok());
+    }
+}

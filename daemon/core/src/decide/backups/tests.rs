@@ -1,0 +1,150 @@
+use super::*;
+use crate::model::app::{App, Program};
+use crate::model::backup::{BackupChange, BackupRecord, Destination, Generation};
+use crate::model::ids::{AgentId, AppId, SecretKeyId, VolumeId};
+use crate::model::secret::SealedValue;
+use crate::model::volume::{Volume, VolumeOwner, VolumeRequest};
+use crate::model::volume_transfer::Phase;
+use crate::state::{AppRecord, Command, Rejection};
+use proptest::prelude::*;
+
+fn minute(number: i64) -> Timestamp {
+    Timestamp(number * 60_000)
+}
+
+fn db() -> BackupSubject {
+    BackupSubject::Instance { owner: VolumeOwner::App(AppId::parse("/db").unwrap()), instance: 0 }
+}
+
+fn change(state: &mut ClusterState, change: BackupChange) -> Result<(), Rejection> {
+    state.apply(&Command::ChangeBackups { change: Box::new(change), at: minute(0) }).result
+}
+
+fn set_destination(state: &mut ClusterState, since: i64) {
+    let settings = SealedValue { key: SecretKeyId::new("k"), sealed: String::new(), is_binary: false };
+    let destination = Destination { address: "/mnt".into(), key_id: "r".into(), settings, since: minute(since) };
+    let key_before = state.secret_key.clone();
+    change(state, BackupChange::SetDestination { destination, key_before }).unwrap();
+}
+
+/// A destination since minute 0, and `/db` with a volume since minute 100.
+fn cluster(policy: BackupPolicy) -> ClusterState {
+    let (mut state, id) = (ClusterState::at_newest_version(), AppId::parse("/db").unwrap());
+    let mut app = App { backup: policy.into(), ..App::new(id.clone(), Program::Shell("db".into())) };
+    app.options.volumes = vec![VolumeRequest { name: "data".into(), ..VolumeRequest::default() }];
+    let record = serde_json::json!({"app": app, "versions": {}, "failures": crate::model::app::Failures::default()});
+    state.apps.insert(id.clone(), serde_json::from_value::<AppRecord>(record).unwrap());
+    let volume = Volume {
+        id: VolumeId::new("v"),
+        owner: VolumeOwner::App(id),
+        name: "data".into(),
+        instance: 0,
+        agent: AgentId::new("a"),
+        host: "n1".into(),
+        size: None,
+        created_at: minute(100),
+        is_new: false,
+        phase: Phase::Ready,
+    };
+    state.volumes.insert(volume.id.clone(), volume);
+    state.rebuild_indexes();
+    set_destination(&mut state, 0);
+    state
+}
+
+/// `minutes`: the newest first. It was checked after the oldest.
+fn saved(subject: BackupSubject, minutes: &[i64]) -> BackupRecord {
+    let generations = minutes.iter().map(|at| Generation { at: minute(*at), bytes: 1 }).collect_vec();
+    let (saved_at, checked_at) = (minutes.first().copied().map(minute), minutes.last().copied().map(minute));
+    BackupRecord { generations, saved_at, checked_at, ..BackupRecord::new(subject) }
+}
+
+fn record(state: &mut ClusterState, record: BackupRecord) {
+    change(state, BackupChange::Record { record, since: minute(0) }).unwrap();
+}
+
+#[test]
+fn a_backup_is_due_at_the_slot_after_the_last_one() {
+    let hourly = BackupPolicy { schedule: crate::model::schedule::parse("@hourly", "", minute(0)).ok(), ..Default::default() };
+    for (policy, backups, now, expected) in [
+        (BackupPolicy::default(), &[][..], 100, Some(110)),
+        (BackupPolicy::default(), &[110], 200, Some(1440)),
+        (BackupPolicy::default(), &[110], 9000, Some(1440)),
+        // They are of a volume that was deleted.
+        (BackupPolicy::default(), &[50], 100, Some(110)),
+        // The clock was set back.
+        (BackupPolicy::default(), &[9000], 200, Some(200)),
+        (hourly, &[125, 110], 130, Some(180)),
+        (BackupPolicy { is_off: true, ..Default::default() }, &[], 200, None),
+    ] {
+        let mut state = cluster(policy);
+        record(&mut state, saved(db(), backups));
+        assert_eq!(due_at(&state, &db(), minute(now)), expected.map(minute), "{backups:?} at {now}");
+    }
+}
+
+#[test]
+fn the_masters_follow_a_first_backup_immediately_and_later_ones_hourly() {
+    for (of_db, expected) in [(&[110][..], 1440), (&[210], 210), (&[210, 110], 260), (&[300, 110], 300)] {
+        let mut state = cluster(BackupPolicy::default());
+        record(&mut state, saved(BackupSubject::Masters, &[200]));
+        record(&mut state, saved(db(), of_db));
+        assert_eq!(due_at(&state, &BackupSubject::Masters, minute(300)), Some(minute(expected)), "{of_db:?}");
+    }
+}
+
+#[test]
+fn failures_pause_and_checks_follow_backups() {
+    let failed = |count| Some(BackupFailure { at: minute(2000), count, why: String::new() });
+    let (old, fresh) = (saved(db(), &[110]), saved(db(), &[1990]));
+    for (known, now, expected) in [
+        (BackupRecord { failure: failed(1), ..old.clone() }, 2001, Some(Work::Backup)),
+        (BackupRecord { failure: failed(3), ..old.clone() }, 2001, None),
+        (BackupRecord { failure: failed(99), ..old }, 2060, Some(Work::Backup)),
+        (fresh.clone(), 2000, None),
+        (BackupRecord { checked_at: None, ..fresh.clone() }, 2000, Some(Work::Check)),
+        (BackupRecord { check_failure: failed(1), ..fresh }, 2001, Some(Work::Check)),
+        (saved(db(), &[43_400, 110]), 43_410, Some(Work::Check)),
+    ] {
+        let mut state = cluster(BackupPolicy::default());
+        record(&mut state, known.clone());
+        assert_eq!(next_work(&state, &db(), minute(now)), expected, "{known:?}");
+        change(&mut state, BackupChange::Rehearse).unwrap();
+        assert_eq!(next_work(&state, &db(), minute(now)), None);
+    }
+}
+
+#[test]
+fn another_destination_has_no_backups_and_gets_no_late_record() {
+    let mut state = cluster(BackupPolicy::default());
+    record(&mut state, saved(db(), &[110]));
+    set_destination(&mut state, 0);
+    assert_eq!(due_at(&state, &db(), minute(500)), Some(minute(1440)));
+    set_destination(&mut state, 500);
+    assert!(change(&mut state, BackupChange::Record { record: saved(db(), &[500]), since: minute(0) }).is_err());
+    assert_eq!(due_at(&state, &db(), minute(500)), Some(minute(500)));
+}
+
+#[test]
+fn a_year_of_hourly_backups_leaves_a_day_14_days_and_6_months() {
+    let mut times = Vec::new();
+    for at in (0..365 * 24).map(|hour| minute(hour * 60)) {
+        times.push(at);
+        let gone = expired(&times, at, Keep::default());
+        times.retain(|at| !gone.contains(at));
+    }
+    let days = times.iter().map(|at| at.to_string()[5..10].to_owned()).dedup().join(" ");
+    assert!(days.starts_with("07-31 08-31 09-30 10-31 11-30 12-18 12-19"), "{days}");
+    assert_eq!(times.len(), 5 + 12 + 25);
+}
+
+proptest! {
+    #[test]
+    fn the_newest_backup_and_later_ones_never_expire(
+        hours in prop::collection::vec(0..5000_i64, 1..40), within in 0..100_u64, daily in 0..3_u32, monthly in 0..3_u32,
+    ) {
+        let times = hours.iter().map(|hour| minute(hour * 60)).collect_vec();
+        let keep = Keep { within: Millis::from_secs(within * 3600), daily, monthly };
+        prop_assert!(expired(&times, times[0], keep).iter().all(|at| *at + keep.within < times[0]));
+    }
+}

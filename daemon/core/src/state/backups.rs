@@ -1,0 +1,91 @@
+//! The command about [backups](crate::model::backup), and what a rehearsal leaves out.
+
+use super::{ClusterState, EventSink, Rejection};
+use crate::model::backup::{BackupChange, BackupPolicy, BackupSubject};
+use crate::model::event::{Event, EventKind};
+use crate::model::ids::JobName;
+use crate::model::job::StopReason;
+use crate::model::notice::Outbox;
+use crate::model::repair::RepairChange;
+use crate::model::sparse::Unset;
+use crate::model::volume::{Volume, VolumeOwner};
+use itertools::Itertools;
+use std::sync::Arc;
+
+impl ClusterState {
+    /// The `backup` of a subject's definition; the default if there is none.
+    pub fn backup_policy(&self, subject: &BackupSubject) -> &BackupPolicy {
+        let policy = match subject.owner() {
+            Some(VolumeOwner::App(id)) => self.apps.get(id).map(|record| &*record.app.backup),
+            Some(VolumeOwner::Job { name, .. }) => self.jobs.get(name).map(|entry| &*entry.job.backup),
+            None => None,
+        };
+        policy.unwrap_or(BackupPolicy::unset())
+    }
+
+    /// The volumes in the next backup of a subject: those that its definition names, and that a task may have written.
+    pub fn volumes_to_back_up(&self, subject: &BackupSubject) -> Vec<&Volume> {
+        let BackupSubject::Instance { owner, instance } = subject else { return Vec::new() };
+        self.volumes_of_instance(owner, *instance).filter(|volume| !volume.is_new && self.is_volume_named(volume)).collect_vec()
+    }
+
+    /// The instances that have such volumes, in their order. Takes time for each volume.
+    pub fn instances_to_back_up(&self) -> impl Iterator<Item = BackupSubject> {
+        let numbers = self.index.volumes.iter().flat_map(|(owner, ids)| ids.keys().map(move |(number, _)| (owner, *number)));
+        let instances = numbers.dedup().map(|(owner, instance)| BackupSubject::Instance { owner: owner.clone(), instance });
+        instances.filter(|subject| !self.volumes_to_back_up(subject).is_empty())
+    }
+
+    pub(super) fn change_backups(&mut self, change: &BackupChange, events: &mut EventSink) -> Result<(), Rejection> {
+        let known_since = self.backups.destination.as_ref().map(|destination| destination.since);
+        match change {
+            BackupChange::SetDestination { key_before, .. } if *key_before != self.secret_key => {
+                return Err(Rejection::Stale("the key of the secrets".to_owned()));
+            }
+            BackupChange::SetDestination { destination, .. } => {
+                if known_since != Some(destination.since) {
+                    self.backups.records.clear();
+                }
+                self.secret_key = Some(destination.settings.key.clone());
+                self.backups.destination = Some(Arc::new(destination.clone()));
+            }
+            BackupChange::Record { since, .. } if known_since != Some(*since) => {
+                return Err(Rejection::Stale("the destination of backups".to_owned()));
+            }
+            BackupChange::Record { record, .. } => _ = self.backups.records.insert(record.subject.key(), record.clone()),
+            BackupChange::Rehearse => self.start_rehearsal(events),
+        }
+        Ok(())
+    }
+
+    /// In a rehearsal, no job gets a next slot, also not from a new definition.
+    pub(super) fn drop_slots_of_rehearsal(&mut self, events: &[Event]) {
+        if self.backups.is_rehearsal {
+            for event in events {
+                if let EventKind::JobChanged(name) = &event.kind {
+                    self.drop_slot(name);
+                }
+            }
+        }
+    }
+
+    /// The original finishes what was in progress at its backup.
+    fn start_rehearsal(&mut self, events: &mut EventSink) {
+        self.backups.is_rehearsal = true;
+        for tag in self.repairs.values().map(|repair| repair.tag.clone()).collect_vec() {
+            // It is rejected if the repair has stopped already.
+            _ = self.change_repair(&RepairChange::Cancel { tag }, events.at, events);
+        }
+        for run in self.runs.values().filter(|run| run.stopped.is_none()).map(|run| run.id.clone()).collect_vec() {
+            self.stop_run(&run, StopReason::Requested, events).expect("it exists and is not stopped");
+        }
+        self.jobs.keys().cloned().collect_vec().iter().for_each(|name| self.drop_slot(name));
+        self.outbox = Outbox { last_number: self.outbox.last_number, ..Outbox::default() };
+    }
+
+    fn drop_slot(&mut self, job: &JobName) {
+        if let Some(entry) = self.jobs.get_mut(job) {
+            entry.record.next = None;
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! Starts backups and checks while this master leads, when they are [due](drover_core::decide::backups) or requested, and carries out
+//! restores. Nodes run restic; [`steps`] has their orders.
+//!
+//! Only results are replicated. An operation ends with its leader: the next one finds a backup still due, and aborts the imports of a restore.
+
+pub(crate) mod local;
+mod masters;
+pub(crate) mod operation;
+pub(crate) mod steps;
+
+use crate::agents::Agents;
+use crate::clock;
+use crate::leading::lead_once;
+use crate::secret_keys::{RESTORE_KEY, SecretKeys};
+use crate::volume_transfers::VolumeTransfers;
+use drover_api::restic::{Access, Repository, repository_name};
+use drover_consensus::Consensus;
+use drover_core::decide::backups::{Work, next_work};
+use drover_core::model::ability::Ability;
+use drover_core::model::agent::Agent;
+use drover_core::model::backup::BackupSubject;
+use drover_core::model::ids::AgentId;
+use drover_core::state::ClusterState;
+use drover_history::History;
+use drover_pki::Credentials;
+use drover_pki::recovery::RecoveryKey;
+use itertools::Itertools;
+use operation::{Kind, Operation};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeSet, HashMap};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::time::{Duration, Instant};
+use tokio::sync::{OwnedMutexGuard, Semaphore};
+use tracing::{info, warn};
+
+/// What the settings of the destination are sealed for. No secret has this name.
+pub(crate) const SEALED_AS: &str = "the destination of backups";
+
+/// Most backups and checks at a time.
+const RUNNING_MAX: usize = 16;
+
+/// Most finished operations that are listed.
+const FINISHED_MAX: usize = 1000;
+
+/// The pause between two looks at what is due. With many volumes it is this many times as long as one takes.
+const INTERVAL: Duration = Duration::from_secs(1);
+const PAUSE_FACTOR: u32 = 50;
+
+/// The backups of this master.
+pub(crate) struct Backups {
+    consensus: Consensus,
+    agents: Arc<Agents>,
+    keys: Arc<SecretKeys>,
+    transfers: Arc<VolumeTransfers>,
+    history: Arc<History>,
+    credentials: Credentials,
+    data_dir: PathBuf,
+    /// The oldest first.
+    operations: Mutex<Vec<Arc<Operation>>>,
+    /// One for each repository and each node that a backup or a check uses or waits for.
+    turns: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
+    permits: Semaphore,
+    /// Held while a destination is tested and set. With the key of the last attempt that has failed, which may have made a repository.
+    pub(crate) setting_up: tokio::sync::Mutex<OnceLock<RecoveryKey>>,
+}
+
+/// What is sealed in the state.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Settings {
+    pub(crate) access: Access,
+    /// The recovery key.
+    pub(crate) key: String,
+}
+
+/// A destination with the key of its repositories.
+#[derive(Clone)]
+pub(crate) struct Vault {
+    pub(crate) access: Access,
+    pub(crate) key: RecoveryKey,
+}
+
+impl Vault {
+    pub(crate) fn repository_of(&self, subject: &BackupSubject) -> Repository {
+        let name = repository_name(subject);
+        Repository { access: self.access.clone(), password: self.key.password_of(&name), name }
+    }
+}
+
+impl Backups {
+    pub(crate) fn new(
+        (consensus, agents): (Consensus, Arc<Agents>),
+        (keys, transfers, history): (Arc<SecretKeys>, Arc<VolumeTransfers>, Arc<History>),
+        (credentials, data_dir): (Credentials, PathBuf),
+    ) -> Self {
+        let (operations, turns, setting_up) = Default::default();
+        let permits = Semaphore::new(RUNNING_MAX);
+        Self { consensus, agents, keys, transfers, history, credentials, data_dir, operations, turns, permits, setting_up }
+    }
+
+    /// The destination of a state. The error is a sentence.
+    pub(crate) fn vault(&self, state: &ClusterState) -> Result<Vault, String> {
+        let destination = state.backups.destination.as_ref().ok_or("backups have no destination: run `drover backups init`")?;
+        let settings = self.keys.open_value(&destination.settings, SEALED_AS, 0);
+        let settings = settings.and_then(|settings| serde_json::from_slice::<Settings>(&settings).ok());
+        settings.and_then(|Settings { access, key }| Some(Vault { access, key: RecoveryKey::parse(&key)? })).ok_or_else(|| {
+            format!("the leader lacks the key of the secrets: run `{RESTORE_KEY}`, or `drover backups init` with --key-file")
+        })
+    }
+
+    /// What is in progress, and the last that has finished.
+    pub(crate) fn operations(&self) -> Vec<Arc<Operation>> {
+        self.lock().clone()
+    }
+
+    /// Starts a backup or a check, unless the same one waits already. One of the masters follows those of the instances.
+    pub(crate) fn start(self: &Arc<Self>, work: Work, subject: BackupSubject) -> Arc<Operation> {
+        let (kind, others) = (if work == Work::Backup { Kind::Backup } else { Kind::Check }, self.operations());
+        if let Some(same) = others.iter().find(|other| other.kind == kind && other.subject == subject && other.is_waiting()) {
+            return Arc::clone(same);
+        }
+        let operation = Arc::new(Operation::new(kind, subject.clone(), subject));
+        let (backups, running) = (Arc::clone(self), Arc::clone(&operation));
+        self.spawn(&operation, async move {
+            for other in others.iter().filter(|other| running.subject == BackupSubject::Masters && other.kind == Kind::Backup) {
+                other.finished().await;
+            }
+            let _repository = backups.turn(running.subject.key()).await;
+            let node = node_of(&backups.consensus.copy().1, &running.subject).map(|agent| agent.info.id.clone());
+            let _node = backups.turn(format!("node {}", node.as_ref().map_or("", AgentId::as_str))).await;
+            let _permit = backups.permits.acquire().await;
+            backups.back_up_or_check(work, &running).await
+        });
+        operation
+    }
+
+    /// Lists an operation, and runs its `work` for as long as this master leads.
+    pub(crate) fn spawn(&self, operation: &Arc<Operation>, work: impl Future<Output = Result<(), String>> + Send + 'static) {
+        let mut operations = self.lock();
+        let mut surplus = operations.iter().filter(|other| other.is_finished()).count().saturating_sub(FINISHED_MAX);
+        operations.retain(|other| !other.is_finished() || surplus.checked_sub(1).map(|rest| surplus = rest).is_none());
+        operations.push(Arc::clone(operation));
+        let (operation, mut leadership) = (Arc::clone(operation), self.consensus.leadership());
+        tokio::spawn(async move {
+            let result = tokio::select! {
+                result = work => result,
+                _ = async { leadership.wait_for(|leadership| !leadership.is_me).await.is_ok() } => Err("the leader has changed".to_owned()),
+            };
+            let (kind, subject) = (operation.kind.label(), &operation.subject);
+            match &result {
+                Ok(()) => info!("the {kind} of {subject} has succeeded"),
+                Err(why) => warn!("the {kind} of {subject} has failed: {why}"),
+            }
+            operation.finish(result);
+        });
+    }
+
+    /// Works whenever this master is the leader.
+    pub(crate) async fn run(self: Arc<Self>) {
+        while lead_once(&self.consensus, self.lead()).await {}
+    }
+
+    /// Never returns.
+    async fn lead(self: &Arc<Self>) {
+        let mut pause = INTERVAL;
+        loop {
+            tokio::time::sleep(pause).await;
+            let (backups, started) = (Arc::clone(self), Instant::now());
+            // The panic is in the log, and the next state may not cause one.
+            for (work, subject) in tokio::task::spawn_blocking(move || backups.due()).await.unwrap_or_default() {
+                self.start(work, subject);
+            }
+            pause = INTERVAL.max(started.elapsed() * PAUSE_FACTOR);
+        }
+    }
+
+    /// What can start now. Those with the oldest backup come first.
+    fn due(&self) -> Vec<(Work, BackupSubject)> {
+        // Before the state, which then has the results of the others.
+        let unfinished = self.operations().into_iter().filter(|operation| !operation.is_finished()).collect_vec();
+        let ((_, state), now) = (self.consensus.copy(), clock::now());
+        if state.backups.destination.is_none() {
+            return Vec::new();
+        }
+        let busy: BTreeSet<&BackupSubject> =
+            unfinished.iter().flat_map(|operation| [&operation.subject, &operation.source]).collect();
+        let mut nodes: BTreeSet<_> = busy.iter().filter_map(|subject| Some(&node_of(&state, subject).ok()?.info.id)).collect();
+        let due = state.instances_to_back_up().chain([BackupSubject::Masters]).filter(|subject| !busy.contains(subject));
+        let due = due.filter_map(|subject| Some((next_work(&state, &subject, now)?, subject)));
+        let saved_at = |subject: &BackupSubject| state.backups.record_of(subject).and_then(|record| record.saved_at);
+        let due = due.sorted_by_cached_key(|(work, subject)| (*work == Work::Check, saved_at(subject)));
+        let can_start = |(_, subject): &(Work, BackupSubject)| {
+            let is_connected = |agent: &&Agent| self.agents.is_connected(&agent.info.id);
+            node_of(&state, subject).ok().filter(is_connected).is_some_and(|agent| nodes.insert(&agent.info.id))
+        };
+        due.filter(can_start).take(RUNNING_MAX.saturating_sub(unfinished.len())).collect_vec()
+    }
+
+    async fn turn(&self, key: String) -> OwnedMutexGuard<()> {
+        let turn = {
+            let mut turns = self.turns.lock().expect("nothing panics while it holds this");
+            turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+            Arc::clone(turns.entry(key).or_default())
+        };
+        turn.lock_owned().await
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Arc<Operation>>> {
+        self.operations.lock().expect("nothing panics while it holds this")
+    }
+}
+
+/// The nodes that can run restic.
+pub(crate) fn able_nodes(state: &ClusterState) -> impl Iterator<Item = &Agent> {
+    state.agents.values().filter(|agent| agent.is_up() && agent.info.can(Ability::Backups))
+}
+
+/// The node that backs up a subject now. The error is a sentence.
+fn node_of<'a>(state: &'a ClusterState, subject: &BackupSubject) -> Result<&'a Agent, String> {
+    if *subject == BackupSubject::Masters {
+        // After a failure, the next node tries.
+        let failures =
+            state.backups.record_of(subject).into_iter().flat_map(|record| record.failure.iter().chain(&record.check_failure));
+        let (failures, nodes) =
+            (failures.map(|failure| failure.count as usize).sum::<usize>(), able_nodes(state).collect_vec());
+        return failures
+            .checked_rem(nodes.len())
+            .map(|index| nodes[index])
+            .ok_or_else(|| "no node is up that can upload it".to_owned());
+    }
+    let volumes = state.volumes_to_back_up(subject);
+    let first = volumes.first().ok_or("it has no volume that its definition names and a task has used")?;
+    if let Some(busy) = volumes.iter().find(|volume| volume.phase.transfer().is_some()) {
+        return Err(format!("{busy} {}", busy.phase));
+    }
+    if let Some(other) = volumes.iter().find(|volume| volume.agent != first.agent) {
+        return Err(format!("{first} is on {}, and {other} on {}", first.host, other.host));
+    }
+    state.agents.get(&first.agent).filter(|agent| agent.is_up()).ok_or_else(|| format!("{} is not up", first.host))
+}

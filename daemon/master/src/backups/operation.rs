@@ -1,0 +1,106 @@
+//! A backup, a check or a restore, as clients follow it.
+
+use crate::clock;
+use drover_api::agent::TransferProgress;
+use drover_api::drover::{BackupGeneration, BackupOperation};
+use drover_core::model::backup::{BackupSubject, Generation};
+use tokio::sync::watch;
+
+/// What an operation does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Backup,
+    Check,
+    Restore,
+}
+
+pub(crate) struct Operation {
+    pub(crate) id: String,
+    pub(crate) kind: Kind,
+    /// Whose volumes it reads or writes.
+    pub(crate) subject: BackupSubject,
+    /// Whose repository it uses.
+    pub(crate) source: BackupSubject,
+    status: watch::Sender<Status>,
+}
+
+#[derive(Default)]
+struct Status {
+    /// Set when it starts.
+    node: Option<String>,
+    backup: Option<Generation>,
+    /// One for each stream.
+    streams: Vec<watch::Receiver<TransferProgress>>,
+    consistency: Option<String>,
+    result: Option<Result<(), String>>,
+}
+
+impl Kind {
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Backup => "backup",
+            Self::Check => "check",
+            Self::Restore => "restore",
+        }
+    }
+}
+
+impl Operation {
+    pub(crate) fn new(kind: Kind, subject: BackupSubject, source: BackupSubject) -> Self {
+        Self { id: clock::new_id(), kind, subject, source, status: watch::Sender::default() }
+    }
+
+    pub(crate) fn is_waiting(&self) -> bool {
+        let status = self.status.borrow();
+        status.node.is_none() && status.result.is_none()
+    }
+
+    pub(crate) fn is_finished(&self) -> bool {
+        self.status.borrow().result.is_some()
+    }
+
+    pub(crate) async fn finished(&self) {
+        self.status.subscribe().wait_for(|status| status.result.is_some()).await.expect("this has the sender");
+    }
+
+    pub(crate) fn start_on(&self, node: &str) {
+        self.status.send_modify(|status| status.node = Some(node.to_owned()));
+    }
+
+    /// Sets the backup that it reads or has made, and how that was made consistent.
+    pub(crate) fn set_backup(&self, backup: Generation, consistency: Option<String>) {
+        self.status.send_modify(|status| (status.backup, status.consistency) = (Some(backup), consistency));
+    }
+
+    /// Counts the bytes of a stream from now on.
+    pub(crate) fn count(&self, stream: &watch::Sender<TransferProgress>) {
+        self.status.send_modify(|status| status.streams.push(stream.subscribe()));
+    }
+
+    pub(crate) fn finish(&self, result: Result<(), String>) {
+        self.status.send_modify(|status| status.result = Some(result));
+    }
+
+    pub(crate) fn to_api(&self) -> BackupOperation {
+        let status = self.status.borrow();
+        let (step, message) = match &status.result {
+            Some(Ok(())) => ("succeeded", status.consistency.clone()),
+            Some(Err(why)) => ("failed", Some(why.clone())),
+            None => (if status.node.is_some() { "running" } else { "waiting" }, None),
+        };
+        BackupOperation {
+            id: self.id.clone(),
+            kind: self.kind.label().to_owned(),
+            name: self.subject.to_string(),
+            step: step.to_owned(),
+            node: status.node.clone(),
+            backup: status.backup.map(generation_to_api),
+            bytes: status.streams.iter().map(|stream| stream.borrow().bytes).sum(),
+            message,
+        }
+    }
+}
+
+pub(crate) fn generation_to_api(Generation { at, bytes }: Generation) -> BackupGeneration {
+    BackupGeneration { at: at.into(), bytes }
+}

@@ -1,0 +1,67 @@
+//! `/drover/v1/backups`. The handlers check requests and start operations, and [`crate::backups`] carries them out.
+
+use crate::backups::operation::Operation;
+use crate::http::api::Api;
+use crate::http::caller::Caller;
+use crate::http::problem::{ProblemResponse, parse};
+use drover_api::drover::{ApiVersion, BackupOperations, BackupRequest};
+use drover_consensus::ProposeError;
+use drover_core::decide::backups::Work;
+use drover_core::model::backup::BackupSubject;
+use drover_core::model::principal::Grant;
+use drover_core::requests::access::{self, Forbidden, Object, Verb};
+use drover_core::state::ClusterState;
+use itertools::Itertools;
+use std::sync::Arc;
+
+pub(super) mod destination;
+pub(super) mod restore;
+
+/// Starts backups or checks.
+pub(super) fn start(api: &Api, caller: &Caller, work: Work, body: &[u8]) -> Result<BackupOperations, ProblemResponse> {
+    let BackupRequest { name } = if body.is_empty() { BackupRequest::default() } else { parse(body)? };
+    let (_, state) = api.consensus.copy();
+    let mut subjects = state.instances_to_back_up().chain([BackupSubject::Masters]).collect_vec();
+    if let Some(name) = &name {
+        subjects.retain(|subject| subject.is_named(name));
+        subjects.first().ok_or_else(|| {
+            unknown(name).because("only an app or a job has backups, once a task has started with a volume of its own")
+        })?;
+        subjects.iter().try_for_each(|subject| check_grant(&caller.grant, subject))?;
+    } else {
+        let has_some =
+            |subject: &BackupSubject| state.backups.record_of(subject).is_some_and(|record| !record.generations.is_empty());
+        subjects.retain(|subject| check_grant(&caller.grant, subject).is_ok() && !state.backup_policy(subject).is_off);
+        subjects.retain(|subject| work == Work::Backup || has_some(subject));
+    }
+    api.backups.vault(&state).map_err(ProblemResponse::conflict)?;
+    if work == Work::Backup {
+        reject_rehearsal(&state)?;
+    }
+    Ok(started(&subjects.into_iter().map(|subject| api.backups.start(work, subject)).collect_vec()))
+}
+
+fn started(operations: &[Arc<Operation>]) -> BackupOperations {
+    BackupOperations {
+        api_version: ApiVersion,
+        operations: operations.iter().map(|operation| operation.to_api()).collect_vec(),
+    }
+}
+
+fn unknown(name: &str) -> ProblemResponse {
+    ProblemResponse::not_found(format!("an instance {name} with volumes")).remedy("drover backups list")
+}
+
+/// Who may write an app or a job may read and change its data.
+fn check_grant(grant: &Grant, subject: &BackupSubject) -> Result<(), ProblemResponse> {
+    let forbidden = |missing| Forbidden { grant: grant.clone(), objects: vec![format!("the backups of {subject}")], missing };
+    access::check(grant, Verb::Write, subject.owner().map_or(Object::Cluster, Object::of_owner))
+        .map_err(|missing| ProposeError::from(forbidden(missing)).into())
+}
+
+fn reject_rehearsal(state: &ClusterState) -> Result<(), ProblemResponse> {
+    match state.backups.is_rehearsal {
+        true => Err(ProblemResponse::conflict("this cluster is a rehearsal, and writes no backups")),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,96 @@
+//! `PUT /backups/destination`: tests a destination from the nodes, and seals its credentials in the state.
+
+use super::reject_rehearsal;
+use crate::backups::steps::Remote;
+use crate::backups::{SEALED_AS, Settings, Vault, able_nodes};
+use crate::clock;
+use crate::http::api::Api;
+use crate::http::caller::Caller;
+use crate::http::drover::views;
+use crate::http::problem::{ProblemResponse, parse};
+use crate::secret_keys::seal;
+use drover_api::agent::BackupOrder;
+use drover_api::drover::{ApiVersion, DestinationRequest, DestinationSet, ValidationError};
+use drover_api::restic::Access;
+use drover_consensus::ProposeError;
+use drover_core::model::backup::{BackupChange, BackupSubject, Destination};
+use drover_core::model::feature::Feature;
+use drover_core::state::{ClusterState, Command};
+use drover_pki::recovery::RecoveryKey;
+use futures_util::future::join_all;
+use itertools::Itertools;
+use std::collections::BTreeSet;
+
+/// Most nodes that test it.
+const NODES_MAX: usize = 8;
+
+pub(in crate::http::drover) async fn set(api: &Api, caller: &Caller, body: &[u8]) -> Result<DestinationSet, ProblemResponse> {
+    let (access, given) = read_request(body)?;
+    let mut unsaved_key = api.backups.setting_up.lock().await;
+    let (_, state) = api.consensus.copy();
+    ProposeError::require(state.version, Feature::Backups)?;
+    reject_rehearsal(&state)?;
+    let (before, address) = (state.backups.destination.as_deref(), access.shown());
+    let present = before.filter(|before| before.address == address).and_then(|_| api.backups.vault(&state).ok());
+    let known = given.or(present.map(|vault| vault.key));
+    let is_new = known.is_none();
+    let vault = Vault { access, key: known.unwrap_or_else(|| unsaved_key.get_or_init(RecoveryKey::generate).clone()) };
+
+    let has_backups = test(api, &state, &vault).await?;
+    let before = before.filter(|before| before.key_id == vault.key.id());
+    if has_backups && before.is_none() {
+        return Err(ProblemResponse::conflict(format!("{address} has the backups of another cluster"))
+            .because("a restore would find this cluster in its place")
+            .remedy("choose another path; or restore that cluster on a new machine: drover cluster init --restore"));
+    }
+    let since = before.filter(|before| has_backups || before.address == address).map_or_else(clock::now, |before| before.since);
+    let (_, state) = api.consensus.copy();
+    let sealing = api.secret_keys.prepare(&state).await.map_err(|error| ProblemResponse::conflict(error.to_string()))?;
+    let settings = drover_core::model::json::to_vec(&Settings { access: vault.access, key: vault.key.to_text() });
+    let settings = seal(&sealing, SEALED_AS, 0, &settings);
+    let destination = Destination { address, key_id: vault.key.id().to_owned(), settings, since };
+    let shown = views::backups::destination(&destination, false);
+    let change = Box::new(BackupChange::SetDestination { destination, key_before: state.secret_key.clone() });
+    api.propose(caller, Command::ChangeBackups { change, at: clock::now() }).await?;
+    unsaved_key.take();
+    Ok(DestinationSet { api_version: ApiVersion, destination: shown, key: is_new.then(|| vault.key.to_text()) })
+}
+
+/// The destination, and the key if the request has one.
+pub(in crate::http::drover) fn read_request(body: &[u8]) -> Result<(Access, Option<RecoveryKey>), ProblemResponse> {
+    let DestinationRequest { repository, env, key } = parse(body)?;
+    let (access, parsed) = (Access::new(&repository, env), key.as_deref().and_then(RecoveryKey::parse));
+    let of_key = (key.is_some() && parsed.is_none()).then(|| ValidationError {
+        path: "/key".to_owned(),
+        message: "must be a recovery key as `drover backups init` or `drover backups key` prints it".to_owned(),
+    });
+    match (access, of_key) {
+        (Ok(access), None) => Ok((access, parsed)),
+        (access, of_key) => Err(ProblemResponse::invalid(access.err().into_iter().flatten().chain(of_key).collect_vec())),
+    }
+}
+
+/// One node opens or creates the masters' repository, and then all write to it. Returns whether it has a backup.
+async fn test(api: &Api, state: &ClusterState, vault: &Vault) -> Result<bool, ProblemResponse> {
+    let failed = |why: String| {
+        let problem = ProblemResponse::conflict(format!("{} cannot be used for backups", vault.access.shown()));
+        match why.contains("wrong password") {
+            true => problem
+                .because("it has backups with another recovery key")
+                .remedy("the same command with their --key-file, or with an empty path"),
+            false => problem.because(why),
+        }
+    };
+    let with_volumes: BTreeSet<_> = state.volumes.values().map(|volume| &volume.agent).collect();
+    let nodes = able_nodes(state).sorted_by_key(|agent| !with_volumes.contains(&agent.info.id)).take(NODES_MAX);
+    let remotes = nodes.map(|node| Remote::new(&api.agents, node, vault.repository_of(&BackupSubject::Masters)));
+    let remotes = remotes.collect::<Result<Vec<_>, _>>().map_err(failed)?;
+    let first =
+        remotes.first().ok_or_else(|| failed("nodes make the backups, and none is up that supports them".to_owned()))?;
+    first.order(BackupOrder::Open { is_first: true }).await.map_err(failed)?;
+    let (backups, tests) = tokio::join!(first.list(), join_all(remotes.iter().map(|remote| remote.order(BackupOrder::Test))));
+    match tests.into_iter().filter_map(Result::err).join("\n") {
+        errors if errors.is_empty() => Ok(backups.map_err(failed)?.iter().any(|backup| backup.generation.is_some())),
+        errors => Err(failed(errors)),
+    }
+}

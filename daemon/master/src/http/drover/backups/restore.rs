@@ -1,0 +1,132 @@
+//! `POST /backups/restore`: finds the backups from the nodes that are to get them, and only then stops the instances, all together.
+
+use super::{check_grant, started, unknown};
+use crate::backups::operation::{Kind, Operation};
+use crate::backups::steps::{Remote, Replaced};
+use crate::clock;
+use crate::http::api::Api;
+use crate::http::caller::Caller;
+use crate::http::drover::volumes::{self, node_for_restore};
+use crate::http::problem::{ProblemResponse, parse};
+use drover_api::drover::{BackupOperations, RestoreRequest};
+use drover_api::restic;
+use drover_core::model::backup::BackupSubject;
+use drover_core::model::volume::VolumeOwner;
+use drover_core::state::{ClusterState, Command};
+use itertools::Itertools;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a request waits, after a restore of the masters, until the former nodes have connected or are unreachable.
+const NODES_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(in crate::http::drover) async fn start(
+    api: &Api,
+    caller: &Caller,
+    body: &[u8],
+) -> Result<BackupOperations, ProblemResponse> {
+    let request: RestoreRequest = parse(body)?;
+    let pairs = api.read(|state| pairs(state, &request))?;
+    pairs.iter().flat_map(|(source, target)| [source, target]).try_for_each(|subject| check_grant(&caller.grant, subject))?;
+    let are_nodes_known = |state: &ClusterState| (!state.awaits_nodes()).then_some(());
+    _ = tokio::time::timeout(NODES_TIMEOUT, api.volume_transfers.wait_for(are_nodes_known)).await;
+
+    // Each instance is planned on the state with the imports of those before it.
+    let (_, mut state) = api.consensus.copy();
+    let vault = api.backups.vault(&state).map_err(ProblemResponse::conflict)?;
+    let (mut commands, mut planned) = (Vec::new(), Vec::new());
+    for (source, target) in pairs {
+        let BackupSubject::Instance { owner, instance } = &target else { continue };
+        let cannot = |why: String| ProblemResponse::conflict(format!("{target} cannot be restored")).because(why);
+        let bytes = state.backups.record_of(&source).and_then(|record| record.generations.first()).map_or(0, |last| last.bytes);
+        let node = node_for_restore(&state, owner, *instance, request.node.as_deref(), bytes)?.clone();
+        let remote = Remote::new(&api.agents, &node, vault.repository_of(&source)).map_err(cannot)?;
+        let backups = remote.list().await.map_err(cannot)?;
+        let (backup, generation) = restic::newest(&backups, request.at).ok_or_else(|| {
+            let until = request.at.map(|at| format!(" up to {at}")).unwrap_or_default();
+            cannot(format!("{source} has no backup{until}")).remedy(format!("drover backups list {source}"))
+        })?;
+        let (id, mut replaced) = (clock::new_id(), Vec::new());
+        for archive in &backup.archives {
+            let name = archive.file().strip_suffix(".tar").filter(|name| is_wanted(&state, owner, name));
+            let Some(name) = name else { continue };
+            let (volume, transfer, change) = volumes::start_restore(&state, (owner, *instance, name), &node, &id)?;
+            let command = Command::ChangeVolumes { change: Box::new(change), at: clock::now() };
+            api.check_access(caller, std::slice::from_ref(&command))?;
+            state.apply(&command).result.map_err(|rejection| cannot(rejection.to_string()))?;
+            commands.push(command);
+            let progress = api.volume_transfers.track(transfer.copy_of(&volume.id));
+            replaced.push(Replaced { volume, transfer, archive: archive.clone(), progress });
+        }
+        if replaced.is_empty() {
+            let files = backup.archives.iter().map(|archive| archive.file().trim_end_matches(".tar")).join(", ");
+            return Err(cannot(format!("the backup has the volumes {files}, and {owner} has none of these names")));
+        }
+        let operation = Arc::new(Operation::new(Kind::Restore, target, source));
+        operation.start_on(&node.info.host);
+        operation.set_backup(generation, None);
+        replaced.iter().for_each(|one| operation.count(&one.progress));
+        planned.push((operation, remote, replaced, !backup.is_of_command));
+    }
+    let mut response = started(&planned.iter().map(|(operation, ..)| Arc::clone(operation)).collect_vec());
+    if request.dry_run {
+        response.operations.iter_mut().for_each(|operation| "planned".clone_into(&mut operation.step));
+        return Ok(response);
+    }
+    api.propose(caller, Command::Atomic(commands)).await?;
+    for (operation, remote, replaced, is_privileged) in planned {
+        let backups = Arc::clone(&api.backups);
+        api.backups.spawn(&operation, async move { backups.restore(remote, replaced, is_privileged).await });
+    }
+    Ok(response)
+}
+
+/// The instances whose backups are read, each with the one that gets the data.
+pub(in crate::http::drover) fn pairs(
+    state: &ClusterState,
+    RestoreRequest { name, into, .. }: &RestoreRequest,
+) -> Result<Vec<(BackupSubject, BackupSubject)>, ProblemResponse> {
+    if BackupSubject::Masters.is_named(name) {
+        return Err(ProblemResponse::conflict("the masters are only restored as a new cluster")
+            .remedy("drover cluster init --restore REPOSITORY --key-file FILE   # on a new machine"));
+    }
+    let recorded =
+        state.backups.records.values().filter(|record| !record.generations.is_empty()).map(|record| record.subject.clone());
+    let mut sources =
+        recorded.chain(state.instances_to_back_up()).filter(|one| one.is_named(name)).sorted().dedup().collect_vec();
+    // A job that has changed its group has left backups with its name behind.
+    let is_defined = |subject: &BackupSubject| subject.owner().is_some_and(|owner| !state.requests_of(owner).is_empty());
+    if sources.iter().any(is_defined) {
+        sources.retain(is_defined);
+    }
+    if sources.is_empty() {
+        // The masters may be older than its first backup.
+        let (owner, instance) = volumes::instance_named(state, name).map_err(|_| unknown(name))?;
+        sources.push(BackupSubject::Instance { owner, instance: instance.unwrap_or(0) });
+    }
+    if !sources.iter().map(BackupSubject::owner).all_equal() {
+        return Err(ProblemResponse::bad_request(format!("{name} does not say whose backups are meant"))
+            .remedy("the same command with the first slash of the app; for a job, define it first"));
+    }
+    let Some((owner, number)) = into.as_deref().map(|into| volumes::instance_named(state, into)).transpose()? else {
+        return Ok(sources.into_iter().map(|source| (source.clone(), source)).collect_vec());
+    };
+    if number.is_some() && sources.len() > 1 {
+        return Err(ProblemResponse::bad_request(format!("{name} has {} instances, and the target is one", sources.len()))
+            .remedy(format!("the same command with {}", sources[0])));
+    }
+    let target_of = |source: &BackupSubject| match source {
+        BackupSubject::Instance { instance, .. } => {
+            BackupSubject::Instance { owner: owner.clone(), instance: number.unwrap_or(*instance) }
+        }
+        BackupSubject::Masters => BackupSubject::Masters,
+    };
+    Ok(sources.iter().map(|source| (source.clone(), target_of(source))).collect_vec())
+}
+
+/// An app that is not defined yet gets all volumes.
+fn is_wanted(state: &ClusterState, owner: &VolumeOwner, name: &str) -> bool {
+    let is_undefined = matches!(owner, VolumeOwner::App(app) if !state.apps.contains_key(app));
+    let is_named = state.requests_of(owner).iter().any(|request| request.is_own() && request.name == name);
+    is_named || (is_undefined && drover_api::check_volume_name(name).is_ok())
+}
