@@ -16,7 +16,7 @@ in
       faultIf (isSet && !matches "(s3:|rest:|sftp:|/).+") "repository"
         "must begin with s3:, rest: or sftp:, or be the absolute path of a directory that all nodes have mounted"
     ++
-      faultIf (matches "/(etc|home|nix|root|run|tmp|usr)(/.*)?") "repository"
+      faultIf (matches "/(bin|boot|dev|etc|home|lib|nix|proc|root|run|sys|tmp|usr|var/tmp)(/.*)?") "repository"
         "is in a directory of the system; mount the file system elsewhere, such as at /mnt/backups"
     ++ faultIf (isSet && !master.enable) "repository" "is set on a machine without a master; set services.drover.backups on one master only"
     # Without a key, the client would make one and print it to the journal.
@@ -29,7 +29,8 @@ in
     ++ faultIf (backups.rehearsal && !backups.restore) "rehearsal" "needs services.drover.backups.restore";
 
   warnings =
-    faultIf (matches "[a-z0-9]+:[a-z]+://[^/@]*:[^/@]*@.*") "repository" "the password in the address would be in the Nix store, which every user can read"
+    faultIf (matches "[a-z0-9]+:[a-z]+://[^/@]*:[^/@]*@.*") "repository"
+      "the password in the address would be in the Nix store, which every user can read; put RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD into `environmentFile`"
     ++
       faultIf (matches "s3:.*" && backups.environmentFile == null) "environmentFile"
         "is not set, but S3 usually needs a file with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";

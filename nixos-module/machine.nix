@@ -154,7 +154,7 @@ let
       optionalAttrs (builtins.length cfg.masters > 1) {
         ExecStartPre = "/bin/sh -c '! test -e ${appliedFile} || echo another machine >${stateDir}/existing-cluster'";
       }
-      // optionalAttrs restores sandboxOfRestic;
+      // optionalAttrs restores sandboxOfRestore;
     arguments = [
       "cluster"
       "init"
@@ -192,8 +192,9 @@ let
 
   restoreArguments = [ "--restore" ] ++ destination ++ optionals isRehearsal [ "--rehearsal" ];
 
-  # restic writes temporary files, and a lock into the repository.
-  sandboxOfRestic = {
+  # restic writes temporary files, and a lock into the repository. The client gives the history to the owner of its directory.
+  sandboxOfRestore = {
+    SystemCallFilter = sandbox.SystemCallFilter ++ [ "@chown" ];
     PrivateTmp = "yes";
     ReadWritePaths = optionals (match "/.*" cfg.backups.repository != null) [
       (replaceStrings [ "%" ] [ "%%" ] (toJSON "-${cfg.backups.repository}"))

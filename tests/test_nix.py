@@ -219,7 +219,8 @@ class NixFiles(unittest.TestCase):
                 units = units_of({"backups": backups, "masters": ["n2:7071"], "master": {"authorityFile": "/run/authority"}})
                 unit = units["droverd-cluster-init"]
                 self.assertRegex(" ".join(command_of(unit)), f"/drover cluster init {arguments} --peer n2:7071 --no-start --wait .* --agent$")
-                self.assertEqual(['ReadWritePaths="-/mnt/backups"' in unit, "PATH=/run/current-system/sw/bin:" in unit], [bool(more)] * 2)
+                for needed in ('ReadWritePaths="-/mnt/backups"', "SystemCallFilter=@chown", "PATH=/run/current-system/sw/bin:"):
+                    self.assertEqual(needed in unit, bool(more), needed)
                 self.assertEqual("droverd-backups" in units, sets_destination)
 
     def test_machines_of_a_cluster_must_agree_about_their_owners(self):
