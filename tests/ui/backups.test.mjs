@@ -131,7 +131,7 @@ test("the overview says what has no backup", async (test) => {
   const page = await draw(test, BackupSummary, {});
   assert.equal(page.textContent, "no destination 2 instances have none");
   status.value = { backups: { destination: DESTINATION, oldestAt: ago(3), missingCount: 0 } };
-  await until(() => /3 h ago/.test(page.textContent) && !/none/.test(page.textContent));
+  await until(() => /at most 3 h old/.test(page.textContent) && !/none/.test(page.textContent));
 });
 
 test("the editors keep the backup of a definition, also if it is false", () => {

@@ -49,5 +49,5 @@ export function BackupSummary() {
   const { destination, oldestAt, missingCount = 0 } = status.value?.backups ?? {};
   const missing = missingCount > 0 && html`<${State} mark="warn">${count(missingCount, "instance has", "instances have")} none<//>`;
   return html`<span class="dim">${!destination ? "no destination" : destination.isRehearsal ? "none are written in a rehearsal"
-    : oldestAt ? html`the oldest of the last is from <${Ago} at=${oldestAt} />` : "none yet"}</span> ${missing}`;
+    : oldestAt ? html`the last ones are at most <${Ago} at=${oldestAt} plain /> old` : "none yet"}</span> ${missing}`;
 }
