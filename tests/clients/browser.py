@@ -21,6 +21,7 @@ from playwright.sync_api import expect, sync_playwright
 
 TREE = pathlib.Path(__file__).parents[2]
 TIMEOUT_MS = 30_000
+RESTIC = pathlib.Path("/usr/bin/restic")
 HOSTILE = "<img src=x onerror=document.title='stolen'>"
 REPORT_VIOLATIONS = "addEventListener('securitypolicyviolation', (event) => console.error('policy: ' + event.violatedDirective + ' ' + event.blockedURI))"
 
@@ -76,6 +77,8 @@ def main() -> None:
                 page.change_group("/team")
             with step("an app gets a new secret, a file and a volume, which is moved and exported"):
                 page.keep_data("/shop/db")
+            with step("its volume is backed up, checked and restored, and the editor keeps its `backup`"):
+                page.back_up("/shop/db")
             with step("a job without a schedule gets a notifier and a limit, and the notifier is tested"):
                 page.notify("by-hand")
             with step("an app moves to the cluster network and gets a route, and the network is tested"):
@@ -152,8 +155,18 @@ class Cluster:
     def command_of(self, app: str) -> str:
         return self.ask("GET", f"/v2/apps{app}")["app"]["cmd"]
 
-    def try_(self, *arguments: str) -> None:
-        subprocess.run([TREE / "try", *arguments], check=True, stdout=subprocess.DEVNULL)
+    def try_(self, *arguments: str, stdin: bytes | None = None) -> None:
+        subprocess.run([TREE / "try", *arguments], input=stdin, check=True, stdout=subprocess.DEVNULL)
+
+    def set_destination(self) -> None:
+        """Gives the nodes restic, and sends the backups to an app."""
+        for node in self.ask("GET", "/drover/v1/nodes")["nodes"]:
+            self.try_("shell", node["name"], "sh", "-c", "cat > /usr/local/bin/restic && chmod 755 /usr/local/bin/restic", stdin=RESTIC.read_bytes())
+        server = {"args": ["python3", "-c", (TREE / "tests/clients/rest_server.py").read_text()], "cpus": 0.05, "mem": 64}
+        self.ask("PUT", "/v2/apps/destination", {**server, "healthChecks": [{"path": "/", "intervalSeconds": 1, "maxConsecutiveFailures": 0}]})
+        self.wait_for("the destination is up", lambda: self.is_settled("/destination"))
+        (task,) = self.ask("GET", "/v2/apps/destination/tasks")["tasks"]
+        self.ask("PUT", "/drover/v1/backups/destination", {"repository": f"rest:http://{task['host']}:{task['ports'][0]}/shop"})
 
 
 class Page:
@@ -407,6 +420,40 @@ class Page:
         # The second start may not have written its line yet.
         assert starts in (f"sesame {HOSTILE}\n" * count for count in (1, 2)), starts
 
+    def back_up(self, app: str) -> None:
+        page, name = self.open("backups"), f"{app}:0"
+        dialog, operations = page.get_by_role("dialog"), page.locator("#operations")
+        expect(page.get_by_role("heading", level=1)).to_have_text("Backups have no destination")
+        self.cluster.set_destination()
+        self.cluster.ask("PUT", f"/v2/apps{app}", {"backup": {"keep": {"daily": 3}}})
+        self.open(f"edit{app}").get_by_label("Memory").first.fill("48")
+        page.get_by_role("button", name="Deploy", exact=True).click()
+        expect(page.locator("main dl").first).to_contain_text("3 daily")
+        self.cluster.wait_for("the deployment", lambda: self.cluster.is_settled(app))
+
+        page.locator("#volumes").get_by_role("link", name="none").click()
+        page.get_by_role("button", name="Back up now").click()
+        expect(operations).to_contain_text("backup succeeded")
+        expect(page.locator("#generations tbody tr")).to_have_count(1)
+        page.get_by_role("button", name="Check").click()
+        expect(operations).to_contain_text("check succeeded")
+
+        before = self.cluster.ask("GET", "/drover/v1/volumes")["volumes"][0]["node"]
+        other = next(node["name"] for node in self.cluster.ask("GET", "/drover/v1/nodes")["nodes"] if node["name"] != before)
+        page.get_by_role("button", name="Restore", exact=True).click()
+        expect(dialog.get_by_role("status")).to_contain_text(f"goes to {before}, and replaces the volumes of {name}")
+        dialog.get_by_label("Node", exact=True).select_option(label=other)
+        expect(dialog.get_by_role("status")).to_contain_text(f"goes to {other},")
+        assert not (violations := Axe().run(page, context="dialog").response["violations"]), violations
+        dialog.get_by_role("button", name="Stop and restore").click()
+        expect(operations).to_contain_text("restore succeeded")
+        page.get_by_role("link", name="its volumes").click()
+        expect(page.get_by_role("row", name="in-use")).to_contain_text(re.compile(f"{other}.* ago"))
+        expect(page.get_by_role("row", name="superseded")).to_contain_text(before)
+        (copy,) = [volume for volume in self.cluster.ask("GET", "/drover/v1/volumes?copies=true")["volumes"] if volume["state"] == "superseded"]
+        self.cluster.ask("DELETE", f"/drover/v1/volumes/{copy['id']}?force=true")
+        expect(self.open("").get_by_role("region", name="Summary")).to_contain_text("the last ones are at most")
+
     def notify(self, job: str) -> None:
         jobs = [{"name": name, "cmd": "echo $DROVER_NOTICE_CAUSE", "mem": 32, "parents": []} for name in (job, "pager")]
         jobs[0]["notifyAfter"] = "2min"
@@ -536,6 +583,7 @@ class Page:
         screens += ["jobs/backup", "jobs/extract?range=month&result=failed", "jobs?range=hour", "jobs?range=week"]
         screens += ["events", "tasks", f"tasks/{task['id']}", "nodes", f"nodes/{task['node']}", "frameworks", f"frameworks/{framework}", "settings"]
         screens += ["volumes", f"volumes/{self.cluster.ask('GET', '/drover/v1/volumes')['volumes'][0]['id']}", "secrets", "notifiers", "network", "apps/shop/front"]
+        screens += ["backups", "backups/shop/db:0"]
         problems = []
         for screen in screens:
             page = self.open(screen)
