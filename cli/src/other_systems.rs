@@ -4,9 +4,8 @@ use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 
 /// Commands of kubectl, kubeadm, etcdctl, Nomad, Consul, Marathon and systemctl, and the equivalent ones.
-const EQUIVALENT_COMMANDS: [(&str, &str); 25] = [
+const EQUIVALENT_COMMANDS: [(&str, &str); 24] = [
     ("add", "drover token create   # and on the new machine: drover node join"),
-    ("backup", "drover cluster snapshot save FILE"),
     ("bootstrap", "drover cluster init"),
     ("cordon", "drover nodes cordon NODE"),
     ("dashboard", "drover ui"),

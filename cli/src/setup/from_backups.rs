@@ -6,7 +6,7 @@ use crate::exit::{Exit, Failure};
 use crate::setup::recover;
 use crate::text;
 use drover_api::drover::Time;
-use drover_api::restic::{self, Access, MASTERS, Repository};
+use drover_api::restic::{self, Access, MASTERS_REPOSITORY, Repository};
 use drover_pki::backup::Backup;
 use drover_pki::recovery::{Opener, Part, RecoveryKey};
 use drover_pki::sealing::SealingKey;
@@ -56,15 +56,16 @@ pub(crate) async fn fetch(context: &CommandContext, args: &RestoreArgs, data_dir
             errors.into_iter().map(|error| format!("{} {}", error.path, error.message)).fold(failure, Failure::because)
         },
     )?;
-    let repository = Repository { access, name: MASTERS.to_owned(), password: key.password_of(MASTERS) };
+    let repository = Repository { access, name: MASTERS_REPOSITORY.to_owned(), password: key.password_of(MASTERS_REPOSITORY) };
 
     let mut list = Vec::new();
     let listed =
         run(&repository, &["snapshots", "--json"], |bytes| list.write_all(bytes).map_err(|error| error.to_string())).await;
-    listed.map_err(|why| match why.contains("wrong password") {
+    let errors = listed.map_err(|why| match why.contains("wrong password") {
         true => failed(format!("the backups in {} have another recovery key than {}", repository.access.shown(), key.id())),
         false => failed(why),
     })?;
+    restic::unread_snapshots(&errors).iter().for_each(|warning| context.screen.notice(&format!("warning: {warning}")));
     let backups = restic::backups(&list).map_err(failed)?;
     let none = || {
         failed(format!(
@@ -99,10 +100,11 @@ pub(crate) async fn fetch(context: &CommandContext, args: &RestoreArgs, data_dir
     };
     let archive = &backup.archives[0];
     let read = run(&repository, &["dump", "--", &archive.id, &format!("/{}", archive.file())], open).await;
-    read.and_then(|()| opener.finish().map_err(|error| error.to_string()))
+    read.and_then(|_| opener.finish().map_err(|error| error.to_string()))
         .map_err(|why| failed(why).remedy(format!("if that backup is damaged, the same command with an --at before {when}")))?;
     let mut backup = Backup::parse(state, Path::new(archive.file()))
         .map_err(|error| recover::failure("the backup cannot be used", &error))?;
+    backup.destination = serde_json::to_vec(&repository.access).ok();
     (backup.keys, backup.history, backup.is_rehearsal) = (keys, Some(path), args.rehearsal);
     Ok(backup)
 }
@@ -145,12 +147,12 @@ fn read_text(file: &Path) -> Result<String, Failure> {
     drover_api::encoding::decode(&bytes).map(Into::into).map_err(unreadable)
 }
 
-/// Runs a command of restic that only reads. `output` gets what it prints.
+/// Runs a command of restic that only reads. `output` gets what it prints. Returns its standard error.
 async fn run(
     repository: &Repository,
     arguments: &[&str],
     mut output: impl FnMut(&[u8]) -> Result<(), String>,
-) -> Result<(), String> {
+) -> Result<String, String> {
     let mut command = tokio::process::Command::new("restic");
     // Those of the user's own repositories would take precedence.
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"RESTIC_")) {
@@ -172,7 +174,7 @@ async fn run(
         }
     };
     match tokio::try_join!(read, async { stderr.read_to_end(&mut errors).await.map_err(|error| error.to_string()) })? {
-        (true, _) => Ok(()),
+        (true, _) => Ok(String::from_utf8_lossy(&errors).into_owned()),
         (false, _) if errors.is_empty() => Err(format!("{} does not respond", repository.access.shown())),
         (false, _) => {
             Err(format!("restic {} has failed: {}", arguments[0], repository.access.reason(&String::from_utf8_lossy(&errors))))

@@ -14,9 +14,9 @@ mod restic;
 use crate::inspect::exec;
 use crate::prepare::transfers::{Running, TransferJob, TransferWork, Transfers, forward_bytes, socket_pair};
 use archives::Archives;
-use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, TransferOrder, TransferProgress, TransferReport};
+use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, TransferProgress, TransferReport};
 use drover_api::exec::{Frame, Open};
-use drover_api::restic::{MARK, MASTERS, MASTERS_FILE, tags_of_mark};
+use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, tags_of_mark, unread_snapshots};
 use drover_core::model::backup::Generation;
 use drover_core::model::ids::VolumeId;
 use drover_core::model::time::{Millis, Timestamp};
@@ -35,8 +35,11 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// Most bytes that are passed on at a time.
 const PIECE_BYTES: usize = 128 << 10;
 
-/// How long restic may take to open or list a repository. Newer versions try a destination that is gone for 15 minutes.
+/// How long restic may take to open a repository. Newer versions try a destination that is gone for 15 minutes.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// It reads a file for each snapshot, of which an append-only destination can have thousands.
+const LIST_TIMEOUT: Duration = Duration::from_secs(480);
 
 const PRUNE_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
@@ -44,7 +47,7 @@ const PRUNE_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 const STREAM_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
 
 /// One order.
-struct Work<'a> {
+struct Step<'a> {
     running: &'a Running,
     restic: Restic<'a>,
     /// The bytes that have passed, and a number that increases with any work.
@@ -82,16 +85,16 @@ async fn serve(
 ) -> Result<Infallible, String> {
     let (mut leader, of_leader) = UnixStream::pair().map_err(|error| format!("a socket cannot be created: {error}"))?;
     let (_connection, to_socket, from_leader) = running.connect(of_leader).await?;
-    let is_first = backup.order == BackupOrder::Open { is_first: true };
-    let restic = Restic::new(running, &backup.repository, is_first).await?;
-    let work = Work { running, restic, progress: Mutex::default(), moment: OnceLock::new() };
+    let may_be_empty = backup.order == BackupOrder::Open { may_be_empty: true };
+    let restic = Restic::new(running, &backup.repository, may_be_empty).await?;
+    let step = Step { running, restic, progress: Mutex::default(), moment: OnceLock::new() };
     let result = async {
         tokio::select! {
-            result = work.carry_out(&backup.order, &mut leader, command) => result?,
-            never = work.report_progress(&backup.order) => match never {},
+            result = step.carry_out(&backup.order, &mut leader, command) => result?,
+            never = step.report_progress(&backup.order) => match never {},
         }
         leader.shutdown().await.ok();
-        running.report(&TransferReport::Done { progress: work.progress().0 }).await;
+        running.report(&TransferReport::Done { progress: step.progress().0 }).await;
         std::future::pending().await
     };
     tokio::select! {
@@ -100,7 +103,7 @@ async fn serve(
     }
 }
 
-impl Work<'_> {
+impl Step<'_> {
     async fn carry_out(
         &self,
         order: &BackupOrder,
@@ -119,9 +122,19 @@ impl Work<'_> {
                     result => result,
                 }
             }
-            BackupOrder::Test => self.restic.run(&["cat", "config"], OPEN_TIMEOUT).await,
+            BackupOrder::Test { writes } => {
+                self.restic.run(&["cat", "config", &format!("--no-lock={}", !writes)], OPEN_TIMEOUT).await
+            }
             BackupOrder::List => {
-                self.restic.read(&["snapshots", "--no-lock", "--json"], OPEN_TIMEOUT, |from| self.copy(from, leader)).await
+                let errors =
+                    self.restic.read(&["snapshots", "--no-lock", "--json"], LIST_TIMEOUT, |from| self.copy(from, leader));
+                if let Some(consistency) = unread_snapshots(&errors.await?) {
+                    self.running.report(&TransferReport::Exporting { consistency }).await;
+                }
+                Ok(())
+            }
+            BackupOrder::Forget { snapshots } if snapshots.is_empty() => {
+                self.restic.run(&["prune", "--quiet"], PRUNE_TIMEOUT).await
             }
             BackupOrder::Forget { snapshots } => {
                 let arguments = ["forget", "--quiet", "--prune", "--"].into_iter().chain(snapshots.iter().map(String::as_str));
@@ -146,7 +159,7 @@ impl Work<'_> {
         let files = match source {
             BackupSource::Volumes { volumes, .. } => volumes.iter().map(file_of).collect_vec(),
             BackupSource::Command { volume, .. } => vec![file_of(volume)],
-            BackupSource::Leader => vec![(MASTERS.to_owned(), MASTERS_FILE.to_owned())],
+            BackupSource::Leader => vec![(MASTERS_REPOSITORY.to_owned(), MASTERS_FILE.to_owned())],
         };
         match source {
             BackupSource::Volumes { volumes, max_freeze } => {
@@ -157,7 +170,7 @@ impl Work<'_> {
                 let job = TransferJob { directory: directory.clone(), work, writers, record: None };
                 tokio::try_join!(self.run_transfer(&job, of_unit), self.upload(id, &files, Archives::of_drover(&mut own)))?;
             }
-            BackupSource::Command { line, .. } => {
+            BackupSource::Command { line, volume: (volume, _), .. } => {
                 let unit = command.ok_or("the order has no task")??;
                 let open = Open::Command { command: ["/bin/sh", "-c", line].map(str::to_owned).into(), terminal: None };
                 let input = [Frame::Open(open).encode(), Frame::StdinEnd.encode()].concat();
@@ -169,9 +182,22 @@ impl Work<'_> {
                     last.write_all(&Frame::Error(reason).encode()).await?;
                     last.shutdown().await
                 };
-                let upload = self.upload(id, &files, Archives::of_command(&mut own));
+                // A pipe hides the failure of all its commands but the last.
+                let (verifier, of_verifier) = socket_pair()?;
+                let job = TransferJob {
+                    directory: self.running.directory_of(volume)?,
+                    work: TransferWork::Verify,
+                    writers: Vec::new(),
+                    record: None,
+                };
+                let verified = async {
+                    let result = self.run_transfer(&job, of_verifier).await;
+                    result.map_err(|why| format!("the output of cmd is no whole tar archive of the volume's content: {why}"))
+                };
+                let upload =
+                    async { tokio::try_join!(self.upload(id, &files, Archives::of_command(&mut own, verifier)), verified) };
                 tokio::select! {
-                    result = upload => result?,
+                    result = upload => result.map(drop)?,
                     never = async { _ = exited.await; std::future::pending::<Infallible>().await } => match never {},
                 }
             }
@@ -212,14 +238,14 @@ impl Work<'_> {
         // Without a lock it works with any credentials, and after a node has died with the lock of a prune.
         let arguments = ["dump", "--no-lock", "--", snapshot, &format!("/{file}")];
         let (volume, work, record) = match target {
-            BackupTarget::Leader => return self.restic.read(&arguments, STREAM_TIMEOUT, |from| self.copy(from, leader)).await,
+            BackupTarget::Leader => {
+                return self.restic.read(&arguments, STREAM_TIMEOUT, |from| self.copy(from, leader)).await.map(drop);
+            }
             BackupTarget::Scratch { beside, is_privileged } => {
                 (beside, TransferWork::Check { is_privileged: *is_privileged }, None)
             }
             BackupTarget::Volume { record, is_privileged } => {
-                // Where `size` is not enforced, the volume may have had more.
-                let order = TransferOrder::Import { size: None, is_privileged: *is_privileged };
-                (&record.id, TransferWork::Order(order), Some(record.clone()))
+                (&record.id, TransferWork::Restore { is_privileged: *is_privileged }, Some(record.clone()))
             }
         };
         let job = TransferJob { directory: self.running.directory_of(volume)?, work, writers: Vec::new(), record };

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The name of the masters' repository, and the host of its snapshots.
-pub const MASTERS: &str = "masters";
+pub const MASTERS_REPOSITORY: &str = "masters";
 
 /// The file with the masters' [archive](crate::agent::BackupSource::Leader).
 pub const MASTERS_FILE: &str = "masters.sealed";
@@ -104,7 +104,7 @@ pub struct Backup {
 /// The name of a subject's repository. The hash distinguishes `/shop/db` from `/shop-db`.
 pub fn repository_name(subject: &BackupSubject) -> String {
     if *subject == BackupSubject::Masters {
-        return MASTERS.to_owned();
+        return MASTERS_REPOSITORY.to_owned();
     }
     let key = subject.key();
     let mut readable = key.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).join("-");
@@ -143,6 +143,12 @@ pub fn backups(json: &[u8]) -> Result<Vec<Backup>, String> {
     Ok(backups.sorted_by_key(|backup| std::cmp::Reverse(backup.generation.map(|generation| generation.at))).collect_vec())
 }
 
+/// A sentence if the standard error of `restic snapshots` shows that its list lacks some. It exits with 0 all the same.
+pub fn unread_snapshots(errors: &str) -> Option<String> {
+    let lacks_some = errors.contains("could not load snapshot") || errors.contains("Ignoring \"");
+    lacks_some.then(|| "restic could not read some snapshots, so backups may be missing from the list".to_owned())
+}
+
 /// The newest complete one of such a list, up to the second of `at`.
 pub fn newest(backups: &[Backup], at: Option<crate::drover::Time>) -> Option<(&Backup, Generation)> {
     let mut complete = backups.iter().filter_map(|backup| Some((backup, backup.generation?)));
@@ -150,6 +156,11 @@ pub fn newest(backups: &[Backup], at: Option<crate::drover::Time>) -> Option<(&B
 }
 
 impl Backup {
+    /// Whether it was never completed, or has lost all its archives. One that has lost only some may still be of use.
+    pub fn is_useless(&self) -> bool {
+        self.marks.is_empty() || self.archives.is_empty()
+    }
+
     /// All of its snapshots. The mark is first, so that a removal which is interrupted leaves an incomplete backup.
     pub fn snapshots(&self) -> impl Iterator<Item = &Snapshot> {
         self.marks.iter().chain(&self.archives)

@@ -51,7 +51,7 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
     let mut agent = UnixStream::from(std::io::stderr().as_fd().try_clone_to_owned()?);
     agent.set_read_timeout(Some(REPORT_INTERVAL))?;
     let scratch = job.scratch().unwrap_or_default();
-    let watched = scratch.clone();
+    let watched = if matches!(work, TransferWork::Restore { .. }) { beside(directory, ".partial") } else { scratch.clone() };
     std::thread::spawn(move || {
         use std::io::ErrorKind::{Interrupted, WouldBlock};
         // The agent sends nothing, so a read ends with the timeout or with the socket.
@@ -59,8 +59,8 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
             let numbers @ Numbers { steps, waits_for_disk, .. } = PROGRESS.numbers();
             report(&TransferReport::Running { progress: shown(numbers), steps, waits_for_disk });
             // Tasks fill the disk too, and with reflinks each block that they overwrite counts twice.
-            if watched.is_dir()
-                && let Err(error) = drover_volumes::check_snapshot_room(&watched, 0)
+            if let Err(error) = drover_volumes::check_snapshot_room(&watched, 0)
+                && watched.is_dir()
             {
                 report(&TransferReport::Failed { reason: error.to_string() });
                 break;
@@ -68,7 +68,8 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
         }
         std::process::exit(0);
     });
-    if matches!(work, TransferWork::Order(TransferOrder::Receive | TransferOrder::Import { .. })) {
+    if matches!(work, TransferWork::Order(TransferOrder::Receive | TransferOrder::Import { .. }) | TransferWork::Restore { .. })
+    {
         // The transfer reports a directory that cannot be made, and the first start sets a project that is missing.
         quota::create_with_project(&beside(directory, ".partial")).ok();
         record.iter().for_each(|record| write_record(directory, record));
@@ -94,6 +95,10 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
         TransferWork::Backup { ref further, .. } => {
             export(further, &mut Framed(stream), &|| _ = { stream }.write_all(&Frame::Exit(0).encode()))
         }
+        TransferWork::Restore { is_privileged } => {
+            drover_volumes::import(directory, ImportRules { size: None, is_privileged }, &mut stream, &PROGRESS)
+        }
+        TransferWork::Verify => drover_volumes::verify(&mut stream, &PROGRESS),
         TransferWork::Check { is_privileged } => {
             // A power failure may have left the last one.
             drover_volumes::clean_up_snapshot(&scratch)?;

@@ -10,19 +10,21 @@ pub(crate) mod steps;
 
 use crate::agents::Agents;
 use crate::clock;
-use crate::leading::lead_once;
-use crate::secret_keys::{RESTORE_KEY, SecretKeys};
+use crate::leading::{lead_once, propose_until_decided};
+use crate::secret_keys::{RESTORE_KEY, SecretKeys, seal};
 use crate::volume_transfers::VolumeTransfers;
 use drover_api::restic::{Access, Repository, repository_name};
 use drover_consensus::Consensus;
 use drover_core::decide::backups::{Work, next_work};
 use drover_core::model::ability::Ability;
 use drover_core::model::agent::Agent;
-use drover_core::model::backup::BackupSubject;
+use drover_core::model::backup::{BackupChange, BackupSubject, Destination};
 use drover_core::model::ids::AgentId;
-use drover_core::state::ClusterState;
+use drover_core::model::time::Timestamp;
+use drover_core::state::{ClusterState, Command};
 use drover_history::History;
 use drover_pki::Credentials;
+use drover_pki::backup::RESTORED_DESTINATION;
 use drover_pki::recovery::RecoveryKey;
 use itertools::Itertools;
 use operation::{Kind, Operation};
@@ -35,7 +37,7 @@ use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tracing::{info, warn};
 
 /// What the settings of the destination are sealed for. No secret has this name.
-pub(crate) const SEALED_AS: &str = "the destination of backups";
+const SEALED_AS: &str = "the destination of backups";
 
 /// Most backups and checks at a time.
 const RUNNING_MAX: usize = 16;
@@ -67,10 +69,10 @@ pub(crate) struct Backups {
 
 /// What is sealed in the state.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Settings {
-    pub(crate) access: Access,
+struct Settings {
+    access: Access,
     /// The recovery key.
-    pub(crate) key: String,
+    key: String,
 }
 
 /// A destination with the key of its repositories.
@@ -113,8 +115,8 @@ impl Backups {
         self.lock().clone()
     }
 
-    /// Starts a backup or a check, unless the same one waits already. One of the masters follows those of the instances.
-    pub(crate) fn start(self: &Arc<Self>, work: Work, subject: BackupSubject) -> Arc<Operation> {
+    /// Starts a backup or a check, unless the same one waits already. It first waits for the operations `after`.
+    pub(crate) fn start(self: &Arc<Self>, work: Work, subject: BackupSubject, after: Vec<Arc<Operation>>) -> Arc<Operation> {
         let (kind, others) = (if work == Work::Backup { Kind::Backup } else { Kind::Check }, self.operations());
         if let Some(same) = others.iter().find(|other| other.kind == kind && other.subject == subject && other.is_waiting()) {
             return Arc::clone(same);
@@ -122,7 +124,7 @@ impl Backups {
         let operation = Arc::new(Operation::new(kind, subject.clone(), subject));
         let (backups, running) = (Arc::clone(self), Arc::clone(&operation));
         self.spawn(&operation, async move {
-            for other in others.iter().filter(|other| running.subject == BackupSubject::Masters && other.kind == Kind::Backup) {
+            for other in after {
                 other.finished().await;
             }
             let _repository = backups.turn(running.subject.key()).await;
@@ -137,8 +139,8 @@ impl Backups {
     /// Lists an operation, and runs its `work` for as long as this master leads.
     pub(crate) fn spawn(&self, operation: &Arc<Operation>, work: impl Future<Output = Result<(), String>> + Send + 'static) {
         let mut operations = self.lock();
-        let mut surplus = operations.iter().filter(|other| other.is_finished()).count().saturating_sub(FINISHED_MAX);
-        operations.retain(|other| !other.is_finished() || surplus.checked_sub(1).map(|rest| surplus = rest).is_none());
+        let surplus = operations.iter().filter(|other| other.is_finished()).count().saturating_sub(FINISHED_MAX);
+        operations.extract_if(.., |other| other.is_finished()).take(surplus).for_each(drop);
         operations.push(Arc::clone(operation));
         let (operation, mut leadership) = (Arc::clone(operation), self.consensus.leadership());
         tokio::spawn(async move {
@@ -162,16 +164,47 @@ impl Backups {
 
     /// Never returns.
     async fn lead(self: &Arc<Self>) {
+        if let Err(why) = self.adopt_restored_destination().await {
+            warn!("backups keep the address and the credentials that they had before the restore: {why}");
+        }
         let mut pause = INTERVAL;
         loop {
             tokio::time::sleep(pause).await;
             let (backups, started) = (Arc::clone(self), Instant::now());
             // The panic is in the log, and the next state may not cause one.
             for (work, subject) in tokio::task::spawn_blocking(move || backups.due()).await.unwrap_or_default() {
-                self.start(work, subject);
+                self.start(work, subject, Vec::new());
             }
             pause = INTERVAL.max(started.elapsed() * PAUSE_FACTOR);
         }
+    }
+
+    /// After `drover cluster init --restore`, the address and the credentials that have worked there replace those in the restored state.
+    async fn adopt_restored_destination(&self) -> Result<(), String> {
+        let file = self.data_dir.join(RESTORED_DESTINATION);
+        let Ok(access) = tokio::fs::read(&file).await else { return Ok(()) };
+        // The parser's message could quote the credentials.
+        let access = serde_json::from_slice(&access).map_err(|_| format!("{} is invalid", file.display()))?;
+        let (_, state) = self.consensus.copy();
+        let since = state.backups.destination.as_ref().map_or_else(clock::now, |destination| destination.since);
+        let (_, change) = self.change_to(Vault { access, ..self.vault(&state)? }, since).await?;
+        let command = || Command::ChangeBackups { change: Box::new(change.clone()), at: clock::now() };
+        propose_until_decided(&self.consensus, INTERVAL, command).await;
+        tokio::fs::remove_file(&file).await.map_err(|error| error.to_string())
+    }
+
+    /// Seals a destination. Returns it with the change that sets it.
+    pub(crate) async fn change_to(
+        &self,
+        Vault { access, key }: Vault,
+        since: Timestamp,
+    ) -> Result<(Destination, BackupChange), String> {
+        let (_, state) = self.consensus.copy();
+        let sealing = self.keys.prepare(&state).await.map_err(|error| error.to_string())?;
+        let (address, settings) = (access.shown(), drover_core::model::json::to_vec(&Settings { access, key: key.to_text() }));
+        let destination =
+            Destination { address, key_id: key.id().to_owned(), settings: seal(&sealing, SEALED_AS, 0, &settings), since };
+        Ok((destination.clone(), BackupChange::SetDestination { destination, key_before: state.secret_key.clone() }))
     }
 
     /// What can start now. Those with the oldest backup come first.

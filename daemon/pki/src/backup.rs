@@ -35,6 +35,9 @@ const LOG: &str = "raft.json";
 /// The file below a data directory from which a master fills its history at its start, with a piece in each line.
 pub const RESTORED_HISTORY: &str = "master/restored-history";
 
+/// The file below a data directory with the address and the credentials from which the master was restored, until it has proposed them.
+pub const RESTORED_DESTINATION: &str = "master/restored-destination";
+
 /// Why a backup could not be written, read or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -124,6 +127,8 @@ pub struct Backup {
     pub keys: Vec<SealingKey>,
     /// A file with its history, in the file system of the data directory. The restore moves it to [`RESTORED_HISTORY`].
     pub history: Option<PathBuf>,
+    /// The content of [`RESTORED_DESTINATION`], if it was read from a destination.
+    pub destination: Option<Vec<u8>>,
     /// Whether the restored cluster is a rehearsal.
     pub is_rehearsal: bool,
 }
@@ -151,7 +156,15 @@ impl Backup {
         }
         let authority = Authority::from_pem(&head.certificate, &head.key);
         let authority = authority.map_err(|error: AuthorityError| corrupt(&error.to_string()))?;
-        Ok(Self { authority, bytes, snapshot_at: line + 1, keys: Vec::new(), history: None, is_rehearsal: false })
+        Ok(Self {
+            authority,
+            bytes,
+            snapshot_at: line + 1,
+            keys: Vec::new(),
+            history: None,
+            destination: None,
+            is_rehearsal: false,
+        })
     }
 
     /// Id of the cluster.
@@ -185,6 +198,10 @@ impl Backup {
         files::write_atomically(&snapshot, &self.bytes[self.snapshot_at..]).map_err(directory::io_error("write", &snapshot))?;
         write_request(data_dir, &serde_json::json!({ "alone": true, "rehearsal": self.is_rehearsal }))?;
         self.keys.iter().try_for_each(|key| key.store(data_dir))?;
+        if let Some(destination) = &self.destination {
+            let file = data_dir.join(RESTORED_DESTINATION);
+            files::write_atomically(&file, destination).map_err(directory::io_error("write", &file))?;
+        }
         if let Some(file) = &self.history {
             let target = data_dir.join(RESTORED_HISTORY);
             std::fs::metadata(&dir)

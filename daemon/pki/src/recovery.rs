@@ -193,6 +193,18 @@ mod tests {
         }
     }
 
+    /// Both were made by another program, from the description above and in the manual.
+    #[test]
+    fn golden_archive_and_password() {
+        let key = RecoveryKey::parse(include_str!("../golden/recovery-key.txt")).unwrap();
+        let parts = [(Part::Backup, "state"), (Part::SecretKey, "key"), (Part::History, "runs"), (Part::End, "")];
+        assert_eq!(
+            opened(&key, include_bytes!("../golden/masters.sealed")),
+            Ok(parts.map(|(part, text)| (part, text.into())).into())
+        );
+        assert_eq!(key.password_of("masters"), "0ab0c7627ca395ccb5ac4015f44c3e9189fdb8b29b9c080b2e70f7bc46b1cbe7");
+    }
+
     #[test]
     fn a_key_is_found_in_a_note_and_a_typing_error_is_noticed() {
         let key = RecoveryKey::generate();

@@ -1,7 +1,7 @@
 //! Makes a volume from a tar archive.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, ErrorKind, Read, Seek};
+use std::io::{BufRead, BufReader, Cursor, ErrorKind, Read, Seek};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -59,6 +59,28 @@ pub fn import(volume: &Path, rules: ImportRules, archive: &mut dyn Read, progres
     }
 }
 
+/// Reads an archive as an import without privileges would, and writes nothing.
+///
+/// # Errors
+/// It is not whole, or breaks a rule.
+pub fn verify(archive: &mut dyn Read, progress: &Progress) -> Result<()> {
+    let mut input = decompressed(archive)?;
+    let (mut members, mut buffer, mut is_empty) = (Members::new(&mut input), vec![0; BLOCK_BYTES], true);
+    while let Some(Member { path, attributes, content }) = members.next()? {
+        reject_privileges(&normalised(&path)?, &attributes)?;
+        let mut rest: u64 =
+            if let Content::File { extents, .. } = content { extents.iter().map(|(_, length)| length).sum() } else { 0 };
+        while rest > 0 {
+            let length = rest.min(BLOCK_BYTES as u64);
+            members.read(&mut buffer[..length as usize])?;
+            rest -= length;
+        }
+        progress.step(|numbers| numbers.files += 1);
+        is_empty = false;
+    }
+    if is_empty { Err(no_members()) } else { Ok(()) }
+}
+
 /// Checks the first bytes of a file that is to be imported. `is_whole`: it has no more. Reads nothing else, and does not block.
 ///
 /// # Errors
@@ -83,14 +105,27 @@ fn no_members() -> Error {
     Error::Failed("the archive has no members".to_owned())
 }
 
-fn unpack(partial: &Partial, rules: ImportRules, archive: &mut dyn Read, progress: &Progress) -> Result<()> {
+fn decompressed(archive: &mut dyn Read) -> Result<Box<dyn BufRead + '_>> {
     let mut start = Vec::new();
     archive.take(2).read_to_end(&mut start).of_stream()?;
-    let input = BufReader::with_capacity(BUFFER_BYTES, start.as_slice().chain(archive));
-    let mut input: Box<dyn BufRead> = match start[..] {
-        [0x1f, 0x8b] => Box::new(BufReader::with_capacity(BUFFER_BYTES, MultiGzDecoder::new(input))),
-        _ => Box::new(input),
+    let is_gzip = start == [0x1f, 0x8b];
+    let input = BufReader::with_capacity(BUFFER_BYTES, Cursor::new(start).chain(archive));
+    Ok(if is_gzip { Box::new(BufReader::with_capacity(BUFFER_BYTES, MultiGzDecoder::new(input))) } else { Box::new(input) })
+}
+
+fn reject_privileges(path: &[u8], attributes: &Attributes) -> Result<()> {
+    let is_plain = |name: &[u8]| name.starts_with(b"user.") || acl::KINDS.iter().any(|(_, acl)| *acl == name);
+    let privilege = match attributes.kind() {
+        FileType::CharacterDevice | FileType::BlockDevice => "is a device",
+        FileType::RegularFile if attributes.mode & 0o6000 != 0 => "is set-user-ID or set-group-ID",
+        _ if attributes.extended.iter().all(|(name, _)| is_plain(name) || is_of_node(name)) => return Ok(()),
+        _ => "has an extended attribute that only root can set",
     };
+    Err(Error::Failed(format!("{} {privilege}: only an administrator can import that", shown(path))))
+}
+
+fn unpack(partial: &Partial, rules: ImportRules, archive: &mut dyn Read, progress: &Progress) -> Result<()> {
+    let mut input = decompressed(archive)?;
     let mut list = File::from(tree::open(&partial.directory, b"directories", OFlags::RDWR | OFlags::CREATE).of_state()?);
     let (members, directories) = (Members::new(&mut input), Output::new(&mut list, BUFFER_BYTES));
     let buffer = vec![0; BLOCK_BYTES];
@@ -168,15 +203,8 @@ impl Unpacker<'_> {
     }
 
     fn check(&mut self, path: &[u8], attributes: &Attributes, content: &Content) -> Result<()> {
-        let is_plain = |name: &[u8]| name.starts_with(b"user.") || acl::KINDS.iter().any(|(_, acl)| *acl == name);
-        let privilege = match attributes.kind() {
-            FileType::CharacterDevice | FileType::BlockDevice => Some("is a device"),
-            FileType::RegularFile if attributes.mode & 0o6000 != 0 => Some("is set-user-ID or set-group-ID"),
-            _ if attributes.extended.iter().all(|(name, _)| is_plain(name) || is_of_node(name)) => None,
-            _ => Some("has an extended attribute that only root can set"),
-        };
-        if let Some(privilege) = privilege.filter(|_| !self.rules.is_privileged) {
-            return Err(Error::Failed(format!("{} {privilege}: only an administrator can import that", shown(path))));
+        if !self.rules.is_privileged {
+            reject_privileges(path, attributes)?;
         }
         self.reserve(match content {
             Content::File { extents, .. } => extents.iter().map(|(_, length)| length).sum(),

@@ -29,7 +29,7 @@ mod wire;
 pub use cp::{pack, unpack, unpack_copy_of};
 pub use error::Error;
 pub use export::export;
-pub use import::{ImportRules, check_start, import};
+pub use import::{ImportRules, check_start, import, verify};
 pub use partial::check_snapshot_room;
 pub use progress::{Numbers, Progress};
 pub use receive::receive;

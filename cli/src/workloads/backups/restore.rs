@@ -126,13 +126,14 @@ async fn lost(context: &CommandContext) -> Result<(Vec<String>, Vec<Node>), Fail
     Ok((names.collect(), replaced))
 }
 
-fn describe(context: &CommandContext, BackupOperation { name, node, backup, .. }: &BackupOperation) -> String {
+fn describe(context: &CommandContext, BackupOperation { name, node, backup, message, .. }: &BackupOperation) -> String {
     let screen = &context.screen;
     let backup = backup.map(|it| {
         let at = text::instant(it.at, screen.now_zoned().time_zone());
         format!("{at} ({}, {})", text::relative(it.at, screen.now()), text::size(it.bytes))
     });
-    format!("{name} gets the backup of {} on {}", backup.unwrap_or_default(), node.as_deref().unwrap_or_default())
+    let warning = message.as_ref().map(|warning| format!("; {warning}")).unwrap_or_default();
+    format!("{name} gets the backup of {} on {}{warning}", backup.unwrap_or_default(), node.as_deref().unwrap_or_default())
 }
 
 fn all_of(mut failures: Vec<Failure>) -> Result<(), Failure> {

@@ -4,7 +4,7 @@
 use crate::prepare::programs;
 use crate::prepare::transfers::{Running, socket_pair};
 use crate::prober::output::Output;
-use drover_api::restic::{Access, MASTERS, Repository};
+use drover_api::restic::{Access, MASTERS_REPOSITORY, Repository};
 use drover_core::model::sandbox::{self, Manager};
 use drover_core::node::unit::{EnvironmentFile, PropertyValue, SKELETON, exec};
 use drover_pki::client::error_chain;
@@ -47,8 +47,8 @@ pub(super) struct Restic<'a> {
 }
 
 impl<'a> Restic<'a> {
-    /// `is_first`: the destination may be empty.
-    pub(super) async fn new(running: &'a Running, repository: &Repository, is_first: bool) -> Result<Self, String> {
+    /// `may_be_empty`: the destination may be empty.
+    pub(super) async fn new(running: &'a Running, repository: &Repository, may_be_empty: bool) -> Result<Self, String> {
         let Repository { access: Access { address, env }, name, .. } = repository;
         let is_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
         let access = Access::new(address, env.clone()).ok().filter(|_| is_name(name) && is_name(&running.name));
@@ -62,7 +62,7 @@ impl<'a> Restic<'a> {
                     "backups cannot be below {other}: mount their file system elsewhere, such as at /mnt/backups"
                 ));
             }
-            let needed = if is_first { directory.to_owned() } else { format!("{directory}/{MASTERS}/config") };
+            let needed = if may_be_empty { directory.to_owned() } else { format!("{directory}/{MASTERS_REPOSITORY}/config") };
             let missing =
                 |error| format!("{needed} cannot be read: {error}; mount the same file system at {directory} on all nodes");
             tokio::fs::metadata(&needed).await.map_err(missing)?;
@@ -83,15 +83,16 @@ impl<'a> Restic<'a> {
             tokio::io::copy(&mut from, &mut tokio::io::sink()).await.map(drop).map_err(|error| error.to_string())
         })
         .await
+        .map(drop)
     }
 
-    /// Runs a command, whose output `read` gets.
+    /// Runs a command, whose output `read` gets. Returns the end of its standard error.
     pub(super) async fn read<F: Future<Output = Result<(), String>>>(
         &self,
         arguments: &[&str],
         timeout: Duration,
         read: impl FnOnce(UnixStream) -> F,
-    ) -> Result<(), String> {
+    ) -> Result<String, String> {
         self.with_stream(arguments, 1, timeout, read).await
     }
 
@@ -106,7 +107,7 @@ impl<'a> Restic<'a> {
     ) -> Result<(), String> {
         let options = [format!("--host={host}"), format!("--stdin-filename={file}"), format!("--tag={tags}")];
         let arguments = ["backup", "--quiet", "--stdin"].into_iter().chain(options.iter().map(String::as_str));
-        self.with_stream(&arguments.collect_vec(), 0, timeout, write).await
+        self.with_stream(&arguments.collect_vec(), 0, timeout, write).await.map(drop)
     }
 
     /// `descriptor`: 0 for the standard input, 1 for the output.
@@ -116,7 +117,7 @@ impl<'a> Restic<'a> {
         descriptor: usize,
         timeout: Duration,
         talk: impl FnOnce(UnixStream) -> F,
-    ) -> Result<(), String> {
+    ) -> Result<String, String> {
         let (own, of_unit) = socket_pair()?;
         let (output, pipe) = Output::new().map_err(|error| format!("a pipe cannot be created: {error}"))?;
         let unit = async {
@@ -134,18 +135,20 @@ impl<'a> Restic<'a> {
             let (result, output) = output.keeping(OUTPUT_BYTES_MAX).of(run).await;
             let what = match result.map_err(|error| error_chain(&error))? {
                 // `talk` sees the end only now, so the reason of a failure is always restic's.
-                RunResult::Succeeded => return of_unit.shutdown(Shutdown::Both).map_err(|error| error.to_string()),
+                RunResult::Succeeded => {
+                    return of_unit.shutdown(Shutdown::Both).map(|()| output).map_err(|error| error.to_string());
+                }
                 RunResult::Failed(unit) if unit.result == "timeout" => format!("got no result in {} s", timeout.as_secs()),
                 RunResult::Failed(unit) if unit.result != "exit-code" => format!("was killed ({})", unit.result),
                 RunResult::Failed(unit) if output.trim().is_empty() => format!("exited with status {}", unit.exec_main_status),
                 RunResult::Failed(_) => "has failed".to_owned(),
                 RunResult::Cancelled(_) | RunResult::Exists => "was stopped".to_owned(),
             };
-            Err(format!("restic {} {what}: {}", arguments[0], self.access.reason(&output))
-                .trim_end_matches([':', ' '])
-                .to_owned())
+            // These only open the repository.
+            let command = if matches!(arguments[0], "unlock" | "cat") { String::new() } else { format!(" {}", arguments[0]) };
+            Err(format!("restic{command} {what}: {}", self.access.reason(&output)).trim_end_matches([':', ' ']).to_owned())
         };
-        tokio::try_join!(unit, talk(own)).map(drop)
+        tokio::try_join!(unit, talk(own)).map(|(errors, ())| errors)
     }
 
     fn properties(&self, arguments: &[&str], timeout: Duration) -> Vec<(String, PropertyValue)> {

@@ -94,6 +94,13 @@ pub enum TransferWork {
         /// Whether the archive may contain files that grant privileges.
         is_privileged: bool,
     },
+    /// Imports an archive whatever its size is: where `size` is not enforced, the volume may have had more.
+    Restore {
+        /// As for a check.
+        is_privileged: bool,
+    },
+    /// Reads the archive of a `cmd`, and fails unless it could be restored.
+    Verify,
 }
 
 /// Starts transfers. Clones share their limit.
@@ -123,7 +130,10 @@ pub(crate) struct Running {
 impl TransferJob {
     /// The directory beside the volume in which it makes a copy, and which is removed afterwards.
     pub fn scratch(&self) -> Option<PathBuf> {
-        let has_one = !matches!(&self.work, TransferWork::Order(order) if *order != TransferOrder::Export);
+        let has_one = matches!(
+            self.work,
+            TransferWork::Order(TransferOrder::Export) | TransferWork::Backup { .. } | TransferWork::Check { .. }
+        );
         has_one.then(|| self.directory.with_added_extension(self.kind()))
     }
 
@@ -142,7 +152,9 @@ impl TransferJob {
             TransferWork::Order(TransferOrder::Send { .. }) => "send",
             TransferWork::Order(TransferOrder::Receive) => "receive",
             TransferWork::Order(TransferOrder::Export) => "export",
-            TransferWork::Order(TransferOrder::Import { .. }) => "import",
+            TransferWork::Order(TransferOrder::Import { .. }) | TransferWork::Restore { .. } => "import",
+            TransferWork::Verify => "verify",
+            // They take turns, and each removes what a power failure has left of the other.
             TransferWork::Backup { .. } | TransferWork::Check { .. } => "backup",
         }
     }

@@ -22,11 +22,14 @@ pub enum BackupOrder {
     /// Removes the locks of killed processes, or creates the repository.
     Open {
         /// Whether the destination may be empty. Otherwise an empty directory is taken for one whose file system is not mounted.
-        is_first: bool,
+        may_be_empty: bool,
     },
-    /// Writes a lock, and reads the repository.
-    Test,
-    /// Sends the output of `restic snapshots --json`.
+    /// Reads the repository. It fails sooner than other orders if the destination is gone.
+    Test {
+        /// Whether it also writes a lock.
+        writes: bool,
+    },
+    /// Sends the output of `restic snapshots --json`. If that lacks snapshots, [`Exporting`](super::TransferReport::Exporting) says so.
     List,
     /// Makes a backup.
     Save {
@@ -37,7 +40,7 @@ pub enum BackupOrder {
         /// What its archives are.
         source: BackupSource,
     },
-    /// Removes snapshots, and the data that only they have.
+    /// Removes snapshots, and all data that no snapshot has.
     Forget {
         /// Their ids.
         snapshots: Vec<String>,

@@ -142,7 +142,7 @@ pub struct BackupOperation {
     /// What it has transferred.
     #[serde(default)]
     pub bytes: u64,
-    /// How a backup was made consistent, or why the operation has failed.
+    /// How a backup was made consistent, a warning about the choice of one to restore, or why the operation has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

@@ -67,7 +67,7 @@ impl Operation {
         self.status.send_modify(|status| status.node = Some(node.to_owned()));
     }
 
-    /// Sets the backup that it reads or has made, and how that was made consistent.
+    /// Sets the backup that it reads or has made, and how that was made consistent, or a warning about its choice.
     pub(crate) fn set_backup(&self, backup: Generation, consistency: Option<String>) {
         self.status.send_modify(|status| (status.backup, status.consistency) = (Some(backup), consistency));
     }
@@ -86,7 +86,7 @@ impl Operation {
         let (step, message) = match &status.result {
             Some(Ok(())) => ("succeeded", status.consistency.clone()),
             Some(Err(why)) => ("failed", Some(why.clone())),
-            None => (if status.node.is_some() { "running" } else { "waiting" }, None),
+            None => (if status.node.is_some() { "running" } else { "waiting" }, status.consistency.clone()),
         };
         BackupOperation {
             id: self.id.clone(),

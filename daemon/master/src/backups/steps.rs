@@ -7,7 +7,8 @@ use crate::clock;
 use crate::leading::propose_until_decided;
 use crate::volume_transfers::place_of_copy;
 use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, TransferProgress};
-use drover_api::restic::{self, Backup, MASTERS, Repository, Snapshot};
+use drover_api::drover::Time;
+use drover_api::restic::{self, Backup, MASTERS_REPOSITORY, Repository, Snapshot};
 use drover_core::decide::backups::{Work, expired};
 use drover_core::model::ability::Ability;
 use drover_core::model::agent::{Agent, AgentInfo};
@@ -15,6 +16,7 @@ use drover_core::model::backup::{
     BackupChange, BackupFailure, BackupRecord, BackupSubject, GENERATIONS_MAX, Generation, Keep, MAX_FREEZE_DEFAULT,
 };
 use drover_core::model::task::TaskState;
+use drover_core::model::time::Millis;
 use drover_core::model::volume::Volume;
 use drover_core::model::volume_change::VolumeChange;
 use drover_core::model::volume_transfer::{Phase, Transfer};
@@ -31,6 +33,9 @@ const LIST_BYTES_MAX: usize = 32 << 20;
 
 /// Most snapshots that are removed after one backup. Their ids are arguments of restic.
 const FORGOTTEN_MAX: usize = 1000;
+
+/// What a failed backup has uploaded is removed immediately if it is larger. Otherwise each attempt would fill the destination further.
+const LEFTOVER_BYTES_MAX: u64 = 64 << 20;
 
 /// Longest reason in the state.
 const REASON_CHARS_MAX: usize = 1000;
@@ -51,6 +56,22 @@ pub(crate) struct Replaced {
     pub(crate) progress: watch::Sender<TransferProgress>,
 }
 
+/// What a repository has.
+pub(crate) struct Listing {
+    /// The newest first.
+    pub(crate) backups: Vec<Backup>,
+    /// Set if some may be missing.
+    pub(crate) warning: Option<String>,
+}
+
+impl Listing {
+    /// The newest backup up to a time. Without one, those with a time in the future come last: the clock was wrong.
+    pub(crate) fn newest(&self, at: Option<Time>) -> Option<(&Backup, Generation)> {
+        let soon = (clock::now() + Millis::from_secs(60)).into();
+        restic::newest(&self.backups, at.or(Some(soon))).or_else(|| restic::newest(&self.backups, at))
+    }
+}
+
 impl Remote {
     pub(crate) fn new(agents: &Arc<Agents>, node: &Agent, repository: Repository) -> Result<Self, String> {
         if !node.info.can(Ability::Backups) {
@@ -64,8 +85,13 @@ impl Remote {
         self.stream(order, empty(), &watch::Sender::default(), |_| Ok(())).await.map(drop)
     }
 
-    /// The backups, the newest first.
-    pub(crate) async fn list(&self) -> Result<Vec<Backup>, String> {
+    /// As [`Self::list`], for a destination that may be gone.
+    pub(crate) async fn open_and_list(&self) -> Result<Listing, String> {
+        self.order(BackupOrder::Test { writes: false }).await?;
+        self.list().await
+    }
+
+    pub(crate) async fn list(&self) -> Result<Listing, String> {
         let mut json = Vec::new();
         let collect = |bytes: &[u8]| {
             json.extend_from_slice(bytes);
@@ -75,8 +101,8 @@ impl Remote {
                 Err(format!("its list of snapshots exceeds {} MiB", LIST_BYTES_MAX >> 20))
             }
         };
-        self.stream(BackupOrder::List, empty(), &watch::Sender::default(), collect).await?;
-        restic::backups(&json)
+        let warning = self.stream(BackupOrder::List, empty(), &watch::Sender::default(), collect).await?;
+        Ok(Listing { backups: restic::backups(&json)?, warning })
     }
 
     async fn stream(
@@ -153,35 +179,51 @@ impl Backups {
         record: &mut BackupRecord,
     ) -> Result<(), String> {
         let (subject, progress) = (&operation.subject, watch::Sender::default());
-        remote.order(BackupOrder::Open { is_first: false }).await?;
+        remote.order(BackupOrder::Open { may_be_empty: false }).await?;
         operation.count(&progress);
         let (now, source) = (clock::now(), source_of(state, subject));
         let has_command = matches!(source, BackupSource::Command { .. });
         let order = BackupOrder::Save { id: operation.id.clone(), now, source };
-        let consistency = match subject {
+        let saved = match subject {
             BackupSubject::Masters => {
                 let (archive, sealing) = self.archive_of_masters(&vault.key).await?;
-                tokio::try_join!(sealing, remote.stream(order, archive, &progress, |_| Ok(())))?.1
+                tokio::try_join!(sealing, remote.stream(order, archive, &progress, |_| Ok(()))).map(|((), saved)| saved)
             }
-            BackupSubject::Instance { .. } => remote.stream(order, empty(), &progress, |_| Ok(())).await?,
+            BackupSubject::Instance { .. } => remote.stream(order, empty(), &progress, |_| Ok(())).await,
         };
-        let mut backups = remote.list().await?;
+        // A prune moves the data that a restore is about to read.
+        let is_read = || {
+            self.operations()
+                .iter()
+                .any(|other| other.kind == Kind::Restore && other.source == *subject && !other.is_finished())
+        };
+        let has_leftovers = saved.is_err() && progress.borrow().bytes > LEFTOVER_BYTES_MAX;
+        if has_leftovers
+            && !is_read()
+            && let Ok(Listing { backups, warning: None }) = remote.open_and_list().await
+        {
+            let own = backups.iter().filter(|backup| backup.id == operation.id && backup.is_useless());
+            let snapshots = own.flat_map(Backup::snapshots).map(|snapshot| snapshot.id.clone()).collect_vec();
+            record.prune_error = remote.order(BackupOrder::Forget { snapshots }).await.err();
+        }
+        let consistency = saved?.or_else(|| has_command.then(|| "cmd has written the archive".to_owned()));
+        let Listing { mut backups, warning } = remote.list().await?;
         let made = backups.iter().find(|backup| backup.id == operation.id).and_then(|backup| backup.generation);
         let made = made.ok_or("the destination does not list the backup that it has accepted")?;
-        operation.set_backup(made, consistency.or_else(|| has_command.then(|| "cmd has written the archive".to_owned())));
-        (record.saved_at, record.failure, record.prune_error) = (Some(made.at), None, None);
+        operation.set_backup(made, consistency);
+        // A new backup shares the data of older ones, also if that is damaged.
+        let doubt = warning.or_else(|| record.check_failure.is_some().then(|| "the last check has failed".to_owned()));
+        (record.saved_at, record.failure, record.prune_error) = (Some(made.at), None, doubt);
         set_generations(record, &backups);
 
         let volumes = state.volumes_to_back_up(subject);
-        let hosts = volumes.iter().map(|volume| volume.id.stem()).chain([MASTERS]).collect_vec();
+        let hosts = volumes.iter().map(|volume| volume.id.stem()).chain([MASTERS_REPOSITORY]).collect_vec();
         let snapshots = to_forget(&backups, made, &hosts, state.backup_policy(subject).keep);
-        // A prune moves the data that a restore is about to read.
-        let is_read = |other: &Arc<Operation>| other.kind == Kind::Restore && other.source == *subject && !other.is_finished();
-        if !snapshots.is_empty() && !self.operations().iter().any(is_read) {
+        if !snapshots.is_empty() && record.prune_error.is_none() && !is_read() {
             // The backup counts even if the leader is lost now.
             self.record(state, record.clone()).await;
             let forgotten = remote.order(BackupOrder::Forget { snapshots: snapshots.clone() }).await;
-            backups = remote.list().await.unwrap_or(backups);
+            backups = remote.list().await.map_or(backups, |listing| listing.backups);
             // Some versions of restic exit with 0 if the destination refuses.
             let is_left = backups.iter().flat_map(Backup::snapshots).any(|snapshot| snapshots.contains(&snapshot.id));
             record.prune_error = forgotten.err().or_else(|| is_left.then(|| "the destination has kept them".to_owned()));
@@ -206,14 +248,16 @@ async fn check(
     operation: &Operation,
     record: &mut BackupRecord,
 ) -> Result<(), String> {
-    let backups = remote.list().await?;
-    set_generations(record, &backups);
-    let (backup, generation) = restic::newest(&backups, None).ok_or("the destination has no backup of it")?;
+    let listing = remote.open_and_list().await?;
+    listing.warning.clone().map_or(Ok(()), Err)?;
+    set_generations(record, &listing.backups);
+    let (backup, generation) = listing.newest(None).ok_or("the destination has no backup of it")?;
     operation.set_backup(generation, None);
     for archive in &backup.archives {
         let progress = watch::Sender::default();
         operation.count(&progress);
-        if let Some(beside) = state.volumes_to_back_up(&operation.subject).first() {
+        if operation.subject != BackupSubject::Masters {
+            let beside = *state.volumes_to_back_up(&operation.subject).first().ok_or("it has no volume")?;
             let target = BackupTarget::Scratch { beside: beside.id.clone(), is_privileged: !backup.is_of_command };
             remote.stream(read(archive, target), empty(), &progress, |_| Ok(())).await?;
         } else {
@@ -256,14 +300,15 @@ fn set_generations(record: &mut BackupRecord, backups: &[Backup]) {
 fn to_forget(backups: &[Backup], newest: Generation, hosts: &[&str], keep: Keep) -> Vec<String> {
     let own = backups.iter().filter(|backup| backup.snapshots().all(|snapshot| hosts.contains(&snapshot.hostname.as_str())));
     let expired = expired(&own.clone().filter_map(|backup| Some(backup.generation?.at)).collect_vec(), newest.at, keep);
-    let forgotten = own.filter(|backup| backup.generation.is_none_or(|generation| expired.contains(&generation.at)));
+    let forgotten = own
+        .filter(|backup| backup.is_useless() || backup.generation.is_some_and(|generation| expired.contains(&generation.at)));
     forgotten.flat_map(Backup::snapshots).map(|snapshot| snapshot.id.clone()).take(FORGOTTEN_MAX).collect_vec()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::time::{Millis, Timestamp};
+    use drover_core::model::time::Timestamp;
     use serde_json::json;
 
     #[test]

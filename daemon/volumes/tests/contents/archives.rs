@@ -157,6 +157,28 @@ fn no_changed_byte_of_a_header_makes_an_import_panic_or_write_elsewhere() {
 }
 
 #[test]
+fn only_a_whole_archive_without_privileges_is_verified() {
+    let directory = directory();
+    let work = directory.path().join("work");
+    shell(&work, "head -c 200000 /dev/zero >zeros; echo row >table; install -m 4755 table program");
+    for (command, is_whole) in [
+        ("tar -c zeros table", true),
+        ("tar -cz zeros table", true),
+        ("tar -c table zeros | head -c 1024", false),
+        ("tar -c zeros table | head -c 102400", false),
+        ("tar -cz zeros table | head -c -4", false),
+        ("tar -c -T /dev/null", false),
+        ("tar -c program", false),
+        ("false | gzip", false),
+        ("seq 1000 | gzip", false),
+    ] {
+        shell(&work, &format!("{command} >output"));
+        let result = drover_volumes::verify(&mut fs::File::open(work.join("output")).unwrap(), &Progress::default());
+        assert_eq!(result.is_ok(), is_whole, "{command}: {result:?}");
+    }
+}
+
+#[test]
 fn an_export_has_the_state_in_which_its_writers_were_frozen() {
     let directory = directory();
     let at = |name: &str| directory.path().join(name);

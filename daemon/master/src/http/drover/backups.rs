@@ -38,7 +38,13 @@ pub(super) fn start(api: &Api, caller: &Caller, work: Work, body: &[u8]) -> Resu
     if work == Work::Backup {
         reject_rehearsal(&state)?;
     }
-    Ok(started(&subjects.into_iter().map(|subject| api.backups.start(work, subject)).collect_vec()))
+    let mut operations = Vec::new();
+    for subject in subjects {
+        // So that their backup lists those of the instances.
+        let after = if subject == BackupSubject::Masters { operations.clone() } else { Vec::new() };
+        operations.push(api.backups.start(work, subject, after));
+    }
+    Ok(started(&operations))
 }
 
 fn started(operations: &[Arc<Operation>]) -> BackupOperations {

@@ -96,7 +96,7 @@ impl PreparedKey {
         let cause = if state.secret_key.is_some() && !is_current { "no master had the former key, so " } else { "" };
         Ok(is_new.then(|| {
             format!(
-                "{cause}the masters have made a key for the secrets. No backup contains it: save it with `drover cluster snapshot \
+                "{cause}the masters have made a key for the secrets. Unless you use `drover backups`, save it with `drover cluster snapshot \
                  save-key FILE`"
             )
         }))

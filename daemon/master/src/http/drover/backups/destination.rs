@@ -2,18 +2,17 @@
 
 use super::reject_rehearsal;
 use crate::backups::steps::Remote;
-use crate::backups::{SEALED_AS, Settings, Vault, able_nodes};
+use crate::backups::{Vault, able_nodes};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::drover::views;
 use crate::http::problem::{ProblemResponse, parse};
-use crate::secret_keys::seal;
 use drover_api::agent::BackupOrder;
 use drover_api::drover::{ApiVersion, DestinationRequest, DestinationSet, ValidationError};
 use drover_api::restic::Access;
 use drover_consensus::ProposeError;
-use drover_core::model::backup::{BackupChange, BackupSubject, Destination};
+use drover_core::model::backup::BackupSubject;
 use drover_core::model::feature::Feature;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::recovery::RecoveryKey;
@@ -44,14 +43,9 @@ pub(in crate::http::drover) async fn set(api: &Api, caller: &Caller, body: &[u8]
             .remedy("choose another path; or restore that cluster on a new machine: drover cluster init --restore"));
     }
     let since = before.filter(|before| has_backups || before.address == address).map_or_else(clock::now, |before| before.since);
-    let (_, state) = api.consensus.copy();
-    let sealing = api.secret_keys.prepare(&state).await.map_err(|error| ProblemResponse::conflict(error.to_string()))?;
-    let settings = drover_core::model::json::to_vec(&Settings { access: vault.access, key: vault.key.to_text() });
-    let settings = seal(&sealing, SEALED_AS, 0, &settings);
-    let destination = Destination { address, key_id: vault.key.id().to_owned(), settings, since };
+    let (destination, change) = api.backups.change_to(vault.clone(), since).await.map_err(ProblemResponse::conflict)?;
+    api.propose(caller, Command::ChangeBackups { change: Box::new(change), at: clock::now() }).await?;
     let shown = views::backups::destination(&destination, false);
-    let change = Box::new(BackupChange::SetDestination { destination, key_before: state.secret_key.clone() });
-    api.propose(caller, Command::ChangeBackups { change, at: clock::now() }).await?;
     unsaved_key.take();
     Ok(DestinationSet { api_version: ApiVersion, destination: shown, key: is_new.then(|| vault.key.to_text()) })
 }
@@ -87,10 +81,11 @@ async fn test(api: &Api, state: &ClusterState, vault: &Vault) -> Result<bool, Pr
     let remotes = remotes.collect::<Result<Vec<_>, _>>().map_err(failed)?;
     let first =
         remotes.first().ok_or_else(|| failed("nodes make the backups, and none is up that supports them".to_owned()))?;
-    first.order(BackupOrder::Open { is_first: true }).await.map_err(failed)?;
-    let (backups, tests) = tokio::join!(first.list(), join_all(remotes.iter().map(|remote| remote.order(BackupOrder::Test))));
+    first.order(BackupOrder::Open { may_be_empty: true }).await.map_err(failed)?;
+    let (listing, tests) =
+        tokio::join!(first.list(), join_all(remotes.iter().map(|remote| remote.order(BackupOrder::Test { writes: true }))));
     match tests.into_iter().filter_map(Result::err).join("\n") {
-        errors if errors.is_empty() => Ok(backups.map_err(failed)?.iter().any(|backup| backup.generation.is_some())),
+        errors if errors.is_empty() => Ok(listing.map_err(failed)?.backups.iter().any(|backup| backup.generation.is_some())),
         errors => Err(failed(errors)),
     }
 }

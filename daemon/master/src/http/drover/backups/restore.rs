@@ -9,7 +9,6 @@ use crate::http::caller::Caller;
 use crate::http::drover::volumes::{self, node_for_restore};
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{BackupOperations, RestoreRequest};
-use drover_api::restic;
 use drover_core::model::backup::BackupSubject;
 use drover_core::model::volume::VolumeOwner;
 use drover_core::state::{ClusterState, Command};
@@ -41,8 +40,8 @@ pub(in crate::http::drover) async fn start(
         let bytes = state.backups.record_of(&source).and_then(|record| record.generations.first()).map_or(0, |last| last.bytes);
         let node = node_for_restore(&state, owner, *instance, request.node.as_deref(), bytes)?.clone();
         let remote = Remote::new(&api.agents, &node, vault.repository_of(&source)).map_err(cannot)?;
-        let backups = remote.list().await.map_err(cannot)?;
-        let (backup, generation) = restic::newest(&backups, request.at).ok_or_else(|| {
+        let listing = remote.open_and_list().await.map_err(cannot)?;
+        let (backup, generation) = listing.newest(request.at).ok_or_else(|| {
             let until = request.at.map(|at| format!(" up to {at}")).unwrap_or_default();
             cannot(format!("{source} has no backup{until}")).remedy(format!("drover backups list {source}"))
         })?;
@@ -50,7 +49,8 @@ pub(in crate::http::drover) async fn start(
         for archive in &backup.archives {
             let name = archive.file().strip_suffix(".tar").filter(|name| is_wanted(&state, owner, name));
             let Some(name) = name else { continue };
-            let (volume, transfer, change) = volumes::start_restore(&state, (owner, *instance, name), &node, &id)?;
+            let (volume, transfer, change) =
+                volumes::start_restore(&state, (owner, *instance, name), &node, (&id, clock::new_id(), clock::now()))?;
             let command = Command::ChangeVolumes { change: Box::new(change), at: clock::now() };
             api.check_access(caller, std::slice::from_ref(&command))?;
             state.apply(&command).result.map_err(|rejection| cannot(rejection.to_string()))?;
@@ -64,7 +64,7 @@ pub(in crate::http::drover) async fn start(
         }
         let operation = Arc::new(Operation::new(Kind::Restore, target, source));
         operation.start_on(&node.info.host);
-        operation.set_backup(generation, None);
+        operation.set_backup(generation, listing.warning.clone());
         replaced.iter().for_each(|one| operation.count(&one.progress));
         planned.push((operation, remote, replaced, !backup.is_of_command));
     }

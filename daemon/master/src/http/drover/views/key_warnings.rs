@@ -15,7 +15,9 @@ pub(super) fn of_masters(api: &Api) -> Vec<Warning> {
     });
     let name = &api.config.name;
     let own = (locked > 0).then(|| Warning {
-        because: Some("No master that responds has it. A backup does not contain it.".to_owned()),
+        because: Some(
+            "No master that responds has it. A file of `drover cluster snapshot save` does not contain it.".to_owned(),
+        ),
         next: Some("No task that needs one of them can start. Restore the key, or set their values again.".to_owned()),
         remedy: Some(format!("{RESTORE_KEY}   # on {name}")),
         ..warning(

@@ -1,7 +1,6 @@
 //! What a request about a volume changes, or why it cannot. Pure functions of the state.
 
 use super::names;
-use crate::clock;
 use crate::http::problem::ProblemResponse;
 use drover_consensus::ProposeError;
 use drover_core::decide::matcher::NoMatchReason;
@@ -187,16 +186,17 @@ pub(in crate::http::drover) fn node_for_restore<'a>(
 }
 
 /// The import with which a restore replaces or creates the volume in a slot. Those with the same `id`, a new UUID, are switched together.
+/// `volume_id` is another one, for a volume that does not exist.
 pub(in crate::http::drover) fn start_restore(
     state: &ClusterState,
     (owner, instance, name): (&VolumeOwner, u32, &str),
     to: &Agent,
-    id: &str,
+    (id, volume_id, now): (&str, String, Timestamp),
 ) -> Result<(Volume, Transfer, VolumeChange), ProblemResponse> {
-    let (known, now) = (state.volume_of(owner, instance, name), clock::now());
+    let known = state.volume_of(owner, instance, name);
     let transfer = transfer_to(to, id, now, known.is_none());
     let volume = known.cloned().unwrap_or_else(|| {
-        let new = unplaced(state, VolumeId::new(clock::new_id()), (owner.clone(), name, instance), now);
+        let new = unplaced(state, VolumeId::new(volume_id), (owner.clone(), name, instance), now);
         Volume { agent: transfer.to.clone(), host: transfer.host.clone(), ..new }
     });
     let change = import_change(&volume, &transfer);
