@@ -24,9 +24,10 @@ class Cluster:
 
     def __init__(
         self, enclosure, masters: int, agents: int, master_settings: str = "", has_images: bool = False, packages: tuple[str, ...] = (),
-        disks: tuple[str, ...] = (),
+        disks: tuple[str, ...] = (), equip=lambda agents: None,
     ):  # fmt: skip
-        """`packages`: more of Debian's. `disks`: paths at which the agents have directories of this machine."""
+        """`packages`: more of Debian's. `disks`: paths at which the agents have directories of this machine. `equip` gets the agents
+        before they start."""
         # The nodes use the disk of this machine, because the duration of a sync is part of the results.
         self.story = session.Session(
             enclosure, SYSTEMD, masters, agents, lambda *_, **__: None, in_memory=False, has_images=has_images, packages=packages
@@ -34,6 +35,7 @@ class Cluster:
         for agent in self.story.agents:
             for path in disks:
                 agent.give_disk(path, 0)
+        equip(self.story.agents)
         self.story.words["MASTER_SETTINGS"] = MASTER_SETTINGS + master_settings
         self.story.words["AGENT_SETTINGS"] = AGENT_SETTINGS
         with host.step(f"starting {masters} masters and {agents} agents"):

@@ -14,6 +14,7 @@ SIZES: dict[str, dict[str, Any]] = {
     "starts": {"CASES": [(0, 4, 2), (2, 4, 1)]},
     "images": {"START_ROUNDS": 2, "PULL_ROUNDS": 1, "APPS": 3},
     "volumes": {"MOVE_ROUNDS": 1, "START_ROUNDS": 1, "SIZE": {"megabytes": 16}},
+    "backups": {"ROUNDS": 1, "SIZE": {"megabytes": 20}},
     "network": {"TUNNEL_ROUNDS": 1, "START_ROUNDS": 1},
     "exec": {"FIRST_BYTE_ROUNDS": 2, "THROUGHPUT_ROUNDS": 1, "SIZE": {"megabytes": 4}},
     "jobs": {"AGENTS": 5, "QUERIES": 5, "SIZE": {"slots": 10, "seconds": 3, "runs": 3000}},

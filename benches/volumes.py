@@ -89,7 +89,7 @@ def compare_moves(nodes: cluster.Cluster, report: Report) -> None:
     allow_ssh(nodes.agents)
     nodes.deploy("/db", 1, cmd=f"exec python3 -c '{WRITER}'", mem=256, volumes=DATA)
     with machine.host.step("filling the volume"):
-        files = fill(place(nodes)[1])
+        files = fill(place(nodes)[1], SIZE["megabytes"])
     rounds = []
     for _ in range(MOVE_ROUNDS):
         source, directory = place(nodes)
@@ -131,16 +131,16 @@ def allow_ssh(agents: list[Any]) -> None:
         )
 
 
-def place(nodes: cluster.Cluster) -> tuple[Any, Path]:
+def place(nodes: cluster.Cluster, app: str = "db") -> tuple[Any, Path]:
     """The node of the volume, and its directory as this machine sees it."""
-    record = nodes.ask("GET", "/drover/v1/volumes/%2Fdb:data")["volume"]
+    record = nodes.ask("GET", f"/drover/v1/volumes/%2F{app}:data")["volume"]
     [agent] = [agent for agent in nodes.agents if agent.name == record["node"]]
     return agent, agent.disk_at(VOLUMES) / record["directory"]
 
 
-def fill(directory: Path) -> int:
+def fill(directory: Path, megabytes: int) -> int:
     """Returns the number of files, with the app's log."""
-    half, small = SIZE["megabytes"] << 19, round(SIZE["megabytes"] * FILES_PER_MEGABYTE) - LARGE_FILES - 1
+    half, small = megabytes << 19, round(megabytes * FILES_PER_MEGABYTE) - LARGE_FILES - 1
     sizes = {f"large-{each}": half // LARGE_FILES for each in range(LARGE_FILES)}
     sizes |= {f"small-{each // 200}/{each}": half // small for each in range(small)}
     owner = directory.stat()
