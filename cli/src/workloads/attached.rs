@@ -142,12 +142,14 @@ mod tests {
             "volumes": [{"name": "data", "path": "/data", "size": 10240}, {"name": "dumps", "path": "/dumps", "of": "backup", "readOnly": true}],
             "files": [{"path": "/a.ini", "sha256": "(hidden)", "mode": "0644"}, {"path": "/db", "secret": "/shop/db", "mode": "0400"}],
             "fetch": [{"uri": "http://a/b", "destPath": "c", "cache": true, "executable": false}, {"uri": "http://a/d"}],
+            "backup": {"schedule": "@hourly", "maxFreeze": "PT2S", "check": "PT0S"},
             "env": {"A": "1", "B": {"secret": "/shop/b"}},
         });
         assert_eq!(
             texts(own),
             [
                 "data at /data (10G)\ndumps at /dumps (of backup, read-only)",
+                "@hourly\nfreezes for at most 2s\nnever checked",
                 "/a.ini (0644)\n/db (0400, secret /shop/db)",
                 "/shop/b as $B",
                 "http://a/b (as c, cached)\nhttp://a/d"
@@ -157,9 +159,9 @@ mod tests {
         let container = json!({"volumes": volumes, "docker": {"pullConfig": {"secret": "s"}}});
         assert_eq!(
             texts(json!({"container": container, "secrets": {"s": {"source": "/key"}}})),
-            ["data (512M)", "key (secret /key)", "/key for the image", ""]
+            ["data (512M)", "", "key (secret /key)", "/key for the image", ""]
         );
-        assert!(texts(json!({"files": vec![json!({"path": "a"}); 30]}))[1].ends_with("\nand 10 more"));
-        assert_eq!(texts(json!({"fetch": [], "uris": ["/a"]})), ["", "", "", "/a"]);
+        assert!(texts(json!({"files": vec![json!({"path": "a"}); 30]}))[2].ends_with("\nand 10 more"));
+        assert_eq!(texts(json!({"fetch": [], "uris": ["/a"]})), ["", "", "", "", "/a"]);
     }
 }

@@ -117,7 +117,8 @@ impl Step<'_> {
                     // No version of restic has to say that a repository is missing. `init` does not touch one that exists.
                     Err(why) if started.elapsed() < OPEN_TIMEOUT => {
                         let created = self.restic.run(&["init", "--quiet"], OPEN_TIMEOUT).await;
-                        created.map_err(|other| if other.contains("already") { why } else { other })
+                        let is_missing = ["does not exist", "no such file"].iter().any(|words| why.contains(words));
+                        created.map_err(|other| if is_missing { other } else { why })
                     }
                     result => result,
                 }

@@ -204,8 +204,12 @@ impl Backup {
         }
         if let Some(file) = &self.history {
             let target = data_dir.join(RESTORED_HISTORY);
+            let hand_over = |owner: std::fs::Metadata| match std::fs::metadata(file)?.uid() == owner.uid() {
+                true => Ok(()),
+                false => std::os::unix::fs::lchown(file, Some(owner.uid()), Some(owner.gid())),
+            };
             std::fs::metadata(&dir)
-                .and_then(|owner| std::os::unix::fs::lchown(file, Some(owner.uid()), Some(owner.gid())))
+                .and_then(hand_over)
                 .and_then(|()| std::fs::rename(file, &target))
                 .map_err(directory::io_error("write", &target))?;
         }

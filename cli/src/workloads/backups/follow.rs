@@ -26,7 +26,7 @@ pub(super) async fn wait(
             match listed.iter().find(|other| other.id == operation.id) {
                 Some(newer) => operation.clone_from(newer),
                 None => {
-                    let why = "the leader has changed, which aborts it unless it was complete; `drover volumes list` and `drover backups list` show that";
+                    let why = "the leader has changed, which aborts it unless it was just complete: repeat the command";
                     (operation.step, operation.message) = ("failed".to_owned(), Some(why.to_owned()));
                 }
             }

@@ -60,7 +60,9 @@ pub fn due_at(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> 
 /// What is to start now.
 pub fn next_work(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> Option<Work> {
     let record = state.backups.record_of(subject);
-    if due_at(state, subject, now)? <= now && has_paused(record.and_then(|record| record.failure.as_ref()), now) {
+    let failure = record.and_then(|record| record.failure.as_ref());
+    // One that was requested is repeated too.
+    if (due_at(state, subject, now)? <= now || failure.is_some()) && has_paused(failure, now) {
         return Some(Work::Backup);
     }
     let (record, interval) = (record?, state.backup_policy(subject).check.unwrap_or(CHECK_DEFAULT));

@@ -89,6 +89,9 @@ pub enum SessionError {
         "another reachable node has the name {0}: change `name` in this one's configuration, or remove the other (drover nodes remove {1} --force)"
     )]
     NameTaken(String, AgentId),
+    /// The same, but restored masters only take the other for reachable.
+    #[error("the restored cluster had a node with the name {0}; this one is admitted in some seconds, unless that connects")]
+    NameAwaited(String),
     /// The agent was removed from the cluster and has received an empty assignment.
     #[error(
         "this node was removed from the cluster: to bring the machine back, remove its agent's directory and let it join with a new token"
@@ -186,7 +189,10 @@ impl Session {
                     let had_name =
                         state.agents.get(&info.id).is_some_and(|agent| agent.info.host.eq_ignore_ascii_case(&info.host));
                     if !had_name && let Some(other) = state.agent_by_host(&info.host) {
-                        return Err(SessionError::NameTaken(info.host, other.info.id.clone()));
+                        return Err(match state.copies.unlisted.contains_key(&other.info.id) {
+                            true => SessionError::NameAwaited(info.host),
+                            false => SessionError::NameTaken(info.host, other.info.id.clone()),
+                        });
                     }
                     (Pending::Admission, vec![Command::AdmitAgent { info, at }])
                 }

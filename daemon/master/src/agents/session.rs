@@ -205,7 +205,7 @@ impl CloseReason {
             Self::Logic(session::SessionError::NotLeader) => "not-leading",
             Self::Logic(session::SessionError::MarkedUnreachable) => "given-up",
             Self::Logic(session::SessionError::IdentityMismatch(_)) => "impostor",
-            Self::Logic(session::SessionError::NameTaken(..)) => "name-taken",
+            Self::Logic(session::SessionError::NameTaken(..) | session::SessionError::NameAwaited(_)) => "name-taken",
             Self::Logic(session::SessionError::Removed) => "removed",
             Self::Slow => "slow",
             Self::Superseded => "superseded",
@@ -222,8 +222,10 @@ impl Session {
         let reason = self.handle_events(body).await;
         self.agents.open_sessions().remove(&(self.logic.agent().clone(), self.number));
         self.agents.usage.remove(self.logic.agent(), self.number);
-        if let CloseReason::Logic(session::SessionError::Removed | session::SessionError::NameTaken(..)) | CloseReason::Copied =
-            &reason
+        if let CloseReason::Logic(
+            session::SessionError::Removed | session::SessionError::NameTaken(..) | session::SessionError::NameAwaited(_),
+        )
+        | CloseReason::Copied = &reason
         {
             // Ignore an error: the agent may have closed the connection.
             self.send(MasterMessage::Rejected { reason: reason.to_string() }.into()).ok();

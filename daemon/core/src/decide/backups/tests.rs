@@ -101,6 +101,7 @@ fn failures_pause_and_checks_follow_backups() {
         (BackupRecord { failure: failed(1), ..old.clone() }, 2001, Some(Work::Backup)),
         (BackupRecord { failure: failed(3), ..old.clone() }, 2001, None),
         (BackupRecord { failure: failed(99), ..old }, 2060, Some(Work::Backup)),
+        (BackupRecord { failure: failed(1), ..fresh.clone() }, 2001, Some(Work::Backup)),
         (fresh.clone(), 2000, None),
         (BackupRecord { checked_at: None, ..fresh.clone() }, 2000, Some(Work::Check)),
         (BackupRecord { check_failure: failed(1), ..fresh }, 2001, Some(Work::Check)),
