@@ -1,5 +1,5 @@
-# The shop of examples/shop: a database and a web app on the cluster network, with HTTPS, a migration and canaries, an exporter on every
-# node, and backups. The machine needs no line for that network, and `drover nodes upgrade` can upgrade it.
+# A shop like examples/shop: a database and a web app on the cluster network, with HTTPS, a migration and canaries, an exporter on every
+# node, and jobs that dump it. The machine needs no line for that network, and `drover nodes upgrade` can upgrade it.
 { pkgs, ... }:
 {
   imports = [ ./one-machine.nix ];

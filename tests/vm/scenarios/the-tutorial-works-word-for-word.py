@@ -2,7 +2,8 @@
 """Every command of docs/guide/tutorial.md, used unchanged on three machines with two CPUs and only the Debian package, has the exit code and
 the output that the tutorial shows. The shop has the default reservations of CPUs, and no delay of its checks.
 Through a migration that fails, a bad canary and a reboot of every machine, visitors lose no request, except orders
-while the database is down. Every confirmed order is in the database and in the backup, and each version is migrated once."""
+while the database is down. Every confirmed order is in the database, and each version is migrated once. After the loss of the database's
+machine, another one has all orders up to the backup."""
 
 import contextlib
 import os
@@ -14,8 +15,10 @@ from tutorial.reader import Reader, sections
 
 # n4 is not part of the cluster.
 agents[:] = masters
+n4.give_disk("/mnt/backups", 256)
 for node in masters:
     node.give_disk(STORE, 1024)
+    node.share_disk("/mnt/backups", n4)
 start_all()
 # An agent offers the CPUs on which it may run.
 two_cpus = " ".join(map(str, sorted(os.sched_getaffinity(0))[:2]))
@@ -26,8 +29,8 @@ n1.copy_from_host(str(host.REPO / "examples/shop"), "/root/shop")
 reader = Reader(masters)
 
 
-def sql(statement):
-    return n1.succeed(f"drover exec /shop/db -- psql -U shop -At -c {shlex.quote(statement)}").split()
+def sql(statement, machine=n1):
+    return machine.succeed(f"drover exec /shop/db -- psql -U shop -At -c {shlex.quote(statement)}").split()
 
 
 def confirmed_orders():
@@ -87,8 +90,8 @@ def section(name):
     assert heading == name, heading
     with subtest(heading):
         for step in steps:
-            if step.command.startswith(("curl", "drover logs")):
-                # These commands only read, and a reader is slower than the edges and the next job.
+            if step.command.startswith(("curl", "drover why")):
+                # These commands can be repeated, and a reader is slower than the edges and the leader.
                 eventually(step.command, lambda: reader.follow(step), timeout=60)
             else:
                 reader.follow(step)
@@ -140,14 +143,8 @@ with section("An upgrade of every machine"):
     is_open(FOUR_MIGRATIONS, "welcome")
     before_backup = set(confirmed_orders())
 
-with section("The backup"):
-    eventually("the check has succeeded", lambda: ask("GET", "/drover/v1/jobs/check-backup")["job"]["successCount"] == 1)
-    n1.succeed("drover volumes export backup:dumps /root/dumps.tar && mkdir /root/dumps && tar -xf /root/dumps.tar -C /root/dumps")
-    rows = n1.succeed("pg_restore --data-only --table=orders --file=- $(find /root/dumps -name latest)").splitlines()
-    assert before_backup <= {row.split("\t")[0] for row in rows}
-
-with section("Next steps"):
-    assert next(tutorial, None) is None
+with section("Backups"):
+    assert generations("/shop/db") and generations("@masters")
 
 with subtest("only orders are lost, and only while the database is down"):
     internet.stop_visitors()
@@ -158,3 +155,16 @@ with subtest("only orders are lost, and only while the database is down"):
     meanwhile = [visit for visit in lost if stop - 2 < visit["until"] and visit["at"] < start + 10]
     others = [visit for visit in lost if visit not in meanwhile or not visit["said"].startswith("no database")]
     assert not others, (len(others), stop, start, others[:20])
+
+destroyed = machine_of(wait_running("/shop/db", 1)[0])
+cut_power(destroyed)
+survivor = [node for node in masters if node is not destroyed][0]
+reader.call("survivor", survivor)
+
+with section("The loss of a machine"):
+    assert machine_of(wait_running("/shop/db", 1)[0]) is not destroyed
+    missing = before_backup - set(sql("SELECT id FROM orders", survivor))
+    assert not missing, missing
+
+with section("Next steps"):
+    assert next(tutorial, None) is None

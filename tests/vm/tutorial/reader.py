@@ -50,6 +50,10 @@ class Reader:
         # The last join token that a command has printed.
         self._token = ""
 
+    def call(self, name: str, machine: Machine) -> None:
+        """Gives a machine another name that blocks can use."""
+        self._machines[name] = machine
+
     def follow(self, step: Step) -> bool:
         for name in step.machines:
             command = step.command.replace("drover1.…", self._token)
