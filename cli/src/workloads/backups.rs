@@ -36,7 +36,8 @@ The recovery key is printed once. Keep it outside the cluster. To change the cre
     /// Print a new recovery key for --key-file, without a cluster
     #[command(after_help = "\
 Examples:
-  drover backups key > recovery.key")]
+  drover backups key > recovery.key
+  drover backups key | systemd-creds encrypt --name=recovery-key - recovery.cred")]
     Key,
     /// List the instances with the age of their last backup, or the backups of one
     #[command(
@@ -62,7 +63,8 @@ Examples:
     /// Restore the newest backups into scratch directories, to prove that they are whole
     #[command(after_help = "\
 Examples:
-  drover backups check /shop/db")]
+  drover backups check /shop/db
+  drover backups check              of every instance, and of the masters")]
     Check {
         /// An app, `APP:INSTANCE`, a job, or `@masters` [default: all]
         name: Option<String>,
