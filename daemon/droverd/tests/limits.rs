@@ -220,8 +220,7 @@ async fn an_apply_whose_last_part_does_not_fit_changes_nothing() {
 
 #[tokio::test]
 async fn clients_that_are_too_slow() {
-    let times = "head_timeout = \"300ms\"\nbody_timeout = \"300ms\"\nidle_timeout = \"300ms\"\nstall_timeout = \"300ms\"";
-    let master = Master::start(&format!("{times}\nevent_backlog = \"1K\"")).await;
+    let master = Master::start("head_timeout = \"300ms\"\nbody_timeout = \"300ms\"\nidle_timeout = \"300ms\"").await;
     // Nothing said, half a head, a head that drips: closed without an answer, or with 408.
     for begin in ["", "GET /v2/apps HTTP/1.1\r\nHost", "PRI * HT"] {
         let mut stream = master.connect().await;
@@ -240,7 +239,12 @@ async fn clients_that_are_too_slow() {
     let reply = Reply::read(&mut stream).await.unwrap();
     assert_eq!((reply.status, reply.text().as_str()), (200, "pong"));
     assert!(master.metric("drover_master_connections_ended_total{reason=\"idle\"}").await >= 1.0);
+    works(&master).await;
+}
 
+#[tokio::test]
+async fn clients_that_do_not_read() {
+    let master = Master::start("stall_timeout = \"300ms\"\nevent_backlog = \"1K\"").await;
     // A reader that takes nothing of an answer larger than the sockets hold.
     for n in 0..40 {
         let mut wordy = app(&format!("/wordy{n}"), 0);
