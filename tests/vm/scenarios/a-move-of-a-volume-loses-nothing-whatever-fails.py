@@ -104,7 +104,7 @@ with subtest("the disk of the target is full"):
     off_small_disk(target, "agent")
     wait_whole()
 
-with subtest("the volume of a lost node is restored elsewhere, and the node deletes its copy when it returns"):
+with subtest("the volume of a lost node is restored elsewhere, and the node keeps its copy until that is deleted"):
     volumes("export /counter:data /var/tmp/data.tar")
     cut_power(source)
     wait_node(source, "unreachable")
@@ -113,6 +113,10 @@ with subtest("the volume of a lost node is restored elsewhere, and the node dele
     assert counter.wait_writing() == (target, counter.files)
     power_on(source)
     wait_whole()
+    superseded = "/drover/v1/volumes?copies=true&app=/counter&state=superseded"
+    [copy] = eventually("the copy is listed", lambda: ask("GET", superseded)["volumes"])
+    source.succeed(f"test -d {VOLUMES}/{copy['directory']}")
+    volumes(f"delete {copy['reference']} --yes")
     record = counter.record()
     wait_for_directories(record["id"], [(target.name, record["directory"])])
 
