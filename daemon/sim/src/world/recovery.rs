@@ -23,7 +23,7 @@ use drover_core::model::rollout::Held;
 use drover_core::model::task::{Program, Task, Workload};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volume::VolumeOwner;
-use drover_core::node::unit::unit_name;
+use drover_core::node::unit::{Phase, unit_name};
 use drover_core::state::{ClusterState, RoleRecord};
 use std::collections::BTreeSet;
 
@@ -374,6 +374,14 @@ impl World {
             let up: BTreeSet<&TaskId> = machine.systemd.up().filter(|id| self.is_permanent(steps.instance_of(id))).collect();
             if up != assigned.iter().flat_map(|id| steps.lasting(id).chain([*id])).collect::<BTreeSet<_>>() {
                 return Some(format!("{id} runs {up:?}, and {assigned:?} is assigned"));
+            }
+            // If the signal of an operator's restart was lost, the agent only finds it when it next lists the units.
+            let is_restarted = |task: &&&TaskId| match ledger.tasks.get(**task).map(|known| &known.phase) {
+                Some(Phase::Started { invocation, .. }) => !machine.systemd.has_processes(&unit_name(task), invocation),
+                _ => false,
+            };
+            if let Some(task) = up.iter().find(is_restarted) {
+                return Some(format!("{id} has not noticed the restart of {task}"));
             }
             let has_other_limit = |task: &&Task| {
                 up.contains(&task.id) && machine.systemd.memory_max(&unit_name(&task.id)) != Some(task.spec.resources.mem_bytes)
