@@ -45,6 +45,7 @@ from .roots import CRON_PACKAGES, EXPORTER_PACKAGES, MAIL_PACKAGES, NIXOS, RELEA
 
 DIRECTORY = Path(__file__).resolve().parents[1] / "scenarios"
 STORY = Path(__file__).resolve().parents[1] / "story.py"
+STORIES = (STORY, STORY.with_name("story_backups.py"))
 KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "emulated", "alone", "bare", "nix", "images", "postgres", "cron", "mail", "exporter", "restic", "xfs", "nixos", "long"], bool)
 EACH = "each"
 
@@ -166,13 +167,17 @@ def prelude(scenario: Scenario) -> str:
     )
 
 
+def scope_of(scenario: Scenario, machines: list[Machine], log) -> dict:
+    """The variables and functions that a scenario can use."""
+    scope = Driver(machines, log).scope()
+    for name, text in [("prelude", prelude(scenario)), *((str(path), path.read_text()) for path in STORIES)]:
+        exec(compile(text, name, "exec"), scope)
+    return scope
+
+
 def play(scenario: Scenario, machines: list[Machine], log) -> None:
     """Runs a scenario on the machines. An exception means that it has failed."""
-    driver = Driver(machines, log)
-    scope = driver.scope()
-    for name, text in [("prelude", prelude(scenario)), (str(STORY), STORY.read_text()), (str(scenario.path), None)]:
-        text = scenario.path.read_text() if text is None else text
-        exec(compile(text, name, "exec"), scope)
+    exec(compile(scenario.path.read_text(), str(scenario.path), "exec"), scope_of(scenario, machines, log))
 
 
 class Log:
@@ -237,7 +242,7 @@ def story_of(error: BaseException, scenario: Scenario) -> str:
     frames = [
         frame
         for frame in traceback.extract_tb(error.__traceback__)
-        if frame.filename in (str(scenario.path), str(STORY))
+        if Path(frame.filename) in (scenario.path, *STORIES)
     ]
     lines = [f"      {Path(frame.filename).name}:{frame.lineno}: {frame.line}" for frame in frames]
     return "\n".join([*lines, *("      " + line for line in f"{type(error).__name__}: {error}".splitlines())])

@@ -30,9 +30,7 @@ class Session:
         self.machines = self.lab.make_nodes(masters + agents, Container)
         shape = scenarios.Scenario(Path("try"), masters, agents, vm=False)
         # The functions of scenarios.
-        self.words = scenarios.Driver(self.machines, log).scope()
-        for name, text in [("prelude", scenarios.prelude(shape)), (str(scenarios.STORY), scenarios.STORY.read_text())]:
-            exec(compile(text, name, "exec"), self.words)
+        self.words = scenarios.scope_of(shape, self.machines, log)
         settings = self.words["MASTER_SETTINGS"]
         self.words["MASTER_SETTINGS"] = settings.replace('api.anonymous = "admin"', f'api.anonymous = "{anonymous}"')
 

@@ -29,9 +29,7 @@ class Cluster:
         for machine in self.machines:
             machine.give_disk("/var/lib/droverd", DISK_MEGABYTES)
         shape = scenarios.Scenario(Path("nemesis"), masters, agents, vm=False)
-        self.words = scenarios.Driver(self.machines, log).scope()
-        for name, text in [("prelude", scenarios.prelude(shape)), (str(scenarios.STORY), scenarios.STORY.read_text())]:
-            exec(compile(text, name, "exec"), self.words)
+        self.words = scenarios.scope_of(shape, self.machines, log)
         self.masters = self.words["masters"]
         self.agents = self.words["agents"]
         self.locks = {machine.name: threading.RLock() for machine in self.machines}
