@@ -4,21 +4,17 @@ The volume and the app are those of `volumes`, at its size and at a tenth of it.
 file system of this machine. Each round has new random data, so restic uploads all of it.
 """
 
-import contextlib
 import itertools
 import os
-import threading
 import time
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import cluster
-import machine
 from images import ratio, seconds_of
 from lab import host, programs
 from report import Report, Table, number, spread
-from volumes import DATA, VOLUMES, WRITER, daemons, fill, place, resident
+from volumes import DATA, VOLUMES, WRITER, fill, place, watching_memory
 
 TIME_TARGET, MEMORY_TARGET, FREEZE_TARGET = 1.3, 64, 0.5
 ROUNDS = 3
@@ -125,23 +121,3 @@ def wait_idle(nodes: cluster.Cluster) -> None:
 def longest_gap(log: Path, since: float) -> float:
     times = [float(line) for line in log.read_text().split("\n")[:-1]]
     return max(after - before for before, after in itertools.pairwise(times) if after > since)
-
-
-@contextlib.contextmanager
-def watching_memory(nodes: cluster.Cluster) -> Iterator[list[int]]:
-    """Collects by how many KiB all processes of droverd have grown, five times a second."""
-    before, stop = sum(map(resident, daemons(nodes))), threading.Event()
-    sums: list[int] = []
-
-    def watch() -> None:
-        while not stop.wait(0.2):
-            own = [int(pid) for pid in os.listdir("/proc") if pid.isdigit() and machine.read(f"/proc/{pid}/comm") == "droverd\n"]
-            sums.append(sum(map(resident, own)) - before)
-
-    thread = threading.Thread(target=watch)
-    thread.start()
-    try:
-        yield sums
-    finally:
-        stop.set()
-        thread.join()

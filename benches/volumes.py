@@ -172,7 +172,7 @@ def move(nodes: cluster.Cluster, target: Any) -> tuple[float, float, float]:
 
 @contextlib.contextmanager
 def watching_memory(nodes: cluster.Cluster) -> Iterator[list[int]]:
-    """Collects the memory of a move in KiB, five times a second."""
+    """Collects the memory of the transfers, and its growth in the daemons, in KiB, five times a second."""
     running = daemons(nodes)
     before, stop = sum(map(resident, running)), threading.Event()
     sums: list[int] = []
