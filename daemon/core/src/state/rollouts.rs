@@ -4,6 +4,7 @@ use super::{AppRecord, ClusterState, EventSink, Rejection};
 use crate::model::app::{App, Failures};
 use crate::model::deployment::{Action, ActionKind};
 use crate::model::event::EventKind;
+use crate::model::feature::Feature;
 use crate::model::ids::{AppId, TaskId};
 use crate::model::instance::Instance;
 use crate::model::notice::{Cause, Notice, Subject};
@@ -254,7 +255,13 @@ impl ClusterState {
                 ("canary", "the canaries are up".to_owned())
             }
             RolloutStep::CanaryDown if phase == RolloutPhase::CanaryUp => {
-                (rollout.phase, rollout.breaks) = (RolloutPhase::Canary, rollout.breaks.saturating_add(1));
+                // For a move or a restore of its volume, a drain or a client: that says nothing about its version.
+                let is_stopped = |it: Instance<'_>| {
+                    it.version() >= Some(record.app.last_config_change_at)
+                        && it.task().kill.as_ref().is_some_and(|kill| !kill.is_for_health)
+                };
+                let is_excused = self.has(Feature::FirmHolds) && self.instances_of_app(id).any(is_stopped);
+                (rollout.phase, rollout.breaks) = (RolloutPhase::Canary, rollout.breaks.saturating_add((!is_excused).into()));
                 ("canary", "a canary is no longer up".to_owned())
             }
             RolloutStep::Promote if phase == RolloutPhase::CanaryUp && !is_paused => {

@@ -173,6 +173,28 @@ fn a_canary_waits_for_its_promotion_and_an_old_instance_is_replaced_by_an_old_on
 }
 
 #[test]
+fn a_canary_fails_by_three_crashes_and_not_by_three_stops() {
+    for is_crash in [true, false] {
+        let mut sim = running(CANARY);
+        deploy(&mut sim, "v2");
+        for _ in 0..3 {
+            wait(&mut sim, 20);
+            let canary =
+                sim.state.tasks.values().find(|task| task.spec.program == Program::Shell("v2".into())).unwrap().clone();
+            if is_crash {
+                sim.report(&canary.agent, &canary.id, canary.seq + 1, TaskState::Failed);
+            } else {
+                let stop = Command::KillTask { task: canary.id, why: "its volume is moved".into(), at: sim.now };
+                assert_eq!(sim.apply(stop).result, Ok(()));
+            }
+            sim.settle();
+        }
+        wait(&mut sim, 20);
+        assert_eq!(sim.state.apps["/web"].failed_rollout.is_some(), is_crash);
+    }
+}
+
+#[test]
 fn new_instances_are_spread_without_regard_to_the_old_ones() {
     let mut sim = running(DEADLINE);
     sim.connect("c1");
