@@ -13,9 +13,10 @@ use itertools::Itertools;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::Shutdown;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::net::UnixStream;
 use tracing::debug;
@@ -41,7 +42,8 @@ pub(super) struct Restic<'a> {
     running: &'a Running,
     access: Access,
     program: String,
-    unit: String,
+    /// The standard error of each command so far. It stays open until the last has stopped, or SIGPIPE would leave its lock behind.
+    commands: Mutex<Vec<OwnedFd>>,
     /// The file with its variables. Every user can read the properties of a unit.
     environment: String,
 }
@@ -63,14 +65,16 @@ impl<'a> Restic<'a> {
                 ));
             }
             let needed = if may_be_empty { directory.to_owned() } else { format!("{directory}/{MASTERS_REPOSITORY}/config") };
-            let missing =
-                |error| format!("{needed} cannot be read: {error}; mount the same file system at {directory} on all nodes");
+            let missing = |error| {
+                format!(
+                    "{needed} cannot be read: {error}; {directory} must exist, on a file system that all nodes have mounted"
+                )
+            };
             tokio::fs::metadata(&needed).await.map_err(missing)?;
         }
         let program = programs::find("restic", None)?.to_string_lossy().into_owned();
         let file = EnvironmentFile::new(format!("{}/restic-{}", facts.runtime, running.name), &repository.variables());
-        let restic =
-            Self { running, access, program, unit: format!("droverd-restic-{}.service", running.name), environment: file.path };
+        let restic = Self { running, access, program, commands: Mutex::default(), environment: file.path };
         // The directory is in memory.
         let created = std::fs::File::options().write(true).create_new(true).mode(0o600).open(&restic.environment);
         let written = created.and_then(|mut created| created.write_all(file.content.as_bytes()));
@@ -120,18 +124,15 @@ impl<'a> Restic<'a> {
     ) -> Result<String, String> {
         let (own, of_unit) = socket_pair()?;
         let (output, pipe) = Output::new().map_err(|error| format!("a pipe cannot be created: {error}"))?;
+        let name = {
+            let mut commands = self.commands.lock().unwrap_or_else(PoisonError::into_inner);
+            commands.push(output.hold_open().map_err(|error| format!("a pipe cannot be created: {error}"))?);
+            self.unit(commands.len())
+        };
         let unit = async {
             let (properties, mut streams) = (self.properties(arguments, timeout), [None, None, Some(pipe.as_fd())]);
             streams[descriptor] = Some(of_unit.as_fd());
-            let run = async {
-                loop {
-                    match self.running.systemd.run_with_streams(&self.unit, &properties, streams).await {
-                        // systemd has not unloaded that of the last command yet.
-                        Ok(RunResult::Exists) => tokio::time::sleep(Duration::from_millis(10)).await,
-                        result => return result,
-                    }
-                }
-            };
+            let run = self.running.systemd.run_with_streams(&name, &properties, streams);
             let (result, output) = output.keeping(OUTPUT_BYTES_MAX).of(run).await;
             let what = match result.map_err(|error| error_chain(&error))? {
                 // `talk` sees the end only now, so the reason of a failure is always restic's.
@@ -149,6 +150,11 @@ impl<'a> Restic<'a> {
             Err(format!("restic{command} {what}: {}", self.access.reason(&output)).trim_end_matches([':', ' ']).to_owned())
         };
         tokio::try_join!(unit, talk(own)).map(|(errors, ())| errors)
+    }
+
+    /// Each command has its own, because systemd takes a moment to unload that of the one before.
+    fn unit(&self, number: usize) -> String {
+        format!("droverd-restic-{}-{number}.service", self.running.name)
     }
 
     fn properties(&self, arguments: &[&str], timeout: Duration) -> Vec<(String, PropertyValue)> {
@@ -197,11 +203,13 @@ impl Drop for Restic<'_> {
     fn drop(&mut self) {
         // It may not have been written.
         std::fs::remove_file(&self.environment).ok();
-        let (systemd, unit) = (self.running.systemd.clone(), self.unit.clone());
+        let commands = std::mem::take(self.commands.get_mut().unwrap_or_else(PoisonError::into_inner));
+        let (systemd, unit) = (self.running.systemd.clone(), self.unit(commands.len()));
         tokio::spawn(async move {
             if let Err(error) = systemd.stop(&unit).await {
                 debug!(unit, "not stopped: {}", error_chain(&error));
             }
+            drop(commands);
         });
     }
 }

@@ -4,6 +4,7 @@ use drover_core::model::health::BODY_BYTES_MAX;
 use nix::sys::stat::{Mode, fchmod};
 use std::convert::Infallible;
 use std::io::{self, PipeWriter};
+use std::os::fd::{AsFd, OwnedFd};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
 
@@ -24,6 +25,11 @@ impl Output {
         // The command has another user, and may open `/dev/stderr`.
         fchmod(&writer, Mode::from_bits_truncate(0o622))?;
         Ok((Self { pipe: Receiver::from_owned_fd(reader.into())?, last: Vec::new(), bytes_max: BODY_BYTES_MAX }, writer))
+    }
+
+    /// While this exists, the command gets no SIGPIPE.
+    pub(crate) fn hold_open(&self) -> io::Result<OwnedFd> {
+        self.pipe.as_fd().try_clone_to_owned()
     }
 
     /// Keeps another number of bytes.
