@@ -98,7 +98,7 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
         TransferWork::Restore { is_privileged } => {
             drover_volumes::import(directory, ImportRules { size: None, is_privileged }, &mut stream, &PROGRESS)
         }
-        TransferWork::Verify => drover_volumes::verify(&mut stream, &PROGRESS),
+        TransferWork::Verify => drover_volumes::verify(directory, &mut stream, &PROGRESS),
         TransferWork::Check { is_privileged } => {
             // A power failure may have left the last one.
             drover_volumes::clean_up_snapshot(&scratch)?;

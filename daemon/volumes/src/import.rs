@@ -1,8 +1,10 @@
 //! Makes a volume from a tar archive.
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Cursor, ErrorKind, Read, Seek};
 use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -62,12 +64,16 @@ pub fn import(volume: &Path, rules: ImportRules, archive: &mut dyn Read, progres
 /// Reads an archive as an import without privileges would, and writes nothing.
 ///
 /// # Errors
-/// It is not whole, or breaks a rule.
-pub fn verify(archive: &mut dyn Read, progress: &Progress) -> Result<()> {
+/// It is not whole, or breaks a rule. Or it is of another directory than `volume`: both have no name at the top in common.
+pub fn verify(volume: &Path, archive: &mut dyn Read, progress: &Progress) -> Result<()> {
     let mut input = decompressed(archive)?;
     let (mut members, mut buffer, mut is_empty) = (Members::new(&mut input), vec![0; BLOCK_BYTES], true);
+    let mut is_of_volume = false;
     while let Some(Member { path, attributes, content }) = members.next()? {
-        reject_privileges(&normalised(&path)?, &attributes)?;
+        let path = normalised(&path)?;
+        reject_privileges(&path, &attributes)?;
+        let top = path.split(|byte| *byte == b'/').next().filter(|name| !name.is_empty());
+        is_of_volume = is_of_volume || top.is_some_and(|name| volume.join(OsStr::from_bytes(name)).symlink_metadata().is_ok());
         let mut rest: u64 =
             if let Content::File { extents, .. } = content { extents.iter().map(|(_, length)| length).sum() } else { 0 };
         while rest > 0 {
@@ -78,7 +84,14 @@ pub fn verify(archive: &mut dyn Read, progress: &Progress) -> Result<()> {
         progress.step(|numbers| numbers.files += 1);
         is_empty = false;
     }
-    if is_empty { Err(no_members()) } else { Ok(()) }
+    match std::fs::read_dir(volume).cannot("list", b"")?.flatten().next() {
+        _ if is_empty => Err(no_members()),
+        Some(entry) if !is_of_volume => Err(Error::Failed(format!(
+            "it has none of the names at the top of the volume, such as {}; write `tar -C VOLUME -cf - .`",
+            shown(entry.file_name().as_bytes())
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Checks the first bytes of a file that is to be imported. `is_whole`: it has no more. Reads nothing else, and does not block.

@@ -75,11 +75,16 @@ with subtest("another app gets a copy, and the original keeps running"):
     staging.started_with(*second, of=bank)
     assert ids(running("/bank")) == tasks and backup_set("/staging")["state"] == "off"
 
-with subtest("a command that fails, or prints a truncated archive or none, makes no backup"):
+with subtest("a command that fails, or prints a truncated archive, one of another directory or none, makes no backup"):
     saved, tasks = generations("/dumps"), ids(running("/dumps"))
     machine, directory = place_of("/dumps:data")
     machine.succeed(f"echo newer > {directory}/newer")
-    for cmd, reason in [("tar -C data -c .; echo no luck >&2; exit 3", "no luck"), ("tar -C data -c . | head -c 1536", "archive"), ("seq 2000", "archive")]:
+    for cmd, reason in [
+        ("tar -C data -c .; echo no luck >&2; exit 3", "no luck"),
+        ("tar -C data -c . | head -c 1536", "archive"),
+        ("tar -c data/", "none of the names"),
+        ("seq 2000", "archive"),
+    ]:
         change("/dumps", {"backup": {"cmd": cmd}})
         message = backups("create /dumps", fails=True)
         assert reason in message, message

@@ -157,7 +157,7 @@ fn no_changed_byte_of_a_header_makes_an_import_panic_or_write_elsewhere() {
 }
 
 #[test]
-fn only_a_whole_archive_without_privileges_is_verified() {
+fn only_a_whole_archive_of_the_volume_without_privileges_is_verified() {
     let directory = directory();
     let work = directory.path().join("work");
     shell(&work, "head -c 200000 /dev/zero >zeros; echo row >table; install -m 4755 table program");
@@ -169,11 +169,14 @@ fn only_a_whole_archive_without_privileges_is_verified() {
         ("tar -cz zeros table | head -c -4", false),
         ("tar -c -T /dev/null", false),
         ("tar -c program", false),
+        ("tar -c ./table", true),
+        ("tar -C .. -c work/table", false),
+        ("tar --no-recursion -c .", false),
         ("false | gzip", false),
         ("seq 1000 | gzip", false),
     ] {
         shell(&work, &format!("{command} >output"));
-        let result = drover_volumes::verify(&mut fs::File::open(work.join("output")).unwrap(), &Progress::default());
+        let result = drover_volumes::verify(&work, &mut fs::File::open(work.join("output")).unwrap(), &Progress::default());
         assert_eq!(result.is_ok(), is_whole, "{command}: {result:?}");
     }
 }
