@@ -177,6 +177,14 @@ pub(crate) fn parse_instant(text: &str, now: &Zoned) -> Result<Timestamp, String
     if let Ok(span) = parse_span(ago) {
         return now.timestamp().checked_sub(span).map_err(|_| bad());
     }
+    // As `instant` prints it. Only the abbreviation of the local zone is known.
+    if let Some((time, zone)) = trimmed.rsplit_once(' ')
+        && let Ok(time) = jiff::civil::DateTime::strptime("%a %Y-%m-%d %H:%M:%S", time)
+    {
+        let local = now.time_zone().to_ambiguous_zoned(time);
+        let mut candidates = [local.clone().earlier(), local.later(), time.to_zoned(TimeZone::UTC)].into_iter().flatten();
+        return candidates.find(|at| at.strftime("%Z").to_string() == zone).map(|at| at.timestamp()).ok_or_else(bad);
+    }
     // The date first: jiff also parses a time of day out of a date with a time.
     let written = trimmed.parse::<jiff::civil::DateTime>().or_else(|_| trimmed.parse::<jiff::civil::Date>().map(Into::into));
     let time_of_day = || trimmed.parse::<jiff::civil::Time>().map(|time| now.date().to_datetime(time));
@@ -250,6 +258,9 @@ mod tests {
             ("2026-11-01", "2026-10-31T23:00:00Z"),
             ("2026-11-01 12:00:00", "2026-11-01T11:00:00Z"),
             ("2026-11-01T12:00:00Z", "2026-11-01T12:00:00Z"),
+            ("Sun 2026-11-01 12:00:00 UTC", "2026-11-01T12:00:00Z"),
+            ("Sun 2026-10-25 02:30:00 CEST", "2026-10-25T00:30:00Z"),
+            ("Sun 2026-10-25 02:30:00 CET", "2026-10-25T01:30:00Z"),
         ] {
             assert_eq!(parse_instant(text, &now).map(|at| at.to_string()), Ok(expect.to_owned()), "{text}");
         }
