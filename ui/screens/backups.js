@@ -78,7 +78,7 @@ function List({ data: { destination, backups, operations }, query, reload }) {
 
 /** @param {{ set: Api["BackupSet"], data: Api["Backups"], isAll: boolean, reload: () => void }} props */
 function One({ set, data: { destination, operations }, isAll, reload }) {
-  const { name, app, job, state, repository, node, isNodeLost, generations, nextAt, checkedAt, error, pruneError } = set;
+  const { name, app, job, state, repository, node, isNodeLost, generations, nextAt, checkedAt, error, pruneError, warning } = set;
   const [asked, ask] = useState(/** @type {{ at?: string } | null} */ (null));
   const group = useLive(job && myRole() === "deployer" ? definitionPath(job) : null, {}, { every: 60_000, concerns: () => false }).data?.group;
   const isAllowed = destination && (name === MASTERS ? myRole() === "admin" : mayWrite(app ?? group)), mayRestore = isAllowed && name !== MASTERS;
@@ -87,6 +87,7 @@ function One({ set, data: { destination, operations }, isAll, reload }) {
     isNodeLost && { state: "lost", message: `${node ?? "Its node"} is lost`, because: "The node with its volumes is unreachable, down or removed.",
       ...(generations.length > 0 && { next: "If it will not return, restore the last backup on another node.", try: `drover backups restore ${shell(name)}` }) },
     error && { state: "bad", message: "Its last backup or check has failed", because: error, next: "The earlier backups are unchanged." },
+    warning && { state: "warn", message: "Its backups are at risk", because: warning },
     pruneError && { state: "warn", message: "Old backups were not removed", because: pruneError, next: "If the destination only accepts new files, remove them from a trusted machine." },
   ].filter(Boolean);
   const close = () => {

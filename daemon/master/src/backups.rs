@@ -3,6 +3,7 @@
 //!
 //! Only results are replicated. An operation ends with its leader: the next one finds a backup still due, and aborts the imports of a restore.
 
+mod listing;
 pub(crate) mod local;
 mod masters;
 pub(crate) mod operation;
@@ -19,13 +20,13 @@ use drover_core::decide::backups::{Work, next_work};
 use drover_core::model::ability::Ability;
 use drover_core::model::agent::Agent;
 use drover_core::model::backup::{BackupChange, BackupSubject, Destination};
-use drover_core::model::ids::AgentId;
 use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
 use drover_history::History;
 use drover_pki::Credentials;
 use drover_pki::backup::RESTORED_DESTINATION;
 use drover_pki::recovery::RecoveryKey;
+use futures_util::future::OptionFuture;
 use itertools::Itertools;
 use operation::{Kind, Operation};
 use serde::{Deserialize, Serialize};
@@ -127,9 +128,13 @@ impl Backups {
             for other in after {
                 other.finished().await;
             }
+            running.wait_for(Some("its previous backup or check".to_owned()));
             let _repository = backups.turn(running.subject.key()).await;
-            let node = node_of(&backups.consensus.copy().1, &running.subject).map(|agent| agent.info.id.clone());
-            let _node = backups.turn(format!("node {}", node.as_ref().map_or("", AgentId::as_str))).await;
+            let node =
+                backups.consensus.read(|state| node_taken_by(state, &running.subject).map(|agent| agent.info.host.clone()));
+            running.wait_for(node.as_ref().map(|node| format!("another backup or check on {node}")));
+            let _node = OptionFuture::from(node.map(|node| backups.turn(format!("node {node}")))).await;
+            running.wait_for(Some(format!("one of {RUNNING_MAX} other backups")));
             let _permit = backups.permits.acquire().await;
             backups.back_up_or_check(work, &running).await
         });
@@ -217,14 +222,15 @@ impl Backups {
         }
         let busy: BTreeSet<&BackupSubject> =
             unfinished.iter().flat_map(|operation| [&operation.subject, &operation.source]).collect();
-        let mut nodes: BTreeSet<_> = busy.iter().filter_map(|subject| Some(&node_of(&state, subject).ok()?.info.id)).collect();
+        let mut nodes: BTreeSet<_> = busy.iter().filter_map(|subject| Some(&node_taken_by(&state, subject)?.info.id)).collect();
         let due = state.instances_to_back_up().chain([BackupSubject::Masters]).filter(|subject| !busy.contains(subject));
         let due = due.filter_map(|subject| Some((next_work(&state, &subject, now)?, subject)));
         let saved_at = |subject: &BackupSubject| state.backups.record_of(subject).and_then(|record| record.saved_at);
         let due = due.sorted_by_cached_key(|(work, subject)| (*work == Work::Check, saved_at(subject)));
         let can_start = |(_, subject): &(Work, BackupSubject)| {
             let is_connected = |agent: &&Agent| self.agents.is_connected(&agent.info.id);
-            node_of(&state, subject).ok().filter(is_connected).is_some_and(|agent| nodes.insert(&agent.info.id))
+            node_of(&state, subject).ok().filter(is_connected).is_some()
+                && node_taken_by(&state, subject).is_none_or(|agent| nodes.insert(&agent.info.id))
         };
         due.filter(can_start).take(RUNNING_MAX.saturating_sub(unfinished.len())).collect_vec()
     }
@@ -248,8 +254,13 @@ pub(crate) fn able_nodes(state: &ClusterState) -> impl Iterator<Item = &Agent> {
     state.agents.values().filter(|agent| agent.is_up() && agent.info.can(Ability::Backups))
 }
 
+/// The node that reads no other volume meanwhile. The backup of the masters only passes through one, so nothing there can delay it.
+fn node_taken_by<'a>(state: &'a ClusterState, subject: &BackupSubject) -> Option<&'a Agent> {
+    subject.owner().and_then(|_| node_of(state, subject).ok())
+}
+
 /// The node that backs up a subject now. The error is a sentence.
-fn node_of<'a>(state: &'a ClusterState, subject: &BackupSubject) -> Result<&'a Agent, String> {
+pub(crate) fn node_of<'a>(state: &'a ClusterState, subject: &BackupSubject) -> Result<&'a Agent, String> {
     if *subject == BackupSubject::Masters {
         // After a failure, the next node tries.
         let failures =

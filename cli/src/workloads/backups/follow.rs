@@ -32,6 +32,8 @@ pub(super) async fn wait(
             }
             if operation.step == "running" {
                 line.report("running", || progress(operation));
+            } else if let Some(what) = operation.message.as_ref().filter(|_| operation.step == "waiting" && only.is_some()) {
+                line.report("waiting", || what.clone());
             }
         }
         Ok(operations.iter().all(is_finished).then_some(()))

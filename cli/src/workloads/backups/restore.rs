@@ -32,6 +32,9 @@ pub(crate) struct RestoreArgs {
     /// The app or job that gets the data [default: the same]
     #[arg(long, value_name = "NAME")]
     into: Option<String>,
+    /// Also consider the backups that another copy of this cluster has made meanwhile
+    #[arg(long)]
+    of_any_cluster: bool,
     /// Only show which backup would be restored, and where
     #[arg(long)]
     dry_run: bool,
@@ -49,7 +52,8 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
     };
     let (mut requests, mut planned, mut failures) = (Vec::new(), Vec::new(), Vec::new());
     for name in names {
-        let request = RestoreRequest { name, into: args.into.clone(), at, node: args.node.clone(), dry_run: true };
+        let (into, node) = (args.into.clone(), args.node.clone());
+        let request = RestoreRequest { name, into, at, node, of_any_cluster: args.of_any_cluster, dry_run: true };
         match client.send(routes::RestoreBackup::at(), &request).await.and_then(|reply| reply.decode()) {
             Ok(plan) => {
                 // A backup that is made while the user reads may have what they want to undo.
@@ -63,6 +67,9 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
     }
     let mut steps: Vec<String> = planned.iter().map(|operation| describe(context, operation)).collect();
     steps.extend(replaced_nodes.iter().map(|node| format!("the former node {} is removed", node.name)));
+    if steps.is_empty() && failures.is_empty() {
+        screen.notice("no instance waits for a lost node");
+    }
     if args.dry_run {
         let value = serde_json::json!({"apiVersion": "drover/v1", "operations": planned});
         screen.object(&value, "", || steps.iter().map(|step| format!("{step}\n")).collect())?;
@@ -71,8 +78,6 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
     if !steps.is_empty() {
         steps.iter().for_each(|step| screen.notice(step));
         context.confirm("This stops these instances, and replaces their volumes; a node that is lost must be off", args.yes)?;
-    } else if failures.is_empty() {
-        screen.notice("no instance waits for a lost node");
     }
     let mut finished = Vec::new();
     // One after the other, so that each is placed beside the data of those before it.

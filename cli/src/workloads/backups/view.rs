@@ -30,8 +30,8 @@ pub(super) async fn list(context: &CommandContext, name: Option<String>) -> Resu
     for operation in all.operations.iter().filter(|operation| operation.step == "running") {
         screen.notice(&format!("{}: {}", operation.name, follow::progress(operation)));
     }
-    for BackupSet { name, error, prune_error, .. } in &all.backups {
-        error.iter().for_each(|why| screen.notice(&format!("{name}: {why}")));
+    for BackupSet { name, error, prune_error, warning, .. } in &all.backups {
+        error.iter().chain(warning).for_each(|why| screen.notice(&format!("{name}: {why}")));
         prune_error.iter().for_each(|why| screen.notice(&format!("{name}: old backups were not removed: {why}")));
     }
     if all.destination.is_none() {

@@ -71,6 +71,9 @@ pub struct BackupSet {
     /// Why expired backups were not removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prune_error: Option<String>,
+    /// What the last backup has found that somebody else has done to the repository.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// The state of a [`BackupSet`].
@@ -142,7 +145,7 @@ pub struct BackupOperation {
     /// What it has transferred.
     #[serde(default)]
     pub bytes: u64,
-    /// How a backup was made consistent, a warning about the choice of one to restore, or why the operation has failed.
+    /// What it waits for, how a backup was made consistent, warnings about a restore, or why the operation has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
@@ -213,6 +216,9 @@ pub struct RestoreRequest {
     /// The name or id of a node. Default: that of the volumes if it is up, otherwise the best one that fits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
+    /// Whether it may be a backup that another copy of this cluster has made meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub of_any_cluster: bool,
     /// Only responds with the backups and the nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,

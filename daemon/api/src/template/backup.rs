@@ -17,6 +17,7 @@ const KEPT_MAX: u32 = 1000;
 
 const FREEZES: RangeInclusive<Millis> = Millis(1)..=Millis::from_secs(600);
 const UP_TO_TEN_YEARS: RangeInclusive<Millis> = Millis(0)..=Millis::from_secs(3650 * 86_400);
+const AN_HOUR_TO_TEN_YEARS: RangeInclusive<Millis> = Millis::from_secs(3600)..=*UP_TO_TEN_YEARS.end();
 
 /// How the volumes are backed up; `false` for not at all.
 #[derive(Debug, Clone, Serialize)]
@@ -88,7 +89,12 @@ pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> BackupP
         keep: at.get("keep").filter(|keep| keep.is_object(errors)).map(|keep| read_keep(&keep, errors)).unwrap_or_default(),
         max_freeze: at.get("maxFreeze").and_then(|value| duration(&value, FREEZES, "from 1ms to 10min", errors)),
         command,
-        check: at.get("check").and_then(|value| duration(&value, UP_TO_TEN_YEARS, "such as \"7d\", or 0 for none", errors)),
+        check: at.get("check").and_then(|value| {
+            // A number is in seconds, although that beside it in `keep` is in days.
+            let lengths =
+                if value.as_number() == Some(0.0) || value.value.is_string() { UP_TO_TEN_YEARS } else { AN_HOUR_TO_TEN_YEARS };
+            duration(&value, lengths, "such as \"7d\", or 0 for none", errors)
+        }),
     }
 }
 
@@ -184,6 +190,7 @@ mod tests {
         for member in ["schedule", "keep/daily", "maxFreeze", "check", "cmd"] {
             assert!(errors.contains(&format!("/backup/{member}")), "{member}: {errors}");
         }
+        assert!(shown(&json!({"check": 30}), 1).unwrap_err().contains("7d"));
         assert!(shown(&json!({"cmd": "dump"}), 0).unwrap_err().contains("needs a volume") && shown(&json!(false), 0).is_ok());
     }
 }

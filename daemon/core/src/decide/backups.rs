@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 /// A backup that has been due for this long is late.
 pub const LATE_AFTER: Millis = Millis::from_secs(3600);
 
-/// A new volume gets its first backup after this time, when its program has set it up.
+/// A new or replaced volume gets its first backup after this time, when its program has set it up.
 const FIRST_AFTER: Millis = Millis::from_secs(600);
 
 /// The pause after a failure doubles from the first to the second.
@@ -36,7 +36,8 @@ pub enum Work {
 pub fn due_at(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> Option<Timestamp> {
     let since = state.backups.destination.as_ref().filter(|_| !state.backups.is_rehearsal)?.since;
     let policy = Some(state.backup_policy(subject)).filter(|policy| !policy.is_off)?;
-    let saved_at = state.backups.record_of(subject).and_then(|record| record.saved_at);
+    let record = state.backups.record_of(subject);
+    let saved_at = record.and_then(|record| record.saved_at);
     if saved_at.is_some_and(|at| clock_was_set_back(at, now)) {
         return Some(now);
     }
@@ -48,13 +49,14 @@ pub fn due_at(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> 
             oldest if oldest > saved_at => Some(oldest),
             _ => record.saved_at.max(Some(saved_at + MASTERS_PAUSE)),
         });
-        return because_of_newer.chain(slot_after(policy, saved_at)).min();
+        return because_of_newer.chain([slot_after(policy, saved_at)]).min();
     }
     let created_at = state.volumes_to_back_up(subject).iter().map(|volume| volume.created_at).max()?;
-    match saved_at.filter(|at| *at >= created_at) {
+    let created_at = record.and_then(|record| record.replaced_at).map_or(created_at, |at| at.max(created_at));
+    Some(match saved_at.filter(|at| *at >= created_at) {
         Some(saved_at) => slot_after(policy, saved_at),
-        None => slot_after(policy, created_at).into_iter().chain([created_at + FIRST_AFTER]).min().max(Some(since)),
-    }
+        None => slot_after(policy, created_at).min(created_at + FIRST_AFTER).max(since),
+    })
 }
 
 /// What is to start now.
@@ -81,11 +83,10 @@ pub fn expired(times: &[Timestamp], newest: Timestamp, keep: Keep) -> BTreeSet<T
     earlier.iter().filter(|at| newest.since(**at) > keep.within && !kept.contains(at)).copied().collect()
 }
 
-fn slot_after(policy: &BackupPolicy, at: Timestamp) -> Option<Timestamp> {
-    match &policy.schedule {
-        Some(schedule) => schedule.slot_after(at),
-        None => Some(Timestamp((at.0.div_euclid(DAY_MS) + 1) * DAY_MS)),
-    }
+/// A schedule that has run out is like none.
+fn slot_after(policy: &BackupPolicy, at: Timestamp) -> Timestamp {
+    let midnight = Timestamp((at.0.div_euclid(DAY_MS) + 1) * DAY_MS);
+    policy.schedule.as_ref().and_then(|schedule| schedule.slot_after(at)).unwrap_or(midnight)
 }
 
 fn has_paused(failure: Option<&BackupFailure>, now: Timestamp) -> bool {

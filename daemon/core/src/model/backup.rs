@@ -120,6 +120,12 @@ pub struct BackupRecord {
     pub check_failure: Option<BackupFailure>,
     /// Why expired backups were not removed after the last one.
     pub prune_error: Option<String>,
+    /// What the last one has found that somebody else has done to the repository.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// When a restore, an import or an adoption has last replaced one of its volumes. A new record keeps this of the old one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_at: Option<Timestamp>,
 }
 
 /// One backup.
@@ -197,8 +203,8 @@ impl Backups {
 impl BackupRecord {
     /// The record of a subject without backups.
     pub fn new(subject: BackupSubject) -> Self {
-        let generations = Vec::new();
-        Self { subject, generations, saved_at: None, failure: None, checked_at: None, check_failure: None, prune_error: None }
+        let (generations, saved_at, failure, checked_at, check_failure, prune_error, warning, replaced_at) = Default::default();
+        Self { subject, generations, saved_at, failure, checked_at, check_failure, prune_error, warning, replaced_at }
     }
 }
 

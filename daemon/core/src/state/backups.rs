@@ -1,13 +1,14 @@
 //! The command about [backups](crate::model::backup), and what a rehearsal leaves out.
 
 use super::{ClusterState, EventSink, Rejection};
-use crate::model::backup::{BackupChange, BackupPolicy, BackupSubject};
+use crate::model::backup::{BackupChange, BackupPolicy, BackupRecord, BackupSubject};
 use crate::model::event::{Event, EventKind};
 use crate::model::ids::JobName;
 use crate::model::job::StopReason;
 use crate::model::notice::Outbox;
 use crate::model::repair::RepairChange;
 use crate::model::sparse::Unset;
+use crate::model::time::Timestamp;
 use crate::model::volume::{Volume, VolumeOwner};
 use itertools::Itertools;
 use std::sync::Arc;
@@ -52,10 +53,21 @@ impl ClusterState {
             BackupChange::Record { since, .. } if known_since != Some(*since) => {
                 return Err(Rejection::Stale("the destination of backups".to_owned()));
             }
-            BackupChange::Record { record, .. } => _ = self.backups.records.insert(record.subject.key(), record.clone()),
+            BackupChange::Record { record, .. } => {
+                let replaced_at = self.backups.record_of(&record.subject).and_then(|old| old.replaced_at);
+                self.backups.records.insert(record.subject.key(), BackupRecord { replaced_at, ..record.clone() });
+            }
             BackupChange::Rehearse => self.start_rehearsal(events),
         }
         Ok(())
+    }
+
+    /// The last backup has what this volume replaces, so the next one must not wait for its slot.
+    pub(super) fn note_replacement(&mut self, Volume { owner, instance, .. }: &Volume, at: Timestamp) {
+        let subject = BackupSubject::Instance { owner: owner.clone(), instance: *instance };
+        if let Some(record) = self.backups.records.get_mut(&subject.key()) {
+            record.replaced_at = Some(at);
+        }
     }
 
     /// In a rehearsal, no job gets a next slot, also not from a new definition.

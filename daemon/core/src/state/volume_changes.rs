@@ -204,6 +204,7 @@ impl ClusterState {
         }
         self.supersede_found(|copy| copy.slot() == new.slot());
         report(&new, VolumeEvent::Adopted, events);
+        self.note_replacement(&new, events.at);
         self.insert_volume(new);
     }
 
@@ -277,7 +278,10 @@ impl ClusterState {
         let is_imported = matches!(old.phase, Phase::Importing(_));
         new.is_new &= !is_imported;
         report(&new, if is_imported { VolumeEvent::Imported } else { VolumeEvent::Moved }, events);
-        self.supersede_found(|copy| is_imported && copy.slot() == new.slot());
+        if is_imported {
+            self.supersede_found(|copy| copy.slot() == new.slot());
+            self.note_replacement(&new, events.at);
+        }
         self.insert_volume(new);
         let may_have_data = !old.is_new || self.tasks_of_volume(&old.id).next().is_some();
         match is_imported && may_have_data && self.has(Feature::VolumeCopies) {

@@ -31,7 +31,7 @@ struct Status {
     backup: Option<Generation>,
     /// One for each stream.
     streams: Vec<watch::Receiver<TransferProgress>>,
-    consistency: Option<String>,
+    message: Option<String>,
     result: Option<Result<(), String>>,
 }
 
@@ -63,13 +63,17 @@ impl Operation {
         self.status.subscribe().wait_for(|status| status.result.is_some()).await.expect("this has the sender");
     }
 
-    pub(crate) fn start_on(&self, node: &str) {
-        self.status.send_modify(|status| status.node = Some(node.to_owned()));
+    pub(crate) fn wait_for(&self, what: Option<String>) {
+        self.status.send_modify(|status| status.message = what.map(|what| format!("waits for {what}")));
     }
 
-    /// Sets the backup that it reads or has made, and how that was made consistent, or a warning about its choice.
-    pub(crate) fn set_backup(&self, backup: Generation, consistency: Option<String>) {
-        self.status.send_modify(|status| (status.backup, status.consistency) = (Some(backup), consistency));
+    pub(crate) fn start_on(&self, node: &str) {
+        self.status.send_modify(|status| (status.node, status.message) = (Some(node.to_owned()), None));
+    }
+
+    /// Sets the backup that it reads or has made, and how that was made consistent, or the warnings of a restore.
+    pub(crate) fn set_backup(&self, backup: Generation, message: Option<String>) {
+        self.status.send_modify(|status| (status.backup, status.message) = (Some(backup), message));
     }
 
     /// Counts the bytes of a stream from now on.
@@ -84,9 +88,9 @@ impl Operation {
     pub(crate) fn to_api(&self) -> BackupOperation {
         let status = self.status.borrow();
         let (step, message) = match &status.result {
-            Some(Ok(())) => ("succeeded", status.consistency.clone()),
+            Some(Ok(())) => ("succeeded", status.message.clone()),
             Some(Err(why)) => ("failed", Some(why.clone())),
-            None => (if status.node.is_some() { "running" } else { "waiting" }, status.consistency.clone()),
+            None => (if status.node.is_some() { "running" } else { "waiting" }, status.message.clone()),
         };
         BackupOperation {
             id: self.id.clone(),

@@ -1,5 +1,6 @@
 //! The orders with which a node makes, checks and restores a backup. Each error is a sentence.
 
+use super::listing::{Listing, new_id, set_generations, to_forget};
 use super::operation::{Kind, Operation};
 use super::{Backups, Vault, node_of};
 use crate::agents::Agents;
@@ -7,16 +8,12 @@ use crate::clock;
 use crate::leading::propose_until_decided;
 use crate::volume_transfers::place_of_copy;
 use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, TransferProgress};
-use drover_api::drover::Time;
 use drover_api::restic::{self, Backup, MASTERS_REPOSITORY, Repository, Snapshot};
-use drover_core::decide::backups::{Work, expired};
+use drover_core::decide::backups::Work;
 use drover_core::model::ability::Ability;
 use drover_core::model::agent::{Agent, AgentInfo};
-use drover_core::model::backup::{
-    BackupChange, BackupFailure, BackupRecord, BackupSubject, GENERATIONS_MAX, Generation, Keep, MAX_FREEZE_DEFAULT,
-};
+use drover_core::model::backup::{BackupChange, BackupFailure, BackupRecord, BackupSubject, MAX_FREEZE_DEFAULT};
 use drover_core::model::task::TaskState;
-use drover_core::model::time::Millis;
 use drover_core::model::volume::Volume;
 use drover_core::model::volume_change::VolumeChange;
 use drover_core::model::volume_transfer::{Phase, Transfer};
@@ -30,9 +27,6 @@ use tokio::sync::watch;
 
 /// Size limit of a list of snapshots. One takes about 700 bytes.
 const LIST_BYTES_MAX: usize = 32 << 20;
-
-/// Most snapshots that are removed after one backup. Their ids are arguments of restic.
-const FORGOTTEN_MAX: usize = 1000;
 
 /// What a failed backup has uploaded is removed immediately if it is larger. Otherwise each attempt would fill the destination further.
 const LEFTOVER_BYTES_MAX: u64 = 64 << 20;
@@ -54,22 +48,6 @@ pub(crate) struct Replaced {
     pub(crate) archive: Snapshot,
     /// Keeps the import from being aborted.
     pub(crate) progress: watch::Sender<TransferProgress>,
-}
-
-/// What a repository has.
-pub(crate) struct Listing {
-    /// The newest first.
-    pub(crate) backups: Vec<Backup>,
-    /// Set if some may be missing.
-    pub(crate) warning: Option<String>,
-}
-
-impl Listing {
-    /// The newest backup up to a time. Without one, those with a time in the future come last: the clock was wrong.
-    pub(crate) fn newest(&self, at: Option<Time>) -> Option<(&Backup, Generation)> {
-        let soon = (clock::now() + Millis::from_secs(60)).into();
-        restic::newest(&self.backups, at.or(Some(soon))).or_else(|| restic::newest(&self.backups, at))
-    }
 }
 
 impl Remote {
@@ -102,7 +80,7 @@ impl Remote {
             }
         };
         let warning = self.stream(BackupOrder::List, empty(), &watch::Sender::default(), collect).await?;
-        Ok(Listing { backups: restic::backups(&json)?, warning })
+        Ok(Listing { backups: restic::backups(&json)?, warning, foreign_at: None })
     }
 
     async fn stream(
@@ -132,6 +110,11 @@ impl Backups {
             }
         };
         let result = result.await.map_err(|why| why.chars().take(REASON_CHARS_MAX).collect::<String>());
+        // An operator has caused that, so it is no problem. What was due still is.
+        let cause = |now: &ClusterState| changed_policy(&state, now, subject).or_else(|| changed_volume(&state, now, subject));
+        if let Some(why) = result.as_ref().err().and_then(|_| self.consensus.read(cause)) {
+            return Err(why);
+        }
         let failure = if work == Work::Backup { &mut record.failure } else { &mut record.check_failure };
         *failure = result.clone().err().map(|why| BackupFailure::after(failure.as_ref(), clock::now(), why));
         self.record(&state, record).await;
@@ -183,13 +166,18 @@ impl Backups {
         operation.count(&progress);
         let (now, source) = (clock::now(), source_of(state, subject));
         let has_command = matches!(source, BackupSource::Command { .. });
-        let order = BackupOrder::Save { id: operation.id.clone(), now, source };
+        let id = new_id(state, &operation.id);
+        let order = BackupOrder::Save { id: id.clone(), now, source };
         let saved = match subject {
             BackupSubject::Masters => {
                 let (archive, sealing) = self.archive_of_masters(&vault.key).await?;
                 tokio::try_join!(sealing, remote.stream(order, archive, &progress, |_| Ok(()))).map(|((), saved)| saved)
             }
-            BackupSubject::Instance { .. } => remote.stream(order, empty(), &progress, |_| Ok(())).await,
+            // That is how a user ends a `cmd` that hangs.
+            BackupSubject::Instance { .. } => tokio::select! {
+                saved = remote.stream(order, empty(), &progress, |_| Ok(())) => saved,
+                why = self.transfers.wait_for(|now| changed_policy(state, now, subject)) => Err(why),
+            },
         };
         // A prune moves the data that a restore is about to read.
         let is_read = || {
@@ -200,15 +188,18 @@ impl Backups {
         let has_leftovers = saved.is_err() && progress.borrow().bytes > LEFTOVER_BYTES_MAX;
         if has_leftovers
             && !is_read()
-            && let Ok(Listing { backups, warning: None }) = remote.open_and_list().await
+            && let Ok(Listing { backups, warning: None, .. }) = remote.open_and_list().await
         {
-            let own = backups.iter().filter(|backup| backup.id == operation.id && backup.is_useless());
+            let own = backups.iter().filter(|backup| backup.id == id && backup.is_useless());
             let snapshots = own.flat_map(Backup::snapshots).map(|snapshot| snapshot.id.clone()).collect_vec();
             record.prune_error = remote.order(BackupOrder::Forget { snapshots }).await.err();
         }
         let consistency = saved?.or_else(|| has_command.then(|| "cmd has written the archive".to_owned()));
-        let Listing { mut backups, warning } = remote.list().await?;
-        let made = backups.iter().find(|backup| backup.id == operation.id).and_then(|backup| backup.generation);
+        let listing = remote.list().await?.without_foreign(state);
+        record.warning = record.saved_at.and_then(|before| listing.interference(before, &id));
+        record.checked_at = record.checked_at.filter(|_| record.warning.is_none());
+        let Listing { mut backups, warning, .. } = listing;
+        let made = backups.iter().find(|backup| backup.id == id).and_then(|backup| backup.generation);
         let made = made.ok_or("the destination does not list the backup that it has accepted")?;
         operation.set_backup(made, consistency);
         // A new backup shares the data of older ones, also if that is damaged.
@@ -223,7 +214,7 @@ impl Backups {
             // The backup counts even if the leader is lost now.
             self.record(state, record.clone()).await;
             let forgotten = remote.order(BackupOrder::Forget { snapshots: snapshots.clone() }).await;
-            backups = remote.list().await.map_or(backups, |listing| listing.backups);
+            backups = remote.list().await.map_or(backups, |listing| listing.without_foreign(state).backups);
             // Some versions of restic exit with 0 if the destination refuses.
             let is_left = backups.iter().flat_map(Backup::snapshots).any(|snapshot| snapshots.contains(&snapshot.id));
             record.prune_error = forgotten.err().or_else(|| is_left.then(|| "the destination has kept them".to_owned()));
@@ -248,7 +239,7 @@ async fn check(
     operation: &Operation,
     record: &mut BackupRecord,
 ) -> Result<(), String> {
-    let listing = remote.open_and_list().await?;
+    let listing = remote.open_and_list().await?.without_foreign(state);
     listing.warning.clone().map_or(Ok(()), Err)?;
     set_generations(record, &listing.backups);
     let (backup, generation) = listing.newest(None).ok_or("the destination has no backup of it")?;
@@ -271,6 +262,18 @@ async fn check(
     Ok(())
 }
 
+fn changed_policy(before: &ClusterState, now: &ClusterState, subject: &BackupSubject) -> Option<String> {
+    let (before, now) = (before.backup_policy(subject), now.backup_policy(subject));
+    (before.is_off != now.is_off || before.command != now.command).then(|| "its `backup` has been changed".to_owned())
+}
+
+fn changed_volume(before: &ClusterState, now: &ClusterState, subject: &BackupSubject) -> Option<String> {
+    before.volumes_to_back_up(subject).into_iter().find_map(|volume| match now.volumes.get(&volume.id) {
+        Some(same) => same.phase.transfer().map(|_| format!("{volume} {}", same.phase)),
+        None => Some(format!("{volume} has been moved, replaced or deleted")),
+    })
+}
+
 fn source_of(state: &ClusterState, subject: &BackupSubject) -> BackupSource {
     let BackupSubject::Instance { owner, instance } = subject else { return BackupSource::Leader };
     let policy = state.backup_policy(subject);
@@ -287,51 +290,4 @@ fn source_of(state: &ClusterState, subject: &BackupSubject) -> BackupSource {
 
 fn read(archive: &Snapshot, target: BackupTarget) -> BackupOrder {
     BackupOrder::Read { snapshot: archive.id.clone(), file: archive.file().to_owned(), target }
-}
-
-fn set_generations(record: &mut BackupRecord, backups: &[Backup]) {
-    record.generations = backups.iter().filter_map(|backup| backup.generation).take(GENERATIONS_MAX).collect_vec();
-    // Somebody has emptied the destination, so a backup is due.
-    record.saved_at = record.saved_at.filter(|_| !record.generations.is_empty());
-}
-
-/// The snapshots of the backups that have expired or were never completed. Only those count whose volumes are all among the present ones,
-/// whose lasting ids are `hosts`: the backups of a deleted volume may be all that is left of it.
-fn to_forget(backups: &[Backup], newest: Generation, hosts: &[&str], keep: Keep) -> Vec<String> {
-    let own = backups.iter().filter(|backup| backup.snapshots().all(|snapshot| hosts.contains(&snapshot.hostname.as_str())));
-    let expired = expired(&own.clone().filter_map(|backup| Some(backup.generation?.at)).collect_vec(), newest.at, keep);
-    let forgotten = own
-        .filter(|backup| backup.is_useless() || backup.generation.is_some_and(|generation| expired.contains(&generation.at)));
-    forgotten.flat_map(Backup::snapshots).map(|snapshot| snapshot.id.clone()).take(FORGOTTEN_MAX).collect_vec()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use drover_core::model::time::Timestamp;
-    use serde_json::json;
-
-    #[test]
-    fn a_new_volume_expires_no_backup_of_its_predecessor() {
-        let generation = |at| Generation { at: Timestamp(at), bytes: 1 };
-        // Each has the time of its mark, and the hosts of its archives.
-        let stored = [
-            (Some(1), "lost"),
-            (Some(2), "lost log"),
-            (None, "lost"),
-            (Some(3), "data"),
-            (None, "data"),
-            (Some(4), "data log"),
-        ];
-        let snapshots = stored.iter().enumerate().flat_map(|(id, (at, hosts))| {
-            let snapshot = move |host: &str, tags: String| {
-                json!({"id": id.to_string(), "hostname": host, "tags": format!("backup={id},{tags}").split(',').collect_vec()})
-            };
-            let mark = at.map(|at| snapshot(&hosts[..4], restic::tags_of_mark(generation(at), hosts.split(' ').count(), false)));
-            hosts.split(' ').map(move |host| snapshot(host, String::new())).chain(mark)
-        });
-        let backups = restic::backups(json!(snapshots.collect_vec()).to_string().as_bytes()).unwrap();
-        let keep = Keep { within: Millis(0), daily: 0, monthly: 0 };
-        assert_eq!(to_forget(&backups, generation(4), &["data", "log"], keep), ["3", "3", "4"]);
-    }
 }

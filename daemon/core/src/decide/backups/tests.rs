@@ -1,10 +1,12 @@
 use super::*;
+use crate::model::agent::test_agent;
 use crate::model::app::{App, Program};
 use crate::model::backup::{BackupChange, BackupRecord, Destination, Generation};
 use crate::model::ids::{AgentId, AppId, SecretKeyId, VolumeId};
 use crate::model::secret::SealedValue;
 use crate::model::volume::{Volume, VolumeOwner, VolumeRequest};
-use crate::model::volume_transfer::Phase;
+use crate::model::volume_change::VolumeChange;
+use crate::model::volume_transfer::{Phase, Transfer};
 use crate::state::{AppRecord, Command, Rejection};
 use proptest::prelude::*;
 
@@ -65,7 +67,10 @@ fn record(state: &mut ClusterState, record: BackupRecord) {
 
 #[test]
 fn a_backup_is_due_at_the_slot_after_the_last_one() {
-    let hourly = BackupPolicy { schedule: crate::model::schedule::parse("@hourly", "", minute(0)).ok(), ..Default::default() };
+    let on = |text| BackupPolicy {
+        schedule: Some(crate::model::schedule::parse(text, "", minute(0)).unwrap()),
+        ..Default::default()
+    };
     for (policy, backups, now, expected) in [
         (BackupPolicy::default(), &[][..], 100, Some(110)),
         (BackupPolicy::default(), &[110], 200, Some(1440)),
@@ -74,12 +79,30 @@ fn a_backup_is_due_at_the_slot_after_the_last_one() {
         (BackupPolicy::default(), &[50], 100, Some(110)),
         // The clock was set back.
         (BackupPolicy::default(), &[9000], 200, Some(200)),
-        (hourly, &[125, 110], 130, Some(180)),
+        (on("@hourly"), &[125, 110], 130, Some(180)),
+        (on("OnCalendar=1970-01-01 02:00"), &[125], 130, Some(1440)),
         (BackupPolicy { is_off: true, ..Default::default() }, &[], 200, None),
     ] {
         let mut state = cluster(policy);
         record(&mut state, saved(db(), backups));
         assert_eq!(due_at(&state, &db(), minute(now)), expected.map(minute), "{backups:?} at {now}");
+    }
+}
+
+#[test]
+fn an_imported_volume_is_due_like_a_new_one() {
+    let mut state = cluster(BackupPolicy::default());
+    let transfer = Transfer { id: "t".into(), to: AgentId::new("a"), host: "n1".into(), since: minute(200), is_first: false };
+    state.apply(&Command::AdmitAgent { info: test_agent("a").into(), at: minute(0) }).result.unwrap();
+    record(&mut state, saved(db(), &[110]));
+    for change in
+        [VolumeChange::StartImport { volume: VolumeId::new("v"), transfer }, VolumeChange::Switch { transfer: "t".into() }]
+    {
+        state.apply(&Command::ChangeVolumes { change: Box::new(change), at: minute(200) }).result.unwrap();
+    }
+    for (backups, expected) in [(&[110][..], 210), (&[210, 110], 1440)] {
+        record(&mut state, saved(db(), backups));
+        assert_eq!(due_at(&state, &db(), minute(220)), Some(minute(expected)));
     }
 }
 

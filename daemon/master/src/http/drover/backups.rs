@@ -55,7 +55,7 @@ fn started(operations: &[Arc<Operation>]) -> BackupOperations {
 }
 
 fn unknown(name: &str) -> ProblemResponse {
-    ProblemResponse::not_found(format!("an instance {name} with volumes")).remedy("drover backups list")
+    ProblemResponse::not_found(format!("instance {name} with volumes")).remedy("drover backups list")
 }
 
 /// Who may write an app or a job may read and change its data.

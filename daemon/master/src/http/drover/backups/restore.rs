@@ -9,7 +9,9 @@ use crate::http::caller::Caller;
 use crate::http::drover::volumes::{self, node_for_restore};
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{BackupOperations, RestoreRequest};
+use drover_api::restic::{self, Backup};
 use drover_core::model::backup::BackupSubject;
+use drover_core::model::one_off::OneOffKind;
 use drover_core::model::volume::VolumeOwner;
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
@@ -40,11 +42,23 @@ pub(in crate::http::drover) async fn start(
         let bytes = state.backups.record_of(&source).and_then(|record| record.generations.first()).map_or(0, |last| last.bytes);
         let node = node_for_restore(&state, owner, *instance, request.node.as_deref(), bytes)?.clone();
         let remote = Remote::new(&api.agents, &node, vault.repository_of(&source)).map_err(cannot)?;
-        let listing = remote.open_and_list().await.map_err(cannot)?;
+        let listing = remote.open_and_list().await.map_err(|why| match bytes {
+            0 => cannot(format!("the masters know no backup of {source}, and {why}")).remedy("drover backups list"),
+            _ => cannot(why),
+        })?;
+        let listing = if request.of_any_cluster { listing } else { listing.without_foreign(&state) };
         let (backup, generation) = listing.newest(request.at).ok_or_else(|| {
             let until = request.at.map(|at| format!(" up to {at}")).unwrap_or_default();
             cannot(format!("{source} has no backup{until}")).remedy(format!("drover backups list {source}"))
         })?;
+        let mut warnings = warnings(&state, (owner, *instance), backup)?;
+        warnings.extend(listing.warning.clone());
+        let skipped =
+            restic::newest(&listing.backups, request.at).map(|(_, newest)| newest.at).filter(|at| *at > generation.at);
+        warnings.extend(skipped.map(|at| format!("there is one of {at}, which is in the future and needs --at")));
+        let newer = listing.foreign_at.filter(|at| *at > generation.at);
+        warnings
+            .extend(newer.map(|at| format!("another copy of this cluster has made one at {at}, which needs --of-any-cluster")));
         let (id, mut replaced) = (clock::new_id(), Vec::new());
         for archive in &backup.archives {
             let name = archive.file().strip_suffix(".tar").filter(|name| is_wanted(&state, owner, name));
@@ -58,13 +72,9 @@ pub(in crate::http::drover) async fn start(
             let progress = api.volume_transfers.track(transfer.copy_of(&volume.id));
             replaced.push(Replaced { volume, transfer, archive: archive.clone(), progress });
         }
-        if replaced.is_empty() {
-            let files = backup.archives.iter().map(|archive| archive.file().trim_end_matches(".tar")).join(", ");
-            return Err(cannot(format!("the backup has the volumes {files}, and {owner} has none of these names")));
-        }
         let operation = Arc::new(Operation::new(Kind::Restore, target, source));
         operation.start_on(&node.info.host);
-        operation.set_backup(generation, listing.warning.clone());
+        operation.set_backup(generation, (!warnings.is_empty()).then(|| warnings.join("; ")));
         replaced.iter().for_each(|one| operation.count(&one.progress));
         planned.push((operation, remote, replaced, !backup.is_of_command));
     }
@@ -124,9 +134,51 @@ pub(in crate::http::drover) fn pairs(
     Ok(sources.iter().map(|source| (source.clone(), target_of(source))).collect_vec())
 }
 
+/// What else the restore of a backup into an instance does. Fails if the instance would not get one moment of all its volumes.
+fn warnings(
+    state: &ClusterState,
+    (owner, instance): (&VolumeOwner, u32),
+    backup: &Backup,
+) -> Result<Vec<String>, ProblemResponse> {
+    let cannot = |why: String| ProblemResponse::conflict(format!("{owner} cannot be restored")).because(why);
+    let saved = backup.archives.iter().filter_map(|archive| archive.file().strip_suffix(".tar"));
+    let (wanted, unwanted): (Vec<&str>, Vec<&str>) = saved.partition(|name| is_wanted(state, owner, name));
+    if wanted.is_empty() {
+        return Err(cannot(format!("the backup has the volumes {}, and {owner} has none of these names", unwanted.join(", "))));
+    }
+    let mut warnings = unwanted
+        .iter()
+        .map(|name| format!("its volume {name} is left out, because {owner} has none of that name"))
+        .collect_vec();
+    for request in
+        state.requests_of(owner).iter().filter(|request| request.is_own() && !wanted.contains(&request.name.as_str()))
+    {
+        if let Some(volume) = state.volume_of(owner, instance, &request.name) {
+            let remedy = format!("choose another backup, or take {volume} out of the definition, or export and delete it");
+            return Err(cannot(format!("the backup lacks {volume}, which would keep data of another moment")).remedy(remedy));
+        }
+        warnings.push(format!("it lacks the volume {}, which starts empty", request.name));
+    }
+    warnings.extend(is_undefined(state, owner).then(|| format!("no app {owner} is defined, so the volumes wait for one")));
+    let volumes = wanted.iter().filter_map(|name| state.volume_of(owner, instance, name));
+    let others = volumes.flat_map(|volume| state.tasks_of_volume(&volume.id)).filter_map(|task| {
+        let name = task.spec.workload.name();
+        match task.spec.options.one_off {
+            Some(OneOffKind::BeforeDeploy) => Some(format!("the beforeDeploy of {name}, so that its deployment fails")),
+            Some(_) => Some(format!("a command of {name}")),
+            None => (task.spec.workload.is_run() || name != owner.as_str()).then(|| name.to_owned()),
+        }
+    });
+    warnings.extend(others.unique().map(|other| format!("it also stops {other}")));
+    Ok(warnings)
+}
+
+fn is_undefined(state: &ClusterState, owner: &VolumeOwner) -> bool {
+    matches!(owner, VolumeOwner::App(app) if !state.apps.contains_key(app))
+}
+
 /// An app that is not defined yet gets all volumes.
 fn is_wanted(state: &ClusterState, owner: &VolumeOwner, name: &str) -> bool {
-    let is_undefined = matches!(owner, VolumeOwner::App(app) if !state.apps.contains_key(app));
     let is_named = state.requests_of(owner).iter().any(|request| request.is_own() && request.name == name);
-    is_named || (is_undefined && drover_api::check_volume_name(name).is_ok())
+    is_named || (is_undefined(state, owner) && drover_api::check_volume_name(name).is_ok())
 }

@@ -2,6 +2,7 @@
 
 use super::problem_list::{Kind, Problems, warning};
 use super::words;
+use crate::backups::node_of;
 use crate::backups::operation::{self, generation_to_api};
 use crate::clock;
 use crate::http::api::Api;
@@ -11,7 +12,7 @@ use drover_api::drover::{
 use drover_api::restic::repository_name;
 use drover_core::decide::backups::{LATE_AFTER, due_at};
 use drover_core::model::backup::{BackupRecord, BackupSubject, Destination};
-use drover_core::model::time::Timestamp;
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volume::VolumeOwner;
 use drover_core::state::ClusterState;
 use itertools::Itertools;
@@ -19,6 +20,9 @@ use std::collections::BTreeSet;
 
 /// Most instances without a backup that the status names.
 const MISSING_MAX: usize = 5;
+
+/// A backup that has been due for this long is late although it runs.
+const RUNNING_LATE_AFTER: Millis = Millis::from_secs(86_400);
 
 /// A subject with its state.
 struct Row<'a> {
@@ -71,6 +75,7 @@ pub(super) fn add_problems(api: &Api, state: &ClusterState, now: Timestamp, prob
             BackupState::Failed if has_failed => (Kind::BackupFailed, Severity::Error, "has failed", "create"),
             BackupState::Failed => (Kind::BackupFailed, Severity::Error, "has failed its check", "check"),
             BackupState::Late => (Kind::BackupLate, Severity::Warning, "is late", "create"),
+            BackupState::Saved if row.warning().is_some() => (Kind::BackupDisturbed, Severity::Warning, "is at risk", "list"),
             _ => continue,
         };
         let last =
@@ -81,7 +86,9 @@ pub(super) fn add_problems(api: &Api, state: &ClusterState, now: Timestamp, prob
             Some(job) => warning(SubjectKind::Job, job.as_str(), severity, message),
             None => warning(SubjectKind::Cluster, "backups", severity, message),
         };
-        let (because, remedy) = (row.error().map(words::sentence), Some(format!("drover backups {verb} {subject}")));
+        let obstacle = node_of(state, subject).err().filter(|_| row.state == BackupState::Late);
+        let remedy = Some(format!("drover backups {} {subject}", if obstacle.is_some() { "list" } else { verb }));
+        let because = obstacle.as_deref().or(row.error()).or(row.warning()).map(words::sentence);
         problems.add_named(kind, &subject.key(), Warning { because, remedy, ..about });
     }
 }
@@ -107,21 +114,31 @@ fn rows<'a>(api: &Api, state: &'a ClusterState, now: Timestamp) -> impl Iterator
     });
     let kept = kept.collect_vec();
     let row = move |subject: BackupSubject| {
-        let (record, due_at) = (state.backups.record_of(&subject), due_at(state, &subject, now));
-        let mut row = Row { subject, record, due_at, state: BackupState::Saved };
-        row.state = match () {
-            () if state.backup_policy(&row.subject).is_off => BackupState::Off,
-            () if row.error().is_some() => BackupState::Failed,
-            () if due_at.is_some_and(|at| at + LATE_AFTER < now) && !running.contains(&row.subject) => BackupState::Late,
-            () if row.newest_at().is_none() => BackupState::Missing,
-            () => BackupState::Saved,
-        };
-        row
+        let is_running = running.contains(&subject);
+        Row::new(state, subject, is_running, now)
     };
     present.into_iter().map(row).chain(kept)
 }
 
-impl Row<'_> {
+impl<'a> Row<'a> {
+    fn new(state: &'a ClusterState, subject: BackupSubject, is_running: bool, now: Timestamp) -> Self {
+        let (record, due_at) = (state.backups.record_of(&subject), due_at(state, &subject, now));
+        let mut row = Self { subject, record, due_at, state: BackupState::Saved };
+        let patience = if is_running { RUNNING_LATE_AFTER } else { LATE_AFTER };
+        row.state = match () {
+            () if state.backup_policy(&row.subject).is_off => BackupState::Off,
+            () if row.error().is_some() => BackupState::Failed,
+            () if due_at.is_some_and(|at| at + patience < now) => BackupState::Late,
+            () if row.newest_at().is_none() => BackupState::Missing,
+            () => BackupState::Saved,
+        };
+        row
+    }
+
+    fn warning(&self) -> Option<&str> {
+        self.record?.warning.as_deref()
+    }
+
     fn newest_at(&self) -> Option<Timestamp> {
         Some(self.record?.generations.first()?.at)
     }
@@ -156,6 +173,26 @@ impl Row<'_> {
             checked_at: self.record.and_then(|record| record.checked_at).map(Into::into),
             error: self.error().map(str::to_owned),
             prune_error: self.record.and_then(|record| record.prune_error.clone()),
+            warning: self.warning().map(str::to_owned),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drover_core::model::ids::SecretKeyId;
+    use drover_core::model::secret::SealedValue;
+
+    #[test]
+    fn a_backup_is_late_after_an_hour_or_while_it_runs_after_a_day() {
+        let settings = SealedValue { key: SecretKeyId::new("k"), sealed: String::new(), is_binary: false };
+        let mut state = ClusterState::default();
+        state.backups.destination =
+            Some(Destination { address: "/mnt".into(), key_id: "r".into(), settings, since: Timestamp(0) }.into());
+        for (minutes, is_running, is_late) in [(60, false, false), (61, false, true), (1440, true, false), (1441, true, true)] {
+            let row = Row::new(&state, BackupSubject::Masters, is_running, Timestamp(minutes * 60_000));
+            assert_eq!(row.state == BackupState::Late, is_late, "{minutes}");
         }
     }
 }

@@ -44,6 +44,7 @@ kinds! {
     AppNotServed "app_not_served" IfItLasts,
     BackupFailed "backup_failed" IfItLasts,
     BackupLate "backup_late" Immediately,
+    BackupDisturbed "backup_disturbed" Immediately,
     CertificateExpiring "certificate_expiring" Never,
     CertificateNeeded "certificate_needed" IfItLasts,
     JobFailed "job_failed" Never,

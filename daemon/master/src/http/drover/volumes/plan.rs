@@ -182,7 +182,9 @@ pub(in crate::http::drover) fn node_for_restore<'a>(
     }
     let stand_in = unplaced(state, VolumeId::new(""), (owner.clone(), "", instance), Timestamp(0));
     let volumes = if own.is_empty() { vec![&stand_in] } else { own };
-    choose_node(state, &volumes, &room(state, &volumes, &|_| bytes / volumes.len() as u64), wanted, None).map_err(cannot)
+    choose_node(state, &volumes, &room(state, &volumes, &|_| bytes / volumes.len() as u64), wanted, None).map_err(|why| {
+        cannot(why).remedy(format!("add a node that fits, or apply {owner} with constraints and resources that do"))
+    })
 }
 
 /// The import with which a restore replaces or creates the volume in a slot. Those with the same `id`, a new UUID, are switched together.

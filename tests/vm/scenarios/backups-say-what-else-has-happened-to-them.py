@@ -1,0 +1,84 @@
+# nodes: masters=2 agents=0 vm=false restic=true alone=true long=true timeout=900
+"""A `cmd` that hangs, a volume that a backup lacks, backups that have disappeared, and a second cluster from the same backup: none of them
+goes unnoticed, or gives a restore the wrong data."""
+
+MOUNT = "/mnt/backups"
+DATA = {"name": "data", "path": "data"}
+
+n1.give_disk(MOUNT, 128)
+n2.share_disk(MOUNT, n1)
+masters[:], agents[:] = [n1], [n1]
+start_all()
+note_start()
+configure(n1)
+n1.succeed("drover cluster init --agent")
+wait_whole()
+key = n1.succeed(f"drover backups init {MOUNT}")
+for app in ("/db", "/other"):
+    deploy(sleeper(app, 1, volumes=[DATA], backup={"check": 0}))
+    wait_running(app, 1)
+
+
+def write(machine, text):
+    machine.wait_until_succeeds(f"drover exec /db -- sh -c 'echo {text} > data/who'", timeout=SOON)
+
+
+def restored(options=""):
+    """What a restore prints, and the text that it brings."""
+    out = backups(f"restore /db --yes {options}")
+    wait_running("/db", 1)
+    return out, n1.succeed("drover exec /db -- cat data/who").strip()
+
+
+write(n1, "original")
+repository = f"{MOUNT}/{backup_set('/db')['repository']}"
+
+with subtest("a schedule makes backups"):
+    change("/db", {"backup": {"check": 0, "schedule": "OnCalendar=*:*:0/5"}})
+    eventually("there are two", lambda: len(generations("/db")) >= 2)
+
+with subtest("a command that hangs delays only its node's volumes, and ends when it is changed"):
+    change("/db", {"backup": {"check": 0, "cmd": "tar -C data -c .; sleep 1d"}})
+    n1.succeed("systemd-run --unit=hangs drover backups create /db")
+    n1.wait_until_succeeds(f"pgrep -f 'sleep 1[d]' && ls {repository}/locks | grep .", timeout=SOON)
+    backups("create @masters")
+    n1.succeed("systemd-run --unit=waits --remain-after-exit drover backups create /other")
+    n1.wait_until_succeeds("journalctl --unit=waits | grep 'waits for another backup or check on n1'", timeout=SOON)
+    change("/db", {"backup": {"check": 0}})
+    n1.wait_until_succeeds("journalctl --unit=hangs | grep 'has been changed'", timeout=SOON)
+    n1.wait_until_succeeds("journalctl --unit=waits | grep 'is saved'", timeout=SOON)
+    n1.wait_until_succeeds(f"! pgrep -f 'sleep 1[d]' && ! ls {repository}/locks | grep .", timeout=SOON)
+    assert backup_set("/db")["state"] == "saved"
+
+with subtest("a restore names the tasks of others that it stops"):
+    deploy(sleeper("/reader", 1, volumes=[{**DATA, "of": "/db", "readOnly": True}]))
+    wait_running("/reader", 1)
+    assert "also stops /reader" in backups("restore /db --dry-run")
+    ask("DELETE", "/v2/apps/reader?force=true")
+
+with subtest("a backup that lacks a volume is not mixed with it"):
+    change("/db", {"volumes": [DATA, {"name": "wal", "path": "wal"}]})
+    tasks = ids(wait_running("/db", 1))
+    assert "lacks /db:wal" in backups("restore /db --yes", fails=True)
+    assert ids(running("/db")) == tasks
+    change("/db", {"volumes": [DATA]})
+    wait_running("/db", 1)
+    assert restored()[1] == "original"
+
+with subtest("backups that have disappeared are a problem"):
+    n1.succeed(f"rm -r {repository}")
+    backups("create /db")
+    assert "/db" in problems("backup_disturbed")[0] and "disappeared" in backups("list")
+    backups("create")
+    assert not problems("backup_disturbed")
+
+with subtest("so is a copy of the cluster that is no rehearsal, and its backups are only restored on request"):
+    write_file(n2, "/root/recovery.key", key)
+    n2.succeed(f"drover cluster init --agent --restore {MOUNT} --key-file /root/recovery.key", "drover backups restore --all --yes")
+    write(n2, "copy")
+    n2.succeed("drover backups create /db")
+    out, text = restored()
+    assert text == "original" and "--of-any-cluster" in out, (out, text)
+    assert restored("--of-any-cluster")[1] == "copy"
+    backups("create /db")
+    assert "another copy" in backup_set("/db")["warning"] and problems("backup_disturbed")
