@@ -29,6 +29,10 @@ let
       ;
   };
   json = pkgs.formats.json { };
+  fields = import ./fields.nix;
+  optionsOf = import ./field-options.nix { inherit lib; };
+  # The options of the members of a field that apps have. Written ones replace them.
+  membersOf = field: optionsOf (fields.of fields.app.${field});
 
   # `dockerTools.streamLayeredImage` is a program that prints the archive. `buildLayeredImage` inherits its mark. Without compression,
   # Nix would find the store paths of the image in the archive, and nodes would fetch them as well.
@@ -53,16 +57,17 @@ let
   # A number, or a string with a unit. drover checks the unit.
   withUnit = number: types.either number (types.strMatching "[0-9].*" // { description = "string with a unit"; });
 
-  data = import ./data.nix { inherit lib mkMember withUnit; };
-  resources = import ./resources.nix { inherit lib mkMember withUnit; };
-  sidecars = import ./sidecars.nix {
+  tools = {
     inherit
       lib
+      membersOf
       mkMember
       withUnit
-      common
       ;
   };
+  data = import ./data.nix tools;
+  resources = import ./resources.nix tools;
+  sidecars = import ./sidecars.nix (tools // { inherit common; });
   policies = import ./policies.nix { inherit lib mkMember; };
   notifications = import ./notifiers.nix {
     inherit lib mkMember withUnit;
@@ -74,7 +79,7 @@ let
     let
       runsElsewhere = "a task can run on any node, so it cannot depend on units of one node. Use `after` for apps and jobs that it needs";
       isRestarted = "a change always replaces the instances of an app, and applies to the next run of a job";
-      isKept = "drover restarts apps and retries jobs. To configure this, use `definition.backoffSeconds` of an app, or `retries` of a job";
+      isKept = "drover restarts apps and retries jobs. To configure this, use `backoffSeconds` of an app, or `retries` of a job";
     in
     {
       aliases = "drover chooses the names of units";
@@ -266,7 +271,7 @@ let
       type = types.attrsOf json.type;
       default = { };
       description = ''
-        Other fields of the definition, as in {file}`docs/reference/fields.md`. They override fields that result from options.
+        Fields of the definition, as in {file}`docs/reference/fields.md`. They override those that result from options.
       '';
     };
   };
@@ -297,7 +302,7 @@ let
   };
 
   route = types.submodule {
-    options = {
+    options = membersOf "routes" // {
       host = lib.mkOption {
         type = types.nonEmptyStr;
         example = "shop.example.org";
@@ -337,9 +342,9 @@ let
         example = "/health";
         description = "Path of the request.";
       };
-      command = mkMember types.str {
+      command = mkMember (types.either types.str (types.submodule { options = optionsOf (fields.of (fields.of fields.app.healthChecks).command); })) {
         example = "test -e ready";
-        description = "Shell command that runs in the same way as the task. The check passes if it exits with 0.";
+        description = "Shell command that runs in the same way as the task, also as `{ value = …; }`. The check passes if it exits with 0.";
       };
       portIndex = mkMember types.ints.unsigned { description = "Index of one of the app's ports, counted from 0."; };
       port = mkMember types.port { description = "Port number, as an alternative to {option}`portIndex`."; };
@@ -372,7 +377,8 @@ let
     { name, ... }:
     {
       options =
-        mkRefused refusedForApps
+        optionsOf fields.app
+        // mkRefused refusedForApps
         // common
         // sidecars
         // {
@@ -453,7 +459,7 @@ let
             '';
           };
 
-          ports = mkMember (types.listOf port) {
+          ports = mkMember (types.listOf (types.coercedTo types.port (number: { port = number; }) port)) {
             example = [ { name = "http"; } ];
             description = ''
               Ports that drover assigns to each instance on its node. The environment variables {env}`PORT0`, {env}`PORT1` and so on
@@ -501,7 +507,8 @@ let
             example = [ "db" ];
             description = ''
               Apps that must be up before this one is started or replaced in the same deployment. Use names in
-              {option}`services.drover.apps`, or ids that begin with `/`.
+              {option}`services.drover.apps`, names of apps in the same group, or ids that begin with `/`. Unlike {option}`dependencies`,
+              they are checked during the evaluation.
             '';
           };
         };
@@ -511,7 +518,8 @@ let
     { name, ... }:
     {
       options =
-        mkRefused refusedForJobs
+        optionsOf fields.job
+        // mkRefused refusedForJobs
         // common
         // notifications.ofJob
         // policies
@@ -566,7 +574,7 @@ let
             description = ''
               Jobs after which this job runs, as an alternative to a schedule. It runs when each of them has succeeded since its own last
               run, or as {option}`runOn` says. Use names in {option}`services.drover.jobs`. For jobs that are declared elsewhere, use
-              `definition.parents`.
+              {option}`parents`.
             '';
           };
         };
@@ -604,7 +612,7 @@ let
   rendered = import ./render.nix {
     apps = lib.mapAttrs (name: one: plain refusedForApps name one.app) services;
     jobs = lib.mapAttrs (plain refusedForJobs) cfg.jobs;
-    inherit (cfg) notifiers secrets;
+    inherit (cfg) images notifiers secrets;
     inherit (config.time) timeZone;
   };
 
@@ -640,6 +648,14 @@ in
     inherit (data) secrets;
     inherit (notifications) notifiers;
     inherit (resources) settings;
+
+    images = lib.mkOption {
+      type = types.attrsOf types.path;
+      default = { };
+      apply = lib.mapAttrs (_: archiveOf);
+      example = lib.literalExpression ''{ "postgres:17" = pkgs.dockerTools.pullImage { /* … */ }; }'';
+      description = "Archives that apps and jobs get in place of the images with these names. Nodes get them through the Nix store.";
+    };
 
     apps = lib.mkOption {
       type = types.attrsOf (modular.typeWith app);

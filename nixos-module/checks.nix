@@ -10,9 +10,10 @@ let
   nixos =
     modules:
     lib.nixosSystem {
-      inherit (pkgs.stdenv.hostPlatform) system;
       modules = modules ++ [
         {
+          # Otherwise each machine evaluates nixpkgs again.
+          nixpkgs = { inherit pkgs; };
           # The minimum that NixOS needs.
           fileSystems."/" = {
             device = "none";
@@ -119,8 +120,34 @@ let
           lib.optional (builtins.toJSON assumed != builtins.toJSON value) "${name}: ${path}";
     in
     compare "services.drover" (removeAttrs lab.cfg [ "apps" "jobs" ]) real;
+
+  # The fields of a definition that have no option, at any depth.
+  withoutOption =
+    path: known: options:
+    let
+      fields = import ./fields.nix;
+      optionsOf = type: if type.name == "submodule" then type.getSubOptions [ ] else lib.mergeAttrsList (map optionsOf (lib.attrValues type.nestedTypes));
+      below = if lib.isOption options then optionsOf options.type else options;
+      check = name: schema: if !below ? ${name} || below.${name}.internal or false then [ "${path}.${name}" ] else withoutOption "${path}.${name}" (fields.of schema) below.${name};
+    in
+    lib.concatLists (lib.mapAttrsToList check known);
 in
 {
+  module-fields =
+    let
+      fields = import ./fields.nix;
+      options = (machine { }).options.services.drover;
+      missing =
+        withoutOption "apps" fields.app options.apps
+        ++ withoutOption "jobs" fields.job options.jobs
+        # Its name is that of the attribute.
+        ++ withoutOption "notifiers" (removeAttrs fields.notifier [ "name" ]) options.notifiers;
+    in
+    if missing == [ ] then
+      pkgs.writeText "drover-module-fields" "every field of a definition has an option"
+    else
+      throw "fields without an option:\n${lib.concatLines missing}";
+
   module-lab =
     let
       differences = lib.concatLists (lib.mapAttrsToList labDifferences (import ./template/machines.nix));

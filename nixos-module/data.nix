@@ -2,6 +2,7 @@
 # the errors in them.
 {
   lib,
+  membersOf,
   mkMember,
   withUnit,
 }:
@@ -68,7 +69,7 @@ let
   };
 
   file = types.submodule {
-    options = {
+    options = membersOf "files" // {
       path = lib.mkOption {
         type = types.nonEmptyStr;
         example = "/etc/shop.ini";

@@ -8,6 +8,7 @@
 # | `upgrade.nix`             | how `drover nodes upgrade` switches it        |
 # | `backups.nix`             | where backups go, and the return from them    |
 # | `apps.nix`, `apply.nix`   | apps and jobs, and how a switch applies them  |
+# | `field-options.nix`       | options for all their other fields            |
 # | `data.nix`                | their volumes, files and secrets              |
 # | `sidecars.nix`            | the init and the sidecars of apps             |
 # | `resources.nix`           | their limits, devices and downloads           |
@@ -128,7 +129,12 @@ in
       enable = lib.mkEnableOption "the agent role, which runs tasks as systemd units on this machine";
 
       images = {
-        enable = lib.mkEnableOption "tasks with OCI images. {option}`services.drover.settings.agent.images` configures the store and the registries";
+        enable = lib.mkOption {
+          type = types.bool;
+          default = (import ./images.nix).declaredBy cfg != [ ];
+          defaultText = lib.literalMD "true if an app or a job that this machine declares has an image";
+          description = "Whether to run tasks with OCI images. {option}`services.drover.settings.agent.images` configures the store and the registries.";
+        };
         package = lib.mkPackageOption pkgs "crun" { };
         bridge.enable = lib.mkOption {
           type = types.bool;

@@ -10,6 +10,8 @@
   notifiers ? { },
   # services.drover.secrets, which is only checked.
   secrets ? { },
+  # Archives in place of the images with these names.
+  images ? { },
   # The default time zone of `schedule` and `startAt`.
   timeZone ? null,
 }:
@@ -25,6 +27,7 @@ let
     foldl'
     genericClosure
     head
+    intersectAttrs
     isAttrs
     isBool
     isList
@@ -43,6 +46,7 @@ let
     tail
     ;
 
+  fields = import ./fields.nix;
   properties = import ./unit-properties.nix;
   schedules = import ./schedule.nix;
 
@@ -77,19 +81,24 @@ let
     definition = { };
   };
 
-  # Adds the default values. `key` is the option that identifies the app or job; `definition` may override it.
+  # Adds the default values. `key` is the option that identifies the app or job; `definition` may override it. `others` has the fields
+  # that this file does not convert.
   withDefaults =
-    key: defaults: declared:
+    key: known: defaults: declared:
     mapAttrs (
       name: given:
       let
         task = defaults // { ${key} = name; } // given;
       in
-      task // { ${key} = task.definition.${key} or task.${key}; }
+      task
+      // {
+        ${key} = task.definition.${key} or task.${key};
+        others = withoutNullBelow (intersectAttrs (removeAttrs known ([ key ] ++ attrNames defaults)) given);
+      }
     ) declared;
   enabled = declared: removeAttrs declared (filter (name: !declared.${name}.enable) (attrNames declared));
 
-  allApps = withDefaults "id" (
+  allApps = withDefaults "id" fields.app (
     common
     // {
       instances = null;
@@ -125,7 +134,7 @@ let
     runOn = null;
   };
 
-  allJobs = withDefaults "name" (
+  allJobs = withDefaults "name" fields.job (
     common
     // policies
     // {
@@ -143,6 +152,14 @@ let
     nothing: set:
     removeAttrs set (filter (name: elem set.${name} nothing) (attrNames set));
   withoutNull = without [ null ];
+  withoutNullBelow =
+    value:
+    if isList value then
+      map withoutNullBelow value
+    else if isAttrs value && !value ? outPath then
+      mapAttrs (_: withoutNullBelow) (withoutNull value)
+    else
+      value;
   # The definition omits empty values, so drover's defaults apply.
   withoutEmpty = without [
     null
@@ -158,6 +175,27 @@ let
     in
     below // mapAttrs one above;
   attrsOr = default: value: if isAttrs value then value else default;
+
+  # Two options can lead to one field, such as `after` and `dependencies`. Lists and sets get the members of both.
+  join =
+    one: other:
+    if isList one && isList other then
+      one ++ other
+    else if isAttrs one && isAttrs other then
+      one // other // mapAttrs (name: join one.${name}) (intersectAttrs one other)
+    else
+      other;
+  # The paths at which `join` would drop a value.
+  clashesOf =
+    one: other:
+    if isAttrs one && isAttrs other then
+      concatMap (name: map (path: ".${name}${path}") (clashesOf one.${name} other.${name})) (attrNames (intersectAttrs one other))
+    else if one == other || isList one && isList other then
+      [ ]
+    else
+      [ "" ];
+
+  definitionOf = convert: declared: (import ./images.nix).replace images (merge (join (convert declared) declared.others) declared.definition);
 
   # The absolute id of an app: "shop/web" and "/shop/web/" are "/shop/web".
   idOf =
@@ -198,7 +236,12 @@ let
   settingOf = value: if isSecret value then secretOf value else value;
   secretVariables = declared: filter (name: isSecret declared.environment.${name}) (attrNames declared.environment);
   environmentOf =
-    declared: mapAttrs (_: value: if isSecret value then secretOf value else "${value}") (withoutNull declared.environment);
+    declared:
+    let
+      # Marathon's names in `secrets` are no paths.
+      reference = value: if elem value.secret (attrNames declared.others.secrets or { }) then value else secretOf value;
+    in
+    mapAttrs (_: value: if isSecret value then reference value else "${value}") (withoutNull declared.environment);
 
   volumeOf =
     { of ? null, ... }@volume:
@@ -239,12 +282,20 @@ let
     withoutEmpty (
       check
       // {
-        command = if command == null then null else { value = command; };
+        command = if isString command then { value = command; } else command;
         protocol = if protocol == null && command != null then "COMMAND" else protocol;
       }
     );
 
-  dependenciesOf = app: map (name: idOf (declaredApps.${name}.id or name)) app.after;
+  # The name in `apps` of an entry of `after`: the entry itself, or that of the app with this id in the same group, or at the top.
+  appNamed =
+    app: entry:
+    let
+      withId = id: filter (name: idOf allApps.${name}.id == idOf id) (attrNames allApps);
+      found = withId "${dirOf (idOf app.id)}/${entry}" ++ withId entry;
+    in
+    if allApps ? ${entry} || match "/.*" entry != null || found == [ ] then entry else head found;
+  dependenciesOf = app: map (name: idOf (declaredApps.${name}.id or name)) (map (appNamed app) app.after);
   jobNamed = name: declaredJobs.${name}.name or name;
   parentsOf = job: map jobNamed job.after;
 
@@ -276,38 +327,42 @@ let
 
   # An entry of `init` or `sidecars`. An empty `image` and empty `volumes` are not the defaults.
   sidecarOf =
+    app:
     {
+      container ? null,
       env ? { },
       fetch ? [ ],
       image ? null,
       resourceLimits ? { },
       scratch ? [ ],
       serviceConfig ? { },
+      unit ? null,
       volumes ? null,
       ...
     }@declared:
     withoutEmpty (removeAttrs declared [ "image" "serviceConfig" "volumes" ] // {
-      env = environmentOf { environment = env; };
+      container = withoutNullBelow container;
+      env = environmentOf (app // { environment = env; });
       fetch = map withoutNull fetch;
       resourceLimits = withoutNull resourceLimits;
       scratch = map withoutNull scratch;
-      unit = mapAttrs (_: property) (withoutNull serviceConfig);
+      unit = attrsOr { } unit // mapAttrs (_: property) (withoutNull serviceConfig);
     })
     // withoutNull {
       image = if image == null then null else "${image}";
       volumes = if volumes == null then null else map withoutNull volumes;
     };
 
-  renderApp =
+  convertApp =
     app:
-    merge (withoutEmpty (sharedOf app // {
+    withoutEmpty (sharedOf app // {
       id = idOf app.id;
       cmd = if isList app.command then null else app.command;
       args = if isList app.command then app.command else null;
       inherit (app) instances everyNode stableAddress labels user;
       beforeDeploy = withoutNull app.beforeDeploy;
-      init = map sidecarOf app.init;
-      sidecars = map sidecarOf app.sidecars;
+      init = map (sidecarOf app) app.init;
+      sidecars = map (sidecarOf app) app.sidecars;
       scratch = map withoutNull app.scratch;
       rollout = withoutNull app.rollout;
       env = environmentOf app;
@@ -316,20 +371,20 @@ let
       dependencies = dependenciesOf app;
     })
     # An empty list means no ports; null means drover's default.
-    // (if app.ports == null then { } else { portDefinitions = map withoutEmpty app.ports; })) app.definition;
+    // (if app.ports == null then { } else { portDefinitions = map withoutEmpty app.ports; });
 
   schedulesOf = job: if job.schedule != null then toList job.schedule else map (event: "OnCalendar=${event}") job.startAt;
-  takesDefaultZone = job: job.timeZone == null && builtins.any schedules.takesZone (schedulesOf job);
+  takesDefaultZone = job: job.timeZone == null && !job.others ? scheduleTimeZone && builtins.any schedules.takesZone (schedulesOf job);
 
   # The program, the user and the environment have Chronos' names, which masters of every release accept.
-  renderJob =
+  convertJob =
     job:
     let
       all = schedulesOf job;
       environment = environmentOf job;
       plain = removeAttrs environment (secretVariables job);
     in
-    merge (withoutEmpty (sharedOf job // builtins.intersectAttrs policies job // {
+    withoutEmpty (sharedOf job // intersectAttrs policies job // {
       inherit (job) name description group;
       schedule = if length all == 1 then head all else all;
       scheduleTimeZone = if takesDefaultZone job then timeZone else job.timeZone;
@@ -344,7 +399,7 @@ let
       }) (attrNames plain);
       env = removeAttrs environment (attrNames plain);
       ping = settingOf job.ping;
-    })) job.definition;
+    });
 
   # The rest of this file reports errors.
 
@@ -360,8 +415,8 @@ let
     ExecStartPre = "use the option `preStart`";
     MemoryMax = "use the option `mem`";
     Restart = "drover always restarts an app, and retries a job as often as `retries` says";
-    RestartSec = "use `definition.backoffSeconds` of an app, `retryDelay` of a job";
-    RuntimeMaxSec = "use `definition.maxCompletionTime` of a job";
+    RestartSec = "use `backoffSeconds` of an app, `retryDelay` of a job";
+    RuntimeMaxSec = "use `maxCompletionTime` of a job";
     TimeoutStopSec = "use the option `taskKillGracePeriodSeconds`";
     User = "use the option `user`";
   };
@@ -535,7 +590,7 @@ let
       file = withoutNull declared;
       wrong = why: fault kind name ".files" "${file.path}: ${why}";
     in
-    if length (filter (member: file ? ${member}) [ "text" "source" "secret" ]) != 1 then
+    if length (filter (member: file ? ${member}) [ "text" "source" "secret" "base64" "sha256" ]) != 1 then
       wrong "must have exactly one of `text`, `source` and `secret`"
     else if file ? secret then
       faultsOfSecretName wrong file.secret
@@ -549,8 +604,8 @@ let
     let
       backup = backupOf declared.backup;
       own = length (filter (volume: volume.of or null == null) declared.volumes);
-      # `drover validate` counts the volumes in `definition`.
-      isCounted = !(declared.definition ? volumes || declared.definition ? container);
+      # `drover validate` counts the volumes in `definition` and `container`.
+      isCounted = !(declared.definition ? volumes || declared.definition ? container || declared.others ? container);
       whyNot = if backup ? schedule then schedules.whyNot backup.schedule else null;
     in
     faultIf (isCounted && own == 0 && !elem backup [ null { } ]) kind name ".backup"
@@ -574,7 +629,7 @@ let
       wrong "services.drover.${kind}.${quoted other} does not exist; if it is declared elsewhere, ${elsewhere}";
 
   faultsOfBoth =
-    kind: name: declared:
+    kind: convert: name: declared:
     let
       programs = [
         "args"
@@ -583,7 +638,13 @@ let
         "container"
         "image"
       ];
-      hasProgram = declared.image != null || filter (member: declared.definition ? ${member}) programs != [ ];
+      hasProgram = declared.image != null || filter (member: (declared.others // declared.definition) ? ${member}) programs != [ ];
+      faultsOfLoaded =
+        option: unit:
+        let
+          found = inStore (unit.LoadCredential or [ ]);
+        in
+        faultIf (found != [ ]) kind name "${option}.LoadCredential" "${concatStringsSep " " found} is ${whyNotInStore}";
     in
     faultIf
       (elem declared.command [
@@ -602,23 +663,21 @@ let
     ++ concatMap (
       variable: faultsOfSecretName (fault kind name ".env.${quoted variable}.secret") declared.environment.${variable}.secret
     ) (secretVariables declared)
-    ++ (
-      let
-        found = inStore (declared.definition.unit.LoadCredential or [ ]);
-      in
-      faultIf (found != [ ]) kind name ".definition.unit.LoadCredential"
-        "${concatStringsSep " " found} is ${whyNotInStore}"
-    );
+    ++ concatMap (path: fault kind name path "another option gives this field another value; remove one of them") (
+      clashesOf (convert declared) declared.others
+    )
+    ++ faultsOfLoaded ".unit" declared.others.unit or { }
+    ++ faultsOfLoaded ".definition.unit" declared.definition.unit or { };
 
   faultsOfApp =
     name: app:
-    faultsOfBoth "apps" name app
+    faultsOfBoth "apps" convertApp name app
     ++ faultIf (match "(/${label}(\\.${label})*)+" (idOf app.id) == null) "apps" name ".id"
       "${idOf app.id} must consist of lower-case letters, digits and inner hyphens, with slashes between groups"
     ++ faultIf (app.everyNode == true && app.instances != null) "apps" name ".instances"
       "must be unset with `everyNode`: the app has one instance on each node that fits `constraints`"
-    ++ concatMap (other: faultsOfAfter "apps" name allApps "write its full id, /${other}" other) (
-      filter (other: allApps ? ${other} || match "/.*" other == null) app.after
+    ++ concatMap (other: faultsOfAfter "apps" name allApps "use `dependencies`" other) (
+      filter (other: allApps ? ${other} || match "/.*" other == null) (map (appNamed app) app.after)
     );
 
   faultsOfJob =
@@ -627,7 +686,7 @@ let
       ways =
         filter (way: way != [ ]) [
           job.startAt
-          job.after
+          (job.after ++ job.others.parents or [ ])
         ]
         ++ filter (way: way != null) [
           job.schedule
@@ -638,8 +697,8 @@ let
       wrongSchedule = fault "jobs" name (if job.schedule != null then ".schedule" else ".startAt");
       whysNot = if job.schedule != null then map schedules.whyNot (schedulesOf job) else map schedules.whyNotEvent job.startAt;
     in
-    faultsOfBoth "jobs" name job
-    ++ concatMap (faultsOfAfter "jobs" name allJobs "use `definition.parents`") job.after
+    faultsOfBoth "jobs" convertJob name job
+    ++ concatMap (faultsOfAfter "jobs" name allJobs "use `parents`") job.after
     ++ (if isSecret job.ping then faultsOfSecretName (fault "jobs" name ".ping.secret") job.ping.secret else [ ])
     ++ faultIf (match "[A-Za-z0-9_.-]+" job.name == null) "jobs" name ".name"
       "'${job.name}' must consist of letters, digits, '_', '.' and '-'"
@@ -747,8 +806,8 @@ in
 {
   # The definitions. `drover apply -f` reads them as JSON.
   spec = {
-    apps = map renderApp (attrValues declaredApps);
-    jobs = map renderJob (attrValues declaredJobs);
+    apps = map (definitionOf convertApp) (attrValues declaredApps);
+    jobs = map (definitionOf convertJob) (attrValues declaredJobs);
   }
   # Masters of earlier releases reject this member.
   // withoutEmpty { notifiers = declaredNotifiers.definitions; };

@@ -2,6 +2,7 @@
 # and `settings` those of the node.
 {
   lib,
+  membersOf,
   mkMember,
   withUnit,
 }:
@@ -24,7 +25,7 @@ let
   };
 
   download = types.submodule {
-    options = {
+    options = membersOf "fetch" // {
       uri = lib.mkOption {
         type = types.nonEmptyStr;
         example = "https://example.org/model.tar.gz";

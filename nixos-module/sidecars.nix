@@ -1,6 +1,7 @@
 # The options `init`, `sidecars` and `scratch` of apps. `render.nix` converts them, and `drover validate` reports their errors.
 {
   lib,
+  membersOf,
   mkMember,
   withUnit,
   # The options of apps that an entry has too.
@@ -35,9 +36,9 @@ let
   };
 
   entry =
-    own:
+    field: own:
     types.submodule {
-      options = own // {
+      options = membersOf field // own // {
         inherit scratch;
         inherit (common)
           args
@@ -77,7 +78,7 @@ in
   inherit scratch;
 
   init = lib.mkOption {
-    type = types.listOf (entry {
+    type = types.listOf (entry "init" {
       timeout = mkMember types.nonEmptyStr {
         example = "10min";
         description = "It fails if it runs longer. If `null`, it has an hour.";
@@ -89,7 +90,7 @@ in
   };
 
   sidecars = lib.mkOption {
-    type = types.listOf (entry {
+    type = types.listOf (entry "sidecars" {
       mayFinish = mkMember types.bool { description = "Whether the instance continues when it has exited with success."; };
     });
     default = [ ];

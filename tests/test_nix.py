@@ -92,6 +92,45 @@ class NixFiles(unittest.TestCase):
                 self.assertEqual(len(case["said"]), 1, case["said"])
                 self.assertEqual(case["said"][0][: len(case["expect"])], case["expect"])
 
+    def test_every_field_reaches_the_definition_unchanged(self):
+        schemas = json.loads((ROOT / "daemon/api/openapi.json").read_text())["components"]["schemas"]
+        for kind, schema in {"apps": schemas["AppDefinition"], "jobs": schemas["JobDefinition"]}.items():
+            # These become `portDefinitions` and `runAsUser`.
+            samples = {field: value for field, value in sample(schema).items() if (kind, field) not in (("apps", "ports"), ("jobs", "user"))}
+            self.assertGreater(len(samples), 50)
+            definitions = rendered({kind: {field: {field: value} for field, value in samples.items()}})["spec"][kind]
+            self.assertEqual({field: definition.get(field) for field, definition in zip(sorted(samples), definitions, strict=True)}, samples)
+
+    def test_two_options_of_one_field_are_joined(self):
+        apps = {name: {"command": "true"} for name in ("db", "/shop/cache", "shop/db", "other/queue")}
+        apps["shop/web"] = {
+            "command": "true", "after": ["cache", "db", "shop/db", "/other/queue"], "dependencies": ["../elsewhere"],
+            "credentials": {"key": "/run/key"}, "unit": {"Nice": "5"}, "upgradeStrategy": {"minimumHealthCapacity": 0, "maximumOverCapacity": None},
+            "secrets": {"short": {"source": "/shop/key"}}, "environment": {"A": {"secret": "short"}, "B": {"secret": "shop/key"}},
+        }  # fmt: skip
+        said = rendered({"apps": apps})
+        self.assertEqual(said["faults"], [])
+        self.assertEqual(said["spec"]["apps"][-1], {
+            "id": "/shop/web", "cmd": "true", "dependencies": ["/shop/cache", "/db", "/shop/db", "/other/queue", "../elsewhere"],
+            "unit": {"LoadCredential": "key:/run/key", "Nice": "5"}, "upgradeStrategy": {"minimumHealthCapacity": 0},
+            "secrets": {"short": {"source": "/shop/key"}}, "env": {"A": {"secret": "short"}, "B": {"secret": "/shop/key"}},
+        })  # fmt: skip
+
+    def test_an_image_is_found_and_replaced_wherever_it_is_named(self):
+        for kind, task in (
+            ("apps", {"image": "db:17"}),
+            ("apps", {"container": {"docker": {"image": "db:17"}}}),
+            ("apps", {"definition": {"image": "db:17"}}),
+            ("apps", {"command": "true", "init": [{"name": "a", "image": "db:17"}], "sidecars": [{"name": "b", "image": ""}]}),
+            ("jobs", {"container": {"image": "db:17"}}),
+        ):
+            with self.subTest(task):
+                task = {**task, "environment": {"image": "db:17"}}
+                spec = json.dumps(rendered({kind: {"a": task}, "images": {"db:17": "/archive"}})["spec"])
+                self.assertEqual((spec.count('"/archive"'), spec.count('"db:17"')), (1, 1), spec)
+                for is_enabled in (True, False):
+                    self.assertEqual("crun" in settings_of({kind: {"a": {**task, "enable": is_enabled}}})["agent"]["images"], is_enabled)
+
     def test_a_modular_service_becomes_a_definition(self):
         cases, store = evaluated("services.nix"), f"/nix/store/{'a' * 32}"
         argv = [f"{store}-tunnel/bin/tunnel", "100% $HOME"]
@@ -350,15 +389,39 @@ def whys(function: str, schedules: list[str]) -> list[str | None]:
     return json.loads(nix("--eval", "--strict", "--json", "--expr", expression))
 
 
-def units_of(options: dict) -> dict[str, str]:
-    """The texts of the services of a cluster of one machine that also has these values in services.drover."""
+def rendered(declared: dict) -> dict:
+    """The definitions and the errors that render.nix makes of these arguments."""
+    arguments = nix_value({"apps": {}, "jobs": {}, **declared})
+    return json.loads(nix("--eval", "--strict", "--json", "--expr", f"import {ROOT}/nixos-module/render.nix {arguments}"))
+
+
+def sample(schema: dict):
+    """A value with all fields of a schema. Its lists have two items."""
+    schema = schema.get("anyOf", [schema])[-1]
+    if "properties" in schema:
+        return {name: sample(field) for name, field in schema["properties"].items() if not field.get("deprecated")}
+    if schema.get("type") == "object":
+        return {"key": sample(schema["additionalProperties"])}
+    return [sample(schema.get("items", {}))] * 2 if schema.get("type") == "array" else "/a"
+
+
+def files_of(options: dict) -> dict[str, str]:
+    """The files of a cluster of one machine that also has these values in services.drover."""
+    packages = ("drover", "bash", "coreutils", "findutils", "gnugrep", "gnused", "systemd", "crun", "cni-plugins", "iptables")
     files = f"""(import {ROOT}/tests/vm/nixos/machine.nix {{
       name = "n1";
-      pkgs = {nix_value({name: f"/{name}" for name in ("drover", "bash", "coreutils", "findutils", "gnugrep", "gnused", "systemd")})};
+      pkgs = {nix_value({name: f"/{name}" for name in packages})};
       modules = [ {ROOT}/nixos-module/scenarios/one-machine.nix {{ services.drover = {nix_value(options)}; }} ];
     }}).files"""
-    texts = json.loads(nix("--eval", "--strict", "--json", "--expr", files))
-    return {Path(path).stem: text for path, text in texts.items() if path.endswith(".service")}
+    return json.loads(nix("--eval", "--strict", "--json", "--expr", files))
+
+
+def settings_of(options: dict) -> dict:
+    return tomllib.loads(files_of(options)["/etc/drover/drover.toml"])
+
+
+def units_of(options: dict) -> dict[str, str]:
+    return {Path(path).stem: text for path, text in files_of(options).items() if path.endswith(".service")}
 
 
 def command_of(unit: str) -> list[str]:

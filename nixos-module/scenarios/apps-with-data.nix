@@ -4,7 +4,6 @@
   imports = [ ./one-machine.nix ];
 
   services.drover = {
-    agent.images.enable = true;
 
     secrets."shop/db-password".generate = true;
     # With sops-nix: config.sops.secrets."shop/api-key".path

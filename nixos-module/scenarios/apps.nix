@@ -27,7 +27,7 @@
       ];
       labels.HAPROXY_0_VHOST = "shop.example.org";
       # During an update, one additional instance may run.
-      definition.upgradeStrategy.maximumOverCapacity = 0.34;
+      upgradeStrategy.maximumOverCapacity = 0.34;
     };
 
     jobs = {

@@ -10,7 +10,6 @@
   systemd.timers.nixos-upgrade.enable = false;
 
   services.drover = {
-    agent.images.enable = true;
     agent.upgrade.unit = "nixos-upgrade.service";
     agent.upgrade.trustedKeys = [ "deploy-1:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" ];
     edge.enable = true;
@@ -43,7 +42,7 @@
       image = "python:3-slim";
       cmd = "exec shop serve";
       instances = 3;
-      after = [ "shop/db" ];
+      dependencies = [ "db" ];
       env.DATABASE = "postgres://shop@db:5432/shop";
       files = [
         {

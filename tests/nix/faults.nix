@@ -25,6 +25,37 @@ let
 
   cases = [
     {
+      declared = app {
+        serviceConfig.Nice = 5;
+        unit.Nice = "6";
+      };
+      expect = "apps.web.unit.Nice: another option gives this field another value";
+    }
+    {
+      declared = app { unit.LoadCredential = "db:/nix/store/00000000000000000000000000000000-db"; };
+      expect = "apps.web.unit.LoadCredential: db:/nix/store/00000000000000000000000000000000-db is in the Nix store";
+    }
+    {
+      declared = job {
+        parents = [ "extract" ];
+        schedule = "@daily";
+      };
+      expect = "jobs.nightly: must have only one of";
+    }
+    {
+      declared.apps = {
+        "shop/db" = {
+          command = "db";
+          enable = false;
+        };
+        "shop/web" = {
+          command = "web";
+          after = [ "db" ];
+        };
+      };
+      expect = ''apps."shop/web".after: services.drover.apps."shop/db" has `enable = false`'';
+    }
+    {
       declared.apps.web = { };
       expect = "apps.web: has no program; set `script`, `cmd`, `args` or `image`";
     }
@@ -199,7 +230,7 @@ let
     }
     {
       declared = app { after = [ "db" ]; };
-      expect = "apps.web.after: services.drover.apps.db does not exist; if it is declared elsewhere, write its full id, /db";
+      expect = "apps.web.after: services.drover.apps.db does not exist; if it is declared elsewhere, use `dependencies`";
     }
     {
       declared.apps = {
@@ -234,7 +265,7 @@ let
     }
     {
       declared = job { after = [ "extract" ]; };
-      expect = "jobs.nightly.after: services.drover.jobs.extract does not exist; if it is declared elsewhere, use `definition.parents`";
+      expect = "jobs.nightly.after: services.drover.jobs.extract does not exist; if it is declared elsewhere, use `parents`";
     }
     {
       declared.notifiers.ops.nodes = true;

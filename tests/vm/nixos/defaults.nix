@@ -28,7 +28,7 @@ in
     openFirewall = false;
     path = [ ];
     resolveNames = config.services.resolved.enable or false;
-    images.enable = false;
+    images.enable = (import ../../../nixos-module/images.nix).declaredBy cfg != [ ];
     images.bridge.enable = true;
     network.enable = true;
     network.openFirewall = true;
