@@ -15,22 +15,40 @@
           "aarch64-linux"
         ] (system: f (nixpkgs.legacyPackages.${system}.extend self.overlays.default));
 
+      # `nix flake check` keeps each check in memory until its end, and a derivation of NixOS refers to its whole configuration. This one keeps
+      # only the paths of what `make` returns, and evaluates that again if another attribute is used.
+      withoutConfiguration =
+        make:
+        let
+          keep = derivation: {
+            names = lib.attrNames derivation;
+            paths = lib.getAttrs [ "drvPath" "name" "outPath" "outputName" "outputs" "system" "type" ] derivation;
+          };
+          kept = keep (make { });
+          again = make { };
+        in
+        builtins.deepSeq kept (lib.genAttrs kept.names (name: again.${name}) // kept.paths);
+
       # The machines and the test in the template for `nix flake init`.
-      template = (import ./nixos-module/template/flake.nix).outputs {
-        inherit nixpkgs;
-        drover = self;
-      };
-      templateChecks =
+      templateTest =
+        _:
+        ((import ./nixos-module/template/flake.nix).outputs {
+          inherit nixpkgs;
+          drover = self;
+        }).checks.x86_64-linux.cluster;
+      templateChecksOf =
+        pkgs:
         lib.mapAttrs' (name: machine: {
           name = "template-${name}";
-          value =
+          value = withoutConfiguration (
+            _:
             (lib.nixosSystem {
-              system = "x86_64-linux";
               modules = [
                 self.nixosModules.default
                 machine
                 {
                   # Replaces the machine's own configuration.
+                  nixpkgs = { inherit pkgs; };
                   networking.hostName = name;
                   boot.loader.grub.enable = false;
                   fileSystems."/" = {
@@ -40,7 +58,8 @@
                   system.stateVersion = lib.trivial.release;
                 }
               ];
-            }).config.system.build.toplevel;
+            }).config.system.build.toplevel
+          );
         }) (import ./nixos-module/template/machines.nix)
         // {
           template-apps = self.lib.appsFile {
@@ -59,7 +78,7 @@
       vmTestsOf =
         pkgs:
         import ./tests/vm {
-          inherit lib;
+          inherit lib pkgs;
           runTest =
             test:
             pkgs.testers.runNixOSTest {
@@ -68,7 +87,7 @@
             };
         }
         // lib.optionalAttrs (pkgs.stdenv.hostPlatform.system == "x86_64-linux") {
-          vm-template = template.checks.x86_64-linux.cluster;
+          vm-template = templateTest { };
         };
     in
     {
@@ -172,13 +191,15 @@
                 }).options.services.drover;
             }).optionsCommonMark;
         }
-        // lib.optionalAttrs (pkgs.stdenv.hostPlatform.system == "x86_64-linux") templateChecks
+        // lib.optionalAttrs (pkgs.stdenv.hostPlatform.system == "x86_64-linux") (templateChecksOf pkgs)
         // import ./nixos-module/checks.nix {
           inherit lib pkgs;
           droverModule = self.nixosModules.default;
         }
         # The VM tests with three machines at most.
-        // lib.filterAttrs (name: _: lib.elem name smallVmTests) (vmTestsOf pkgs)
+        // lib.genAttrs (lib.intersectLists smallVmTests (lib.attrNames (vmTestsOf pkgs))) (
+          name: withoutConfiguration (_: (vmTestsOf pkgs).${name})
+        )
       );
 
       devShells = forEachSystem (pkgs: {

@@ -19,26 +19,39 @@ rec {
       # Test machines have no access to a binary cache. Whether each machine contains the programs of all apps and jobs instead, and not
       # only of those that it declares.
       binaryCache ? false,
+      # Name -> value, for the secrets that machines declare with a `file`. The others among them get a random value.
+      secrets ? { },
+      # Name -> archive, because test machines reach no registry either.
+      images ? { },
       ...
     }@test:
     {
       imports = [
         (removeAttrs test [
           "binaryCache"
+          "images"
+          "secrets"
           "testScript"
         ])
       ];
 
       defaults =
-        { nodes, pkgs, ... }:
         {
+          config,
+          nodes,
+          pkgs,
+          ...
+        }:
+        {
+          services.drover = { inherit images; };
+          virtualisation.diskSize = lib.mkIf (images != { }) (lib.mkDefault 8192);
           # `story.py` uses it for requests to the API.
           environment.systemPackages = [ pkgs.curl ];
-          system.extraDependencies = lib.mkIf binaryCache (
-            lib.concatMap (node: lib.optional node.services.drover.enable node.system.build.droverApps) (
-              lib.attrValues nodes
-            )
-          );
+          system.extraDependencies =
+            lib.attrValues config.services.drover.images
+            ++ lib.optionals binaryCache (
+              lib.concatMap (node: lib.optional node.services.drover.enable node.system.build.droverApps) (lib.attrValues nodes)
+            );
           virtualisation.memorySize = lib.mkDefault 1024;
         };
 
@@ -56,7 +69,7 @@ rec {
             );
           founders = which (drover: drover.master.clusterInit);
           # The machine, the role and the file for each secret that a machine waits for.
-          secrets = lib.concatLists (
+          identities = lib.concatLists (
             lib.mapAttrsToList (
               name: node:
               let
@@ -72,6 +85,27 @@ rec {
               )
             ) nodes
           );
+          # The value of services.drover in each configuration that a machine can have.
+          configurations = lib.concatLists (
+            lib.mapAttrsToList (
+              name: node:
+              map (each: { inherit name; } // each.services.drover) ([ node ] ++ lib.catAttrs "configuration" (lib.attrValues node.specialisation))
+            ) nodes
+          );
+          pathOf = name: "/${lib.removePrefix "/" name}";
+          values = lib.mapAttrs' (name: lib.nameValuePair (pathOf name)) secrets;
+          files = lib.concatMap (
+            cfg:
+            lib.mapAttrsToList (name: secret: {
+              machine = variable cfg.name;
+              name = pathOf name;
+              inherit (secret) file;
+            }) (lib.filterAttrs (_: secret: cfg.enable && cfg.apply.enable && secret.file != null) cfg.secrets)
+          ) configurations;
+          unknown = lib.subtractLists (lib.catAttrs "name" files) (lib.attrNames values);
+          pulled = lib.filter (image: lib.isString image && !lib.hasPrefix "/" image) (
+            lib.concatMap (cfg: lib.subtractLists (lib.attrNames cfg.images) ((import ../../nixos-module/images.nix).declaredBy cfg)) configurations
+          );
           conflicts = import ./owners.nix (
             lib.mapAttrsToList (name: node: {
               inherit name;
@@ -85,14 +119,19 @@ rec {
           throw "exactly one node must have services.drover.master.clusterInit, but ${toString (lib.length founders)} have it"
         else if conflicts != [ ] then
           throw (lib.concatLines conflicts)
+        else if unknown != [ ] then
+          throw "`secrets` has ${toString unknown}, which no machine that applies its apps declares with services.drover.secrets.NAME.file"
         else
-          prelude (which (drover: drover.master.enable)) (which (drover: drover.agent.enable))
+          lib.warnIf (pulled != [ ]) "the machines of a test reach no registry; give `images` an archive for ${toString (lib.unique pulled)}" prelude (which (drover: drover.master.enable)) (which (drover: drover.agent.enable))
           + ''
 
             def start_cluster():
                 """Starts all machines. One creates the cluster, and the others join it. Returns when all have joined."""
                 start_all()
-                give_secrets(${lib.head founders}, [${lib.concatStringsSep ", " secrets}])
+                write_secrets(${builtins.toJSON values}, [${
+                  lib.concatMapStringsSep ", " (one: "(${one.machine}, ${builtins.toJSON one.name}, ${builtins.toJSON one.file})") (lib.unique files)
+                }])
+                give_secrets(${lib.head founders}, [${lib.concatStringsSep ", " identities}])
                 wait_whole()
 
 

@@ -4,7 +4,11 @@
 # (`node/`).
 #
 # `runTest` is `pkgs.testers.runNixOSTest` with the module services.drover on every node.
-{ lib, runTest }:
+{
+  lib,
+  pkgs,
+  runTest,
+}:
 let
   inherit (import ./cluster.nix { inherit lib; }) declared prelude;
 
@@ -116,7 +120,7 @@ let
     || lib.hasInfix "lab-modules" (builtins.readFile file)
     || lib.hasInfix "make_edges(" (builtins.readFile file);
   scenarios = lib.filter (file: !needsLab file) (filesOf ./scenarios ".*\\.py");
-  nixosTest = file: runTest (declared (import file));
+  nixosTest = file: runTest (declared (lib.toFunction (import file) { inherit pkgs; }));
   named =
     suffix: make: file:
     lib.nameValuePair "vm-${lib.removeSuffix suffix (baseNameOf file)}" (make file);

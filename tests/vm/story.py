@@ -175,6 +175,15 @@ def give_secrets(founder, wanted):
         write_file(machine, file, secret)
 
 
+def write_secrets(values, wanted):
+    """Writes the files of services.drover.secrets. `wanted` has the machine, the name and the file of each. Those without a value in
+    `values` get a random one."""
+    for machine, name, file in wanted:
+        if name not in values:
+            values[name] = machine.succeed("tr -d - < /proc/sys/kernel/random/uuid").strip()
+        write_file(machine, file, values[name])
+
+
 def bring_up_cluster():
     """Starts an empty cluster of the masters and agents in the header. An existing cluster of an earlier scenario is emptied and
     used again."""
