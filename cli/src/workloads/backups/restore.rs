@@ -51,9 +51,15 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
         None => lost(context).await?,
     };
     let (mut requests, mut planned, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    // A plan takes seconds, in which restic lists the backups.
+    let needs_plan = args.dry_run || args.all || !args.yes;
     for name in names {
         let (into, node) = (args.into.clone(), args.node.clone());
-        let request = RestoreRequest { name, into, at, node, of_any_cluster: args.of_any_cluster, dry_run: true };
+        let request = RestoreRequest { name, into, at, node, of_any_cluster: args.of_any_cluster, dry_run: needs_plan };
+        if !needs_plan {
+            requests.push(request);
+            continue;
+        }
         match client.send(routes::RestoreBackup::at(), &request).await.and_then(|reply| reply.decode()) {
             Ok(plan) => {
                 // A backup that is made while the user reads may have what they want to undo.
@@ -67,7 +73,7 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
     }
     let mut steps: Vec<String> = planned.iter().map(|operation| describe(context, operation)).collect();
     steps.extend(replaced_nodes.iter().map(|node| format!("the former node {} is removed", node.name)));
-    if steps.is_empty() && failures.is_empty() {
+    if args.all && steps.is_empty() && failures.is_empty() {
         screen.notice("no instance waits for a lost node");
     }
     if args.dry_run {
@@ -83,7 +89,10 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
     // One after the other, so that each is placed beside the data of those before it.
     for request in &requests {
         match client.send(routes::RestoreBackup::at(), request).await.and_then(|reply| reply.decode()) {
-            Ok(started) => finished.extend(follow::wait(context, started.operations).await?),
+            Ok(started) => {
+                started.operations.iter().filter(|_| !needs_plan).for_each(|one| screen.notice(&describe(context, one)));
+                finished.extend(follow::wait(context, started.operations).await?);
+            }
             Err(failure) => failures.push(failure),
         }
     }
