@@ -574,7 +574,8 @@ pub(crate) fn every_queued_launch_has_reasons(
         let is_excused = state.deployments_of(id).next().is_some()
             || decision.commands.iter().any(is_resized)
             || launched.iter().any(|task| is_instance(id, task));
-        if is_lacking && !is_excused && decision.queue.get(&LaunchKey::App(id.clone())).is_none() {
+        let is_queued = [LaunchKey::App, LaunchKey::Lost].iter().any(|key| decision.queue.get(&key(id.clone())).is_some());
+        if is_lacking && !is_excused && !is_queued {
             return Err((NAME, format!("{id} lacks instances and is not in the launch queue")));
         }
     }

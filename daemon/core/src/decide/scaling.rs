@@ -97,8 +97,10 @@ pub(crate) struct Plan<'a> {
     pub(crate) missing: u32,
     /// The end of their back-off, if they cannot be launched now.
     pub(crate) delayed_until: Option<Timestamp>,
-    /// Number of [lost old instances](ClusterState::definition_of_lost) to replace now.
+    /// Number of [lost old instances](ClusterState::definition_of_lost) to replace.
     pub(crate) lost: u32,
+    /// The end of their back-off, if they cannot be replaced now.
+    pub(crate) lost_delayed_until: Option<Timestamp>,
     /// Whether the back-off allows [prefetches](crate::decide::prefetches) for the instances that stop first.
     pub(crate) may_prefetch: bool,
     /// With `everyNode`, the nodes on which they are launched.
@@ -335,10 +337,9 @@ impl<'a> Planner<'a, '_> {
         // One that is resized fails as a new instance.
         let is_resized = lost > 0 && self.record.fallback().is_some_and(|healthy| healthy.grows_into(&self.record.app));
         let of_new = is_resized.then(|| self.back_off(self.record.failures)).flatten();
-        match self.back_off(self.record.old_failures()).max(of_new).filter(|_| lost > 0) {
-            None => plan.lost = number(lost),
-            until => plan.wake(until),
-        }
+        plan.lost = number(lost);
+        plan.lost_delayed_until = self.back_off(self.record.old_failures()).max(of_new).filter(|_| lost > 0);
+        plan.wake(plan.lost_delayed_until);
     }
 
     /// `being_replaced`: the number of instances that are missing or starting.

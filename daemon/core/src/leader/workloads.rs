@@ -207,7 +207,7 @@ impl Scheduler {
         }
         if let Some(healthy) = record.fallback().filter(|_| plan.lost > 0) {
             // New instances get the first try, because the old version may be the broken one.
-            put(LaunchKey::Lost(app.id.clone()), healthy, plan.lost, None, app.instances);
+            put(LaunchKey::Lost(app.id.clone()), healthy, plan.lost, plan.lost_delayed_until, app.instances);
         }
         one_offs.into_iter().for_each(|task| put(LaunchKey::OneOff(app.id.clone(), task), app, 1, None, 0));
     }
