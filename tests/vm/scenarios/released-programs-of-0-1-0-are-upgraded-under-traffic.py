@@ -89,6 +89,7 @@ visitors, clerk, start = Visitors(n1, agents, "shop.example"), Clerk(n4), start_
 with subtest("the current client applies a Compose file to masters of the release"):
     write_file(n1, "/root/compose.yaml", f"name: idle\nservices:\n  web: {{image: '{REGISTRY}/tools', deploy: {{replicas: 0}}}}\n")
     n1.succeed("/usr/local/bin/drover-current apply -f /root/compose.yaml")
+    definitions["/idle/web"] = versions()["/idle/web"]
 
 with subtest("a master and an agent are upgraded and go back, then each machine is upgraded"):
     for machine, programs in [(n2, None), (n2, RELEASE), (n5, None), (n5, RELEASE), *((machine, None) for machine in machines)]:
