@@ -10,10 +10,9 @@ def on(machine):
 start_all()
 note_start()
 # An emulated processor is many times slower, and shares its real one with other labs, but its clock is not.
-for role in ("master", "agent"):
-    write_file(n1, f"/etc/systemd/system/droverd-{role}.service.d/slow.conf", "[Service]\nWatchdogSec=5min\n")
+write_file(n1, "/etc/systemd/system/droverd-master.service.d/slow.conf", "[Service]\nWatchdogSec=2min\n")
 n1.succeed("systemctl daemon-reload")
-write_file(n1, "/etc/drover/drover.toml", '[master]\nagent_timeout = "5min"\n')
+write_file(n1, "/etc/drover/drover.toml", '[master]\nagent_timeout = "2min"\n')
 n1.succeed("drover cluster init --agent")
 join(n2, "agent")
 
