@@ -325,6 +325,8 @@ let
     unit = unitOf declared;
   };
 
+  propertiesOf = serviceConfig: mapAttrs (_: property) (withoutNull serviceConfig);
+
   # An entry of `init` or `sidecars`. An empty `image` and empty `volumes` are not the defaults.
   sidecarOf =
     app:
@@ -346,7 +348,7 @@ let
       fetch = map withoutNull fetch;
       resourceLimits = withoutNull resourceLimits;
       scratch = map withoutNull scratch;
-      unit = attrsOr { } unit // mapAttrs (_: property) (withoutNull serviceConfig);
+      unit = attrsOr { } unit // propertiesOf serviceConfig;
     })
     // withoutNull {
       image = if image == null then null else "${image}";
@@ -669,9 +671,16 @@ let
     ++ faultsOfLoaded ".unit" declared.others.unit or { }
     ++ faultsOfLoaded ".definition.unit" declared.definition.unit or { };
 
+  faultsOfSidecar =
+    name: field: entry:
+    concatMap (path: fault "apps" name ".${field}" "${entry.name}: unit${path}: `serviceConfig` gives it another value; remove one of them") (
+      clashesOf (attrsOr { } entry.unit or null) (propertiesOf entry.serviceConfig or { })
+    );
+
   faultsOfApp =
     name: app:
     faultsOfBoth "apps" convertApp name app
+    ++ concatMap (field: concatMap (faultsOfSidecar name field) app.${field}) [ "init" "sidecars" ]
     ++ faultIf (match "(/${label}(\\.${label})*)+" (idOf app.id) == null) "apps" name ".id"
       "${idOf app.id} must consist of lower-case letters, digits and inner hyphens, with slashes between groups"
     ++ faultIf (app.everyNode == true && app.instances != null) "apps" name ".instances"

@@ -32,6 +32,14 @@ let
       expect = "apps.web.unit.Nice: another option gives this field another value";
     }
     {
+      declared = app { sidecars = [ { name = "proxy"; serviceConfig.Nice = 5; unit.Nice = "6"; } ]; };
+      expect = "apps.web.sidecars: proxy: unit.Nice: `serviceConfig` gives it another value";
+    }
+    {
+      declared = app { init = [ { name = "render"; serviceConfig = { Nice = 5; UMask = "0077"; }; unit = { Nice = "5"; UMask = "0022"; }; } ]; };
+      expect = "apps.web.init: render: unit.UMask: `serviceConfig` gives it another value";
+    }
+    {
       declared = app { unit.LoadCredential = "db:/nix/store/00000000000000000000000000000000-db"; };
       expect = "apps.web.unit.LoadCredential: db:/nix/store/00000000000000000000000000000000-db is in the Nix store";
     }
