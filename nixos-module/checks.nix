@@ -50,14 +50,14 @@ let
     );
 
   # Exec directives differ, because they contain store paths. Triggering conditions (`=|`) differ, because NixOS has those files elsewhere.
-  # No unit wants the socket.
+  # No unit wants the socket, or the template of the path units.
   missingDirectives =
     system: unit:
     let
       rendered = lib.splitString "\n" system.config.systemd.units.${unit}.text;
     in
     lib.filter (
-      line: !lib.hasPrefix "Exec" line && !lib.hasInfix "=|" line && line != "WantedBy=sockets.target" && !lib.elem line rendered
+      line: !lib.hasPrefix "Exec" line && !lib.hasInfix "=|" line && !lib.elem line [ "WantedBy=sockets.target" "WantedBy=paths.target" ] && !lib.elem line rendered
     ) (directives (../units + "/${unit}"));
 
   accepted =
@@ -199,6 +199,29 @@ in
     assert lib.elem "interface-name:drover-node" config.networking.networkmanager.unmanaged;
     assert off.networking.firewall.allowedUDPPorts == [ ] && !off.services.drover.settings.agent.network.enable;
     pkgs.writeText "drover-module-network" (evaluated system);
+
+  # Services that need apps are skipped until these start them. Every mistake is reported.
+  module-dependents =
+    let
+      system = machine ./scenarios/local-units.nix;
+      inherit (system.config.systemd) units;
+      has = unit: line: lib.elem line (lib.splitString "\n" units.${unit}.text);
+      queue = ''shop-mail\x2dqueue.v2'';
+      faults = failedAssertions (machine {
+        systemd.services.a.droverApps = [ "/Shop" "/shop/tasks" "/${lib.strings.replicate 60 "a-"}a" ];
+        systemd.sockets.a = { };
+      });
+    in
+    assert units."report.service".wantedBy == [ "droverd-app@shop-db.service" "droverd-app@${queue}.service" "multi-user.target" ];
+    assert has "report.service" "ConditionPathExists=/run/droverd-app/shop/mail-queue.v2@/ready";
+    assert has "report.service" "StopPropagatedFrom=droverd-app@shop-db.service";
+    assert lib.elem "droverd-app@shop-db.service" units."nginx.service".wantedBy && !lib.hasInfix "StopPropagatedFrom" units."nginx.service".text;
+    assert units."vacuum.service".wantedBy == [ ] && has "vacuum.service" "ConditionPathExists=/run/droverd-app/shop/db@/ready";
+    assert has "vacuum.service" "ConditionPathExists=/srv/shop";
+    assert units."droverd-app@${queue}.path".wantedBy == [ "paths.target" ] && units."droverd-app@.path".wantedBy == [ ];
+    assert has "droverd-app@.service" "X-RestartIfChanged=false" && has "droverd-app-watch@.service" "X-StopIfChanged=false";
+    assert lib.length (lib.filter (lib.hasPrefix "systemd.services.a.droverApps: ") faults) == 5;
+    pkgs.writeText "drover-module-dependents" "services start with their apps";
 
   module-disabled =
     if evaluated (nixos [ droverModule ]) == evaluated (nixos [ ]) then

@@ -5,6 +5,7 @@
 # | `identity.nix`            | how the machine creates or joins a cluster    |
 # | `names.nix`, `edge.nix`   | DNS names of apps, and traffic from outside   |
 # | `network.nix`             | the cluster network, and certificates         |
+# | `local-units.nix`         | services of the machine that need apps        |
 # | `upgrade.nix`             | how `drover nodes upgrade` switches it        |
 # | `backups.nix`             | where backups go, and the return from them    |
 # | `apps.nix`, `apply.nix`   | apps and jobs, and how a switch applies them  |
@@ -62,6 +63,7 @@ in
     ./names.nix
     ./edge.nix
     ./network.nix
+    ./local-units.nix
     ./upgrade.nix
     ./backups.nix
     ./apps.nix
@@ -389,6 +391,7 @@ in
 
         systemd.services = machine.services;
         systemd.sockets = machine.sockets;
+        systemd.paths = machine.paths;
         systemd.targets = machine.targets;
         systemd.slices = machine.slices;
         systemd.packages = lib.mapAttrsToList (path: pkgs.writeTextDir "lib/systemd/system/${path}") machine.dropIns;

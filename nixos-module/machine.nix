@@ -63,13 +63,10 @@ let
 
   # The daemons.
 
+  withDroverd = name: units.service name { "/usr/bin/droverd" = "${cfg.package}/bin/droverd"; };
+
   # The unit does not name the file that the daemon reads, so a change of the file needs a restart trigger.
-  daemon =
-    role:
-    units.service "droverd-${role}" { "/usr/bin/droverd" = "${cfg.package}/bin/droverd"; }
-    // {
-      restartTriggers = [ configFile ];
-    };
+  daemon = role: withDroverd "droverd-${role}" // { restartTriggers = [ configFile ]; };
 
   # The sandbox of the agent, for units that need as little: the network, and writing to StateDirectory=.
   sandbox = filterNames (
@@ -420,6 +417,11 @@ in
       droverd-agent = daemon "agent" // {
         path = optionals cfg.edge.enable [ cfg.edge.package ];
       };
+      "droverd-app-watch@" = withDroverd "droverd-app-watch@";
+      # A restart would stop the services that stop with the app, and a switch would wait for the app.
+      "droverd-app@" = withDroverd "droverd-app@" // {
+        restartIfChanged = false;
+      };
     }
     // optionalAttrs cfg.master.clusterInit { droverd-cluster-init = clusterInit; }
     // optionalAttrs (cfg.master.join != null) { droverd-join-master = join "master"; }
@@ -432,6 +434,8 @@ in
     // optionalAttrs cfg.edge.enable { droverd-haproxy = haproxy; };
 
   sockets = forEach (optionals cfg.agent.enable [ "droverd-dns" ]) units.socket;
+
+  paths = forEach (optionals cfg.agent.enable [ "droverd-app@" ]) units.path;
 
   targets = forEach (optionals cfg.agent.enable [ "droverd-backends" ]) units.target;
 

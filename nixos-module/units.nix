@@ -77,6 +77,14 @@ in
 
   target = name: common (read "${name}.target");
 
+  # A template, which no unit wants.
+  path =
+    name:
+    let
+      unit = read "${name}.path";
+    in
+    common unit // { pathConfig = unit.Path; };
+
   # No unit wants it.
   socket =
     name:

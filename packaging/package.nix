@@ -40,9 +40,9 @@ rustPlatform.buildRustPackage (finalAttrs: {
 
   # The units are for machines with Nix but without NixOS. The NixOS module reads the files in units/ itself.
   postInstall = ''
-    install -D -m 644 units/*.service units/*.slice units/*.socket units/*.target -t $out/lib/systemd/system
+    install -D -m 644 units/*.service units/*.slice units/*.socket units/*.path units/*.target -t $out/lib/systemd/system
     install -D -m 644 units/drover-.service.d/*.conf -t $out/lib/systemd/system/drover-.service.d
-    substituteInPlace $out/lib/systemd/system/droverd-{master,agent,apply}.service --replace-fail /usr/bin/drover $out/bin/drover
+    substituteInPlace $out/lib/systemd/system/droverd-{master,agent,apply,app@,app-watch@}.service --replace-fail /usr/bin/drover $out/bin/drover
     # From the PATH of units, where the agent looks for it too.
     substituteInPlace $out/lib/systemd/system/droverd-haproxy.service --replace-fail /usr/sbin/haproxy '/usr/bin/env haproxy'
     install -D -m 644 units/sysusers.d/*.conf -t $out/lib/sysusers.d

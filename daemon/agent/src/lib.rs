@@ -86,7 +86,7 @@ pub use prepare::transfers::{TransferJob, TransferWork};
 pub use prepare::volumes::{TreeEntry, VOLUME_SUFFIXES, VolumeOrder, VolumeUser, walk_tree};
 #[doc(hidden)]
 pub use prober::check_tasks;
-pub use services::Discovery;
+pub use services::{Discovery, SERVICES_CONFIRMED};
 pub use services_file::ServicesReader;
 #[doc(hidden)]
 pub use simulated::{SimulationTotals, simulate};

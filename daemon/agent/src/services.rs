@@ -7,6 +7,7 @@
 //!     └───── session ◀────┴───────── Discovery::applied ◀───────┘
 //! ```
 
+use crate::last_contact;
 use crate::services_file::ServicesFile;
 use drover_api::agent::{AgentMessage, MasterMessage};
 use drover_core::decide::services::{EdgeReport, ServiceChange, Services, ServicesRevision};
@@ -14,12 +15,15 @@ use drover_telemetry::Instrument;
 use std::fmt;
 use std::io;
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tracing::{debug, warn};
+
+/// A file in the agent's runtime directory. It exists once the copy on disk is from a leader, and not from before the boot.
+pub const SERVICES_CONFIRMED: &str = "services-confirmed";
 
 /// Updates of the leader that wait to be handled. The session waits when the channel is full.
 const UPDATES_MAX: usize = 64;
@@ -105,7 +109,9 @@ pub(crate) fn open(discovery: Discovery, directory: &Path) -> (ServiceCopy, Foll
     // A node must also learn that it has lost its subnet.
     let follower = Follower { updates, is_needed: !discovery.is_only_for_network || services.subnet.is_some() };
     let file = Arc::new(Mutex::new(file));
-    (ServiceCopy { discovery, file, services, revision: 0, from_session, is_synced: true, synced_at: Instant::now() }, follower)
+    let confirmation = Some(last_contact::directory(directory.to_owned()).join(SERVICES_CONFIRMED));
+    let synced_at = Instant::now();
+    (ServiceCopy { discovery, file, services, revision: 0, from_session, is_synced: true, synced_at, confirmation }, follower)
 }
 
 /// The copy; see the module's diagram.
@@ -117,6 +123,8 @@ pub(crate) struct ServiceCopy {
     from_session: mpsc::Receiver<Update>,
     is_synced: bool,
     synced_at: Instant,
+    /// The file [`SERVICES_CONFIRMED`], until it is created.
+    confirmation: Option<PathBuf>,
 }
 
 impl ServiceCopy {
@@ -177,6 +185,11 @@ impl ServiceCopy {
             };
         }
         self.publish(services, difference).await;
+        if let Some(path) = self.confirmation.take()
+            && let Err(error) = std::fs::write(&path, "")
+        {
+            warn!("cannot create {}, so local units that need apps start later: {error}", path.display());
+        }
         Some(())
     }
 

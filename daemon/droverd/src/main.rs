@@ -4,6 +4,7 @@ mod device;
 mod download;
 mod exec;
 mod image;
+mod local_app;
 mod logging;
 mod network;
 mod resolver;
@@ -78,6 +79,9 @@ enum RoleCommand {
     /// Resolve names for the node's tasks, in a unit that the agent has started.
     #[command(hide = true)]
     Resolver(resolver::Options),
+    /// Follow the readiness of an app, in the units droverd-app-watch@ and droverd-app@.
+    #[command(hide = true)]
+    App(local_app::Options),
     /// Manage this node's part of the cluster network.
     Network(network::Options),
 }
@@ -106,6 +110,7 @@ fn main() -> ExitCode {
         Some(RoleCommand::Transfer(options)) => return transfer::main(options),
         Some(RoleCommand::Network(options)) => return network::main(options),
         Some(RoleCommand::Resolver(options)) => return resolver::main(options),
+        Some(RoleCommand::App(options)) => return local_app::main(options),
         Some(RoleCommand::Device(options)) => return device::main(options),
         Some(RoleCommand::Volume(options)) => return volume::main(options),
         Some(RoleCommand::Master | RoleCommand::Agent | RoleCommand::Standalone(_)) | None => {}
@@ -169,6 +174,7 @@ fn resolve(arguments: &Arguments) -> anyhow::Result<Config> {
             | RoleCommand::Exec(_)
             | RoleCommand::Network(_)
             | RoleCommand::Resolver(_)
+            | RoleCommand::App(_)
             | RoleCommand::Volume(_)
             | RoleCommand::Transfer(_),
         )

@@ -115,6 +115,7 @@ let
         }
       )
       ++ only (unit ? sliceConfig) (section "Slice" unit.sliceConfig)
+      ++ only (unit ? pathConfig) (section "Path" unit.pathConfig)
       ++ only (unit ? socketConfig) (section "Socket" unit.socketConfig)
       ++ only (unit ? serviceConfig) (
         section "Service" unit.serviceConfig
@@ -165,6 +166,7 @@ in
   files = listToAttrs (
     unitFiles "service" machine.services
     ++ unitFiles "socket" machine.sockets
+    ++ unitFiles "path" machine.paths
     ++ unitFiles "target" machine.targets
     ++ unitFiles "slice" machine.slices
     ++ each machine.dropIns (path: file "/etc/systemd/system/${path}")
