@@ -62,10 +62,13 @@
           );
         }) (import ./nixos-module/template/machines.nix)
         // {
-          template-apps = self.lib.appsFile {
-            system = "x86_64-linux";
-            modules = [ ./nixos-module/template/apps.nix ];
-          };
+          template-apps = withoutConfiguration (
+            _:
+            self.lib.appsFile {
+              system = "x86_64-linux";
+              modules = [ ./nixos-module/template/apps.nix ];
+            }
+          );
         };
 
       smallVmTests = [
@@ -73,7 +76,6 @@
         "vm-nixos-apps"
         "vm-nixos-edge"
         "vm-nixos-switch"
-        "vm-template"
       ];
       vmTestsOf =
         pkgs:
@@ -103,6 +105,23 @@
       # Every VM test: `nix build .#vmTests.vm-NAME`. `nix flake check` does not look here; most of them have six machines.
       legacyPackages = forEachSystem (pkgs: {
         vmTests = vmTestsOf pkgs;
+        # `nix build .#systemChecks.NAME`. Each evaluates several systems of NixOS.
+        systemChecks = import ./nixos-module/systems/checks.nix {
+          inherit lib pkgs;
+          machine =
+            module:
+            lib.nixosSystem {
+              modules = [
+                self.nixosModules.default
+                module
+                {
+                  nixpkgs = { inherit pkgs; };
+                  boot.isContainer = true;
+                  system.stateVersion = lib.trivial.release;
+                }
+              ];
+            };
+        };
       });
 
       nixosModules = {
@@ -124,7 +143,7 @@
         };
       });
 
-      # docs/guide/nixos.md describes both functions.
+      # docs/reference/nixos.md describes these functions.
       lib = {
         # A NixOS VM test of a cluster. Its arguments are { pkgs, name, nodes, testScript, … }.
         testCluster =
@@ -134,6 +153,31 @@
               ((import ./tests/vm/cluster.nix { inherit lib; }).declared (removeAttrs test [ "pkgs" ]))
             ];
             defaults.imports = [ self.nixosModules.default ];
+          };
+
+        # A value for `system` in a definition: NixOS with these modules, as the option `nixos` builds it.
+        buildSystem =
+          {
+            pkgs,
+            modules,
+            name ? "drover",
+          }:
+          (import ./nixos-module/systems/evaluate.nix { inherit modules name pkgs; }).config.system.build.toplevel;
+
+        # An app of a flake that pushes and applies `appsFile`. It passes its arguments to `drover apply`.
+        deployApp =
+          { system, modules }:
+          let
+            file = self.lib.appsFile { inherit system modules; };
+            script = nixpkgs.legacyPackages.${system}.writeShellScript "deploy" ''
+              exec ${self.packages.${system}.drover}/bin/drover apply --push --owner ${file.owner} -f ${file} "$@"
+            '';
+          in
+          assert lib.assertMsg (file.owner != null && file.owner != "nixos") "drover.lib.deployApp needs services.drover.apply.owner in its modules";
+          {
+            type = "app";
+            program = "${script}";
+            meta.description = "Deploy the apps and jobs";
           };
 
         # A file for `drover apply` with the apps and jobs that modules declare in services.drover. It needs no machine.
@@ -159,7 +203,7 @@
             failed = lib.filter (entry: !entry.assertion) config.assertions;
           in
           if failed == [ ] then
-            config.system.build.droverApps
+            config.system.build.droverApps // { inherit (config.services.drover.apply) owner; }
           else
             throw (lib.concatMapStringsSep "\n" (entry: entry.message) failed);
       };
@@ -196,7 +240,7 @@
           inherit lib pkgs;
           droverModule = self.nixosModules.default;
         }
-        # The VM tests with three machines at most.
+        # The VM tests with three machines at most, and without systems.
         // lib.genAttrs (lib.intersectLists smallVmTests (lib.attrNames (vmTestsOf pkgs))) (
           name: withoutConfiguration (_: (vmTestsOf pkgs).${name})
         )

@@ -69,6 +69,15 @@ let
   resources = import ./resources.nix tools;
   sidecars = import ./sidecars.nix (tools // { inherit common; });
   policies = import ./policies.nix { inherit lib mkMember; };
+  systems = import ./systems {
+    inherit
+      config
+      lib
+      pkgs
+      mkMember
+      ;
+  };
+  inherit (import ./systems/declared.nix) defaultVolumes hasSystem;
   notifications = import ./notifiers.nix {
     inherit lib mkMember withUnit;
     inherit (data) secretReference;
@@ -142,7 +151,7 @@ let
     }
   );
 
-  common = service.options // data.ofTask // resources.ofTask // notifications.ofTask // {
+  common = service.options // data.ofTask // resources.ofTask // notifications.ofTask // systems.ofTask // {
     enable = lib.mkOption {
       type = types.bool;
       default = true;
@@ -192,7 +201,7 @@ let
         {
           description = ''
             The network of the tasks. On `cluster`, each has an address of its own, and reaches the apps of its group by their names. If
-            `null`, a new app or job has `cluster` with {option}`image`, and `host` without; an existing one keeps its network.
+            `null`, a new app or job has `cluster` with an image or a system, and `host` without; an existing one keeps its network.
           '';
         };
 
@@ -229,7 +238,7 @@ let
 
     taskKillGracePeriodSeconds = mkMember (withUnit types.numbers.nonnegative) {
       example = "2min";
-      description = "Time between SIGTERM and SIGKILL. If `null`, it is 10 seconds.";
+      description = "Time between SIGTERM and SIGKILL. If `null`, it is 10 seconds, and 150 for a system.";
     };
 
     user = mkMember types.nonEmptyStr {
@@ -374,7 +383,7 @@ let
   };
 
   app =
-    { name, ... }:
+    { config, name, ... }:
     {
       options =
         optionsOf fields.app
@@ -388,6 +397,11 @@ let
             defaultText = lib.literalMD "the name of the attribute";
             example = "/shop/web";
             description = "Id of the app. It is a path; the part before the last `/` is the app's group.";
+          };
+
+          volumes = common.volumes // {
+            default = lib.optionals (hasSystem config) defaultVolumes;
+            defaultText = lib.literalMD "`var` at {file}`/var` with {option}`nixos` or {option}`system`, otherwise none";
           };
 
           instances = mkMember types.ints.unsigned {
@@ -523,6 +537,7 @@ let
         // common
         // notifications.ofJob
         // policies
+        // systems.ofJob
         // {
           name = lib.mkOption {
             type = types.nonEmptyStr;
@@ -609,12 +624,17 @@ let
     };
   services = lib.mapAttrs modular.convert cfg.apps;
   ofServices = member: lib.concatMap (one: lib.optionals one.app.enable one.${member}) (lib.attrValues services);
-  rendered = import ./render.nix {
-    apps = lib.mapAttrs (name: one: plain refusedForApps name one.app) services;
-    jobs = lib.mapAttrs (plain refusedForJobs) cfg.jobs;
-    inherit (cfg) images notifiers secrets;
-    inherit (config.time) timeZone;
-  };
+  renderWith =
+    more:
+    import ./render.nix {
+      apps = lib.mapAttrs (name: one: plain refusedForApps name one.app // more "apps" name one.app) services;
+      jobs = lib.mapAttrs (name: job: plain refusedForJobs name job // more "jobs" name job) cfg.jobs;
+      inherit (cfg) images notifiers secrets;
+      inherit (config.time) timeZone;
+    };
+  # A system takes seconds to evaluate, so only the file with the definitions has them.
+  rendered = renderWith (_: _: _: { });
+  inherit (renderWith (kind: systems.resultsOf.${kind})) spec;
 
   faultsOf =
     kind: refused:
@@ -640,6 +660,10 @@ let
         ++ lib.optional (
           task.image != null && (task.script != "" || task.preStart != "" || task.path != [ ])
         ) "${option}: `script`, `preStart` and `path` need the Nix store, which an `image` does not have; use `cmd` or `args`"
+        ++ lib.optional (
+          (hasSystem task || task.app or null != null) && (task.preStart != "" || task.path != [ ])
+        ) "${option}: `preStart` and `path` are for a program; in a system, set them in `systemd.services.NAME`"
+        ++ lib.optional (task.nixosPkgs != null && task.nixos == null) "${option}.nixosPkgs: has no effect without `nixos`; remove it"
       ) (lib.filterAttrs (_: task: task.enable) cfg.${kind})
     );
 in
@@ -648,6 +672,7 @@ in
     inherit (data) secrets;
     inherit (notifications) notifiers;
     inherit (resources) settings;
+    inherit (systems) nixosDefaults;
 
     images = lib.mkOption {
       type = types.attrsOf types.path;
@@ -699,6 +724,7 @@ in
   config = lib.mkIf cfg.enable {
     assertions =
       ofServices "assertions"
+      ++ lib.optionals cfg.apply.enable systems.assertions
       ++ map (message: {
         assertion = false;
         inherit message;
@@ -708,10 +734,17 @@ in
     # The option of each definition. `lib.testCluster` compares the definitions of all machines.
     system.build.droverOptions = rendered.options;
 
+    # The evaluations of `nixos`, such as `apps."/git".config`.
+    system.build.droverSystems = systems.evaluated;
+
+    # For `system.extraDependencies` of a machine that does not apply. It leaves out the systems, which the masters have after a push.
+    system.build.droverPrograms =
+      if cfg.apply.push then pkgs.writeText "drover-programs.json" (builtins.toJSON rendered.spec) else config.system.build.droverApps;
+
     # `drover plan -f` with this file shows what a switch would change.
     system.build.droverApps =
       let
-        file = pkgs.writeText "drover-apps.json" (builtins.toJSON rendered.spec);
+        file = pkgs.writeText "drover-apps.json" (builtins.toJSON spec);
       in
       if cfg.apply.check then
         pkgs.runCommandLocal "drover-apps.json" {

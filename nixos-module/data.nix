@@ -87,6 +87,10 @@ let
         example = "/shop/db-password";
         description = "The secret whose value is the content; see {option}`services.drover.secrets`.";
       };
+      owner = mkMember (types.strMatching "[^: ]+(:[^: ]+)?") {
+        example = "forgejo";
+        description = "Only in a system: the user there who owns the file, or `USER:GROUP`. If `null`, it is root.";
+      };
       mode = mkMember (types.strMatching "0?[0-7]{3}") {
         example = "0755";
         description = "Permissions in octal. The defaults are in {file}`docs/guide/files.md`.";

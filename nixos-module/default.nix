@@ -10,6 +10,7 @@
 # | `backups.nix`             | where backups go, and the return from them    |
 # | `apps.nix`, `apply.nix`   | apps and jobs, and how a switch applies them  |
 # | `field-options.nix`       | options for all their other fields            |
+# | `systems/`                | those that are systems of NixOS               |
 # | `data.nix`                | their volumes, files and secrets              |
 # | `sidecars.nix`            | the init and the sidecars of apps             |
 # | `resources.nix`           | their limits, devices and downloads           |
@@ -133,9 +134,9 @@ in
       images = {
         enable = lib.mkOption {
           type = types.bool;
-          default = (import ./images.nix).declaredBy cfg != [ ];
-          defaultText = lib.literalMD "true if an app or a job that this machine declares has an image";
-          description = "Whether to run tasks with OCI images. {option}`services.drover.settings.agent.images` configures the store and the registries.";
+          default = (import ./images.nix).declaredBy cfg != [ ] || cfg.agent.systems != [ ];
+          defaultText = lib.literalMD "true if an app or a job that this machine declares has an image, or if `agent.systems` is not empty";
+          description = "Whether to run containers: OCI images, and systems. {option}`services.drover.settings.agent.images` configures the store and the registries.";
         };
         package = lib.mkPackageOption pkgs "crun" { };
         bridge.enable = lib.mkOption {
@@ -146,6 +147,17 @@ in
             forwarded, so they are open whatever {option}`networking.firewall.allowedTCPPorts` says.
           '';
         };
+      };
+
+      systems = lib.mkOption {
+        type = types.listOf types.nonEmptyStr;
+        default = (import ./systems/declared.nix).grantsOf cfg;
+        defaultText = lib.literalMD "the apps and jobs with `nixos` or `system` that this machine declares";
+        example = [ "/git" ];
+        description = ''
+          Apps, groups and jobs that may boot a system on this machine; `"/"` means all. A system can use more of the kernel than other
+          tasks: see {file}`docs/reference/systems.md`.
+        '';
       };
 
       path = lib.mkOption {
@@ -433,6 +445,17 @@ in
       })
 
       (lib.mkIf cfg.agent.enable {
+        assertions = [
+          {
+            assertion = cfg.agent.systems != [ ] -> cfg.agent.images.enable;
+            message = ''
+              Systems are containers, but services.drover.agent.images.enable is false. Remove that, or set
+              services.drover.agent.systems = [ ] so that this machine runs no system.
+            '';
+          }
+        ];
+
+        services.drover.settings.agent.tasks.systems = lib.mkIf (cfg.agent.systems != [ ]) cfg.agent.systems;
         services.drover.settings.agent.images = {
           inherit (cfg.agent.images) enable;
           crun = lib.mkIf cfg.agent.images.enable (lib.getExe' cfg.agent.images.package "crun");

@@ -49,12 +49,17 @@ let
   fields = import ./fields.nix;
   properties = import ./unit-properties.nix;
   schedules = import ./schedule.nix;
+  systems = import ./systems/declared.nix;
+  idOf = import ./id.nix;
 
   common = {
     enable = true;
     # A command line for /bin/sh, or a list of a program and its arguments.
     command = null;
     image = null;
+    # This file only looks whether it is set. The module sets `system` to the result.
+    nixos = null;
+    system = null;
     network = null;
     reachableFrom = [ ];
     user = null;
@@ -114,7 +119,7 @@ let
       labels = { };
       healthChecks = [ ];
     }
-  ) apps;
+  ) (mapAttrs (_: app: if systems.hasSystem app then { volumes = systems.defaultVolumes; } // app else app) apps);
   declaredApps = enabled allApps;
 
   # The options of `policies.nix`.
@@ -138,6 +143,8 @@ let
     common
     // policies
     // {
+      app = null;
+      service = null;
       description = "";
       group = null;
       ping = null;
@@ -196,14 +203,6 @@ let
       [ "" ];
 
   definitionOf = convert: declared: (import ./images.nix).replace images (merge (join (convert declared) declared.others) declared.definition);
-
-  # The absolute id of an app: "shop/web" and "/shop/web/" are "/shop/web".
-  idOf =
-    text:
-    let
-      inner = match "/*(.*[^/])/*" text;
-    in
-    if inner == null then "/" else "/${head inner}";
 
   text =
     value:
@@ -316,6 +315,7 @@ let
       ;
     # An archive is a derivation or a path.
     image = if declared.image == null then null else "${declared.image}";
+    system = if declared.system == null then null else "${declared.system}";
     resourceLimits = withoutNull declared.resourceLimits;
     devices = map (device: if isAttrs device then withoutNull device else device) declared.devices;
     fetch = map withoutNull declared.fetch;
@@ -372,6 +372,8 @@ let
       healthChecks = map checkOf app.healthChecks;
       dependencies = dependenciesOf app;
     })
+    # Without the field, drover would give a system its default volume.
+    // (if systems.hasSystem app && app.volumes == [ ] then { volumes = [ ]; } else { })
     # An empty list means no ports; null means drover's default.
     // (if app.ports == null then { } else { portDefinitions = map withoutEmpty app.ports; });
 
@@ -383,11 +385,13 @@ let
     job:
     let
       all = schedulesOf job;
+      app = systems.appNamed allApps job;
       environment = environmentOf job;
       plain = removeAttrs environment (secretVariables job);
     in
     withoutEmpty (sharedOf job // intersectAttrs policies job // {
-      inherit (job) name description group;
+      inherit (job) name description group service;
+      app = if app == null then job.app else idOf allApps.${app}.id;
       schedule = if length all == 1 then head all else all;
       scheduleTimeZone = if takesDefaultZone job then timeZone else job.timeZone;
       parents = parentsOf job;
@@ -630,17 +634,62 @@ let
     else
       wrong "services.drover.${kind}.${quoted other} does not exist; if it is declared elsewhere, ${elsewhere}";
 
+  faultsOfSystem =
+    kind: name: declared:
+    let
+      given = filter (option: declared.${option} or null != null);
+      ways = given [ "app" "nixos" "system" ];
+      wrong = fault kind name "";
+      shown = option: if option == "command" then "a program" else "`${option}`";
+    in
+    if length ways > 1 then
+      wrong "`${head ways}` and `${elemAt ways 1}` are both set; remove one of them"
+    else if ways != [ ] then
+      concatMap (option: wrong "has ${shown option} beside `${head ways}`, but a system runs its own services; remove it") (given [ "command" "image" "user" ])
+    else
+      concatMap (file: fault kind name ".files" "${file.path}: `owner` needs `nixos` or `system`; other tasks own their files") (
+        filter (file: file.owner or null != null && !systems.hasSystem declared) declared.files
+      );
+
+  faultsOfService =
+    name: job:
+    let
+      isInSystem = job.app != null || job.definition ? app || systems.hasSystem job;
+      app = systems.appNamed allApps job;
+      wrongApp = fault "jobs" name ".app";
+    in
+    faultIf (isInSystem && job.service == null && !job.definition ? service) "jobs" name ".service" "must name the service that the job runs"
+    ++ faultIf (!isInSystem && job.service != null) "jobs" name ".service" "needs the system that has it; set `app` or `nixos`"
+    ++ (
+      if job.app == null || app == null && match "/.*" job.app != null then
+        [ ]
+      else if app == null then
+        wrongApp "services.drover.apps.${quoted job.app} does not exist; if it is declared elsewhere, write its id, which begins with /"
+      else if !allApps.${app}.enable then
+        wrongApp "services.drover.apps.${quoted app} has `enable = false`"
+      else if !systems.hasSystem allApps.${app} then
+        wrongApp "services.drover.apps.${quoted app} has no services, because it has neither `nixos` nor `system`"
+      else
+        [ ]
+    );
+
   faultsOfBoth =
     kind: convert: name: declared:
     let
       programs = [
+        "app"
         "args"
         "cmd"
         "command"
         "container"
         "image"
       ];
-      hasProgram = declared.image != null || filter (member: (declared.others // declared.definition) ? ${member}) programs != [ ];
+      hasProgram =
+        declared.image != null
+        || systems.hasSystem declared
+        || declared.app or null != null
+        || declared.service or null != null
+        || filter (member: (declared.others // declared.definition) ? ${member}) programs != [ ];
       faultsOfLoaded =
         option: unit:
         let
@@ -657,7 +706,8 @@ let
       kind
       name
       ""
-      "has no program; set `script`, `cmd`, `args` or `image`"
+      "has no program; set `script`, `cmd`, `args`, `image` or `nixos`"
+    ++ faultsOfSystem kind name declared
     ++ concatMap (faultsOfProperty kind name declared) (attrNames declared.serviceConfig)
     ++ concatMap (faultsOfCredential kind name declared) (attrNames declared.credentials)
     ++ concatMap (faultsOfFile kind name) declared.files
@@ -707,6 +757,7 @@ let
       whysNot = if job.schedule != null then map schedules.whyNot (schedulesOf job) else map schedules.whyNotEvent job.startAt;
     in
     faultsOfBoth "jobs" convertJob name job
+    ++ faultsOfService name job
     ++ concatMap (faultsOfAfter "jobs" name allJobs "use `parents`") job.after
     ++ (if isSecret job.ping then faultsOfSecretName (fault "jobs" name ".ping.secret") job.ping.secret else [ ])
     ++ faultIf (match "[A-Za-z0-9_.-]+" job.name == null) "jobs" name ".name"

@@ -131,6 +131,55 @@ class NixFiles(unittest.TestCase):
                 for is_enabled in (True, False):
                     self.assertEqual("crun" in settings_of({kind: {"a": {**task, "enable": is_enabled}}})["agent"]["images"], is_enabled)
 
+    def test_an_app_with_a_system_has_a_volume_unless_it_says_otherwise(self):
+        system = f"/nix/store/{'a' * 32}-git"
+        said = rendered({
+            "apps": {"forge": {"id": "shop/git", "system": system}, "web": {"system": system, "volumes": []}},
+            "jobs": {
+                "dump": {"app": "forge", "service": "dump"},
+                "gc": {"app": "git", "group": "/shop", "service": "gc"},
+                "report": {"system": system, "service": "report"},
+            },
+        })  # fmt: skip
+        self.assertEqual(said["faults"], [])
+        self.assertEqual(said["spec"], {
+            "apps": [{"id": "/shop/git", "system": system, "volumes": [{"name": "var", "path": "/var"}]}, {"id": "/web", "system": system, "volumes": []}],
+            "jobs": [
+                {"name": "dump", "app": "/shop/git", "service": "dump"},
+                {"name": "gc", "app": "/shop/git", "group": "/shop", "service": "gc"},
+                {"name": "report", "system": system, "service": "report"},
+            ],
+        })  # fmt: skip
+
+    def test_a_machine_grants_the_systems_that_it_declares(self):
+        apps = {"shop/git": {"nixos": {}}, "off": {"nixos": {}, "enable": False}, "web": {"command": "true"}}
+        agent = settings_of({"apps": apps})["agent"]
+        self.assertEqual((agent["tasks"]["systems"], "crun" in agent["images"]), (["/shop/git"], True))
+        agent = settings_of({"agent": {"systems": ["/"]}})["agent"]
+        self.assertEqual((agent["tasks"]["systems"], "crun" in agent["images"]), (["/"], True))
+
+    def test_a_timer_becomes_schedules(self):
+        every = "R/2001-01-01T00:00:00Z/PT{}S".format
+        cases = (
+            ({"OnCalendar": ["daily", "", "Mon 03:00", "04:31"], "OnUnitActiveSec": "1h"}, ["OnCalendar=Mon 03:00", "OnCalendar=04:31"]),
+            ({"OnBootSec": "5m", "OnUnitActiveSec": "5m"}, [every(300)]),
+            ({"OnUnitInactiveSec": "1h 30min10"}, [every(5410)]),
+            ({"OnUnitActiveSec": 90}, [every(90)]),
+            ({"OnUnitActiveSec": "1month"}, []),
+            ({"OnUnitActiveSec": "1.5h"}, []),
+            ({"OnBootSec": "5m"}, []),
+        )
+        timers = nix_value([{"timerConfig": timer} for timer, _ in cases])
+        found = json.loads(nix("--eval", "--strict", "--json", "--expr", f"map (import {ROOT}/nixos-module/systems/timers.nix).schedulesOf {timers}"))
+        self.assertEqual(found, [schedules for _, schedules in cases])
+        self.assertEqual(set(whys("whyNot", [schedule for schedules in found for schedule in schedules])), {None})
+
+    def test_the_example_of_the_readme_is_that_of_the_template(self):
+        (example,) = re.findall(r"^```nix\n(.*?)^```$", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)
+        template = f"import {ROOT}/nixos-module/template/apps.nix {{ pkgs = {{ }}; }}"
+        expression = f'map (module: module.services.drover.apps."/git") [ {{ {example} }} ({template}) ]'
+        self.assertEqual(*json.loads(nix("--eval", "--strict", "--json", "--expr", expression)))
+
     def test_a_modular_service_becomes_a_definition(self):
         cases, store = evaluated("services.nix"), f"/nix/store/{'a' * 32}"
         argv = [f"{store}-tunnel/bin/tunnel", "100% $HOME"]

@@ -77,6 +77,8 @@ jobs:
       - uses: actions/checkout@v4
       - uses: cachix/install-nix-action@v31
       - run: nix flake check --no-build ${{ matrix.flags }}
+      - run: |
+          nix eval --json .#systemChecks --apply 'builtins.mapAttrs (_: check: check.drvPath)' ${{ matrix.flags }}
 
   vm:
     needs: package

@@ -1,4 +1,4 @@
-# expect: apps\.web: has no program; set `script`, `cmd`, `args` or `image`
+# expect: apps\.web: has no program; set `script`, `cmd`, `args`, `image` or `nixos`
 {
   services.drover = {
     enable = true;

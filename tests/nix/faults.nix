@@ -40,6 +40,34 @@ let
       expect = "apps.web.init: render: unit.UMask: `serviceConfig` gives it another value";
     }
     {
+      declared = app { nixos = { }; };
+      expect = "apps.web: has a program beside `nixos`";
+    }
+    {
+      declared.apps.web = { nixos = { }; system = "/nix/store/00000000000000000000000000000000-web"; };
+      expect = "apps.web: `nixos` and `system` are both set";
+    }
+    {
+      declared = app { files = [ { path = "a"; text = ""; owner = "web"; } ]; };
+      expect = "apps.web.files: a: `owner` needs `nixos` or `system`";
+    }
+    {
+      declared.jobs.dump.app = "/git";
+      expect = "jobs.dump.service: must name the service";
+    }
+    {
+      declared.jobs.dump.service = "dump";
+      expect = "jobs.dump.service: needs the system that has it";
+    }
+    {
+      declared.jobs.dump = { app = "git"; service = "dump"; };
+      expect = "jobs.dump.app: services.drover.apps.git does not exist";
+    }
+    {
+      declared = app { } // { jobs.dump = { app = "/web"; service = "dump"; }; };
+      expect = "jobs.dump.app: services.drover.apps.web has no services";
+    }
+    {
       declared = app { unit.LoadCredential = "db:/nix/store/00000000000000000000000000000000-db"; };
       expect = "apps.web.unit.LoadCredential: db:/nix/store/00000000000000000000000000000000-db is in the Nix store";
     }
@@ -65,7 +93,7 @@ let
     }
     {
       declared.apps.web = { };
-      expect = "apps.web: has no program; set `script`, `cmd`, `args` or `image`";
+      expect = "apps.web: has no program; set `script`, `cmd`, `args`, `image` or `nixos`";
     }
     {
       declared.apps = {

@@ -23,12 +23,13 @@ in
     authorityFile = null;
     join = if cfg.master ? join then { master = cfg.masters; } else null;
   };
-  agent = {
+  agent = rec {
     enable = false;
     openFirewall = false;
     path = [ ];
     resolveNames = config.services.resolved.enable or false;
-    images.enable = (import ../../../nixos-module/images.nix).declaredBy cfg != [ ];
+    systems = (import ../../../nixos-module/systems/declared.nix).grantsOf cfg;
+    images.enable = (import ../../../nixos-module/images.nix).declaredBy cfg != [ ] || cfg.agent.systems or systems != [ ];
     images.bridge.enable = true;
     network.enable = true;
     network.openFirewall = true;
@@ -42,6 +43,7 @@ in
   apply = {
     enable = cfg.master.enable or false;
     owner = name;
+    push = true;
     timeout = "5min";
     minNodes = 0;
     address = null;
@@ -58,6 +60,7 @@ in
       network.port = null;
     };
     agent.masters = (if cfg.master.enable or false then [ "127.0.0.1:7071" ] else [ ]) ++ cfg.masters or [ ];
+    agent.trust_closures = cfg.agent.systems or ((import ../../../nixos-module/systems/declared.nix).grantsOf cfg) != [ ];
     agent.resources.ports = [ "31000-32000" ];
     dns = {
       listen = "127.0.0.1:8653";

@@ -62,6 +62,7 @@ let
       {
         agent.images.crun = "${pkgs.crun}/bin/crun";
         agent.images.bridge = machine.bridgeSettings;
+        agent.tasks.systems = if cfg.agent.systems == [ ] then null else cfg.agent.systems;
       }
     else
       { agent.images.enable = false; }
