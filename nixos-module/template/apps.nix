@@ -4,6 +4,24 @@
   # The owner of these apps and jobs in the cluster, on all machines that import this file.
   services.drover.apply.owner = "site";
 
+  # Any service of NixOS can be an app. Its /var is a volume. The first user who registers at Forgejo becomes its administrator.
+  services.drover.apps."/git" = {
+    nixos = {
+      services.forgejo.enable = true;
+      services.forgejo.settings.server = {
+        ROOT_URL = "https://git.example.org/";
+        DISABLE_SSH = true;
+      };
+      system.stateVersion = "26.11";
+    };
+    routes = [
+      {
+        host = "git.example.org";
+        port = 3000;
+      }
+    ];
+  };
+
   services.drover.apps.web = {
     path = [ pkgs.python3 ];
     script = ''

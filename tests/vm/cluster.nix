@@ -44,7 +44,9 @@ rec {
         }:
         {
           services.drover = { inherit images; };
-          virtualisation.diskSize = lib.mkIf (images != { }) (lib.mkDefault 8192);
+          # For images, and for closures on the masters and in the stores of the nodes.
+          virtualisation.diskSize = lib.mkDefault 8192;
+          virtualisation.writableStoreUseTmpfs = lib.mkDefault false;
           # `story.py` uses it for requests to the API.
           environment.systemPackages = [ pkgs.curl ];
           system.extraDependencies =
@@ -52,7 +54,7 @@ rec {
             ++ lib.optionals binaryCache (
               lib.concatMap (node: lib.optional node.services.drover.enable node.system.build.droverApps) (lib.attrValues nodes)
             );
-          virtualisation.memorySize = lib.mkDefault 1024;
+          virtualisation.memorySize = lib.mkDefault (if config.services.drover.agent.systems == [ ] then 1024 else 2048);
         };
 
       testScript =
@@ -106,6 +108,9 @@ rec {
           pulled = lib.filter (image: lib.isString image && !lib.hasPrefix "/" image) (
             lib.concatMap (cfg: lib.subtractLists (lib.attrNames cfg.images) ((import ../../nixos-module/images.nix).declaredBy cfg)) configurations
           );
+          systems = lib.concatMap (
+            node: (import ../../nixos-module/systems/declared.nix).grantsOf { inherit (node.services.drover) apps; }
+          ) (lib.filter (node: node.services.drover.enable && node.services.drover.apply.enable) (lib.attrValues nodes));
           conflicts = import ./owners.nix (
             lib.mapAttrsToList (name: node: {
               inherit name;
@@ -126,13 +131,16 @@ rec {
           + ''
 
             def start_cluster():
-                """Starts all machines. One creates the cluster, and the others join it. Returns when all have joined."""
+                """Starts all machines. One creates the cluster, and the others join it. Returns when all have joined, and the apps with a
+                system are deployed, which can take minutes."""
                 start_all()
                 write_secrets(${builtins.toJSON values}, [${
                   lib.concatMapStringsSep ", " (one: "(${one.machine}, ${builtins.toJSON one.name}, ${builtins.toJSON one.file})") (lib.unique files)
                 }])
                 give_secrets(${lib.head founders}, [${lib.concatStringsSep ", " identities}])
                 wait_whole()
+                for app in ${builtins.toJSON systems}:
+                    eventually(f"{app} is deployed", lambda: not ask("GET", f"/v2/apps{app}")["app"]["deployments"], timeout=900)
 
 
             def switch(machine, to="", code=0):

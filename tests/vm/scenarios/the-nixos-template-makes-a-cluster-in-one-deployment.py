@@ -6,8 +6,10 @@ import re
 
 from lab import host, nixos
 
-# What the template leaves to the user, and what this scenario needs: a check with a command, and a registry.
+# What the template leaves to the user, and what this scenario needs: a check with a command, and a registry. Only nixpkgs can build the system
+# of /git, so `nixos-forgejo.nix` tests that app.
 OWN = """{ pkgs, ... }: {
+  services.drover.apps."/git".enable = false;
   environment.systemPackages = [ pkgs.image-tools ];
   networking.firewall.allowedTCPPorts = [ 5000 ];
   services.drover.settings.agent.resources.cpus = 4;
@@ -24,7 +26,8 @@ VISIT = "curl --silent --fail --header 'Host: web.example.org' http://n1/"
 
 def switch(machine, *more, code=0):
     template = f"(import <drover/nixos-module/template/machines.nix>).{machine.name}"
-    status, failed = machine.switch_to(template, OWN, *more, sources=["nixos-module/template/site"])
+    # The stores of these machines are imitations, from which nothing can be pushed. So each machine imports the apps.
+    status, failed = machine.switch_to(template, "import <drover/nixos-module/template/apps.nix>", OWN, *more, sources=["nixos-module/template/site"])
     assert status == code, f"exit {status}, not {code}: {failed}"
     return failed
 
@@ -63,6 +66,8 @@ with subtest("one switch of each machine makes a cluster, and spreads the app"):
     before = wait_running("/web", 2)
     t.assertEqual(len({task["node"] for task in before}), 2)
     t.assertEqual(n2.wait_until_succeeds(VISIT, timeout=SOON), (host.REPO / "nixos-module/template/site/index.html").read_text())
+    # Nix answers in the sandbox of this unit, but knows none of the imitated paths.
+    n1.wait_until_succeeds("journalctl --unit=droverd-closures | grep 'there are no store paths to push'", timeout=SOON)
 
 with subtest("tasks find a shell, the programs of the system and time zones"):
     t.assertEqual(output_of("zone", "bash -c 'TZ=Asia/Tokyo date +%Z' | awk '{ print $1 }'"), "JST")
