@@ -28,6 +28,7 @@ export function factsOf(app) {
   const group = id.match(/^\/[^/]+(?=\/)/)?.[0] ?? "the apps directly below /";
   const facts = [
     ["Image", container?.docker?.image],
+    ["System", app.system],
     ["Command", cmd || args?.map(shell).join(" ")],
     ["Before deployment", beforeDeploy?.cmd || beforeDeploy?.args?.map(shell).join(" "), `once for each new version, for at most ${period(beforeDeploy?.timeout ?? "1h")}`],
     ...init.map((one) => [`Init ${one.name}`, programOf(one), `before each instance starts, for at most ${period(one.timeout ?? "1h")}`]),

@@ -24,11 +24,11 @@ export const downloadsOf = ({ fetch = [], uris = [] }) => (fetch.length ? fetch 
 const NETWORKS = { container: "cluster", "container/bridge": "bridge", host: "host", USER: "cluster", BRIDGE: "bridge", HOST: "host", NONE: "none" };
 
 /** The network of an app or a job, whichever member names it. @param {Definition} definition @returns {string} */
-export const networkOf = ({ network, networks, container, image }) =>
-  network ?? NETWORKS[container?.docker?.network ?? container?.network ?? (networks?.[0] && (networks[0].mode ?? "container"))] ?? (image ? "cluster" : "host");
+export const networkOf = ({ network, networks, container, image, system }) =>
+  network ?? NETWORKS[container?.docker?.network ?? container?.network ?? (networks?.[0] && (networks[0].mode ?? "container"))] ?? (image || system ? "cluster" : "host");
 
-/** Whether an app has an image. On the cluster network, one without also has a `container`, for its ports. @param {Definition} app */
-export const hasImage = ({ container, image }) => Boolean(container?.docker || image);
+/** Whether an app has an image or a system. On the cluster network, one without also has a `container`, for its ports. @param {Definition} app */
+export const hasImage = ({ container, image, system }) => Boolean(container?.docker || image || system);
 
 const isObject = (/** @type {any} */ value) => typeof value === "object" && value !== null && !Array.isArray(value);
 

@@ -110,7 +110,7 @@ const COMMAND = {
   show: (app) => app.cmd ?? "",
   read: (text, app) => set(app, "cmd", text),
   fits: (app) => !String(app.cmd ?? "").includes("\n"),
-  hint: (app) => (app.cmd ? "" : hasImage(app) ? "none: that of the image" : "a shell command, such as exec python3 -m http.server $PORT0"),
+  hint: (app) => (app.cmd ? "" : app.system ? "none: it boots its system" : hasImage(app) ? "none: that of the image" : "a shell command, such as exec python3 -m http.server $PORT0"),
 };
 
 /** @type {Field} */
@@ -124,7 +124,7 @@ const IMAGE = {
     const placed = !text.trim() || app.container || app.networks ? app : APP_NETWORK.read("cluster", app);
     return set(placed, "container", isNeeded ? { ...app.container, docker: { ...app.container?.docker, image: text.trim() } } : undefined);
   },
-  hint: (app) => (hasImage(app) ? "" : "none: a program of the node; example: postgres:17"),
+  hint: (app) => (app.system ? "none: it boots its system" : hasImage(app) ? "" : "none: a program of the node; example: postgres:17"),
 };
 
 /** As for `docker run -v`. @type {Field} */

@@ -74,7 +74,7 @@ function Form({ first, version, name, reload }) {
     wrongJson = /** @type {Error} */ (error).message;
   }
   const text = definition ? jsonText(definition) : "";
-  const plan = usePlan(definition?.name && (definition.command || definition.container) && !isOutdated && !(name && isUntouched) ? { jobs: [definition] } : null);
+  const plan = usePlan(definition?.name && (definition.command || definition.container || definition.service) && !isOutdated && !(name && isUntouched) ? { jobs: [definition] } : null);
   const [planned] = plan.answer?.changes ?? [];
   const isNew = planned?.change === "create", isTaken = !name && ((planned && !isNew) || refused?.status === 412);
   /** @type {{ path: string, message: string }[]} */

@@ -300,7 +300,7 @@ function changed(times, zone) {
 /** Members of a definition that have their own line below, or that drover computes. */
 const SAID = new Set(["name", "command", "parents", "schedule", "scheduleTimeZone", "owner", "ownerName", "description", "retries", "cpus", "mem", "disk", "disabled", "shell",
   "successCount", "errorCount", "lastSuccess", "lastError", "errorsSinceLastSuccess", "arguments", "group", "taskKillGracePeriodSeconds", "volumes", "backup", "files", "env",
-  "resourceLimits", "enforceDisk", "gpus", "devices", "fetch", "uris", "notify", "notifyAfter", "ping", "schedules", "runOn", "retryDelayMax", "missedMax"]);
+  "resourceLimits", "enforceDisk", "gpus", "devices", "fetch", "uris", "notify", "notifyAfter", "ping", "schedules", "runOn", "retryDelayMax", "missedMax", "service"]);
 
 /** The policies in words: label and text. @type {Record<string, [string, (value: any, job: Api["ChronosJob"]) => string]>} */
 const POLICIES = {
@@ -329,7 +329,7 @@ function Definition({ job, answer, children }) {
       return html`<dl class="facts">
         ${description && html`<dt>About</dt><dd>${description}</dd>`}
         ${group && html`<dt>Group</dt><dd><code>${group}</code></dd>`}
-        <dt>Command</dt><dd><code>${[command, ...words.map(shell)].join(" ")}</code></dd>
+        <dt>${definition.service ? "Service" : "Command"}</dt><dd><code>${definition.service ?? [command, ...words.map(shell)].join(" ")}</code></dd>
         ${(owner || ownerName) && html`<dt>Contact</dt><dd>${[ownerName, owner].filter(Boolean).join(", ")}</dd>`}
         <dt>Attempts</dt><dd>${retries ? `at most ${retries + 1}` : "one"}</dd>
         <dt>Resources</dt><dd>${cpus} CPUs, ${bytes(mem * 2 ** 20)} of memory, ${bytes(disk * 2 ** 20)} of disk</dd>

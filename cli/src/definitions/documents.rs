@@ -467,7 +467,7 @@ fn has_definitions(value: &Value) -> bool {
                 || value["jobs"].is_array()
                 || value["notifiers"].as_array().is_some_and(|all| all.iter().any(is_notifier))
                 || (has(&["id", "name"]) && has(&OWN_KEYS))
-                || (has(&["id"]) && has(&["image"]))
+                || (has(&["id"]) && has(&["image", "system"]))
         }
     }
 }

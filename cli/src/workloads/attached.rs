@@ -39,7 +39,8 @@ pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 5] {
 
     let file = |file: &Value| {
         let secret = secret(file).map(|name| format!(", secret {name}"));
-        format!("{} ({}{})", word(&file["path"]), word(&file["mode"]), secret.unwrap_or_default())
+        let owner = file["owner"].as_str().map(|owner| format!(" {owner}")).unwrap_or_default();
+        format!("{} ({}{owner}{})", word(&file["path"]), word(&file["mode"]), secret.unwrap_or_default())
     };
     let mut files: Vec<String> = items(&definition["files"]).iter().map(file).collect();
     let mounted = |volume: &Value| Some(format!("{} (secret {})", word(&volume["containerPath"]), secret(volume)?));

@@ -36,7 +36,12 @@ pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 4] {
         })
         .collect();
     let parameters = each("parameters", |parameter| format!("{}={}", text(&parameter["key"]), text(&parameter["value"])));
-    [("Image", image), ("Network", network.join("; ")), ("Volumes", volumes.join(", ")), ("Parameters", parameters.join(" "))]
+    let program = match ["system", "service", "app"].map(|name| text(&definition[name])) {
+        ["", "", _] => ("Image", image),
+        [system, "", _] => ("System", system.to_owned()),
+        [system, service, app] => ("Service", format!("{service} of {system}{app}")),
+    };
+    [program, ("Network", network.join("; ")), ("Volumes", volumes.join(", ")), ("Parameters", parameters.join(" "))]
 }
 
 /// The name of the network of an app or a job, as in `network`. Empty for that of the node.

@@ -34,6 +34,7 @@ With -f the stream of a task or a run ends with it, and the exit code is that of
 Examples:
   drover logs -f /shop/web
   drover logs etl@last -S yesterday
+  drover logs /git --unit forgejo
   drover logs /shop/web /shop/api -n 50 -p warning")]
 pub(crate) struct LogsArgs {
     /// Whose logs to show
@@ -52,6 +53,9 @@ pub(crate) struct LogsArgs {
     /// has SyslogLevelPrefix=yes in `unit` and they start with a prefix such as <4>
     #[arg(short, long, value_name = "PRIORITY", value_parser = parse_priority)]
     priority: Option<u8>,
+    /// Only lines of this unit of a system, or of this entry of `init` or `sidecars`
+    #[arg(short, long, value_name = "NAME")]
+    unit: Option<String>,
     /// Only the output of the programs, without time, origin and messages of systemd
     #[arg(long)]
     raw: bool,
@@ -167,6 +171,7 @@ pub(crate) async fn follow_output(context: &CommandContext, task: &str) -> Resul
         lines: None,
         since: None,
         priority: None,
+        unit: None,
         raw: true,
         full: false,
         is_output_only: true,
@@ -309,6 +314,7 @@ impl LogTail<'_> {
             .with_all("lines", if let Lines::Newest(lines) = lines { Some(lines) } else { None })
             // The nodes count the newest lines, so they have to apply the filters.
             .with_all("priority", self.args.priority)
+            .with_all("unit", self.args.unit.as_ref())
             .with_all("programs", self.args.raw.then_some(1))
             .with_all("since", since)
     }
@@ -468,7 +474,8 @@ fn render(entry: &LogEntry, style: Style, zone: &TimeZone, full: bool) -> String
         (false, true) => entry.task.clone(),
         (false, false) => short_task(&entry.task),
     };
-    let task = match entry.sidecar.as_ref().filter(|_| !is_of_systemd(entry)) {
+    let unit = entry.unit.as_deref().map(|unit| unit.strip_suffix(".service").unwrap_or(unit));
+    let task = match entry.sidecar.as_deref().or(unit).filter(|_| !is_of_systemd(entry)) {
         Some(name) => format!("{task}/{name}"),
         None => task,
     };
@@ -514,6 +521,7 @@ mod tests {
             bytes: None,
             continues: false,
             sidecar: None,
+            unit: None,
             cursor: None,
         }
     }

@@ -16,6 +16,8 @@ use std::collections::BTreeMap;
 /// because systemd keeps its files after the unit is gone (`drover_systemd::LogFieldFiles`). The links to volumes exist
 /// already, unless the task has removed them. systemd would remove the runtime directory of a container with this unit.
 const EXCLUDED_PROPERTIES: &[&str] = &[
+    "DelegateControllers",
+    "ExecStopPost",
     "ExitType",
     "LogExtraFields",
     "MemoryLow",

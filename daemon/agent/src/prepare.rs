@@ -9,5 +9,6 @@ pub(crate) mod programs;
 pub(crate) mod restart;
 pub(crate) mod store;
 pub(crate) mod task_credentials;
+pub(crate) mod system;
 pub(crate) mod transfers;
 pub(crate) mod volumes;

@@ -361,6 +361,9 @@ pub struct LogQuery {
     /// Only the output of programs, without systemd's messages about their units.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub programs_only: bool,
+    /// Only entries of this unit of a system, or of this entry of `init` or `sidecars`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unit: Option<String>,
     /// Whether the reader accepts lines with a [`LogLine::note`].
     pub notes: bool,
 }
@@ -402,6 +405,9 @@ pub struct LogLine {
     /// The entry of `init` or `sidecars` that wrote it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sidecar: Option<String>,
+    /// The unit of a system that wrote it, or that it is about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unit: Option<String>,
     /// journald's cursor of the entry: identifies the entry permanently, so that a reader can continue after it and recognise
     /// duplicates.
     #[serde(skip_serializing_if = "Option::is_none")]

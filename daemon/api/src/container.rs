@@ -24,7 +24,7 @@ pub(crate) fn of_image(image: &JsonField<'_>, errors: &mut ValidationErrors) -> 
     let reference = image.text(errors).map(|text| checked_reference(text, &image.path, errors)).unwrap_or_default();
     let options =
         ContainerOptions { network: Network::Host, volumes: Vec::new(), is_privileged: false, parameters: Vec::new() };
-    Container { source: ImageSource { reference, force_pull: false }, kind: ContainerKind::Docker, options }
+    Container { source: ImageSource::new(reference), kind: ContainerKind::Docker, options }
 }
 
 /// Reads the image of the container `at`: `image` beside it, or `inner`, which is at `inner_path` in it.
@@ -41,7 +41,8 @@ pub(crate) fn read_reference<'a>(
 }
 
 fn checked_reference(text: &str, path: &str, errors: &mut ValidationErrors) -> String {
-    if let Err(why) = check_reference(text) {
+    // A system has its own rule.
+    if let (Err(why), false) = (check_reference(text), path.ends_with("/system")) {
         errors.push(path, why);
     }
     text.to_owned()

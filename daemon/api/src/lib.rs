@@ -32,6 +32,7 @@ pub use template::one_off::read_request as read_one_off;
 
 pub use drover_core::model::store_paths;
 pub use template::volumes::check_name as check_volume_name;
+pub use drover_core::model::system;
 
 /// The OpenAPI document of the [routes].
 pub const OPENAPI: &str = include_str!("../openapi.json");

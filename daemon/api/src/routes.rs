@@ -211,6 +211,7 @@ const LOG_QUERY: &[Parameter] = &[
     one("since", Text, "Only entries from this time on (RFC 3339)."),
     one("priority", Number, "Only entries up to this syslog priority, 0 to 7."),
     one("programs", Flag, "Only what the programs wrote."),
+    one("unit", Text, "Only entries of this unit of a system, or of this entry of init or sidecars."),
 ];
 const EVENT_STREAM: &str = "text/event-stream";
 const TEXT: &str = "text/plain";

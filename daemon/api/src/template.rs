@@ -13,6 +13,7 @@ pub(crate) mod options;
 pub(crate) mod program;
 pub(crate) mod resources;
 pub(crate) mod secrets;
+pub(crate) mod system;
 #[cfg(test)]
 mod tests;
 pub(crate) mod volumes;
@@ -70,13 +71,22 @@ impl SharedMembers {
             at.set_secret_scope(SecretScope { group, aliases: BTreeMap::new() });
         }
         let given = at.get("container");
-        let container = match (given.as_ref().filter(|container| !container.is_blank()), at.get_own("image")) {
+        let system = system::member(at);
+        if let Some(system) = system.as_ref().filter(|_| at.get_own("image").is_some()) {
+            system.error(errors, "must not be combined with 'image'");
+        }
+        let image = system.clone().or(at.get_own("image"));
+        let mut container = match (given.as_ref().filter(|container| !container.is_blank()), image) {
             (Some(container), image) => Some(read_container(container, image, errors)),
             (None, Some(image)) => Some(Some(crate::container::of_image(&image, errors))),
             (None, None) => given.is_some().then_some(None),
         };
+        if let (Some(system), Some(Some(container))) = (&system, &mut container) {
+            system::complete(system, container, errors);
+        }
+        options.service = system::read_service(at, errors);
         let (program, arguments) = match at.is_job() {
-            true => program::of_job(at, matches!(container, Some(Some(_))), errors),
+            true => program::of_job(at, matches!(container, Some(Some(_))) || options.service.is_some(), errors),
             false => (program::of_app(at, errors), Vec::new()),
         };
         let kill_grace =

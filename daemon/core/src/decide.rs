@@ -20,6 +20,7 @@ pub mod repairs;
 pub mod rollout_steps;
 pub mod runs;
 pub mod scaling;
+pub mod service_places;
 pub mod services;
 pub mod settling;
 pub mod volume_moves;

@@ -494,6 +494,10 @@ impl Scheduler {
             }
         }
         self.shares.set_total(self.capacities.total());
+        // A run may wait for the system that has its service.
+        let is_system = |id: &&AppId| state.apps.get(*id).is_some_and(|record| record.app.template().system().is_some());
+        let systems = changes.apps.iter().filter(is_system).flat_map(|id| state.tasks_of_app(id));
+        agents_to_retry.extend(systems.filter(|task| task.is_running()).map(|task| task.agent.clone()));
         let (edges, entry) = &self.edges;
         let ports = Arc::make_mut(&mut self.released_ports);
         ports.update(state, &changes.agents_with_other_tasks, *entry, now.monotonic);

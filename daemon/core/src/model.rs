@@ -60,6 +60,7 @@ pub mod sidecar;
 pub(crate) mod sidecar_spec;
 pub mod sparse;
 pub mod store_paths;
+pub mod system;
 pub mod table;
 pub mod task;
 pub(crate) mod task_address;

@@ -5,6 +5,7 @@ mod bridge;
 mod check;
 mod container;
 mod contents;
+mod crun;
 mod exec;
 mod files;
 mod held_network;
@@ -12,6 +13,7 @@ mod listening;
 mod names;
 mod oci;
 mod own_volumes;
+mod system;
 mod volumes;
 mod warnings;
 
@@ -61,6 +63,8 @@ enum Action {
         container: String,
         unit: String,
     },
+    /// Stop the service that the task of a job has started in a system, unless it has finished.
+    StopService { container: String },
     /// Close the ports and release the addresses of stopped containers.
     Disconnect,
     /// Remove these layers, and unused images.
@@ -95,6 +99,7 @@ pub(crate) fn main(Options { runtime, action }: Options) -> ExitCode {
             Action::Exec { stream, container, unit } => {
                 crate::exec::serve(&stream, &exec::Container::open(&node, &container, &unit)?)
             }
+            Action::StopService { container } => system::stop_unfinished(&node, &container).map(|()| ExitCode::SUCCESS),
             Action::Disconnect => bridge::disconnect_stopped(node.bridge.as_ref()).map(|()| ExitCode::SUCCESS),
             Action::Collect { keep, unused_since, layers_only, layers } => {
                 let removed = remove_layers(&node, &layers);

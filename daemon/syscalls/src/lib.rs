@@ -1,5 +1,5 @@
-//! System calls without a safe function in nix or rustix as drover builds them: id-mapped mounts, project quotas, capabilities, and the
-//! session of a child. This is the only unsafe code in drover's programs, so it contains nothing but the calls.
+//! System calls without a safe function in nix or rustix as drover builds them: id-mapped mounts, project quotas, capabilities, real-time
+//! signals, and the session of a child. This is the only unsafe code in drover's programs, so it contains nothing but the calls.
 
 #![expect(unsafe_code, reason = "no library has safe functions for these calls")]
 
@@ -72,11 +72,7 @@ pub struct Project {
 /// Those of the calls. `EINVAL`: the file system cannot map ids. `ENOSYS`: the kernel is older than 5.12.
 pub fn bind(source: &File, target: &File, is_read_only: bool, ids: Option<&File>) -> io::Result<()> {
     let (empty, at_empty) = (c"".as_ptr(), libc::AT_EMPTY_PATH as c_uint);
-    let flags = OPEN_TREE_CLONE | libc::O_CLOEXEC as c_uint | at_empty;
-    // SAFETY: The only pointer is a static string.
-    let tree = result(unsafe { libc::syscall(libc::SYS_open_tree, source.as_raw_fd(), empty, flags) })?;
-    // SAFETY: The call has returned a new descriptor.
-    let tree = unsafe { OwnedFd::from_raw_fd(tree as RawFd) };
+    let tree = copy_mount(source, false)?;
     let read_only = if is_read_only { MOUNT_ATTR_RDONLY } else { 0 };
     let (mapped, namespace) = ids.map_or((0, 0), |ids| (MOUNT_ATTR_IDMAP, ids.as_raw_fd() as u64));
     // `struct mount_attr`: what to set, what to clear, the propagation, the user namespace.
@@ -84,9 +80,39 @@ pub fn bind(source: &File, target: &File, is_read_only: bool, ids: Option<&File>
     let (pointer, size) = (attributes.as_ptr(), size_of_val(&attributes));
     // SAFETY: The kernel reads a static string, and `size` bytes of `attributes`.
     result(unsafe { libc::syscall(libc::SYS_mount_setattr, tree.as_raw_fd(), empty, at_empty, pointer, size) })?;
-    let flags = MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH;
+    attach_mount(&tree, target)
+}
+
+/// Returns a copy of the mount at `source` that is in no namespace, with or without the mounts below it (open_tree(2)).
+///
+/// # Errors
+/// Those of the call.
+pub fn copy_mount(source: &File, is_recursive: bool) -> io::Result<OwnedFd> {
+    let below = if is_recursive { libc::AT_RECURSIVE } else { 0 };
+    let flags = OPEN_TREE_CLONE | (libc::O_CLOEXEC | libc::AT_EMPTY_PATH | below) as c_uint;
+    // SAFETY: The only pointer is a static string.
+    let tree = result(unsafe { libc::syscall(libc::SYS_open_tree, source.as_raw_fd(), c"".as_ptr(), flags) })?;
+    // SAFETY: The call has returned a new descriptor.
+    Ok(unsafe { OwnedFd::from_raw_fd(tree as RawFd) })
+}
+
+/// Mounts such a copy at `target` (move_mount(2)).
+///
+/// # Errors
+/// Those of the call.
+pub fn attach_mount(tree: &OwnedFd, target: &File) -> io::Result<()> {
+    let (empty, flags) = (c"".as_ptr(), MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH);
     // SAFETY: The only pointers are static strings.
     result(unsafe { libc::syscall(libc::SYS_move_mount, tree.as_raw_fd(), empty, target.as_raw_fd(), empty, flags) }).map(drop)
+}
+
+/// Sends `SIGRTMIN` plus `number` to a process.
+///
+/// # Errors
+/// Those of kill(2).
+pub fn send_realtime_signal(pid: nix::unistd::Pid, number: u8) -> io::Result<()> {
+    // SAFETY: The call has no pointers.
+    result(unsafe { libc::kill(pid.as_raw(), libc::SIGRTMIN() + i32::from(number)) }.into()).map(drop)
 }
 
 /// The project of a regular file or a directory.

@@ -1,4 +1,4 @@
-//! Reads the journal. All functions block, so call them on a blocking thread.
+//! Reads the journal, and writes the lines of systems to it. All functions block, so call them on a blocking thread.
 //!
 //! Two pitfalls of libsystemd: after seeking to the end of a journal without matching entries, later entries are never found,
 //! so such a journal is followed from its start. And `wait` may return before the new entry can be read, so each wait is short
@@ -11,7 +11,7 @@ use crate::journal_copies::Copies;
 use drover_core::model::ids::TaskId;
 use drover_core::model::sandbox::Manager;
 use drover_core::node::unit::{
-    FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK, JournalResult, is_fetch_unit,
+    FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK, FIELD_UNIT, JournalResult, is_fetch_unit,
     is_unit_of_a_task, unit_name,
 };
 use std::collections::HashMap;
@@ -48,6 +48,8 @@ pub struct Query {
     pub priority: Option<u8>,
     /// Only the output of programs, without systemd's messages about their units.
     pub programs_only: bool,
+    /// Only entries of this unit of a system, whose `.service` may be missing, or of this entry of `init` or `sidecars`.
+    pub unit: Option<String>,
 }
 
 impl Query {
@@ -57,6 +59,11 @@ impl Query {
         self.is_about_subject(entry)
             && self.priority.is_none_or(|priority| entry.priority <= priority)
             && !(self.programs_only && entry.pid == Some(1))
+            && self.unit.as_deref().is_none_or(|name| {
+                let of_system = entry.unit.as_deref();
+                [of_system, of_system.and_then(|unit| unit.strip_suffix(".service")), entry.sidecar.as_deref()]
+                    .contains(&Some(name))
+            })
     }
 
     /// Whether the entry belongs to a selected task, app, job or run.
@@ -109,6 +116,8 @@ pub struct Entry {
     pub task: String,
     /// The name of the entry of `init` or `sidecars` that wrote it.
     pub sidecar: Option<String>,
+    /// The unit of a system that wrote it, or that it is about. The process id is then one of that system.
+    pub unit: Option<String>,
     /// App id.
     pub app: Option<String>,
     /// Job name.
@@ -338,6 +347,7 @@ struct Fields {
     priority: Option<u8>,
     framework: Option<String>,
     step_of: Option<String>,
+    pid_in_system: Option<u32>,
     /// The task's unit that wrote the entry, confirmed by journald.
     unit: Option<String>,
     /// The entry names two tasks, apps, jobs or runs. One was added by its unit, the other was forged by the program.
@@ -371,6 +381,8 @@ impl Fields {
             FIELD_RUN => self.is_forged |= replace(&mut self.entry.run),
             // Programs that write to the journal directly can set any value.
             "PRIORITY" => self.priority = number(value).filter(|priority| *priority <= 7),
+            FIELD_UNIT => self.entry.unit = Some(text(value)).filter(|unit| is_unit_name(unit)),
+            "SYSLOG_PID" => self.pid_in_system = number(value),
             "_PID" => self.entry.pid = number(value),
             "_SYSTEMD_UNIT" | "_SYSTEMD_USER_UNIT" => {
                 let is_known = |unit: &String| is_unit_of_a_task(unit) || is_fetch_unit(unit);
@@ -409,8 +421,24 @@ impl Fields {
             let name = entry.task.strip_prefix(&instance)?.strip_prefix('.').filter(|name| !name.contains('.'))?;
             (entry.sidecar, entry.task) = (Some(name.to_owned()), instance);
         }
+        if entry.unit.is_some() {
+            entry.pid = self.pid_in_system;
+        }
         is_authentic.then(|| Entry { priority: self.priority.unwrap_or(6), ..entry })
     }
+}
+
+/// Clients print the name, and a task has chosen it.
+fn is_unit_name(text: &str) -> bool {
+    (1..=255).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
+/// Writes an entry with these `NAME=value` fields.
+///
+/// # Errors
+/// journald has not taken it.
+pub fn send(fields: &[&str]) -> io::Result<()> {
+    Ok(systemd::journal::send(fields)?)
 }
 
 fn number<T: std::str::FromStr>(value: &[u8]) -> Option<T> {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use drover_api::drover::{TaskState, code};
 use drover_api::exec::{Frame, Open, PAYLOAD_BYTES_MAX, STDIN_WINDOW_BYTES};
 use drover_api::routes;
+use drover_api::system::Condition;
 use futures_util::{SinkExt, StreamExt};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
@@ -47,13 +48,16 @@ pub(super) async fn running_task(client: &Client, name: &str) -> Result<String, 
         (task.app.as_ref() == Some(&app) && task.one_off.is_none())
             || [&task.job, &task.run].iter().any(|other| other.as_deref() == Some(name))
     });
-    let named: Vec<_> = named.filter(|task| task.state == TaskState::Running).collect();
+    // A system that is still starting reports what it waits for, and that is when users need a shell in it.
+    let is_booting = |state, text: &str| state == TaskState::Starting && !text.is_empty() && Condition::is_text(text);
+    let named: Vec<_> =
+        named.filter(|task| task.state == TaskState::Running || is_booting(task.state, &task.status_text)).collect();
     if named.iter().any(|task| task.app.is_some()) && named.iter().any(|task| task.job.is_some()) {
         return Err(Failure::new(Exit::NotFound, format!("{name:?} is an app and a job"))
             .remedy(format!("{app} for the app, or the job's task from `drover tasks list`"))
             .code(own_code::AMBIGUOUS));
     }
-    if let Some(task) = named.iter().min_by_key(|task| (task.ending.is_some(), !task.up)) {
+    if let Some(task) = named.iter().min_by_key(|task| (task.ending.is_some(), !task.up, task.state != TaskState::Running)) {
         return Ok(task.id.clone());
     }
     match names::exact_task_of(client, name).await {

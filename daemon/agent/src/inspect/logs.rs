@@ -196,6 +196,7 @@ pub fn to_query(query: LogQuery) -> Query {
         follow: query.follow,
         priority: query.priority,
         programs_only: query.programs_only,
+        unit: query.unit,
     }
 }
 
@@ -207,6 +208,7 @@ pub fn to_line(entry: Entry, node: &str) -> LogLine {
         node: node.to_owned(),
         task: entry.task,
         sidecar: entry.sidecar,
+        unit: entry.unit,
         app: entry.app,
         job: entry.job,
         run: entry.run,

@@ -207,6 +207,10 @@ impl Images {
 
     /// Makes sure that the image is present, however long that takes.
     pub(crate) async fn pull(&self, plan: PullPlan, systemd: Systemd) -> FetchOutcome {
+        if plan.source.is_system {
+            let checked = tokio::task::block_in_place(|| super::system::check(Path::new(&plan.source.reference)));
+            return checked.map_or_else(FetchOutcome::Failed, |()| FetchOutcome::Present);
+        }
         let reference: Reference = match plan.source.reference.parse() {
             Ok(reference) => reference,
             Err(error) => return FetchOutcome::Failed(error_chain(&error)),

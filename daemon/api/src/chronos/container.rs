@@ -35,7 +35,7 @@ pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors:
     let volumes = volumes.iter().map(|item| read_volume(item, errors)).collect();
     let parameters = parameters.iter().map(|item| read_parameter(item, errors)).collect();
     let options = ContainerOptions { network: Network::Host, volumes, is_privileged: false, parameters };
-    Some(Container { source: ImageSource { reference, force_pull }, kind, options })
+    Some(Container { source: ImageSource { reference, force_pull, is_system: false }, kind, options })
 }
 
 fn read_volume(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HostVolume {
@@ -80,7 +80,7 @@ impl<'a> ContainerView<'a> {
         let (Container { source, kind, options }, mode) = (container, NetworkMode::of(Some(container), of_task));
         Self {
             r#type: *kind,
-            image: &source.reference,
+            image: if source.is_system { "" } else { &source.reference },
             network: match mode {
                 NetworkMode::Cluster => "USER",
                 NetworkMode::Host => "HOST",

@@ -7,7 +7,7 @@ use crate::members::Search;
 use crate::notifier::read_notify;
 use crate::read::{Dialect, JsonField, Reading};
 use crate::template::network::NetworkMode;
-use crate::template::{SECONDS_MAX, SharedMembers, backup};
+use crate::template::{SECONDS_MAX, SharedMembers, backup, system};
 use drover_core::model::ids::{GroupId, JobName};
 use drover_core::model::job::{
     EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger,
@@ -125,9 +125,13 @@ impl<'a> Reader<'a, '_> {
             }
         };
         let (mut resources, mut options) = (JOB_RESOURCES_DEFAULT, TaskOptions::default());
-        let SharedMembers { program, arguments, user, container, env, constraints, kill_grace, volumes, properties } =
+        let SharedMembers { program, arguments, user, container, env, constraints, mut kill_grace, volumes, properties } =
             SharedMembers::read(&self.document, &mut resources, &mut options, container::read, self.errors);
         let (mut container, properties) = (container.flatten().map(Box::new), properties.unwrap_or_default());
+        if container.as_ref().is_some_and(|container| container.source.is_system) {
+            // A job gets no volume by default.
+            system::set_defaults(&self.document, &mut resources, &mut kill_grace);
+        }
         self.check_sandbox(&properties, user.as_deref(), container.is_some());
         options.volumes = volumes.unwrap_or_default();
         network::read(&self.document, before, container.as_deref_mut(), &mut options, &properties, self.errors);
@@ -192,6 +196,7 @@ impl<'a> Reader<'a, '_> {
             options: options.into(),
             changed_at: Timestamp(0),
         };
+        system::check_job(&job, self.errors);
         self.check_size(&job);
         Some(job)
     }

@@ -175,7 +175,7 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
         lease: job.lease.map(period),
         unit: &job.properties,
         task_kill_grace_period_seconds: job.kill_grace.map(|span| span.0 as f64 / 1000.0),
-        options: OptionsView::of(&job.options),
+        options: OptionsView::of(job.template()),
         notify: NotifyView::of(&job.notify),
         backup: BackupView::of(&job.backup),
         policies: PoliciesView::of(job),

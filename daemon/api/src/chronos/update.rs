@@ -5,7 +5,7 @@ use super::error::{Error, ValidationErrors};
 use super::policies;
 use super::shown::{self, Version};
 use crate::read::{Dialect, Reading};
-use crate::template::{network, options, volumes};
+use crate::template::{network, options, system, volumes};
 use drover_core::model::job::{Job, Trigger};
 use drover_core::model::schedule;
 use drover_core::model::time::Timestamp;
@@ -45,6 +45,7 @@ pub fn keep_own_members(
     };
     let mut options = (*before.job.options).clone();
     options.downloads.clone_from(&job.options.downloads);
+    options.service.clone_from(&job.options.service);
     if volumes::is_given(document) {
         options.volumes.clone_from(&job.options.volumes);
     }
@@ -83,15 +84,14 @@ pub fn keep_own_members(
             }
         }
     }
-    if !errors.is_empty() {
-        return Err(Error::Invalid(errors));
-    }
-    Ok(Job {
+    let job = Job {
         kill_grace: before.job.kill_grace,
         notify: before.job.notify.clone(),
         backup: before.job.backup.clone(),
         policies: policies.into(),
         options: options.into(),
         ..job
-    })
+    };
+    system::check_job(&job, &mut errors);
+    if errors.is_empty() { Ok(job) } else { Err(Error::Invalid(errors)) }
 }

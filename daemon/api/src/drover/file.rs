@@ -31,6 +31,9 @@ pub struct DefinedFile {
     pub secret: Option<String>,
     /// Its permissions in octal, `0644`.
     pub mode: String,
+    /// Its user in a system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
 }
 
 /// A content that is added, changed or removed. Secrets have none.

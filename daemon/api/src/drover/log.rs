@@ -78,6 +78,9 @@ pub struct LogEntry {
     /// The name of the entry of `init` or `sidecars` that wrote it. Those of drover's own units begin with `_`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sidecar: Option<String>,
+    /// The unit of a system that wrote it, or that it is about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit: Option<String>,
     /// App, if the task is an instance of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app: Option<String>,
@@ -133,6 +136,7 @@ impl From<crate::agent::LogLine> for LogEntry {
             node: line.node,
             task: line.task,
             sidecar: line.sidecar,
+            unit: line.unit,
             app: line.app,
             job: line.job,
             run: line.run,

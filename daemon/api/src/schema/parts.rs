@@ -29,6 +29,7 @@ pub(crate) fn task_file() -> Value {
         ("base64", text(), "In place of text: a binary content."),
         ("sha256", text(), "In place of text: the hash of a content that this app or job already has, as the API shows it."),
         ("mode", json!({ "type": ["string", "integer"] }), "Permissions in octal. Default: \"0644\", for a secret \"0400\"."),
+        ("owner", text(), "With system: USER or USER:GROUP in it. Default: root."),
     ]);
     required(file, "path")
 }

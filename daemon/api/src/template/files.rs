@@ -18,6 +18,9 @@ use std::collections::BTreeMap;
 /// Longest name of a file or directory in Linux, in bytes.
 const NAME_BYTES_MAX: usize = 255;
 
+/// Longest name of a user or a group, in bytes.
+const OWNER_BYTES_MAX: usize = 32;
+
 /// A file as it is returned. It can be sent back for the same app or job.
 #[derive(Debug, Clone, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ShownFile"))]
@@ -31,15 +34,18 @@ pub(crate) struct FileView<'a> {
     secret: Option<&'a str>,
     /// Its permissions in octal, `0644`.
     mode: String,
+    /// Its user in a system.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    owner: Option<&'a str>,
 }
 
 impl<'a> FileView<'a> {
-    pub(crate) fn of(TaskFile { path, content, mode }: &'a TaskFile) -> Self {
+    pub(crate) fn of(TaskFile { path, content, mode, owner }: &'a TaskFile) -> Self {
         let (sha256, secret) = match content {
             FileContent::Stored(hash) => (Some(Secret(hash.as_str())), None),
             FileContent::Secret(secret) => (None, Some(secret.name.as_str())),
         };
-        Self { path, sha256, secret, mode: format!("{mode:04o}") }
+        Self { path, sha256, secret, mode: format!("{mode:04o}"), owner: owner.as_deref() }
     }
 }
 
@@ -104,12 +110,29 @@ fn read_file(at: &JsonField<'_>, sum: &mut usize, errors: &mut ValidationErrors)
     let content = content.unwrap_or_else(|| FileContent::Stored(hash_of(b"")));
     let mode = at.get("mode").and_then(|mode| mode_of(mode.value).map_err(|why| mode.error(errors, why)).ok());
     let mode = mode.unwrap_or(if matches!(content, FileContent::Secret(_)) { FILE_MODE } else { MODE_DEFAULT });
+    let owner = at.get("owner").and_then(|owner| read_owner(&owner, errors));
     let Some(path) = at.get("path") else {
         at.error(errors, "must have a path, where the task sees the file");
         return None;
     };
     let path = normalised(path.text(errors)?).map_err(|why| path.error(errors, why)).ok()?;
-    Some(TaskFile { path, content, mode })
+    Some(TaskFile { path, content, mode, owner })
+}
+
+fn read_owner(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<String> {
+    let owner = at.word(errors)?;
+    let is_name = |name: &str| {
+        (1..=OWNER_BYTES_MAX).contains(&name.len())
+            && !name.starts_with('-')
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
+    };
+    if !owner.splitn(2, ':').all(is_name) {
+        at.error(
+            errors,
+            format!("must be USER or USER:GROUP, each at most {OWNER_BYTES_MAX} letters, digits, '_', '.' and '-'"),
+        );
+    }
+    Some(owner)
 }
 
 fn read_content(at: &JsonField<'_>, sum: &mut usize, errors: &mut ValidationErrors) -> Option<FileContent> {
@@ -167,7 +190,7 @@ mod tests {
             return Err(errors.iter().map(|(path, why)| format!("{}: {why}", path.trim_start_matches("/jobs/0/"))).collect());
         }
         assert!(matches!(&apps[0], AppUpdate::Definition(app) if app.options.files == jobs[0].job.options.files));
-        Ok(reveal(may_read, || json!(OptionsView::of(&jobs[0].job.options))["files"].clone()))
+        Ok(reveal(may_read, || json!(OptionsView::of(jobs[0].job.template()))["files"].clone()))
     }
 
     #[test]

@@ -36,10 +36,12 @@ impl NetworkMode {
 
     /// That of a definition `at` that names none. `image` means the cluster network, unless the cluster lacks it, or the app or job was
     /// in its node's network `before`: applying the same file again must not move it. Neither does a change to the longer spelling of its image.
+    /// `system` always means the cluster network.
     pub(crate) fn default_of(at: &JsonField<'_>, before: Option<Self>) -> Self {
         let has_long_image =
             || ["/container/image", "/container/docker/image"].iter().any(|path| at.value.pointer(path).is_some());
         let is_for_cluster = match at.get_own("image") {
+            _ if super::system::member(at).is_some() => true,
             Some(_) => at.cluster_has(Feature::ClusterNetwork) && before != Some(Self::Host),
             None => at.is_own() && before == Some(Self::Cluster) && has_long_image(),
         };

@@ -9,10 +9,11 @@ use crate::read::{Field, JsonField, set};
 use crate::schema::parts::{self, boolean, list};
 use crate::validation::ValidationErrors;
 use drover_core::model::app::App;
-use drover_core::model::ids::GroupId;
+use drover_core::model::ids::{AppId, GroupId};
 use drover_core::model::network::Scope;
 use drover_core::model::resources::Scalars;
 use drover_core::model::task_options::TaskOptions;
+use drover_core::model::template::Template;
 use itertools::Itertools;
 use serde::Serialize;
 
@@ -71,36 +72,49 @@ pub(crate) struct OptionsView<'a> {
     /// Whether `disk` is a limit.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     enforce_disk: bool,
-    /// The volumes.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    volumes: Vec<RequestView<'a>>,
+    /// The volumes. An app with a system always has this member, because it would get one without it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Vec<RequestView<'a>>", default))]
+    volumes: Option<Vec<RequestView<'a>>>,
     /// The files, without their contents.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     files: Vec<FileView<'a>>,
     /// Who may reach it on the cluster network, besides its top-level group.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     reachable_from: Vec<&'a str>,
+    /// The service that a job runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    service: Option<&'a str>,
+    /// The app that has this service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    app: Option<&'a str>,
+    /// The store path of the system that a task boots.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    system: Option<&'a str>,
 }
 
 impl<'a> OptionsView<'a> {
-    pub(crate) fn of(
-        TaskOptions { group, limits, devices, volumes, is_disk_enforced, files, network, .. }: &'a TaskOptions,
-    ) -> Self {
+    pub(crate) fn of(template: Template<'a>) -> Self {
+        let TaskOptions { group, limits, devices, volumes, is_disk_enforced, files, network, service, .. } = template.options;
+        let has_default_volume = template.system().is_some() && service.is_none();
         Self {
             group: group.as_ref().map(GroupId::as_str),
             resource_limits: ResourceLimits::of(limits),
             devices: DeviceView::of(devices),
             enforce_disk: *is_disk_enforced,
-            volumes: RequestView::of(volumes),
+            volumes: Some(RequestView::of(volumes)).filter(|volumes| has_default_volume || !volumes.is_empty()),
             files: files.iter().map(FileView::of).collect_vec(),
             reachable_from: network.iter().flat_map(|network| &network.reachable_from).map(Scope::as_str).collect_vec(),
+            service: service.as_ref().map(|service| service.unit.as_str()),
+            app: template.options.app_of_service().map(AppId::as_str),
+            system: template.system(),
         }
     }
 
     /// Without the files that are shown as volumes of the container.
     pub(crate) fn of_app(app: &'a App) -> Self {
         let files = app.options.files.iter().filter(|file| !app.secret_notation.volumes.contains_key(&file.path));
-        Self { files: files.map(FileView::of).collect_vec(), ..Self::of(&app.options) }
+        Self { files: files.map(FileView::of).collect_vec(), ..Self::of(app.template()) }
     }
 }
 

@@ -81,7 +81,7 @@ fn limits_and_devices_are_read_and_shown_for_apps_and_jobs() {
     for (members, limits) in [(members, json!({"cpus": 1.5, "mem": 1024})), (unlimited, json!({"mem": "unlimited"}))] {
         let (Ok(AppUpdate::Definition(app)), job) = (app(&members), job(&members).unwrap()) else { panic!("{members}") };
         for template in [app.template(), job.template()] {
-            let shown = serde_json::to_value(super::options::OptionsView::of(template.options)).unwrap();
+            let shown = serde_json::to_value(super::options::OptionsView::of(template)).unwrap();
             assert_eq!(shown, json!({"resourceLimits": limits, "devices": ["dri", {"name": "fpga", "count": 2}, "fuse"]}));
             let room = template.room();
             assert_eq!((room.cpus_milli, room.mem_bytes, room.gpus), (1000, 128 << 20, 2), "placement counts the reservation");

@@ -59,7 +59,7 @@ pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors:
     let reference = read_reference(at, image, member("image"), "docker/image", errors);
     let parameters = read_list(member("parameters"), read_parameter, errors);
     let options = ContainerOptions { network: Network::Host, volumes, is_privileged, parameters };
-    Some(Container { source: ImageSource { reference, force_pull }, kind, options })
+    Some(Container { source: ImageSource { reference, force_pull, is_system: false }, kind, options })
 }
 
 /// The paths of the node in the `container` of an app or a sidecar that has no image. [`read`] has reported their errors.
@@ -74,6 +74,26 @@ pub(super) fn paths_of_node(at: &JsonField<'_>) -> Vec<HostVolume> {
         HostVolume { container_path, host_path, ..volume }
     };
     items.iter().zip(volumes).filter(|(item, _)| is_of_node(item.value)).map(trimmed).collect_vec()
+}
+
+/// Combines the container that the app `at` has with the system that a partial update changes. `system` and `container` each replace
+/// only their own part, so a client that does not know the first keeps it.
+pub(super) fn keep_system(
+    new: Option<Container>,
+    kept: &Container,
+    at: &JsonField<'_>,
+    has_program: bool,
+) -> Option<Container> {
+    match new {
+        Some(new) if new.source.is_system && at.get("container").is_none() => {
+            Some(Container { source: new.source, ..kept.clone() })
+        }
+        None if !has_program => {
+            let options = ContainerOptions { volumes: paths_of_node(at), ..ContainerOptions::default() };
+            Some(Container { options, ..kept.clone() })
+        }
+        new => new,
+    }
 }
 
 /// Checks those of the complete app or sidecar at `path`, which `spec` describes.
@@ -217,9 +237,10 @@ impl<'a> ContainerView<'a> {
     pub(super) fn of(app: &'a App) -> Option<Self> {
         let persistent = PersistentView::of(app).into_iter().map(EntryView::Persistent);
         let others: Vec<EntryView<'a>> = persistent.chain(secrets::volumes(app).map(EntryView::Secret)).collect_vec();
-        let Some(container) = app.container.as_deref() else {
+        let Some(container) = app.container.as_deref().filter(|container| !container.source.is_system) else {
             let port_mappings = MappingView::of(app);
-            let mut view = Self { port_mappings, ..Self::without_image(&app.options.host_volumes) };
+            let of_node = app.container.as_ref().map_or(&app.options.host_volumes, |system| &system.options.volumes);
+            let mut view = Self { port_mappings, ..Self::without_image(of_node) };
             view.volumes.extend(others);
             return (!view.volumes.is_empty() || view.port_mappings.is_some()).then_some(view);
         };

@@ -10,7 +10,7 @@ use crate::members::Search;
 use crate::notifier::read_notify;
 use crate::read::{Dialect, Field, JsonField, Reading, set};
 use crate::schema::parts::{self, boolean, duration, list};
-use crate::template::{SharedMembers, is_configurable, one_off, read_seconds, volumes};
+use crate::template::{SharedMembers, is_configurable, one_off, read_seconds, system, volumes};
 use crate::validation::NO_PROGRAM;
 use drover_core::decide::services::ServiceDefinition;
 use drover_core::decide::services::labels::{self, Labels};
@@ -385,9 +385,13 @@ impl AppMembers {
         errors: &mut ValidationErrors,
     ) -> Option<App> {
         let path = at.path.as_str();
-        let SharedMembers { program, arguments: _, user, container, env, constraints, kill_grace, volumes, properties } =
+        let SharedMembers { program, arguments: _, user, container, env, constraints, kill_grace, mut volumes, properties } =
             self.shared;
-        if let Some(new) = container {
+        let was_system = app.template().system().is_some();
+        if let Some(mut new) = container {
+            if let Some(kept) = app.container.as_deref().filter(|_| was_system) {
+                new = container::keep_system(new, kept, at, self.has_program);
+            }
             app.options.host_volumes = if new.is_none() { container::paths_of_node(at) } else { Vec::new() };
             app.container = new.map(Box::new);
         }
@@ -403,6 +407,12 @@ impl AppMembers {
         }
         app.user = user.or(app.user);
         app.kill_grace = kill_grace.or(app.kill_grace);
+        if app.template().system().is_some() && !was_system {
+            let default = system::set_defaults(at, &mut app.resources, &mut app.kill_grace);
+            // A partial update keeps the volumes that the app has.
+            let has_others = !app.options.volumes.is_empty() || self.persistent.as_ref().is_some_and(|all| !all.is_empty());
+            volumes = volumes.or((!has_others).then_some(default));
+        }
         set(&mut app.instances, self.instances);
         set(&mut app.env, env);
         set(&mut app.constraints, constraints);
@@ -439,6 +449,7 @@ impl AppMembers {
         checks::resolve_ports(&mut app, path, errors);
         routes::check(&app, path, errors);
         sidecars::check(&app, path, errors);
+        system::check_app(&app, path, errors);
         check_combinations(&app, path, errors);
         check_labels(&app, before, at, errors);
         is_app.then_some(app)

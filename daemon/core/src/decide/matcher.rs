@@ -2,6 +2,7 @@
 
 use crate::decide::data_nodes::DataNodes;
 use crate::decide::released_ports::ReleasedPorts;
+use crate::decide::service_places::ServicePlaces;
 use crate::decide::volume_places::VolumePlaces;
 use crate::model::ability::Ability;
 use crate::model::agent::Agent;
@@ -71,6 +72,8 @@ pub struct Requirements {
     pub data_nodes: Option<DataNodes>,
     /// Where its volumes let it run. `None`: it has none, or they are not considered.
     pub volumes: Option<VolumePlaces>,
+    /// Where it can run its service, if that is one of an app. Only a drain keeps it from such a node, as with `every_node`.
+    pub service: Option<ServicePlaces>,
     /// The only agent that may take it: that of a run of a job with `everyNode`.
     pub node: Option<AgentId>,
     /// Whether it is an instance of an app with `everyNode`. A cordon does not keep it from its node, only a drain.
@@ -100,6 +103,7 @@ impl Requirements {
             preferred_agents: BTreeSet::new(),
             data_nodes: None,
             volumes: None,
+            service: None,
             node: None,
             every_node: false,
             comes_first: false,
@@ -129,13 +133,14 @@ impl Requirements {
     }
 
     fn is_cordoned(&self, agent: &Agent) -> bool {
-        if self.every_node { agent.drain().is_some() } else { agent.cordon.is_some() }
+        if self.every_node || self.service.is_some() { agent.drain().is_some() } else { agent.cordon.is_some() }
     }
 
     fn data_allows(&self, agent: &Agent) -> bool {
         self.node.as_ref().is_none_or(|node| *node == agent.info.id)
             && self.data_nodes.as_ref().is_none_or(|nodes| nodes.allows(&agent.info.id))
             && self.volumes.as_ref().is_none_or(|places| places.allows(&agent.info.id))
+            && self.service.as_ref().is_none_or(|places| places.instances.contains_key(&agent.info.id))
     }
 
     /// The app, if the task may use what is held for it on this agent: it returns to its data there, or has `every_node` or `comes_first`.
@@ -385,6 +390,10 @@ pub fn no_match_reasons(
     }
     if requirements.node.as_ref().is_some_and(|node| *node != agent.info.id) {
         let (rule, why) = ("everyNode".to_owned(), "this run belongs to another node".to_owned());
+        reasons.push(NoMatchReason::Constraint { rule, why, excludes: true });
+    }
+    if let Some(places) = requirements.service.as_ref().filter(|places| !places.instances.contains_key(&agent.info.id)) {
+        let (rule, why) = (format!("app {}", places.app), "its system does not run on this node".to_owned());
         reasons.push(NoMatchReason::Constraint { rule, why, excludes: true });
     }
     if let Some(nodes) = &requirements.data_nodes {

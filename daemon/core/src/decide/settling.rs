@@ -10,6 +10,7 @@ use crate::model::clock::Clock;
 use crate::model::health::Verdict;
 use crate::model::instance::Instance;
 use crate::model::sandbox;
+use crate::model::system::Condition;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::ClusterState;
 
@@ -68,7 +69,10 @@ impl Settling {
     pub fn settling_until<'c>(self, instance: Instance<'_>, clock: impl Into<Clock<'c>>) -> Option<Timestamp> {
         // An instance without this time is from before version 2 and has been running for long enough.
         let since = instance.running_since().filter(|_| instance.is_running() && self.0 > Millis(0))?;
-        clock.into().running_until(instance.id().as_str(), since, self.0)
+        let clock = clock.into();
+        // A system outlives the crash of a service, which would end another task. Traffic does not wait for this.
+        let recovers = self.0 > FIRST && matches!(instance.task().condition(), Some(Condition::Recovers(_)));
+        clock.running_until(instance.id().as_str(), since, self.0).or(recovers.then(|| clock.now + FIRST))
     }
 }
 

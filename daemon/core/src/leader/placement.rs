@@ -9,6 +9,7 @@ use crate::decide::data_nodes::{DataNodes, with_data};
 use crate::decide::matcher::{NoMatchReason, Offered, Rank, Requirements, allocate, count_tasks, fits, no_match_reasons};
 use crate::decide::released_ports::ReleasedPorts;
 use crate::decide::runs;
+use crate::decide::service_places::ServicePlaces;
 use crate::decide::volume_places::VolumePlaces;
 use crate::model::app::{App, Constraint, Failures, Operator};
 use crate::model::app_spec;
@@ -148,7 +149,8 @@ impl<'a> LaunchRequest<'a> {
                 let job = &state.jobs.get(&run.job)?.job;
                 let requirements = Requirements::of_run(job, &run.arguments, Arc::clone(released_ports));
                 let volumes = VolumePlaces::of(state, &VolumeOwner::of_job(job), job.template(), 1, &|_| false);
-                (Source::Run(job, run), role_of_jobs(), Requirements { volumes, node: run.node.clone(), ..requirements })
+                let (service, node) = (ServicePlaces::of(state, job), run.node.clone());
+                (Source::Run(job, run), role_of_jobs(), Requirements { volumes, service, node, ..requirements })
             }
             LaunchKey::OneOff(id, task) => {
                 let ((app, command), whole) = (state.definition_of_one_off(id, task)?, &state.apps.get(id)?.app);
@@ -270,6 +272,9 @@ impl<'a> LaunchRequest<'a> {
         }
         self.requirements.data_nodes.iter_mut().for_each(|nodes| nodes.add(&id));
         self.requirements.volumes.iter_mut().for_each(|places| places.bind(&id, &mut spec, new_id));
+        if let Some(places) = &self.requirements.service {
+            run_spec::bind_to_instance(&mut spec, self.state.tasks.get(places.instances.get(&id)?)?);
+        }
         spec.connect(&capacity.agent);
         self.left -= 1;
         *self.launched_on.entry(id.clone()).or_default() += 1;
@@ -285,7 +290,8 @@ impl<'a> LaunchRequest<'a> {
             Source::OneOff(app, ..) => &app.container,
             Source::Run(job, _) => &job.container,
         };
-        let image = container.as_ref().and_then(|container| container.source.reference.parse().ok()).map(Fetched::Image);
+        let container = container.as_ref().filter(|container| !container.source.is_system);
+        let image = container.and_then(|container| container.source.reference.parse().ok()).map(Fetched::Image);
         let paths = &self.requirements.store_paths;
         image.or_else(|| (!paths.is_empty()).then(|| Fetched::Paths(paths.clone())))
     }

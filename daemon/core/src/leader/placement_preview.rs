@@ -7,6 +7,7 @@ use super::launch::{role_of_app, role_of_jobs};
 use super::placement;
 use crate::decide::data_nodes::DataNodes;
 use crate::decide::matcher::{NoMatchReason, Offered, Requirements, count_tasks, no_match_reasons};
+use crate::decide::service_places::ServicePlaces;
 use crate::decide::volume_places::VolumePlaces;
 use crate::model::agent::Agent;
 use crate::model::app::App;
@@ -93,7 +94,8 @@ pub fn for_job<'a>(state: &'a ClusterState, job: &Job) -> Vec<(&'a Agent, Vec<No
     let owner = VolumeOwner::of_job(job);
     let volumes =
         VolumePlaces::of(state, &owner, job.template(), 1, &|task| VolumeOwner::of_task(&task.spec).as_ref() == Some(&owner));
-    let requirements = Requirements { volumes, ..Requirements::of_run(job, &[], Arc::default()) };
+    let service = ServicePlaces::of(state, job);
+    let requirements = Requirements { volumes, service, ..Requirements::of_run(job, &[], Arc::default()) };
     reasons_by_agent(
         state,
         &mut state.agents.values(),

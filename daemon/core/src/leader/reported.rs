@@ -73,6 +73,7 @@ pub(super) fn limit_info(info: &mut AgentInfo) {
         limit_set(&mut permissions.capabilities, NAMES_MAX, NAME_BYTES_MAX);
         limit_set(&mut permissions.writable, ITEMS_MAX, PATH_BYTES_MAX);
         limit_set(&mut permissions.privileged, ITEMS_MAX, PATH_BYTES_MAX);
+        limit_set(&mut permissions.systems, ITEMS_MAX, PATH_BYTES_MAX);
         permissions.devices.retain(|name, _| name.len() <= NAME_BYTES_MAX);
         keep_first(&mut permissions.devices, DEVICES_MAX);
         permissions.devices.values_mut().for_each(|scopes| limit_set(scopes, NAMES_MAX, PATH_BYTES_MAX));
@@ -243,6 +244,7 @@ mod tests {
             volumes: many().into_iter().map(|scope| (scope, many())).take(3).collect(),
             writable_volumes: many().into_iter().map(|scope| (scope, many())).take(3).collect(),
             privileged: many(),
+            systems: many(),
             devices: many().into_iter().map(|name| (name, ["/".to_owned()].into())).collect(),
             shared: BTreeMap::new(),
         });

@@ -62,6 +62,8 @@ pub enum Ability {
     ClusterNetwork,
     /// It sends heartbeats while it is busy, and announces that it stops. No task needs this: the leader waits less long for such an agent.
     SteadyHeartbeats,
+    /// It boots [systems](crate::model::system), and runs their services for jobs.
+    Systems,
 }
 
 /// Lists the abilities that agents announce by name, in [`AgentInfo::abilities`]. Every agent of this release has them, unless its
@@ -88,7 +90,7 @@ macro_rules! named {
     };
 }
 
-named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Backups "backups", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats");
+named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Backups "backups", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -138,6 +140,7 @@ impl fmt::Display for Ability {
             Self::RequestCounts => ("maxErrors", "it"),
             Self::Sidecars => ("init, sidecars and scratch", "them"),
             Self::Files => ("files", "them"),
+            Self::Systems => ("system", "systems"),
             Self::SteadyHeartbeats => ("steady heartbeats", "them"),
             Self::ContainerOptions => ("container", "networks, volumes and parameters"),
             Self::ImageArchives => ("image", "images from the Nix store"),

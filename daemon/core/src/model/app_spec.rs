@@ -52,6 +52,10 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
     if spec.options.network.is_none() || !ports.is_empty() {
         env.insert("HOST".into(), host.into());
     }
+    // All services of a system get its variables, and some would prefer these to their own settings.
+    if app.template().system().is_some() {
+        _ = (env.remove("HOST"), env.remove("PORT"));
+    }
     env.insert("MESOS_TASK_ID".into(), task.as_str().into());
     for (name, value) in &app.env {
         env.insert(name.into(), value.into());
@@ -139,7 +143,7 @@ fn app_variables<'a>(app: &'a App, env: &mut NamedValues<'a>) {
     let mut set = |name: &'static str, value: Cow<'a, str>| env.insert(name.into(), value);
     set("MARATHON_APP_ENFORCE_GROUP_ROLE", "FALSE".into());
     set("MARATHON_APP_ID", app.id.as_str().into());
-    if let Some(container) = &app.container {
+    if let Some(container) = app.container.as_ref().filter(|container| !container.source.is_system) {
         set("MARATHON_APP_DOCKER_IMAGE", container.source.reference.as_str().into());
     }
     let resources = &app.resources;
@@ -277,7 +281,7 @@ mod tests {
         use crate::model::image::{Container, ContainerKind, ImageSource};
         let mapping = |host_port, container_port| PortMapping { host_port, container_port, protocol: "tcp".into() };
         let options = ContainerOptions { network: Network::Bridge(vec![mapping(0, 80), mapping(0, 0)]), ..Default::default() };
-        let source = ImageSource { reference: "nginx".into(), force_pull: false };
+        let source = ImageSource::new("nginx");
         let container = Some(Box::new(Container { source, kind: ContainerKind::Docker, options }));
         let web = App { container, ports: vec![port(10000, None), port(10001, None)], ..app("/web") };
         let spec = task_spec(&web, &TaskId::new("web.1"), &[31005, 31002], "n1");

@@ -190,6 +190,10 @@ pub enum Feature {
     Prefetches,
     /// A job that the results of its parents rule out counts for the `runOn` of its children.
     RuledOutJobs,
+    /// Tasks that boot a system, the nodes that grant that, and jobs that run its services.
+    Systems,
+    /// Masters keep the closures of store paths, and agents fetch from them.
+    Closures,
 }
 
 impl Feature {
@@ -223,7 +227,7 @@ impl Feature {
             | Files => 12,
             EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | ErrorLimits | EarlyRunNumbers | Prefetches
             | RuledOutJobs => 13,
-            AppAddresses => 13,
+            AppAddresses | Systems | Closures => 13,
         }
     }
 }

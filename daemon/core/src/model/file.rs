@@ -29,6 +29,9 @@ pub struct TaskFile {
     pub content: FileContent,
     /// Its permission bits.
     pub mode: u32,
+    /// `USER` or `USER:GROUP` of its [system](crate::model::system); `None`: the user of the task.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
 }
 
 /// The source of a file's bytes.

@@ -15,16 +15,24 @@ pub const SANDBOX: &str = "/mnt/mesos/sandbox";
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ImageSource {
     /// Its reference, as in the definition: `nginx:1.27`, `registry.example:5000/shop/web@sha256:…`, or the store path of an
-    /// [archive](Self::archive).
+    /// archive.
     pub reference: String,
     /// Whether the registry is asked before each start, and not only if the node lacks the image.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force_pull: bool,
+    /// Whether the reference is the store path of a [system](crate::model::system).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_system: bool,
 }
 
 impl ImageSource {
-    /// The file of the Nix store that contains the image, if it comes from no registry.
-    pub fn archive(&self) -> Option<StorePath> {
+    /// An image that is only pulled if the node lacks it.
+    pub fn new(reference: impl Into<String>) -> Self {
+        Self { reference: reference.into(), force_pull: false, is_system: false }
+    }
+
+    /// The path of the Nix store that contains the image or the system, if it comes from no registry.
+    pub fn store_path(&self) -> Option<StorePath> {
         StorePath::parse(&self.reference)
     }
 }

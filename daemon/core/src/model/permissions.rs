@@ -40,6 +40,9 @@ pub struct Permissions {
     /// The apps, groups and jobs whose containers may be privileged.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub privileged: BTreeSet<String>,
+    /// The apps, groups and jobs that may boot a system.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub systems: BTreeSet<String>,
     /// The apps, groups and jobs that may have a device, by its name. A device that is not listed is for all.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub devices: BTreeMap<String, BTreeSet<String>>,
@@ -94,6 +97,12 @@ pub enum Privilege {
         #[serde(rename = "owner")]
         workload: String,
     },
+    /// Boot a system, which reaches more of the kernel than another container.
+    System {
+        /// The name of the app or job.
+        #[serde(rename = "owner")]
+        workload: String,
+    },
 }
 
 impl Permissions {
@@ -109,6 +118,7 @@ impl Permissions {
             volumes: PathsByScope::new(),
             writable_volumes: everything(),
             privileged: only(EVERYTHING),
+            systems: only(EVERYTHING),
             devices: BTreeMap::new(),
             shared: BTreeMap::new(),
         }
@@ -131,6 +141,7 @@ impl Permissions {
                 self.devices.get(name).is_none_or(|scopes| scopes.iter().any(|scope| is_within(workload, scope)))
             }
             Privilege::Container { workload } => self.privileged.iter().any(|scope| is_within(workload, scope)),
+            Privilege::System { workload } => self.systems.iter().any(|scope| is_within(workload, scope)),
         }
     }
 
@@ -158,6 +169,7 @@ impl Privilege {
             Self::Volume { is_writable: false, .. } => "volumes",
             Self::Volume { is_writable: true, .. } => "writable_volumes",
             Self::Container { .. } => "privileged",
+            Self::System { .. } => "systems",
             Self::Device { .. } => "devices",
         }
     }
@@ -192,6 +204,7 @@ impl std::fmt::Display for Privilege {
                 return write!(f, "tasks of {workload} may not have the device {name} on this node ({key} in its drover.toml)");
             }
             Self::Container { workload } => write!(f, "containers of {workload} may not be privileged on this node")?,
+            Self::System { workload } => write!(f, "{workload} may not boot a system on this node")?,
         }
         write!(f, " ([agent.tasks] {} in its drover.toml)", self.key())
     }
@@ -219,6 +232,7 @@ mod tests {
             volumes: [("/shop".into(), ["/etc/ssl".into()].into())].into(),
             writable_volumes: [("/shop".into(), ["/srv/shop".into()].into())].into(),
             privileged: ["/infra".into()].into(),
+            systems: ["/git".into()].into(),
             devices: [("gpus".into(), ["/ml".into()].into())].into(),
             shared: BTreeMap::new(),
         };

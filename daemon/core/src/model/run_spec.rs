@@ -3,9 +3,11 @@
 
 use crate::model::agent::HOST_BYTES_MAX;
 use crate::model::app_spec::{OWN_VARIABLES, add_node_address, cpus, mebibytes};
+use crate::model::container::ContainerOptions;
 use crate::model::ids::{RunId, TaskId};
+use crate::model::image::TaskImage;
 use crate::model::job::{Cause, Job, Run};
-use crate::model::task::{Program, TaskSpec, Workload};
+use crate::model::task::{Program, Task, TaskSpec, Workload};
 use crate::model::template::Template;
 use crate::model::time::{Millis, Timestamp};
 use crate::model::variables::NamedValues;
@@ -28,7 +30,8 @@ pub fn task_spec(job: &Job, run: &Run, lease: Option<Millis>, host: &str) -> Tas
     set("mesos_task_id", task.as_str().into());
     set("MESOS_TASK_ID", task.as_str().into());
     // On the cluster network, which Chronos lacks, a program cannot listen on the node's address.
-    if job.options.network.is_none() || !job.env.contains_key("HOST") {
+    // The services of a system would prefer it to their own settings.
+    if (job.options.network.is_none() || !job.env.contains_key("HOST")) && job.options.service.is_none() {
         set("HOST", host.into());
     }
     set("CHRONOS_JOB_OWNER", job.contact.as_str().into());
@@ -47,6 +50,13 @@ pub fn task_spec(job: &Job, run: &Run, lease: Option<Millis>, host: &str) -> Tas
     let mut spec = TaskSpec { lease, ..template.spec(workload, env.into()) };
     add_node_address(&mut spec, host);
     spec
+}
+
+/// Binds the description of a run to the `instance` in which it runs its service. Its node then treats it as a task of that system.
+pub(crate) fn bind_to_instance(spec: &mut TaskSpec, instance: &Task) {
+    spec.options.service.iter_mut().for_each(|service| service.instance = Some(instance.id.clone()));
+    let bare = |image: &TaskImage| Box::new(TaskImage { options: ContainerOptions::default(), ..image.clone() });
+    (spec.program, spec.image) = (Program::Argv(Vec::new()), instance.spec.image.as_deref().map(bare));
 }
 
 /// The largest possible description of a run, for checking a definition.

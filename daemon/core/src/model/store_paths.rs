@@ -13,6 +13,7 @@ use crate::model::job::Job;
 use crate::model::nix_path::{HASH_BYTES, STORE};
 use crate::model::sandbox;
 use crate::model::sidecar::INIT_TIMEOUT_DEFAULT;
+use crate::model::system::BOOT_TIMEOUT;
 use crate::model::task::{Program, TaskSpec};
 use crate::model::template::Template;
 use crate::model::time::Millis;
@@ -43,17 +44,18 @@ pub fn of_run(job: &Job, arguments: &[String]) -> BTreeSet<StorePath> {
 }
 
 /// The paths in a template and in `more` texts. A program in an image only has the archive of that, if any: its other paths are
-/// in the image.
+/// in the image. A system sees the node's store.
 fn of<'a>(template: Template<'a>, more: &mut dyn Iterator<Item = &'a str>) -> BTreeSet<StorePath> {
-    let mut paths = template.images().filter_map(|source| source.archive()).collect::<BTreeSet<_>>();
+    let mut paths = template.images().filter_map(|source| source.store_path()).collect::<BTreeSet<_>>();
     let has_image = template.image.is_some();
     let on_node = || template.options.all_sidecars().filter(|one| !one.has_image(has_image));
-    if has_image && on_node().next().is_none() {
+    let sees_store = !has_image || template.system().is_some();
+    if !sees_store && on_node().next().is_none() {
         return paths;
     }
     let own = of_program(template.program).chain(of_checks(template)).chain(template.properties.values());
     let of_sidecars = on_node().flat_map(|one| of_program(&one.program).chain(one.env.values()).chain(one.properties.values()));
-    let own = own.filter(|_| !has_image).chain(of_sidecars);
+    let own = own.filter(|_| sees_store).chain(of_sidecars);
     let downloads = template.options.downloads.iter().chain(on_node().flat_map(|one| &one.downloads));
     let sources = downloads.filter_map(|download| download.source().ok());
     let copied = sources.filter_map(|source| if let Source::Node(path) = source { Some(path) } else { None });
@@ -75,13 +77,14 @@ pub fn fetch_time(spec: &TaskSpec) -> Millis {
     Millis(FETCH_TIMEOUT.0 * steps.into_iter().map(u64::from).sum::<u64>())
 }
 
-/// Additional time that an instance may take for its `init` and its `sidecars`. Its node enforces each of these timeouts itself.
+/// Additional time that an instance may take for its `init`, its `sidecars` and its boot. Its node enforces each of these timeouts itself.
 pub fn steps_time(spec: &TaskSpec) -> Millis {
     let init = spec.options.init.iter().map(|one| one.timeout.unwrap_or(INIT_TIMEOUT_DEFAULT));
     let starts = spec.options.all_sidecars().filter_map(|one| sandbox::start_timeout(&one.properties));
     // They fetch together: images or store paths, and then downloads.
     let fetches = [FETCH_TIMEOUT; 2].into_iter().filter(|_| spec.options.has_steps());
-    Millis(init.chain(starts).chain(fetches).fold(0, |sum, time| u64::saturating_add(sum, time.0)))
+    let boot = spec.template().system().map(|_| BOOT_TIMEOUT);
+    Millis(init.chain(starts).chain(fetches).chain(boot).fold(0, |sum, time| u64::saturating_add(sum, time.0)))
 }
 
 /// Returns an error if a task names too many paths.

@@ -14,6 +14,7 @@ use crate::model::network::Scope;
 use crate::model::reservation::VolumeKey;
 use crate::model::resources::{Allocation, Scalars};
 use crate::model::sparse::Sparse;
+use crate::model::system::Condition;
 use crate::model::task_options::{OneOffKind, TaskOptions};
 use crate::model::time::{Millis, Timestamp};
 use crate::model::variables::Variables;
@@ -573,6 +574,11 @@ impl Task {
     /// Whether its node has reported that it fetches its store paths, pulls its image or waits for another task. The message says which.
     pub fn is_fetching(&self) -> bool {
         self.state == TaskState::Staging && !self.message.is_empty()
+    }
+
+    /// What its system reports; `None`: it has none.
+    pub fn condition(&self) -> Option<Condition> {
+        self.spec.image.as_ref().filter(|image| image.source.is_system).map(|_| Condition::parse(&self.health.status_text))
     }
 
     /// Whether its message names the entry of `init` or `sidecars` that it waits for.

@@ -7,12 +7,13 @@ use crate::model::download::Download;
 use crate::model::feature::Feature;
 use crate::model::file::{FileContent, TaskFile};
 use crate::model::health::HealthCheck;
-use crate::model::ids::{ContentHash, GroupId, TaskId};
+use crate::model::ids::{AppId, ContentHash, GroupId, TaskId};
 use crate::model::network::ClusterNetwork;
 use crate::model::resource_limits::ResourceLimits;
 use crate::model::secret::SecretRef;
 use crate::model::sidecar::{Mount, Sidecar, StepOf};
 use crate::model::sparse::unset;
+use crate::model::system::Service;
 use crate::model::volume::VolumeRequest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -85,6 +86,9 @@ pub struct TaskOptions {
     /// Set if a node has made it as a [step](crate::model::task::TaskSpec::steps) of an instance. Only ledgers have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_of: Option<Box<StepOf>>,
+    /// The service that a job runs in place of a program.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<Box<Service>>,
 }
 
 unset!(TaskOptions);
@@ -126,6 +130,7 @@ impl TaskOptions {
             scratch,
             scratch_of,
             step_of,
+            service,
         } = self;
         let fields = [
             (group.is_some(), Feature::JobGroups, Ability::JobGroups),
@@ -144,8 +149,14 @@ impl TaskOptions {
             (*one_off == Some(OneOffKind::Prefetch), Feature::Prefetches, Ability::Prefetches),
             (self.has_steps() || step_of.is_some(), Feature::Sidecars, Ability::Sidecars),
             (!self.has_steps() && (!scratch.is_empty() || scratch_of.is_some()), Feature::Sidecars, Ability::Sidecars),
+            (service.is_some() || files.iter().any(|file| file.owner.is_some()), Feature::Systems, Ability::Systems),
         ];
         fields.into_iter().filter(|(is_set, ..)| *is_set).map(|(_, feature, ability)| (feature, ability))
+    }
+
+    /// The app whose service it runs.
+    pub fn app_of_service(&self) -> Option<&AppId> {
+        self.service.as_ref()?.app.as_ref()
     }
 
     /// Whether it has `init` or `sidecars`.

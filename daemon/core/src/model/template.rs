@@ -170,6 +170,11 @@ impl<'a> Template<'a> {
         self.image.map(|image| image.source()).into_iter().chain(of_sidecars)
     }
 
+    /// The store path of the [system](crate::model::system) that it runs in.
+    pub fn system(&self) -> Option<&'a str> {
+        self.image.map(Image::source).filter(|source| source.is_system).map(|source| source.reference.as_str())
+    }
+
     /// The options of its container, if it has an image.
     pub fn container_options(&self) -> Option<&'a ContainerOptions> {
         self.image.map(|image| match image {
@@ -195,6 +200,10 @@ impl<'a> Template<'a> {
             Some(options) => options.privileges(&scope),
             None => sandbox::privileges(&scope, self.user, self.properties),
         };
+        // The service of an app runs with the grant of that app.
+        if self.system().is_some() && self.options.app_of_service().is_none() {
+            needed.push(Privilege::System { workload: scope.to_string() });
+        }
         for one in self.options.all_sidecars() {
             let more = match &one.container {
                 Some(container) => container.options.privileges(&scope),
@@ -235,7 +244,8 @@ impl<'a> Template<'a> {
         let parts = [
             (!self.checks.is_empty() || self.reports_status, Feature::HealthChecks, Ability::HealthChecks),
             (self.images().next().is_some(), Feature::Images, Ability::Images),
-            (self.images().any(|source| source.archive().is_some()), Feature::ImageArchives, Ability::ImageArchives),
+            (self.images().any(|source| source.store_path().is_some()), Feature::ImageArchives, Ability::ImageArchives),
+            (self.system().is_some(), Feature::Systems, Ability::Systems),
             (container(|options| !options.is_default()), Feature::ContainerOptions, Ability::ContainerOptions),
             (container(|options| matches!(options.network, Network::Bridge(_))), Feature::ContainerOptions, Ability::Bridge),
             (

@@ -15,7 +15,7 @@ use crate::model::reservation::VolumeKey;
 use crate::model::restarts::MASTERS_AWAY;
 use crate::model::sandbox;
 use crate::model::store_paths::StorePath;
-use crate::model::task::TaskStatus;
+use crate::model::task::{TaskState, TaskStatus};
 use crate::model::time::{Millis, Now, Timestamp};
 use crate::node::unit::{
     JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, LedgerTask, ListedUnit, NodeFacts, ObservedUnit, ReconcileInput, Record,
@@ -623,6 +623,9 @@ impl AgentState {
                     self.rejected_starts.remove(&status.task);
                     self.health.remove(&status.task);
                     self.status_texts.remove(&status.task);
+                } else if self.has_booted(&status) {
+                    // The texts of its boot must not delay that of a crash, for which a deployment waits.
+                    self.status_texts.remove(&status.task);
                 } else if self.reported_text(&status.task) != &*status.health.status_text {
                     self.status_texts.reported(&status.task, now.monotonic);
                 }
@@ -658,6 +661,13 @@ impl AgentState {
                 self.append(Record::TaskRemoved { task, at: now.time });
             }
         }
+    }
+
+    /// Whether this is the first status in which a system runs.
+    fn has_booted(&self, status: &TaskStatus) -> bool {
+        let Some(task) = self.ledger.tasks.get(&status.task) else { return false };
+        let was_starting = task.status.as_ref().is_some_and(|last| last.state == TaskState::Starting);
+        was_starting && status.state == TaskState::Running && task.spec.template().system().is_some()
     }
 
     /// The `STATUS=` text in a task's last status.

@@ -88,6 +88,8 @@ pub use crate::model::sandbox::PropertyValue;
 pub const FIELD_TASK: &str = "DROVER_TASK";
 /// Journal field of a [step](crate::model::task::TaskSpec::steps) with the task of its instance.
 pub const FIELD_STEP_OF: &str = "DROVER_STEP_OF";
+/// Journal field with the unit of a [system](crate::model::system) that a line is from or about.
+pub const FIELD_UNIT: &str = "DROVER_UNIT";
 /// Journal field with the app of a task.
 pub const FIELD_APP: &str = "DROVER_APP";
 /// Journal field with the job of a task.

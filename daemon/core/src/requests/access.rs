@@ -344,6 +344,12 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
             let jobs = parents.into_iter().chain(waiting).filter_map(existing).chain(before.map(defined)).chain([defined(job)]);
             let is_kept = |now: &Job| *now == Job { disabled: now.disabled, changed_at: now.changed_at, ..Job::clone(job) };
             let jobs = jobs.chain(notified(before.map(|before| &*before.notify), &job.notify));
+            // A new service can be any that the app has, and has its secrets.
+            let target =
+                job.options.app_of_service().filter(|_| before.is_none_or(|it| it.options.service != job.options.service));
+            let of_app = target.and_then(|id| state.apps.get(id)).into_iter();
+            let of_app = of_app.flat_map(|record| secrets(&record.app.options).chain([Object::Role(&record.app.role)]));
+            let jobs = jobs.chain(target.map(Object::App)).chain(of_app);
             jobs.chain(secrets(&job.options).filter(|_| !before.is_some_and(is_kept))).collect_vec()
         }
         Command::RemoveJob { name, children, .. } => {

@@ -92,6 +92,8 @@ pub enum Error {
     Job(usize, JobChangeError),
     /// An entry of `volumes` has an `of` that cannot be satisfied.
     Volume(volumes::BadLoan),
+    /// This job runs a service of this app, which is no system.
+    NoSystem(JobName, AppId),
     /// A job of the owner cannot be removed.
     Removal(JobChangeError),
     /// While the request waited, newer files of this owner were applied at this time.
@@ -128,6 +130,7 @@ pub fn plan(
     let apps = plan_apps(state, declaration, limits, change).map_err(|error| errors.push(Error::Apps(error)));
     let jobs = plan_jobs(state, request, jobs_max, &mut errors);
     errors.extend(bad_loans(state, request));
+    errors.extend(missing_systems(state, request));
     // `apply` checks notifiers before the first command of a list, so their secrets must exist by then.
     let notifiers = plan_notifiers(before, request, &mut errors);
     let (Ok(apps), true) = (apps, errors.is_empty()) else { return Err(errors) };
@@ -225,6 +228,18 @@ fn bad_loans(state: &ClusterState, request: &Request) -> Vec<Error> {
     let before = removed.chain(jobs.iter().map(|job| &job.name)).filter_map(|name| state.jobs.get(name));
     let removed = apps.cloned().map(VolumeOwner::App).chain(before.map(|entry| VolumeOwner::of_job(&entry.job)));
     volumes::errors(state, &request.apps, jobs, removed).into_iter().map(Error::Volume).collect()
+}
+
+/// A job that exists stays valid if its app goes away: its runs wait.
+fn missing_systems(state: &ClusterState, request: &Request) -> Vec<Error> {
+    let missing = |job: &Job| {
+        let id = job.options.app_of_service()?;
+        let is_new = state.jobs.get(&job.name).is_none_or(|entry| entry.job.options.app_of_service() != Some(id));
+        let app = request.apps.iter().find(|app| app.id == *id).or(state.apps.get(id).map(|record| &record.app));
+        (is_new && app.is_none_or(|app| app.template().system().is_none()))
+            .then(|| Error::NoSystem(job.name.clone(), id.clone()))
+    };
+    request.jobs.iter().flatten().filter(|_| request.has_all_apps).filter_map(missing).collect()
 }
 
 fn other_owners(state: &ClusterState, declaration: &Declaration) -> Option<Error> {

@@ -197,7 +197,8 @@ fn add_launch(Launch { spec, allocation, .. }: &Launch, used: &mut Newest) {
 type Remove = fn(&mut AgentInfo);
 
 /// The parts of what an agent reports that need a feature, the newest first.
-const AGENT_PARTS: [(Feature, Remove); 16] = [
+const AGENT_PARTS: [(Feature, Remove); 17] = [
+    (Feature::Systems, |info| info.permissions.iter_mut().for_each(|granted| granted.systems.clear())),
     (Feature::ClusterNetwork, |info| info.network = None),
     (Feature::Devices, |info| info.permissions.iter_mut().for_each(|granted| granted.devices.clear())),
     (Feature::Abilities, |info| info.abilities.clear()),

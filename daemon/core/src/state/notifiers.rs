@@ -32,6 +32,11 @@ pub enum NotifierConflict {
     /// A notifier names a job that does not exist.
     #[error("there is no job {1}: define it, with or without a schedule")]
     NoJob(NotifierName, JobName),
+    /// A notifier names a job that runs the service of an app.
+    #[error(
+        "job {1} runs a service of an app, which would not get the notices of {0}: give it a command, or a system of its own"
+    )]
+    JobInApp(NotifierName, JobName),
     /// Apps or jobs name a notifier that is to be removed.
     #[error("notifier {0} cannot be removed: take it out of `notify` of {users} first", users = users(.1))]
     InUse(NotifierName, Vec<Subject>),
@@ -63,7 +68,7 @@ impl NotifierConflict {
             Self::Unknown(..) => "/notify",
             Self::NoPingSecret(..) => "/ping",
             Self::NoSecret(_, member, _) => member,
-            Self::NoJob(..) | Self::Cycle(..) => "/job",
+            Self::NoJob(..) | Self::JobInApp(..) | Self::Cycle(..) => "/job",
             Self::InUse(..) | Self::JobInUse(..) | Self::TooMany => "",
         }
     }
@@ -221,6 +226,9 @@ impl<'a> Outcome<'a> {
             conflicts.extend(match self.job(job) {
                 None if self.state.jobs.contains_key(job) => Some(NotifierConflict::JobInUse(name.clone(), job.clone())),
                 None => Some(NotifierConflict::NoJob(name.clone(), job.clone())),
+                Some(found) if found.options.app_of_service().is_some() => {
+                    Some(NotifierConflict::JobInApp(name.clone(), job.clone()))
+                }
                 Some(_) => {
                     let path = self.path_to(name, job, new_children.get_or_insert_with(|| self.new_children()));
                     path.map(|path| NotifierConflict::Cycle(name.clone(), path))

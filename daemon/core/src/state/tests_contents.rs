@@ -36,6 +36,7 @@ fn files(letters: &str) -> TaskOptions {
         path: index.to_string(),
         content: FileContent::Stored(ContentHash::new(letter.to_string())),
         mode: 0o644,
+        owner: None,
     };
     TaskOptions { files: letters.chars().enumerate().map(file).collect(), ..TaskOptions::default() }
 }

@@ -121,6 +121,7 @@ pub(super) fn permissions(reader: &mut Reader<'_>) -> Permissions {
     }
     let privileged = reader.value("privileged", BTreeSet::new(), |value| set(value, check_scope));
     let shared =
+    let systems = reader.value("systems", BTreeSet::new(), |value| set(value, check_scope));
         shared.into_iter().filter_map(|(role, paths)| Some((Role::parse(&role).ok()?, paths))).collect::<BTreeMap<_, _>>();
     Permissions {
         users,
@@ -131,6 +132,7 @@ pub(super) fn permissions(reader: &mut Reader<'_>) -> Permissions {
         writable_volumes,
         privileged,
         devices: BTreeMap::new(),
+        systems,
         shared,
     }
 }

@@ -3,7 +3,7 @@
 //! At the timeout systemd sends SIGTERM to this process only. If it killed all processes together, the children would fall to
 //! process 1 of the container, which may never reap them. So they are killed from the leaves up, and each parent reaps its own.
 
-use super::container::{ID, crun_beside, keep_mounts_private};
+use super::crun::{ID, crun_beside, keep_mounts_private};
 use super::files::read_json;
 use anyhow::Context;
 use drover_agent::NodeImages;
@@ -68,7 +68,7 @@ pub(super) fn kill_a_leaf(root: Pid) {
 }
 
 /// Returns when crun has exited. If a process does not reap its children, systemd kills the unit meanwhile.
-fn kill_command(crun: &mut Child) -> anyhow::Result<()> {
+pub(super) fn kill_command(crun: &mut Child) -> anyhow::Result<()> {
     while crun.try_wait()?.is_none() {
         kill_a_leaf(Pid::from_child(crun));
         std::thread::sleep(KILL_INTERVAL);

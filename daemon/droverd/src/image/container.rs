@@ -9,15 +9,19 @@
 //!
 //! The container writes to a pipe, which cat copies to the journal. It cannot have the journal's socket itself: many images
 //! open `/dev/stdout`, and a socket cannot be opened. With `tty`, cat reads the container's terminal instead, to which nobody writes.
+//!
+//! For a [`system`], this process stays the main process instead.
 
 use super::bridge;
 use super::contents;
-use super::files::read_json;
+use super::crun::{ID, NONE, crun, keep_mounts_private};
+use super::files::{give, read_json};
 use super::held_network;
 use super::listening;
 use super::names::NodeNames;
 use super::oci::{self, Bundle, MountedVolume};
 use super::own_volumes;
+use super::system;
 use super::volumes::OpenVolume;
 use super::warnings::warnings;
 use crate::volume::{host_name, quota};
@@ -30,7 +34,6 @@ use drover_core::node::unit::{ContainerPlan, EXIT_NOT_STARTED, container_directo
 use drover_images::{Image, Settings, Store};
 use drover_systemd::main_process;
 use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, unshare};
 use nix::sys::stat::{Mode, fchmod};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use std::fs::{self, DirBuilder};
@@ -48,19 +51,15 @@ use std::process::{Command, ExitCode, Stdio};
 /// container. Outside the namespace of that container the directory is empty.
 const MOUNTS: &str = "/run/drover-container";
 
-/// crun's name of the container. Each has a directory of its own for crun's state.
-pub(super) const ID: &str = "task";
-
 /// The socket in its directory to which crun sends the terminal of a container.
 const CONSOLE: &str = "console";
-
-/// An argument of mount(2) that is not used.
-const NONE: Option<&str> = None;
 
 /// What a unit has made.
 enum Created {
     /// The runtime directory of the new container, its first process, and the command that copies its output.
     Container(PathBuf, u32, Box<Command>),
+    /// A system that waits for its start.
+    System(Box<system::NewSystem>),
     /// The volumes of an instance are ready for its steps.
     Volumes,
     /// The network namespace of an instance.
@@ -69,8 +68,15 @@ enum Created {
 
 /// Starts the container that the file `plan` describes. Only returns if it fails, or was only to prepare volumes.
 pub(super) fn run(node: &NodeImages, plan: &Path) -> anyhow::Result<ExitCode> {
-    let (directory, pid, mut cat) = match create(node, plan) {
+    let plan = read_json::<ContainerPlan>(plan);
+    if let Ok(plan @ ContainerPlan { service: Some(service), .. }) = &plan
+        && let Some(instance) = &service.instance
+    {
+        return system::run_in_instance(node, plan, instance, &service.unit);
+    }
+    let (directory, pid, mut cat) = match plan.and_then(|plan| create(node, plan)) {
         Ok(Created::Container(directory, pid, cat)) => (directory, pid, cat),
+        Ok(Created::System(system)) => return system::supervise(node, *system),
         Ok(Created::Volumes) => {
             main_process::hand_over(std::process::id()).context("cannot notify systemd")?;
             return Ok(ExitCode::SUCCESS);
@@ -94,17 +100,15 @@ pub(super) fn run(node: &NodeImages, plan: &Path) -> anyhow::Result<ExitCode> {
     Err(cat.exec()).context("cannot start cat")
 }
 
-fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
-    let mut plan: ContainerPlan = read_json(plan)?;
+fn create(node: &NodeImages, mut plan: ContainerPlan) -> anyhow::Result<Created> {
     if plan.step == Some(StepKind::Network) {
         return held_network::connect(node, &plan).map(Created::Network);
     }
     contents::add_variables(&mut plan)?;
     let mut options = plan.image.options.run_options().ok().context("its parameters are of another release of drover")?;
     options.hostname = options.hostname.or_else(|| plan.lasting_name.as_ref().map(host_name::choose));
-    let settings = Settings { pull_secret: plan.pull_secret.clone(), ..node.settings.clone() };
-    let image = Store::open(&settings)?.find(&plan.image.source.reference.parse()?)?;
-    let image = image.context("its image was removed from the node")?;
+    let is_system = plan.image.source.is_system;
+    let image = if is_system { system::image(node, &plan, &mut options)? } else { find_image(node, &plan)? };
     // The masters get these warnings as the unit's status text.
     let mut notices = Vec::from_iter(listening::adjust(&mut plan, &options, &image.config.env));
     if plan.is_user_optional && options.user.is_none() {
@@ -139,7 +143,10 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
             .with_context(|| format!("the volume {} cannot be used", planned.record.volume))?;
         volumes.push(MountedVolume { volume, source, maps_ids: false, has_devices: false });
     }
-    let scratch = mount_scratch(&bundle).context("cannot mount its scratch directories")?;
+    let mut scratch = mount_scratch(&bundle).context("cannot mount its scratch directories")?;
+    if is_system {
+        scratch.extend(system::mounts(&bundle, MOUNTS).context("cannot prepare its system")?);
+    }
     let source = |volume: &HostVolume| volume.host_path.clone();
     volumes.extend(scratch.iter().map(|volume| MountedVolume {
         volume,
@@ -179,6 +186,7 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
     let (output, input) = io::pipe()?;
     // Any user in the container may open it again.
     fchmod(&input, Mode::from_bits_truncate(0o622))?;
+    let group = is_system.then(|| system::ControlGroup::enter(bundle.id_base())).transpose()?;
     let status = creation.arg(ID).stdout(input.try_clone()?).stderr(input).status().context("cannot start crun")?;
     // It holds the pipe open.
     drop(creation);
@@ -199,6 +207,10 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
         let connected = address.and_then(|address| write_names(node, &bundle, address));
         connected.context("cannot connect it to the bridge").inspect_err(|_| kill(node, &directory))?;
     }
+    if let Some(group) = group {
+        group.leave().and_then(|()| system::lock_mounts(pid)).inspect_err(|_| kill(node, &directory))?;
+        return Ok(Created::System(Box::new(system::NewSystem { plan, directory, pid, output })));
+    }
     let mut cat = Command::new(&node.cat);
     cat.env_clear().current_dir("/");
     match console {
@@ -207,6 +219,11 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
         None => cat.stdin(output),
     };
     Ok(Created::Container(directory, pid, Box::new(cat)))
+}
+
+fn find_image(node: &NodeImages, plan: &ContainerPlan) -> anyhow::Result<Image> {
+    let settings = Settings { pull_secret: plan.pull_secret.clone(), ..node.settings.clone() };
+    Store::open(&settings)?.find(&plan.image.source.reference.parse()?)?.context("its image was removed from the node")
 }
 
 /// Removes the task's user if the image has no such account, and returns a warning then.
@@ -289,15 +306,6 @@ fn create_sandbox(plan: &ContainerPlan, (uid, gid): (u32, u32)) -> io::Result<Pa
     Ok(path)
 }
 
-/// Gives the downloads to the user of the container. Their unit has stopped, and has limited their depth.
-fn give(path: &Path, (uid, gid): (u32, u32)) -> io::Result<()> {
-    lchown(path, Some(uid), Some(gid))?;
-    if path.symlink_metadata()?.is_dir() {
-        path.read_dir()?.try_for_each(|entry| give(&entry?.path(), (uid, gid)))?;
-    }
-    Ok(())
-}
-
 fn create_layer(layer: &Path, image: &Image) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(layer.join("work"))?;
     fs::write(layer.join(DIGEST_FILE), image.digest.to_string())?;
@@ -307,11 +315,6 @@ fn create_layer(layer: &Path, image: &Image) -> io::Result<()> {
     fs::create_dir(&upper)?;
     chown(&upper, Some(root.uid()), Some(root.gid()))?;
     fs::set_permissions(upper, PermissionsExt::from_mode(0o755))
-}
-
-pub(super) fn keep_mounts_private() -> anyhow::Result<()> {
-    unshare(CloneFlags::CLONE_NEWNS).context("cannot create a mount namespace")?;
-    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE).context("cannot keep its mounts from the node")
 }
 
 fn mount_all(layer: &Path, sandbox: &Path, bundle: &Bundle<'_>) -> anyhow::Result<()> {
@@ -437,22 +440,4 @@ fn mount_volumes<'a>(sandbox: &Path, bundle: &Bundle<'a>) -> anyhow::Result<Vec<
         mount_one(index, volume, tree.as_deref()).with_context(|| format!("cannot mount the volume {}", volume.host_path))
     });
     mounted.collect()
-}
-
-/// crun without control groups of its own: the container stays in that of the unit. It does not get `NOTIFY_SOCKET`, which it
-/// would pass to the container.
-fn crun(node: &NodeImages, directory: &Path) -> Command {
-    crun_with_state(node, directory, &directory.join("state"))
-}
-
-/// crun for a container that may stop at any time. crun makes the directory of its state with all parents. If it made that of a stopped
-/// container again, the container would count as running for ever.
-pub(super) fn crun_beside(node: &NodeImages, directory: &Path) -> Command {
-    crun_with_state(node, directory, Path::new("/proc/self/cwd/state"))
-}
-
-fn crun_with_state(node: &NodeImages, directory: &Path, state: &Path) -> Command {
-    let mut command = Command::new(&node.crun);
-    command.env_clear().current_dir(directory).arg("--cgroup-manager=disabled").arg("--root").arg(state);
-    command
 }

@@ -27,7 +27,9 @@ pub(super) fn add_files(plan: &ContainerPlan, mounts: &str, (uid, gid): (u32, u3
         // A copy keeps the mode.
         let copied = fs::copy(format!("{directory}/{CONTENTS_FILES}/{index}"), &source);
         copied.and_then(|_| chown(&source, Some(uid), Some(gid))).with_context(|| format!("cannot provide {}", file.path))?;
-        let (destination, options) = (Path::new(SANDBOX).join(&file.path), ["bind", "ro", "nosuid", "nodev"]);
+        // A system gives the copy to its owner, whose id only it knows.
+        let access = if file.owner.is_some() { "rw" } else { "ro" };
+        let (destination, options) = (Path::new(SANDBOX).join(&file.path), ["bind", access, "nosuid", "nodev"]);
         all.push(json!({ "destination": destination, "type": "bind", "source": source, "options": options }));
     }
     Ok(())

@@ -3,7 +3,8 @@
 //! cannot reach it.
 
 use super::check::{kill_a_leaf, process_of};
-use super::container::{ID, crun_beside, keep_mounts_private, receive_terminal};
+use super::container::receive_terminal;
+use super::crun::{ID, crun_beside, keep_mounts_private};
 use crate::exec::{Pipes, Place, Process, Unstarted};
 use anyhow::{Context, bail};
 use drover_agent::{Execution, NodeImages};

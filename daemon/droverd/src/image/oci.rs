@@ -214,7 +214,8 @@ impl<'a> Bundle<'a> {
         }
         // Instead of all control groups it sees that of its unit, in which programs look for their limits.
         if !self.is_privileged() || self.has_own_network() {
-            add(Path::new("/sys/fs/cgroup"), "cgroup2", "cgroup2", "ro,nosuid,noexec,nodev");
+            let access = if self.plan.image.source.is_system { "rw" } else { "ro" };
+            add(Path::new("/sys/fs/cgroup"), "cgroup2", "cgroup2", &format!("{access},nosuid,noexec,nodev"));
         }
         for name in NAME_FILES {
             let options = if self.options.is_read_only { "bind,ro" } else { "bind" };
@@ -262,7 +263,7 @@ impl<'a> Bundle<'a> {
             (linux["uidMappings"], linux["gidMappings"]) = (ids.clone(), ids);
             linux["maskedPaths"] = json!(MASKED);
             linux["readonlyPaths"] = json!(["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"]);
-            linux["seccomp"] = system_call_filter();
+            linux["seccomp"] = system_call_filter(self.plan.image.source.is_system);
         }
         linux
     }
@@ -277,7 +278,9 @@ fn own_capabilities() -> anyhow::Result<Vec<&'static str>> {
 }
 
 /// Denies new user namespaces, as `RestrictNamespaces=` does for other tasks. The other kinds need `CAP_SYS_ADMIN`.
-fn system_call_filter() -> Value {
+fn system_call_filter(is_system: bool) -> Value {
+    // The processes of one service share namespaces. The kernel only lets a system enter those that it has made.
+    let denied: Vec<&str> = DENIED_CALLS.iter().copied().filter(|call| !(is_system && *call == "setns")).collect();
     let flag = CloneFlags::CLONE_NEWUSER.bits();
     let has_flag = json!([{ "index": 0, "value": flag, "valueTwo": flag, "op": "SCMP_CMP_MASKED_EQ" }]);
     // The filter kills programs of architectures that it does not name, except for the native one.
@@ -290,7 +293,7 @@ fn system_call_filter() -> Value {
         "defaultAction": "SCMP_ACT_ALLOW",
         "architectures": architectures,
         "syscalls": [
-            { "names": DENIED_CALLS, "action": "SCMP_ACT_ERRNO" },
+            { "names": denied, "action": "SCMP_ACT_ERRNO" },
             { "names": ["clone", "unshare"], "action": "SCMP_ACT_ERRNO", "args": has_flag },
             // A filter cannot read its flags. With this error, C libraries use `clone`.
             { "names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": Errno::ENOSYS as i32 },

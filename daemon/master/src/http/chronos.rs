@@ -356,6 +356,9 @@ fn run(request: &ParsedRequest<'_>, entry: &JobEntry, state: &ClusterState, now:
         return Err(Error::BadRequest("arguments must not contain a zero byte".into()));
     }
     let name = &entry.job.name;
+    if !arguments.is_empty() && entry.job.options.service.is_some() {
+        return Err(Error::BadRequest(format!("{name} runs a service, which takes no arguments")));
+    }
     propose(vec![runs::manual_run(state, name, arguments, now).ok_or_else(|| JobChangeError::Unknown(name.clone()))?])
 }
 

@@ -236,7 +236,8 @@ fn node_of(state: &ClusterState, id: &TaskId) -> Result<(AgentId, String), Probl
     }
     let task =
         state.tasks.get(id).ok_or_else(|| ProblemResponse::not_found(format!("task {id}")).remedy("drover tasks list"))?;
-    if task.visible_state() != TaskState::Running && task.visible_state() != TaskState::Killing {
+    let is_booting = task.visible_state() == TaskState::Starting && task.condition().is_some();
+    if ![TaskState::Running, TaskState::Killing].contains(&task.visible_state()) && !is_booting {
         return Err(ProblemResponse::conflict(format!("task {id} is not running")).remedy(format!("drover why {id}")));
     }
     let can = |ability| state.agents.get(&task.agent).is_some_and(|agent| agent.info.can(ability));

@@ -167,7 +167,7 @@ fn read_docker(
     let are_ignored = !is_on_cluster_network && network.mappings().len() < docker.port_mappings.len();
     errors.add_if(are_ignored, DOCKER_MAPPINGS, "need the network BRIDGE or USER");
     let parameters = docker.parameters.iter().cloned().map(|wire::Parameter { key, value }| Parameter { key, value }).collect();
-    let source = ImageSource { reference: docker.image.clone(), force_pull: docker.force_pull_image() };
+    let source = ImageSource { reference: docker.image.clone(), force_pull: docker.force_pull_image(), is_system: false };
     (source, ContainerOptions { network, volumes: Vec::new(), is_privileged: docker.privileged(), parameters })
 }
 
@@ -196,7 +196,11 @@ fn read_source(image: &wire::Image, errors: &mut Errors) -> ImageSource {
         let why = "must not have 'config' or 'credential': credentials for registries are in [agent.images] of the nodes";
         errors.add_if(credential.is_some() || config.is_some(), "container.mesos.image.docker", why);
     }
-    ImageSource { reference: docker.map(|docker| docker.name.clone()).unwrap_or_default(), force_pull: !image.cached() }
+    ImageSource {
+        reference: docker.map(|docker| docker.name.clone()).unwrap_or_default(),
+        force_pull: !image.cached(),
+        is_system: false,
+    }
 }
 
 fn read_volume(index: usize, volume: &wire::Volume, errors: &mut Errors) -> HostVolume {

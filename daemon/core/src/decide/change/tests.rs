@@ -207,7 +207,7 @@ fn with_named_ports(text: &str) -> App {
     }
     app.container = (!mappings.is_empty()).then(|| {
         let options = ContainerOptions { network: Network::Bridge(mappings), ..ContainerOptions::default() };
-        let source = ImageSource { reference: "web".into(), force_pull: false };
+        let source = ImageSource::new("web");
         Box::new(Container { source, kind: ContainerKind::Docker, options })
     });
     app

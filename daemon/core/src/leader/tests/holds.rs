@@ -413,7 +413,7 @@ fn the_only_instance_stays_until_its_replacement_fits_on_any_node() {
 #[test]
 fn the_only_instance_stops_when_its_node_has_what_the_replacement_needs() {
     let image: fn(&mut App) = |app| {
-        let source = ImageSource { reference: "postgress:17".into(), force_pull: false };
+        let source = ImageSource::new("postgress:17");
         app.container = Some(Box::new(Container { source, kind: ContainerKind::Docker, options: Default::default() }));
     };
     let closure: fn(&mut App) = |app| app.program = run("/nix/store/0123456789abcdfghijklmnpqrsvwxyz-db/bin/db");

@@ -75,7 +75,7 @@ fn only_a_task_that_fetches_its_store_paths_may_take_long_to_start() {
 #[test]
 fn only_a_task_that_pulls_its_image_may_take_long_to_start() {
     use crate::model::image::{Container, ContainerKind, ImageSource};
-    let source = ImageSource { reference: "nginx".into(), force_pull: false };
+    let source = ImageSource::new("nginx");
     check_launch_timeout(|app| {
         app.container =
             Some(Box::new(Container { source: source.clone(), kind: ContainerKind::Docker, options: Default::default() }))

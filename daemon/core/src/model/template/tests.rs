@@ -25,7 +25,7 @@ fn put(job: Job) -> Command {
 }
 
 fn container(options: ContainerOptions) -> Option<Box<Container>> {
-    let source = ImageSource { reference: "postgres".into(), force_pull: false };
+    let source = ImageSource::new("postgres");
     Some(Box::new(Container { source, kind: ContainerKind::Docker, options }))
 }
 

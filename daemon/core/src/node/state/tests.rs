@@ -731,7 +731,7 @@ fn the_archive_of_an_image_is_fetched_first_and_kept() {
     let task =
         TaskAssignment { id: TaskId::new("a"), spec: spec.into(), kill: None, committed_seq: 0, backoff: None, ports: vec![] };
     assert_eq!(after(&mut agent, assigned(2, vec![task]), 100), ["fetch for a"]);
-    let paths = std::sync::Arc::new(source.archive().into_iter().collect());
+    let paths = std::sync::Arc::new(source.store_path().into_iter().collect());
     let fetched = Completion::Fetched { paths, outcome: FetchOutcome::Present };
     assert_eq!(after(&mut agent, Input::Completed(fetched), 200), ["pull for a with None"]);
     let pulled = Completion::Pulled { source, secret: None, outcome: FetchOutcome::Present };

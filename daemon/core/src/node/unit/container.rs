@@ -20,7 +20,9 @@ use crate::model::ids::TaskId;
 use crate::model::image::{SANDBOX, TaskImage};
 use crate::model::sandbox::{OF_DROVER, PropertyError, PropertyValue};
 use crate::model::sidecar::{Mount, StepKind};
+use crate::model::system::{BOOT_TIMEOUT, Service};
 use crate::model::task::TaskSpec;
+use crate::model::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -102,6 +104,12 @@ pub struct ContainerPlan {
     /// What it does, if it is a step. drover's own steps start no container.
     #[serde(default)]
     pub step: Option<StepKind>,
+    /// The service that it runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<Box<Service>>,
+    /// How long a system may take to shut down.
+    #[serde(default)]
+    pub kill_grace: Millis,
 }
 
 /// Returns why this node cannot run the container of a task, other than for its permissions.
@@ -185,6 +193,8 @@ pub(super) fn run_image(
         lasting_name: lasting_name(spec, facts),
         scratch: planned_scratch(task, spec, facts),
         step: spec.step_kind(),
+        service: spec.options.service.clone(),
+        kill_grace: spec.kill_grace,
     };
     let content = crate::model::json::to_string(&plan);
     let file = EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content };
@@ -202,7 +212,31 @@ pub(super) fn run_image(
         ("RuntimeDirectory", V::Texts(vec![format!("{CONTAINERS}/{}", container_name(task))])),
         ("RuntimeDirectoryMode", V::U32(0o700)),
     ]);
+    if spec.options.app_of_service().is_some() {
+        // However the task ends, its service must not outlive it.
+        let words = [&images.droverd, "image", "--runtime", &facts.runtime, "stop-service", "--", &container_name(task)];
+        properties.insert("ExecStopPost", exec(words.map(str::to_owned).into()));
+    }
     file
+}
+
+/// Changes the properties of a container's unit for a system. `droverd image run` then stays its main process.
+pub(super) fn add_system(properties: &mut BTreeMap<String, PropertyValue>, spec: &TaskSpec) {
+    use PropertyValue as V;
+    let boots = spec.template().system().is_some() && spec.options.step_of.is_none() && spec.options.app_of_service().is_none();
+    if !boots {
+        return;
+    }
+    // With it, the same property of a service in the system would fail.
+    properties.remove("LockPersonality");
+    let own = [
+        // The system gets a group below that of the unit, whose limits it cannot change.
+        ("DelegateControllers", V::Texts(["cpu", "memory", "pids"].map(str::to_owned).into())),
+        // Its own systemd decides what the death of a process means.
+        ("OOMPolicy", V::Text("continue".to_owned())),
+        ("TimeoutStartUSec", V::U64(spec.run_time_max.unwrap_or(BOOT_TIMEOUT).0.max(1).saturating_mul(1000))),
+    ];
+    properties.extend(own.map(|(name, value)| (name.to_owned(), value)));
 }
 
 #[cfg(test)]
@@ -217,7 +251,7 @@ mod tests {
 
     fn spec(change: impl FnOnce(&mut App)) -> TaskSpec {
         let mut app = App::new(AppId::parse("/web").unwrap(), Program::Shell("exec secret-command".into()));
-        let source = ImageSource { reference: "nginx".into(), force_pull: false };
+        let source = ImageSource::new("nginx");
         app.container = Some(Box::new(Container { source, kind: ContainerKind::Docker, options: Default::default() }));
         change(&mut app);
         crate::model::app_spec::task_spec(&app, &TaskId::new("web.1"), &[], "n1")

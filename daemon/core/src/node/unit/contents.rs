@@ -245,8 +245,12 @@ pub(crate) mod tests {
         let workload = Workload::App { app: AppId::parse("/web").unwrap(), version: Timestamp(1) };
         let mut spec = TaskSpec::new(workload, Program::Shell("exec web".into()));
         spec.options.secret_env = variables.iter().map(|name| ((*name).to_owned(), secret("/db"))).collect();
-        let file =
-            |path: &&str| TaskFile { path: (*path).to_owned(), content: FileContent::Secret(secret("/db")), mode: 0o400 };
+        let file = |path: &&str| TaskFile {
+            path: (*path).to_owned(),
+            content: FileContent::Secret(secret("/db")),
+            mode: 0o400,
+            owner: None,
+        };
         spec.options.files = paths.iter().map(file).collect();
         spec
     }

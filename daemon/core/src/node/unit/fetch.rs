@@ -125,7 +125,7 @@ pub fn plan_requested_pull(id: &str, reference: String, facts: &NodeFacts) -> Pu
     let properties = base_properties(format!("drover: pull of {reference}"), facts);
     PullPlan {
         workload_slice: facts.task_slice.clone(),
-        source: ImageSource { reference, force_pull: true },
+        source: ImageSource { reference, force_pull: true, is_system: false },
         secret: None,
         unit: format!("droverd-images-pull-{id}.service"),
         properties: properties.map(|(name, value)| (name.to_owned(), value)).into(),

@@ -1,6 +1,6 @@
 //! Plans the transient unit of a task.
 
-use super::container::{check_container, run_image};
+use super::container::{add_system, check_container, run_image};
 use super::contents;
 use super::devices::{self, DeviceGrant};
 use super::environment::EnvironmentFile;
@@ -163,6 +163,7 @@ pub fn plan_with_devices(
     // The task's own properties come last and override the defaults. Those that it must not override are rejected
     // before.
     properties.extend(sandbox);
+    add_system(&mut properties, spec);
     limits::add(&mut properties, spec, facts);
     devices::add(&mut properties, grant, facts);
     sandbox::allow_execution(&mut properties, &facts.state_root, facts.systemd);
@@ -282,6 +283,7 @@ fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
         scratch: _,
         scratch_of: _,
         step_of: _,
+        service: _,
     } = &*spec.options;
     let mut asked = limits(spec.resources.clone());
     if let Some(user) = &spec.user {

@@ -242,7 +242,7 @@ impl<'a> TaskInput<'a> {
 
     /// Starts the task once its secrets and files, its image or all store paths that it names, its downloads and its network are present.
     fn start_with_paths(&self, starts: &mut Vec<StartCandidate<'a>>, actions: &mut Vec<UnitAction>) {
-        let image = self.task.spec.image.as_ref().map(|image| &image.source.reference);
+        let image = self.task.spec.image.as_ref().map(|image| &image.source);
         match self.input.fetches.get(self.id) {
             None | Some(Fetch::Present) if let Some(what) = self.task.spec.prefetched() => {
                 actions.extend(
@@ -294,14 +294,16 @@ impl<'a> TaskInput<'a> {
             Some(Fetch::Slow { count }) => {
                 let what = if *count == 1 { "path with its" } else { "paths with their" };
                 let message = match image {
-                    Some(image) => format!("pulling the image {image}"),
+                    Some(image) if image.is_system => format!("fetching the system {}", image.reference),
+                    Some(image) => format!("pulling the image {}", image.reference),
                     None => format!("fetching {count} store {what} dependencies"),
                 };
                 actions.extend(self.report(&DerivedStatus::new(TaskState::Staging, Reason::Normal, message), None));
             }
             Some(Fetch::Failed { reason }) => {
                 let message = match image {
-                    Some(image) => format!("its image {image} cannot be pulled: {reason}"),
+                    Some(image) if image.is_system => format!("its system {} cannot be used: {reason}", image.reference),
+                    Some(image) => format!("its image {} cannot be pulled: {reason}", image.reference),
                     None => format!("its store paths cannot be fetched: {reason}"),
                 };
                 actions.extend(self.report(&DerivedStatus::new(TaskState::Failed, Reason::Resources, message), None));

@@ -12,6 +12,7 @@ use super::limits::out_of_memory;
 use super::observed::{ActiveState, JournalResult, ObservedUnit};
 use super::output::{EXIT_EXEC, can_have_pipe};
 use crate::model::sandbox::{self, signal_name};
+use crate::model::system::Condition;
 use crate::model::task::{Exit, Program, Reason, TaskSpec, TaskState, TaskStatus};
 use crate::model::time::{Millis, Timestamp};
 
@@ -242,11 +243,15 @@ fn after_failure(unit: &ObservedUnit, spec: &TaskSpec) -> DerivedStatus {
     // With a pipe, the unit is active as soon as systemd has executed the shell that creates it.
     let was_executed =
         unit.was_active && !(code == EXIT_EXEC && matches!(spec.program, Program::Argv(_)) && can_have_pipe(spec));
+    let is_system = spec.template().system().is_some();
     match unit.result.as_str() {
         // The unit is active before the program in the image is executed.
         "exit-code" if !unit.was_active && spec.image.is_some() && code == i32::from(EXIT_NOT_STARTED) => {
             let why = if unit.status_text.is_empty() { "its log has the reason" } else { &unit.status_text };
             failed(Reason::Exec, format!("its container could not be started: {why}"))
+        }
+        "exit-code" if is_system && !Condition::is_text(&unit.status_text) => {
+            failed(Reason::ExitCode, unit.status_text.clone())
         }
         "exit-code" if !unit.was_active && code == EXIT_CREDENTIALS => failed(Reason::Exec, unreadable_credentials(spec)),
         "exit-code" if !was_executed && let Some(words) = setup_failure(code) => {

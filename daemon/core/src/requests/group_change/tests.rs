@@ -23,7 +23,7 @@ fn group(path: &str) -> GroupId {
 fn app(path: &str, release: u8, instances: u32) -> App {
     let mut app = App { instances, ..App::new(AppId::parse(path).unwrap(), Program::Shell(release.to_string())) };
     let content = FileContent::Stored(ContentHash::new(release.to_string()));
-    app.options.files = vec![TaskFile { path: "f".into(), content, mode: 0o644 }];
+    app.options.files = vec![TaskFile { path: "f".into(), content, mode: 0o644, owner: None }];
     app
 }
 

@@ -31,8 +31,9 @@ pub(super) fn show(state: &ClusterState, grant: &Grant, query: &[(String, String
     };
     check(grant, Verb::Write, object)
         .map_err(|missing| ProblemResponse::forbidden(format!("{grant} may not read the files of {object}: {missing}")))?;
-    let with_content = |TaskFile { path, content, mode }: &TaskFile| {
-        let file = DefinedFile { path: path.clone(), mode: format!("{mode:04o}"), ..DefinedFile::default() };
+    let with_content = |TaskFile { path, content, mode, owner }: &TaskFile| {
+        let file =
+            DefinedFile { path: path.clone(), mode: format!("{mode:04o}"), owner: owner.clone(), ..DefinedFile::default() };
         match content {
             FileContent::Secret(secret) => DefinedFile { secret: Some(secret.name.to_string()), ..file },
             FileContent::Stored(hash) => match encode(state.contents[hash].bytes()) {

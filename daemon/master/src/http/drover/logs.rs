@@ -151,6 +151,7 @@ pub(super) fn parse(parameters: &[(String, String)], body: &[u8]) -> Result<LogR
                 request.query.priority = Some(priority.ok_or_else(|| bad(format!("priority={value} is not one of 0 to 7")))?);
             }
             "programs" => request.query.programs_only = matches!(value.as_str(), "1" | "true" | ""),
+            "unit" => request.query.unit = Some(value.clone()),
             "since" => {
                 let since = Timestamp::parse(value).ok_or_else(|| bad(format!("since={value} is not RFC 3339")))?;
                 request.query.since_ms = Some(since.0);

@@ -53,6 +53,9 @@ pub(super) fn start_run(state: &ClusterState, name: &str, body: &[u8], now: Time
     let request: api::RunRequest = if body.is_empty() { api::RunRequest::default() } else { parse(body)? };
     let unknown = || ProblemResponse::not_found(format!("job {name}"));
     let job = JobName::parse(name).map_err(|_| unknown())?;
+    if !request.arguments.is_empty() && state.jobs.get(&job).is_some_and(|entry| entry.job.options.service.is_some()) {
+        return Err(ProblemResponse::bad_request(format!("{job} runs a service, which takes no arguments")));
+    }
     drover_core::decide::runs::manual_run(state, &job, request.arguments, now).ok_or_else(unknown)
 }
 

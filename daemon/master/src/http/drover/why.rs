@@ -28,7 +28,9 @@ use drover_core::model::job::{Cause, Job, Run, RunState};
 use drover_core::model::job_policies::RunOn;
 use drover_core::model::quota::QuotaReason;
 use drover_core::model::resources::Scalars;
+use drover_core::model::route::{Route, RoutePort};
 use drover_core::model::run_spec;
+use drover_core::model::system::Condition;
 use drover_core::model::task::{Task, Workload};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::requests::job_change::parents_of;
@@ -130,7 +132,7 @@ pub(super) fn of_app(
     };
     let notes = [
         one_off_wait(state, queue, record, now),
-        state.tasks_of_app(id).find_map(container_warning),
+        state.tasks_of_app(id).find_map(|task| container_warning(&app.routes, task)),
         new_secret(state, record),
     ];
     let summary = notes.iter().flatten().fold(summary, |summary, note| format!("{}; {note}", summary.trim_end_matches('.')));
@@ -156,9 +158,26 @@ fn new_secret(state: &ClusterState, record: &AppRecord) -> Option<String> {
 }
 
 /// What a container has got differently: its user or its `PORT`. It has no other status text, because it cannot notify systemd.
-fn container_warning(task: &Task) -> Option<String> {
+/// For a system, what keeps it from serving.
+fn container_warning(routes: &[Route], task: &Task) -> Option<String> {
     let text = &task.health.status_text;
-    (task.spec.image.is_some() && task.is_running() && !text.is_empty()).then(|| text.to_string())
+    match task.condition() {
+        None => (task.spec.image.is_some() && task.is_running() && !text.is_empty()).then(|| text.to_string()),
+        Some(Condition::Runs(on_loopback)) => {
+            let routed = routes.iter().filter_map(|route| match route.port {
+                Some(RoutePort::Number(port)) => Some(port),
+                _ => None,
+            });
+            let of_cluster = task.spec.options.network.iter().flat_map(|network| &network.mappings);
+            let of_bridge = task.spec.image.iter().flat_map(|image| image.options.network.mappings());
+            let mut ports = routed.chain(of_cluster.chain(of_bridge).map(|mapping| mapping.container_port));
+            let port = ports.find(|port| on_loopback.contains(port))?;
+            Some(format!(
+                "port {port} only listens on loopback, which nothing outside reaches: let its service listen on 0.0.0.0"
+            ))
+        }
+        Some(condition) => Some(condition.to_string()),
+    }
 }
 
 /// What a one-off task of an app waits for: its unreachable node, or else what the oldest needs that could be launched.
@@ -278,7 +297,10 @@ fn of_job(state: &ClusterState, queue: &LaunchQueue, entry: &JobEntry, now: Time
     let queued = live.iter().find(|run| matches!(run.state, RunState::Queued { .. }));
     let deadline = queued.filter(|run| run.cause == Cause::Slot && run.attempt == 0).zip(job.policies.start_deadline);
     let parts = [
-        has_failed.then(|| "its last run failed".to_owned()),
+        has_failed.then(|| match entry.record.history.last().filter(|_| job.options.service.is_some()) {
+            Some(run) => format!("its last run failed: {}", run.message),
+            None => "its last run failed".to_owned(),
+        }),
         (on_nodes > 0).then(|| format!("it runs on every node, and {on_nodes} of these runs are not over")),
         Some(launches.first().map_or_else(|| job_summary(state, entry, &live, now, named), ExplainedLaunch::explanation)),
         deadline.map(|(run, deadline)| format!("its slot is skipped unless it is launched by {}", run.due() + deadline)),
@@ -367,7 +389,7 @@ pub(super) async fn task(api: &Api, id: &str, parameters: &[(String, String)]) -
         if let Some(cause) = health_cause(task) {
             summary = format!("{summary}; its checks say {}: {cause}", TaskHealth::of(task).label());
         }
-        if let Some(note) = container_warning(task) {
+        if let Some(note) = container_warning(&[], task) {
             summary = format!("{summary}; {note}");
         }
         if task.is_moving && task.kill.is_none() {

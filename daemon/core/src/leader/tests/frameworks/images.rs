@@ -12,7 +12,7 @@ use crate::state::ClusterVersion;
 fn on_bridge() -> TaskInfo {
     let network = Network::Bridge(vec![PortMapping { host_port: 31000, container_port: 80, protocol: "tcp".into() }]);
     let image = TaskImage {
-        source: ImageSource { reference: "nginx".into(), force_pull: false },
+        source: ImageSource::new("nginx"),
         arguments: Vec::new(),
         replaces_entrypoint: false,
         user: None,

@@ -55,6 +55,7 @@ pub(super) fn problem(request: &ApplyRequest, mut listed: Vec<ValidationError>, 
                     }
                     NotifierConflict::NoSecret(name, ..)
                     | NotifierConflict::NoJob(name, _)
+                    | NotifierConflict::JobInApp(name, _)
                     | NotifierConflict::Cycle(name, _) => notifier_path(name).map_or_else(|| "/jobs".to_owned(), in_definition),
                     NotifierConflict::JobInUse(..) => "/jobs".to_owned(),
                     NotifierConflict::Unknown(..) | NotifierConflict::InUse(..) | NotifierConflict::TooMany => {
@@ -79,6 +80,9 @@ pub(super) fn problem(request: &ApplyRequest, mut listed: Vec<ValidationError>, 
             }
             Error::Volume(BadLoan { user: VolumeOwner::Job { name, .. }, index, why }) => {
                 list(&format!("{}/volumes/{index}/of", job_path(&name)), &why);
+            }
+            Error::NoSystem(name, app) => {
+                list(&format!("{}/app", job_path(&name)), &format!("there is no app {app} with a 'system'; define that too"));
             }
             Error::Removal(JobChangeError::HasChildren { parent, children }) => {
                 let children = children.iter().map(JobName::as_str).collect_vec().join(", ");

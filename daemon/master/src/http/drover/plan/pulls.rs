@@ -38,6 +38,6 @@ pub(super) fn of_commands(state: &ClusterState, commands: &[Command]) -> Vec<Pla
 /// The images of an instance that a node pulls with its own credentials.
 fn sources(app: &App) -> impl Iterator<Item = &ImageSource> {
     let others = app.options.init.iter().chain(&app.options.sidecars).filter(|one| one.pull_secret.is_none());
-    let own = app.container.as_deref().filter(|_| app.options.pull_secret.is_none());
+    let own = app.container.as_deref().filter(|own| app.options.pull_secret.is_none() && !own.source.is_system);
     own.into_iter().chain(others.filter_map(|one| one.container.as_ref())).map(|container| &container.source)
 }

@@ -9,6 +9,7 @@ use drover_core::decide::scaling::progress::{InstanceReplacement, WaitsFor, repl
 use drover_core::model::deployment::{Action, ActionKind, Deployment};
 use drover_core::model::ids::AppId;
 use drover_core::model::instance;
+use drover_core::model::system::Condition;
 use drover_core::model::time::Millis;
 use itertools::Itertools;
 use std::cmp::Reverse;
@@ -136,6 +137,9 @@ fn describe_wait(states: &AppStates<'_>, row: &AppRow<'_>, replacement: &Instanc
         }
         WaitsFor::Start => match new_task.filter(|task| task.is_fetching() || task.waits_for_step()) {
             Some(task) => format!("its node, which is {}", task.message),
+            None if let Some(Condition::Waits(units)) = new_task.and_then(|task| task.condition()) => {
+                format!("{units} in its system")
+            }
             None => "its unit to start".to_owned(),
         },
         WaitsFor::Stop => "its unit to stop".to_owned(),
@@ -143,6 +147,9 @@ fn describe_wait(states: &AppStates<'_>, row: &AppRow<'_>, replacement: &Instanc
             Some(cause) => format!("its checks to pass: {cause}"),
             None => "its checks to pass".to_owned(),
         },
+        WaitsFor::Settling { .. } if let Some(Condition::Recovers(unit)) = new_task.and_then(|task| task.condition()) => {
+            format!("its system, which restarts {unit}")
+        }
         WaitsFor::Settling { until } => format!("{} more without an end", words::span(until.since(now))),
         WaitsFor::Reconnection => format!("{} to answer", new_task.map_or("its node", |task| &task.host)),
     }

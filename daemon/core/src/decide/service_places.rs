@@ -1,0 +1,25 @@
+//! Where a job can run the [service](crate::model::system::Service) of an app: beside each running instance that is a system.
+
+use crate::model::ids::{AgentId, AppId, TaskId};
+use crate::model::job::Job;
+use crate::state::ClusterState;
+use std::collections::BTreeMap;
+
+/// The instances that can take a run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServicePlaces {
+    /// Their app.
+    pub app: AppId,
+    /// One on each node.
+    pub instances: BTreeMap<AgentId, TaskId>,
+}
+
+impl ServicePlaces {
+    /// `None` unless the job runs the service of an app.
+    pub fn of(state: &ClusterState, job: &Job) -> Option<Self> {
+        let app = job.options.app_of_service()?;
+        let running = state.instances_of_app(app).filter(|instance| instance.is_running() && !instance.is_being_killed());
+        let systems = running.filter(|instance| instance.task().spec.template().system().is_some());
+        Some(Self { app: app.clone(), instances: systems.map(|it| (it.agent().clone(), it.id().clone())).collect() })
+    }
+}

@@ -1,0 +1,144 @@
+//! Runs a service of a system for a job: starts it, and waits until it has finished.
+
+use super::inside::Inside;
+use super::journal::{Forwarder, OPTIONS};
+use super::units::{TARGET, Unit};
+use crate::image::check::kill_command;
+use crate::image::crun::keep_mounts_private;
+use crate::image::files::read_json;
+use anyhow::{Context, bail, ensure};
+use drover_agent::NodeImages;
+use drover_core::model::ids::TaskId;
+use drover_core::node::unit::{ContainerPlan, container_directory, container_name};
+use drover_systemd::main_process;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{ExitCode, Stdio};
+use std::thread;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// The first and the longest pause between two looks at a service that is not a oneshot.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
+
+/// The file in the directory of a task that names the service which it has started.
+const STARTED: &str = "started.json";
+
+/// How a task ends: its exit status, and the reason unless that is 0.
+#[derive(Debug, Default)]
+pub(super) struct Outcome(pub(super) u8, pub(super) String);
+
+impl Outcome {
+    /// Makes it that of this unit.
+    pub(super) fn report(self) -> anyhow::Result<ExitCode> {
+        if self.0 != 0 {
+            eprintln!("drover: {}", self.1);
+        }
+        main_process::set_status(&self.1).context("cannot notify systemd")?;
+        Ok(self.0.into())
+    }
+}
+
+/// Runs the service of a task in a running instance, and copies its lines. If this process is killed, [`stop_unfinished`] follows.
+pub(in crate::image) fn run_in_instance(
+    node: &NodeImages,
+    plan: &ContainerPlan,
+    instance: &TaskId,
+    unit: &str,
+) -> anyhow::Result<ExitCode> {
+    let (directory, system) = (container_directory(&container_name(instance)), &plan.image.source.reference);
+    let record = container_directory(&container_name(&plan.task)).join(STARTED);
+    let inside = Inside { node: node.clone(), directory, system: system.to_owned() };
+    keep_mounts_private()?;
+    main_process::hand_over(std::process::id()).context("cannot notify systemd")?;
+    let since = format!("--since=@{:.6}", SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64());
+    let read = |more: &[&str]| {
+        let mut command = inside.command("journalctl");
+        command.args(OPTIONS).args(["--lines=all", &since, "--unit", unit]).args(more).stdout(Stdio::piped());
+        command.stderr(Stdio::null()).spawn()
+    };
+    let Ok(mut follower) = read(&["--follow"]) else {
+        return Outcome(1, format!("the instance {instance} has stopped")).report();
+    };
+    let (mut forwarder, lines) = (Forwarder::default(), follower.stdout.take().context("no pipe")?);
+    let outcome = thread::scope(|scope| {
+        scope.spawn(|| forwarder.forward(lines, |_, _| {}));
+        let outcome = run(&inside, unit, false, Some(&record));
+        kill_command(&mut follower).map(|()| outcome)
+    })?;
+    // journald announces new lines with a delay. If the system has stopped, they are only in the log of its app.
+    inside.command("journalctl").arg("--sync").output().ok();
+    if let Ok(mut last) = read(&[]) {
+        forwarder.forward(last.stdout.take().context("no pipe")?, |_, _| {});
+        last.wait()?;
+    }
+    outcome.report()
+}
+
+/// Stops the service that the task with this container name has started, unless that has finished.
+pub(in crate::image) fn stop_unfinished(node: &NodeImages, container: &str) -> anyhow::Result<()> {
+    let record = container_directory(container).join(STARTED);
+    if record.exists() {
+        let (directory, system, unit): (PathBuf, String, String) = read_json(&record)?;
+        keep_mounts_private()?;
+        // If its system has stopped, so has the service.
+        Inside { node: node.clone(), directory, system }.systemctl(&["stop", "--", &unit]).ok();
+    }
+    Ok(())
+}
+
+/// Runs the service to its end. `is_started`: the boot has started it. The file `record` exists while this call is responsible for it.
+pub(super) fn run(inside: &Inside, unit: &str, is_started: bool, record: Option<&Path>) -> Outcome {
+    let started = if is_started { Ok(Ok(())) } else { start(inside, unit, record) };
+    let last = started.and_then(|started| wait(inside, unit, started));
+    if let (Some(record), Ok(_)) = (record, &last) {
+        fs::remove_file(record).ok();
+    }
+    match last {
+        Ok(last) if last.has_failed() => {
+            let status = if last.result == "exit-code" { last.exit_status.max(1) } else { 1 };
+            Outcome(status, format!("{unit} has failed ({})", last.failure()))
+        }
+        Ok(_) => Outcome::default(),
+        Err(error) => Outcome(1, format!("{unit} did not run to its end: {error:#}")),
+    }
+}
+
+fn look(inside: &Inside, name: &str) -> anyhow::Result<Unit> {
+    match <[Unit; 2]>::try_from(inside.show([name, TARGET])?) {
+        // A shutdown stops a service without a failure.
+        Ok([unit, target]) if target.active == "active" && !target.has_job => Ok(unit),
+        _ => bail!("its system is shutting down"),
+    }
+}
+
+/// The inner result is that of its start, which for a oneshot lasts until its end. Only the state of the unit explains a failure.
+fn start(inside: &Inside, name: &str, record: Option<&Path>) -> anyhow::Result<anyhow::Result<()>> {
+    let before = look(inside, name)?;
+    ensure!(before.is_loaded, "the system has no such service");
+    ensure!(before.is_over(), "it is already running, and a start would do nothing");
+    if before.has_failed() {
+        inside.systemctl(&["reset-failed", "--", name])?;
+    }
+    if let Some(record) = record {
+        fs::write(record, serde_json::to_vec(&(&inside.directory, &inside.system, name))?)?;
+    }
+    // With `RemainAfterExit=`, it is still active from its last run.
+    Ok(inside.systemctl(&[if before.sub == "exited" { "restart" } else { "start" }, "--", name]).map(drop))
+}
+
+/// `systemctl start --wait` would need D-Bus in the system.
+fn wait(inside: &Inside, name: &str, mut started: anyhow::Result<()>) -> anyhow::Result<Unit> {
+    let mut pause = PAUSES.0;
+    loop {
+        let unit = look(inside, name)?;
+        if unit.is_over() {
+            return if unit.has_failed() { Ok(unit) } else { started.map(|()| unit) };
+        }
+        if unit.will_restart() {
+            // Its next attempt decides.
+            started = Ok(());
+        }
+        thread::sleep(pause);
+        pause = PAUSES.1.min(pause * 2);
+    }
+}
