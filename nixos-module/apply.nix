@@ -31,8 +31,18 @@ in
         A machine that declares nothing removes everything that its owner has. If other machines have the same
         {option}`services.drover.apply.owner`, it only does so if this option is set to `true`.
 
-        If this option is `false`, the declared apps and jobs only keep their programs in the Nix store of this machine. Use this on the
-        machines that run them.
+        If this option is `false`, the declared apps and jobs only keep their programs in the Nix store of this machine, and give it the
+        grants that follow from them.
+      '';
+    };
+
+    push = lib.mkOption {
+      type = types.bool;
+      default = true;
+      description = ''
+        Whether to upload the closures of the declared apps and jobs to the masters, from which the nodes fetch them. If they have no space,
+        with the token of a deployer, or below cluster version 13, a switch only warns. The nodes then need a binary cache, or the same
+        declarations. A node accepts unsigned paths only with `settings.agent.trust_closures`, the default if it grants systems.
       '';
     };
 
@@ -91,7 +101,7 @@ in
       example = "/run/secrets/drover-deployer-token";
       description = ''
         File with an API token, for {option}`services.drover.apply.address` and for machines with an agent and without a master. The
-        token needs the role `deployer`, and for notifiers and `ping` the role `admin`; {command}`drover access create` prints it. The file
+        token needs the role `deployer`, and for closures, notifiers and `ping` the role `admin`; {command}`drover access create` prints it. The file
         must not be in the Nix store, which every user can read.
       '';
     };
@@ -136,7 +146,7 @@ in
     ];
 
     # The agent protects the programs of a task only while the task is on this machine.
-    system.extraDependencies = lib.mkIf (!cfg.apply.enable) [ config.system.build.droverApps ];
+    system.extraDependencies = lib.mkIf (!cfg.apply.enable) [ config.system.build.droverPrograms ];
 
     # The group that may use the socket of a master on this machine.
     users.groups.drover = { };

@@ -235,6 +235,7 @@ let
     "/etc/drover/apps.d" = "${appsFile}";
     # Without a configured host name, systemd inserts the one at run time.
     "%H" = if cfg.apply.owner == null then "%H" else cfg.apply.owner;
+    " --push" = if cfg.apply.push then " --push" else "";
     " --record" = " --timeout ${cfg.apply.timeout} --record";
   };
   appliedFile = "/var/lib/drover-apply/applied.json";
@@ -305,6 +306,30 @@ let
     serviceConfig = removeAttrs apply.serviceConfig [ "RemainAfterExit" ] // {
       ExecStart = setSecrets;
     };
+  };
+
+  # The masters can lose closures while no definition changes, because their backups lack them. Like `setDestination`, this unit runs at
+  # every switch, and nothing waits for it. It stops trying if the files are invalid or the token is not an administrator's.
+  pushClosures = preparation {
+    description = "Closures of the apps and jobs that this machine declares";
+    next = [ ];
+    unitConfig = { };
+    serviceConfig = token // {
+      inherit (applyUnit.serviceConfig) ProtectHome SupplementaryGroups;
+      ExecStart = "/bin/sh ${
+        command [
+          "-c"
+          ''pause=5; until "$@"; do case $? in 2 | 77) exit 0 ;; esac; sleep $pause; pause=$((pause < 150 ? 2 * pause : 300)); done''
+          "sh"
+          drover
+          "closures"
+          "push"
+          "-f"
+          "${appsFile}"
+        ]
+      }";
+    };
+    environment = client;
   };
 
   awaitNodes = preparation {
@@ -428,6 +453,11 @@ in
     // optionalAttrs (cfg.agent.join != null) { droverd-join-agent = join "agent"; }
     // optionalAttrs (hasDestination && !isRehearsal) { droverd-backups = setDestination; }
     // optionalAttrs cfg.apply.enable { droverd-apply = apply; }
+    // optionalAttrs (cfg.apply.enable && cfg.apply.push && declaresAny) {
+      droverd-closures = pushClosures // {
+        after = apply.after ++ [ "droverd-apply.service" ];
+      };
+    }
     // optionalAttrs hasSecrets { droverd-secrets = secrets; }
     // optionalAttrs awaitsNodes { droverd-await-nodes = awaitNodes; }
     // optionalAttrs resolvesNames { droverd-resolved = resolved; }

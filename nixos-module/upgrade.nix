@@ -24,7 +24,7 @@ in
       description = ''
         Public keys of Nix. `drover nodes upgrade --closure` can switch this machine to any system that one of them has signed, so do not
         list the key of a public cache. The machine fetches the system from its substituters, and reboots if the kernel, the initrd or the
-        kernel's modules differ.
+        kernel's modules differ. With keys, `settings.agent.trust_closures` is off by default, so the closures of apps need signatures too.
       '';
     };
 
@@ -38,6 +38,9 @@ in
 
   config = lib.mkIf (cfg.enable && cfg.agent.enable) {
     services.drover.settings.agent = lib.mkMerge [
+      # Other nodes than those that applied a system get it only this way. Without systems, an upgrade must not widen whom a node trusts.
+      # With unsigned paths, a master could replace a dependency of a signed system.
+      { trust_closures = lib.mkDefault (cfg.agent.systems != [ ] && upgrade.trustedKeys == [ ]); }
       (lib.mkIf (upgrade.unit != null) { upgrade.unit = upgrade.unit; })
       (lib.mkIf (upgrade.trustedKeys != [ ]) {
         upgrade.closure_command = ''PATH=${path}:$PATH exec /bin/sh ${./switch-closure.sh} ${lib.escapeShellArg (toString upgrade.trustedKeys)} "$1"'';

@@ -3,9 +3,11 @@
 pub(crate) mod apply;
 pub(crate) mod apply_request;
 pub(crate) mod changes;
+pub(crate) mod closures;
 pub(crate) mod convert;
 pub(crate) mod copy_to;
 pub(crate) mod documents;
+pub(crate) mod local_store;
 pub(crate) mod nix_program;
 pub(crate) mod plan;
 pub(crate) mod project_guard;

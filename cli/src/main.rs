@@ -148,6 +148,9 @@ enum Command {
     /// Images: the OCI images that nodes have pulled
     #[command(subcommand, visible_alias = "image")]
     Images(operate::images::ImagesCommand),
+    /// Closures: the paths of the Nix store that the masters keep for the nodes
+    #[command(subcommand, visible_alias = "closure")]
+    Closures(definitions::closures::ClosuresCommand),
     /// Volumes: the data of apps and jobs
     #[command(subcommand, visible_alias = "volume")]
     Volumes(workloads::volumes::VolumesCommand),
@@ -253,6 +256,7 @@ async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
         Some(Command::Events(args)) => events::run(context, args).await,
         Some(Command::Nodes(command)) => operate::nodes::run(context, command).await,
         Some(Command::Images(command)) => operate::images::run(context, command).await,
+        Some(Command::Closures(command)) => definitions::closures::run(context, command).await,
         Some(Command::Backups(command)) => workloads::backups::run(context, command).await,
         Some(Command::Volumes(command)) => workloads::volumes::run(context, command).await,
         Some(Command::Masters(command)) => operate::masters::run(context, command).await,

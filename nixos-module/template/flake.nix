@@ -28,6 +28,12 @@
         }
       ) machines;
 
+      # `nix run .#deploy` changes the apps and jobs without a switch. It needs DROVER_ADDR and an administrator's DROVER_API_TOKEN_FILE.
+      apps.x86_64-linux.deploy = drover.lib.deployApp {
+        system = "x86_64-linux";
+        modules = [ ./apps.nix ];
+      };
+
       # A test with virtual machines that have the same roles. `nix flake check` runs it.
       checks.x86_64-linux.cluster = drover.lib.testCluster {
         pkgs = nixpkgs.legacyPackages.x86_64-linux;

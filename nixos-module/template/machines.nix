@@ -7,8 +7,6 @@ let
   common =
     { pkgs, ... }:
     {
-      imports = [ ./apps.nix ];
-
       # For the names of apps, such as web.drover.internal.
       services.resolved.enable = true;
 
@@ -25,6 +23,8 @@ let
           enable = true;
           openFirewall = true;
           images.enable = true;
+          # The groups whose apps may be NixOS systems. Narrow it if others deploy to this cluster.
+          systems = [ "/" ];
           # Programs for apps and jobs that do not come from Nix.
           path = [ pkgs.python3 ];
         };
@@ -35,7 +35,7 @@ let
     imports = [ common ];
     services.drover = {
       master.join.tokenFile = "${secrets}/master-token";
-      # n1 applies the declarations. The other machines need only the programs in them.
+      # n1 applies the apps and jobs. The other machines get their programs from the masters.
       apply.enable = false;
     };
   };
@@ -43,7 +43,10 @@ in
 {
   # It creates the cluster, applies the apps and jobs, and is the edge.
   n1 = {
-    imports = [ common ];
+    imports = [
+      common
+      ./apps.nix
+    ];
     services.drover = {
       master.clusterInit = true;
       master.authorityFile = "${secrets}/authority";

@@ -3,6 +3,7 @@
 use crate::context::CommandContext;
 use crate::definitions::apply_request::{OwnerArgs, request_of, send};
 use crate::definitions::changes::{kind_of, print_change};
+use crate::definitions::closures;
 use crate::definitions::copy_to::{self, CopyArgs};
 use crate::definitions::documents::Documents;
 use crate::definitions::plan;
@@ -39,7 +40,7 @@ Examples:
   drover apply --owner shop -f shop/         and delete what was removed from the files
   drover apply -f compose.yaml -f compose.prod.yaml
   drover apply -f web.toml -f jobs.json --no-block
-  drover apply --owner prod .#prod           the flake output packages.SYSTEM.prod, built by nix")]
+  drover apply --owner prod --push .#prod    the flake output packages.SYSTEM.prod, built by nix")]
 pub(crate) struct ApplyArgs {
     #[command(flatten)]
     sources: SourceArgs,
@@ -141,6 +142,13 @@ async fn run_once(
     }
     if errors.is_empty() {
         copy_to::copy(context, copy, documents, request.options.dry_run).await?;
+        while copy.push
+            && !request.options.dry_run
+            && let Err(failure) = closures::push_within(context, documents, wait.timeout).await
+        {
+            let Some(attempt) = &mut request.attempt else { return Err(failure) };
+            attempt.wait_for_leader(&context.screen, failure).await?;
+        }
     }
     apply_documents(context, documents, errors, request, &wait).await
 }

@@ -1,15 +1,18 @@
 //! `drover apply --copy-to URL`: copies the Nix store paths in the definitions to a binary cache before they are applied.
 
 use crate::context::CommandContext;
+use crate::definitions::closures::named_in;
 use crate::definitions::documents::Documents;
 use crate::definitions::nix_program::run_nix;
 use crate::exit::Failure;
 use crate::text;
-use drover_api::store_paths::{StorePath, in_text};
-use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct CopyArgs {
+    /// First upload the Nix store paths in the definitions, with their dependencies, to the masters, from which the nodes fetch them.
+    /// Without the role admin, this only warns
+    #[arg(long)]
+    pub(crate) push: bool,
     /// First copy the Nix store paths in the definitions, with their dependencies, to a store that the nodes fetch from
     #[arg(long, value_name = "URL")]
     copy_to: Option<String>,
@@ -23,8 +26,7 @@ pub(crate) async fn copy(
     dry_run: bool,
 ) -> Result<(), Failure> {
     let Some(url) = &args.copy_to else { return Ok(()) };
-    let definitions = documents.apps.values().chain(documents.jobs.iter().map(|(_, job)| job));
-    let paths: BTreeSet<StorePath> = definitions.flat_map(|value| in_text(&value.to_string()).collect::<Vec<_>>()).collect();
+    let paths = named_in(documents);
     let count = text::count(paths.len() as u64, "store path");
     // The query of a URL may contain the path of a key, or a password.
     let target = url.split('?').next().unwrap_or(url);
@@ -33,7 +35,6 @@ pub(crate) async fn copy(
         return Ok(());
     }
     context.screen.notice(&format!("copying {count} to {target}, with all dependencies"));
-    let paths: Vec<String> = paths.iter().map(ToString::to_string).collect();
     let words = ["--to", url].into_iter().chain(paths.iter().map(String::as_str));
     run_nix("--copy-to", "copy", words).await.map(|_| ())
 }

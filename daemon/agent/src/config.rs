@@ -42,6 +42,8 @@ pub struct AgentConfig {
     pub permissions: Permissions,
     /// Whether `drover exec`, `cp` and `forward` reach its tasks.
     pub allows_exec: bool,
+    /// Whether store paths from the masters need no signature that the node's Nix trusts.
+    pub trusts_closures: bool,
     /// `None`: it runs no images, even if crun is installed.
     pub images: Option<ImagesConfig>,
     /// Its part of the cluster network.
@@ -144,6 +146,7 @@ impl AgentConfig {
             task_slice: "drover.slice".to_owned(),
             permissions: Permissions::default(),
             allows_exec: true,
+            trusts_closures: false,
             images: Some(ImagesConfig::default()),
             network: NetworkConfig::default(),
             downloads: DownloadsConfig::default(),

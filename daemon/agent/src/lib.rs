@@ -16,7 +16,8 @@
 //! * An operation (`operations`) is one call to systemd or one query of the journal. At most 8 starts and 512 other
 //!   calls run at a time.
 //! * `contents` gets the secrets and the files of a task from the leader, 8 tasks at a time.
-//! * `store` looks up the Nix store paths that a task names, and fetches missing ones in a unit, 8 at a time.
+//! * `store` looks up the Nix store paths that a task names, and fetches missing ones in a unit, 8 at a time. `closures` passes it
+//!   those of the masters.
 //! * `images` pulls the image of a task in a unit, 8 at a time, and removes unused ones in another. It does both for operators, too.
 //! * `transfers` runs the units that copy, export and import volumes, at most 8, and forwards their streams.
 //! * `backups` runs restic for the leader, and connects it to such a unit or to a command in a task.
@@ -233,6 +234,8 @@ pub async fn run(
     if let Some(listener) = api_socket {
         tokio::spawn(listeners::api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
     }
+    let closures = prepare::closures::Closures { leaders: session.streams.clone(), are_trusted: config.trusts_closures };
+    let store = store.map(|store| store.with_closures(closures));
     let mut driver =
         Driver::new(ledger, last_contact, (facts, store, images, network), session, (address, permissions), ready, &config);
     if let Some(listener) = executor_socket {

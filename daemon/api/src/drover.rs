@@ -24,6 +24,7 @@ mod app;
 mod apply;
 mod backup;
 mod certificate;
+mod closure;
 mod cluster;
 mod drain;
 mod event;
@@ -67,6 +68,7 @@ pub use backup::{
     BackupStatus, Backups, DestinationRequest, DestinationSet, RestoreRequest,
 };
 pub use certificate::{CertificateItem, CertificateState, Certificates};
+pub use closure::{Closure, ClosureOffer, ClosureReceipt, Closures, PathInfo};
 pub use cluster::{
     AgentCounts, AppCounts, AppProgress, Capacity, Cell, CustomAmount, HeldState, InstanceCounts, JobCounts, Leader, LogEnd,
     Master, MasterRole, Masters, MostFree, NextRun, Node, NodeRemoval, NodeRole, NodeState, Nodes, RaiseRequest, Resources,

@@ -3,6 +3,7 @@
 
 pub mod agent;
 pub mod chronos;
+pub mod closures;
 pub mod drover;
 pub mod encoding;
 pub mod exec;
@@ -31,8 +32,8 @@ mod validation;
 pub use template::one_off::read_request as read_one_off;
 
 pub use drover_core::model::store_paths;
-pub use template::volumes::check_name as check_volume_name;
 pub use drover_core::model::system;
+pub use template::volumes::check_name as check_volume_name;
 
 /// The OpenAPI document of the [routes].
 pub const OPENAPI: &str = include_str!("../openapi.json");

@@ -137,7 +137,8 @@ fn add<C: Call<Request: JsonSchema, Response: JsonSchema>>(names: &[&str], schem
         operation["requestBody"] = json!({ "required": !route.is_body_optional, "content": { JSON: { "schema": schema } } });
     }
     if route.kind == Kind::Upload {
-        operation["requestBody"] = json!({ "content": { TAR: { "schema": { "type": "string", "format": "binary" } } } });
+        let kind = if C::NAME == "ImportVolume" { TAR } else { "application/octet-stream" };
+        operation["requestBody"] = json!({ "content": { kind: { "schema": { "type": "string", "format": "binary" } } } });
     }
     paths[path][route.methods[0].as_str().to_lowercase()] = operation;
 }

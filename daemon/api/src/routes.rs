@@ -432,6 +432,12 @@ table! {
         PruneImages POST "/drover/v1/nodes/{id}/images/prune" WriteCluster, (id) () => d::ImageOperation { statuses: &[202] };
         /// The progress of pulling or pruning.
         ShowImageOperation GET "/drover/v1/nodes/{id}/images/operations/{operation}" ReadCluster, (id, operation) () => d::ImageOperation;
+        /// The store paths that apps, jobs and tasks name, and whether the masters have their closures.
+        ListClosures GET "/drover/v1/closures" Read, () () => d::Closures;
+        /// Returns which of these store paths must be uploaded. If none, has a majority of the masters store them.
+        OfferClosures POST "/drover/v1/closures" WriteCluster, () d::ClosureOffer => d::ClosureReceipt { body_limit: BodyLimit::Proposal, is_slow: true };
+        /// Uploads store paths to the leader: for each its `PathInfo` as a line of JSON and then its NAR, after the paths that it refers to.
+        UploadClosures PUT "/drover/v1/closures/archives" WriteCluster, () () => d::ClosureReceipt { kind: Kind::Upload };
         /// The backups of each instance with volumes and of the masters, and the operations in progress.
         ListBackups GET "/drover/v1/backups" Read, () () => d::Backups { query: &[
             one("name", Text, "Only those of this app, `APP:INSTANCE`, job, or `@masters`.")

@@ -28,7 +28,7 @@ macro_rules! bodies {
 bodies! {
     Status Apps AppDetail Nodes Tasks TaskDetail UsageHistory Stopped Jobs JobDetail RunRequest RunStarted ApplyRequest Applied Plan
     DefinedFiles ServiceList ServiceLine EdgeList TargetGroup Timeline JobGraph Upcoming Masters HeldState NodeRemoval RaiseRequest Why
-    DrainRequest DrainPreview Images PullRequest ImageOperation Network NetworkTest Certificates
+    DrainRequest DrainPreview Images PullRequest ImageOperation Network NetworkTest Certificates Closures ClosureOffer ClosureReceipt
     Volumes VolumeDetail MoveRequest RebalanceRequest RebalancePlan RolloutRequest RolloutChanged OneOffCommand OneOffQueued
     Backups BackupOperations BackupRequest DestinationRequest DestinationSet RestoreRequest
     UpgradeRequest UpgradeCancellation UpgradeStatus

@@ -6,6 +6,7 @@
 //! | `/cluster/v1/members` | masters            | adds the sender to the members                                   |
 //! | `/cluster/v1/secret-keys` | masters        | exchanges the keys of the secrets, by the [`Handler`]            |
 //! | `/cluster/v1/history` | masters            | returns a piece of the history, by the [`Handler`]               |
+//! | `/cluster/v1/closures/…` | masters         | copies store paths, by the [`Handler`]                           |
 //! | `/join/v1`            | holders of a token | issues a certificate for a new node; forwarded to the leader     |
 //! | `/renew/v1`           | any node           | issues a new certificate for the same node                       |
 //! | `/agent/…`            | agents             | sessions and log streams, by the [`Handler`]                     |

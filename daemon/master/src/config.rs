@@ -22,7 +22,7 @@ pub struct MasterConfig {
     pub name: String,
     /// Name of the cluster, for people.
     pub cluster_name: Option<String>,
-    /// Directory with `master/pki`, `master/raft` and `master/history`.
+    /// Directory with `master/pki`, `master/raft`, `master/history` and `master/closures`.
     pub data_dir: PathBuf,
     /// Unix socket of the HTTP API. Root and the members of the group `drover` have full access through it.
     pub api_socket: Option<PathBuf>,
@@ -56,8 +56,21 @@ pub struct MasterConfig {
     pub acme: Option<AcmeSettings>,
     /// Which runs and changes are kept outside the replicated state.
     pub history: Retention,
+    /// How many store paths this master keeps for the nodes.
+    pub closures: ClosureLimits,
     /// Limits for clients and other nodes.
     pub limits: Limits,
+}
+
+/// Limits for the closures on a master's disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ClosureLimits {
+    /// Bytes of all store paths.
+    pub size: u64,
+    /// Bytes that they leave free on their file system, which also has Raft's log.
+    pub keep_free: u64,
+    /// How long a path stays after nothing names it any more.
+    pub grace: Duration,
 }
 
 /// Access to the HTTP API over TCP, and its protection.
@@ -244,6 +257,7 @@ impl MasterConfig {
             network: NetworkSettings::default(),
             acme: None,
             history: Retention::default(),
+            closures: ClosureLimits { size: 32 << 30, keep_free: 2 << 30, grace: Duration::from_secs(3600) },
             limits: Limits::default(),
         }
     }

@@ -26,6 +26,7 @@ mod api_listener;
 mod api_socket;
 mod backups;
 mod clock;
+mod closures;
 mod cluster_listener;
 mod command_log;
 mod connections;
@@ -44,7 +45,7 @@ mod services;
 mod task_contents;
 mod volume_transfers;
 
-pub use config::{Anonymous, ApiAccess, Limits, MasterConfig, Protection};
+pub use config::{Anonymous, ApiAccess, ClosureLimits, Limits, MasterConfig, Protection};
 pub use drover_history::Retention;
 pub use metrics::MASTER as METRICS;
 pub use run::run;

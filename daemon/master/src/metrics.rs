@@ -24,6 +24,7 @@ drover_telemetry::instruments! {
     SNAPSHOT_BYTES: ComputedMetric = ComputedMetric::gauge("drover_master_raft_snapshot_bytes", &[], "Size of the newest snapshot.");
     HISTORY_FAILED: ComputedMetric = ComputedMetric::gauge("drover_master_history_failed", &[], "1 while this master cannot use the file of its history.");
     HISTORY_GAPS: ComputedMetric = ComputedMetric::gauge("drover_master_history_gaps", &[], "Ranges of log entries whose records this master lacks.");
+    CLOSURE_BYTES: Gauge = Gauge::new("drover_master_closures_bytes", &[], "Size of the store paths that this master keeps for the nodes.");
 
     // The leader's decisions.
     DECISION: Histogram = Histogram::new("drover_master_leader_decision_seconds", &[], FAST_BUCKETS, "Time of one scheduling decision.");

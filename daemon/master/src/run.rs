@@ -4,6 +4,7 @@ use crate::agents::Agents;
 use crate::api_listener;
 use crate::api_socket;
 use crate::backups::local::keep_snapshots;
+use crate::closures::CLOSURES_PREFIX;
 use crate::cluster_listener::{ClientHandler, ClusterListener, Handler};
 use crate::config::{MasterConfig, Protection};
 use crate::connections::{BACKLOG, ConnectionLimiter};
@@ -19,6 +20,7 @@ use crate::secret_keys::KEYS_PATH;
 use crate::task_contents;
 use anyhow::{Context, bail};
 use drover_api::agent::{CERTIFICATE_PATH, CONTENTS_PATH, SESSION_PATH, STREAMS_PATH, TRANSFERS_PATH};
+use drover_api::closures::LOOKUP_PATH;
 use drover_consensus::{Consensus, Settings};
 use drover_core::leader::LaunchQueue;
 use drover_core::model::ids::AgentId;
@@ -142,6 +144,7 @@ async fn serve(
     });
     until_stop(Box::pin(Arc::clone(&api.volume_transfers).run()));
     until_stop(Box::pin(Arc::clone(&api.backups).run()));
+    until_stop(Box::pin(Arc::clone(&api.closures).run()));
     until_stop(Box::pin(Arc::clone(&api.node_upgrades).run()));
     until_stop(Box::pin(Arc::clone(&api.acme).run()));
     until_stop({
@@ -246,11 +249,13 @@ async fn route(
         Role::Agent if let Some(stream) = path.strip_prefix(TRANSFERS_PATH) => {
             agents.accept_transfer(&AgentId::new(peer.id), stream, request.into_body().map_err(Into::into).boxed_unsync()).await
         }
+        Role::Agent if path.starts_with(LOOKUP_PATH) => Arc::clone(&api.closures).serve(peer, request).await,
         Role::Agent => match path.strip_prefix(STREAMS_PATH) {
             Some(stream) => agents.accept_stream(&AgentId::new(peer.id), stream, request.into_body()).await,
             None => http::empty(StatusCode::NOT_FOUND),
         },
         Role::Master if path == HISTORY_PATH => history::serve(Arc::clone(&api.history), request).await,
+        Role::Master if path.starts_with(CLOSURES_PREFIX) => Arc::clone(&api.closures).serve(peer, request).await,
         Role::Master if path == KEYS_PATH => api.secret_keys.serve(request).await,
         Role::Master => match without_prefix(request.uri()) {
             Some(uri) => {

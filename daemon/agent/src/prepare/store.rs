@@ -3,15 +3,18 @@
 //! ```text
 //!  add a root for each path ─▶ all present, and no collection running? ─yes─▶ Present
 //!                                       │ no
-//!                                       └─▶ a unit asks the Nix daemon for them ─▶ Present | Failed, with its last lines
-//!                                                                                  | NotRun: repeated later
+//!                                       └─▶ a unit adds what the masters have ─▶ all present? ─yes─▶ Present
+//!                                                                                    │ no
+//!       Present | Failed, with the last lines of both | NotRun: repeated later ◀─ a unit asks the node's substituters
 //! ```
 //!
 //! A root, a link in [`ROOTS`], protects a path and its references from Nix' garbage collector. It is created before
 //! the path is looked up, so a path that is found stays. At the next tick after a task has terminated, the agent's event
 //! loop removes the links that no other task needs. It also does so once after a start, because a crash may have left links.
 
+use super::closures::{Closures, ImportError};
 use crate::metrics;
+use drover_api::closures::serve::PROGRAMS;
 use drover_core::model::health::cut;
 use drover_core::model::ids::TaskId;
 use drover_core::model::sandbox::Manager;
@@ -24,21 +27,15 @@ use itertools::Itertools;
 use std::collections::{BTreeSet, HashMap};
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind};
-use std::os::fd::BorrowedFd;
+use std::net::Shutdown;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::{debug, info, warn};
-
-/// Locations of `nix-store`: on NixOS, from Nix' own installer, and from packages of distributions.
-const PROGRAMS: &[&str] = &[
-    "/run/current-system/sw/bin/nix-store",
-    "/nix/var/nix/profiles/default/bin/nix-store",
-    "/usr/bin/nix-store",
-    "/usr/local/bin/nix-store",
-];
 
 /// Paths below Nix' state directory: its daemon's socket, drover's garbage collector roots, and the lock that a garbage
 /// collection holds.
@@ -68,6 +65,7 @@ pub(crate) struct Store {
     store: PathBuf,
     state: PathBuf,
     limits: FetchLimits,
+    closures: Option<Closures>,
 }
 
 /// Returns this node's store and its program `nix-store`, or `None` if store paths cannot be fetched here.
@@ -89,7 +87,12 @@ pub(crate) fn find(manager: Manager) -> Option<(Store, String)> {
 impl Store {
     fn open(store: &Path, state: &Path) -> io::Result<Self> {
         DirBuilder::new().recursive(true).mode(0o755).create(state.join(ROOTS))?;
-        Ok(Self { store: store.to_owned(), state: state.to_owned(), limits: FetchLimits::default() })
+        Ok(Self { store: store.to_owned(), state: state.to_owned(), limits: FetchLimits::default(), closures: None })
+    }
+
+    /// Makes the masters the first source of paths.
+    pub(crate) fn with_closures(self, closures: Closures) -> Self {
+        Self { closures: Some(closures), ..self }
     }
 
     /// Keeps roots for exactly these paths and removes all others.
@@ -162,8 +165,7 @@ impl Store {
 
     /// Makes sure that the store paths are present, however long that takes.
     pub(crate) async fn fetch(&self, task: &TaskId, plan: FetchPlan, systemd: Systemd) -> FetchOutcome {
-        let (store, paths) = (self.clone(), Arc::clone(&plan.paths));
-        match tokio::task::spawn_blocking(move || store.protect(&paths)).await.unwrap_or_else(|panic| Err(panic.into())) {
+        match self.protect_planned(&plan).await {
             Ok(true) => return FetchOutcome::Present,
             Ok(false) => {}
             Err(error) => return FetchOutcome::Failed(format!("cannot protect them from garbage collection: {error}")),
@@ -175,7 +177,7 @@ impl Store {
         let _guard = metrics::FETCHING.inc_until_dropped([]);
         debug!(task_id = %task, unit = plan.unit, "asking nix for the store paths of {task}");
         let started = Instant::now();
-        let outcome = run(&plan.unit, &plan.properties, None, &systemd, summarize).await;
+        let outcome = self.fetch_missing(&plan, &systemd).await;
         if outcome == FetchOutcome::Present {
             let (count, seconds) = (plan.paths.len(), started.elapsed().as_secs());
             info!(task_id = %task, unit = plan.unit, count, seconds, "fetched the store paths of {task}");
@@ -186,6 +188,67 @@ impl Store {
             FetchOutcome::NotRun => "not-made",
         }]);
         outcome
+    }
+
+    async fn protect_planned(&self, plan: &FetchPlan) -> io::Result<bool> {
+        let (store, paths) = (self.clone(), Arc::clone(&plan.paths));
+        tokio::task::spawn_blocking(move || store.protect(&paths)).await.unwrap_or_else(|panic| Err(panic.into()))
+    }
+
+    /// Asks the masters, and then the node's substituters.
+    async fn fetch_missing(&self, plan: &FetchPlan, systemd: &Systemd) -> FetchOutcome {
+        let imported = match &self.closures {
+            Some(closures) if !matches!(self.are_complete(&plan.paths), Ok(true)) => self.import(closures, plan, systemd).await,
+            _ => Ok(()),
+        };
+        match imported {
+            Ok(()) if matches!(self.protect_planned(plan).await, Ok(true)) => return FetchOutcome::Present,
+            Err(ImportError::NotRun) => return FetchOutcome::NotRun,
+            Err(ImportError::Full(why)) => return FetchOutcome::Failed(why),
+            _ => {}
+        }
+        match (run(&plan.unit, &plan.properties, None, systemd, summarize).await, imported) {
+            (FetchOutcome::Failed(_), Err(ImportError::Interrupted)) => FetchOutcome::NotRun,
+            (FetchOutcome::Failed(why), Err(error)) => {
+                FetchOutcome::Failed(format!("from the masters: {error}; from the substituters: {why}"))
+            }
+            (FetchOutcome::Failed(why), Ok(())) => FetchOutcome::Failed(format!(
+                "the masters lack them (an administrator uploads them with drover apply --push); from the substituters: {why}"
+            )),
+            (outcome, _) => outcome,
+        }
+    }
+
+    /// Adds what the masters have of the paths.
+    async fn import(&self, closures: &Closures, plan: &FetchPlan, systemd: &Systemd) -> Result<(), ImportError> {
+        let offer = closures.look_up(plan).await?;
+        if offer.infos.is_empty() {
+            return Ok(());
+        }
+        // Debian only lets the members of a group use the daemon.
+        let group = self.state.join(DAEMON_SOCKET).parent().map(Path::metadata).transpose()?.map_or(0, |found| found.gid());
+        let (unit, properties, (own, of_nix)) = (&plan.unit, closures.properties(plan, group), UnixStream::pair()?);
+        own.set_nonblocking(true)?;
+        let check_space = |bytes: u64| match free_bytes(&self.store) {
+            Ok(free) if free < bytes.saturating_add(FREE_BYTES_MIN) => {
+                let (free, bytes, rest, store) =
+                    (free >> 20, bytes.div_ceil(1 << 20), FREE_BYTES_MIN >> 20, self.store.display());
+                Err(format!("only {free} MiB are free in {store}; they need {bytes} MiB, and {rest} MiB must stay free"))
+            }
+            _ => Ok(()),
+        };
+        let import = closures.import(&offer, tokio::net::UnixStream::from_std(own)?, check_space);
+        let nix = async {
+            let result = systemd.run_with_streams(unit, &properties, [Some(of_nix.as_fd()), Some(of_nix.as_fd()), None]).await;
+            // An error means that the other end is closed already.
+            of_nix.shutdown(Shutdown::Both).ok();
+            outcome_of(unit, result, summarize).await
+        };
+        match tokio::join!(import, nix) {
+            (Err(ImportError::Nix(_)), FetchOutcome::NotRun) => Err(ImportError::NotRun),
+            (Err(ImportError::Nix(_)), FetchOutcome::Failed(why)) => Err(closures.rejection(why)),
+            (imported, _) => imported,
+        }
     }
 }
 
@@ -246,7 +309,15 @@ pub(crate) async fn run(
     systemd: &Systemd,
     summarize: fn(&[String]) -> String,
 ) -> FetchOutcome {
-    match systemd.run_with_streams(unit, properties, [input, None, None]).await {
+    outcome_of(unit, systemd.run_with_streams(unit, properties, [input, None, None]).await, summarize).await
+}
+
+async fn outcome_of(
+    unit: &str,
+    result: Result<RunResult, drover_systemd::Error>,
+    summarize: fn(&[String]) -> String,
+) -> FetchOutcome {
+    match result {
         Ok(RunResult::Succeeded) => FetchOutcome::Present,
         Ok(RunResult::Failed(unit)) => FetchOutcome::Failed(failure_reason(*unit, summarize).await),
         // A unit of the previous agent exists, or the fetch was stopped.

@@ -50,6 +50,7 @@ pub(super) fn agent(reader: &mut Reader<'_>, name: &str, data_dir: &Path) -> Age
         absence => Ok(absence),
     });
     config.allows_exec = reader.value("exec", config.allows_exec, boolean);
+    config.trusts_closures = reader.value("trust_closures", config.trusts_closures, boolean);
     config.permissions = reader.table("tasks", permissions);
     let (runs_images, images) = reader.table("images", super::images::images);
     config.downloads = reader.table("downloads", |reader| super::downloads::downloads(reader, &images.settings));
@@ -120,8 +121,8 @@ pub(super) fn permissions(reader: &mut Reader<'_>) -> Permissions {
         }
     }
     let privileged = reader.value("privileged", BTreeSet::new(), |value| set(value, check_scope));
-    let shared =
     let systems = reader.value("systems", BTreeSet::new(), |value| set(value, check_scope));
+    let shared =
         shared.into_iter().filter_map(|(role, paths)| Some((Role::parse(&role).ok()?, paths))).collect::<BTreeMap<_, _>>();
     Permissions {
         users,
@@ -131,8 +132,8 @@ pub(super) fn permissions(reader: &mut Reader<'_>) -> Permissions {
         volumes,
         writable_volumes,
         privileged,
-        devices: BTreeMap::new(),
         systems,
+        devices: BTreeMap::new(),
         shared,
     }
 }

@@ -9,7 +9,7 @@ use drover_core::model::ids::Role;
 use drover_core::model::network::{NODE_PREFIXES, NetworkSettings, Subnet, Transport};
 use drover_core::model::notifier::is_mail_address;
 use drover_core::state::Bounds;
-use drover_master::{Anonymous, ApiAccess, Limits, MasterConfig, Protection, Retention};
+use drover_master::{Anonymous, ApiAccess, ClosureLimits, Limits, MasterConfig, Protection, Retention};
 use std::convert::identity;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -55,6 +55,7 @@ pub(super) fn master(reader: &mut Reader<'_>, name: &str, advertised: Option<&st
         network: reader.table("network", network),
         acme: reader.table("acme", acme),
         history: reader.table("history", |reader| retention(reader, default.history)),
+        closures: reader.table("closures", |reader| closures(reader, default.closures)),
         limits: reader.table("limits", |reader| limits(reader, default.limits)),
         weights_milli: reader
             .tables("roles", |reader| reader.value("weight", 1000, weight))
@@ -159,6 +160,14 @@ fn retention(reader: &mut Reader<'_>, default: Retention) -> Retention {
         max_age: reader.value("max_age", default.max_age, age),
         runs_per_job: reader.value("runs_per_job", default.runs_per_job, count(20..=1_000_000)),
         bytes: reader.value("size", default.bytes, size_within(1 << 20, 1 << 40, "1M", "1T")),
+    }
+}
+
+fn closures(reader: &mut Reader<'_>, default: ClosureLimits) -> ClosureLimits {
+    ClosureLimits {
+        size: reader.value("size", default.size, size_within(1 << 20, 16 << 40, "1M", "16T")),
+        keep_free: reader.value("keep_free", default.keep_free, size_within(1 << 20, 16 << 40, "1M", "16T")),
+        grace: reader.value("grace", default.grace, span),
     }
 }
 

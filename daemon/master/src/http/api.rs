@@ -13,6 +13,7 @@ use crate::acme::Acme;
 use crate::agents::Agents;
 use crate::backups::Backups;
 use crate::clock;
+use crate::closures::Closures;
 use crate::config::MasterConfig;
 use crate::delivery::Deliveries;
 use crate::frameworks::Frameworks;
@@ -52,6 +53,7 @@ pub(crate) struct Api {
     pub(crate) deliveries: Arc<Deliveries>,
     pub(crate) acme: Arc<Acme>,
     pub(crate) history: Arc<History>,
+    pub(crate) closures: Arc<Closures>,
     /// The id of the cluster.
     pub(crate) cluster: uuid::Uuid,
     /// The certificate of the cluster's certificate authority (CA). Join tokens contain its hash.
@@ -129,6 +131,7 @@ impl Api {
             deliveries: Arc::new(Deliveries::new(consensus.clone(), Arc::clone(&secret_keys), Arc::clone(&config), cluster)),
             acme: Arc::new(Acme::new(consensus.clone(), Arc::clone(&agents), Arc::clone(&secret_keys), Arc::clone(&config))),
             secret_keys,
+            closures: Arc::new(Closures::new(consensus.clone(), credentials.clone(), &config)),
             forwarder: Forwarder::new(credentials, consensus.clone()),
             ui: WebUi::embedded(),
             sign_in_links: SignInLinks::default(),

@@ -171,7 +171,9 @@ impl Api {
             {
                 ControlFlow::Break(response) => response,
                 ControlFlow::Continue(_) if self.consensus.read_index().await.is_err() => dialect.no_leader(),
-                ControlFlow::Continue(body) => Box::pin(drover::upload(&self, caller, &found.parameters, &head, body)).await,
+                ControlFlow::Continue(body) => {
+                    Box::pin(drover::upload(&self, caller, route.id, &found.parameters, &head, body)).await
+                }
             };
         }
         let (body, _permits) = match self.read_body(caller, route.body_limit, &mut head.headers, &mut body).await {

@@ -4,6 +4,7 @@ mod agent_details;
 mod apply;
 mod backups;
 mod certificates;
+mod closures;
 mod drains;
 mod files;
 mod graph;

@@ -2,9 +2,9 @@
 
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
-    agent_details, apply, backups, certificates, drains, files, graph, history, images, join_tokens, logs, network_test,
-    notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, runs, schedule, secrets, services, state,
-    upgrades, views, volumes, why, why_framework,
+    agent_details, apply, backups, certificates, closures, drains, files, graph, history, images, join_tokens, logs,
+    network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, runs, schedule, secrets,
+    services, state, upgrades, views, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -43,14 +43,19 @@ pub(in crate::http) async fn handle(
     respond(api, caller, route, path, head, body).await.unwrap_or_else(Response::from)
 }
 
-/// Handles the request for an import, the only route whose body is read while it arrives.
+/// Handles the routes whose body is read while it arrives.
 pub(in crate::http) async fn upload(
     api: &Api,
     caller: &Caller,
+    route: r::Id,
     [id, _]: &PathParameters,
     head: &Parts,
     body: Body,
 ) -> Response<Body> {
+    if route == r::UploadClosures::ID {
+        let receipt = closures::upload(api, caller, body).await;
+        return receipt.and_then(|receipt| ok::<r::UploadClosures>(&receipt)).unwrap_or_else(Response::from);
+    }
     let imported = volumes::import(api, caller, id, &query(head), body).await;
     imported.and_then(|volume| ok::<r::ImportVolume>(&volume)).unwrap_or_else(Response::from)
 }
@@ -181,7 +186,9 @@ async fn respond(
         Drover::AdoptVolume => ok::<r::AdoptVolume>(&volumes::adopt(api, caller, id).await?),
         Drover::CancelMove => ok::<r::CancelMove>(&volumes::cancel(api, caller, id).await?),
         Drover::ExportVolume => volumes::export(api, caller, id).await,
-        Drover::ImportVolume => Err(ProblemResponse::internal("the body of an import is not read into memory")),
+        Drover::ImportVolume | Drover::UploadClosures => Err(ProblemResponse::internal("an upload is not read into memory")),
+        Drover::ListClosures => ok::<r::ListClosures>(&closures::list(api).await?),
+        Drover::OfferClosures => ok::<r::OfferClosures>(&closures::offer(api, &body).await?),
         Drover::RemoveMaster => ok::<r::RemoveMaster>(&remove_master(api, caller, id).await?),
         Drover::RaiseVersion => ok::<r::RaiseVersion>(&raise_version(api, caller, &body).await?),
         Drover::WhyApp => ok::<r::WhyApp>(&why::app(api, &app_id(id), &parameters).await?),
@@ -268,6 +275,7 @@ pub(in crate::http) fn decide_on(
         Drover::CancelUpgrade => upgrades::plan_cancellation(state, body, now).map(|command| vec![command]),
         Drover::SetDestination => backups::destination::read_request(body).map(|_| Vec::new()),
         Drover::RestoreBackup => parse(body).and_then(|request| backups::restore::pairs(state, &request)).map(|_| Vec::new()),
+        Drover::OfferClosures => closures::read_offer(body).map(|_| Vec::new()),
         Drover::PullImage => images::read_request(body).map(|_| Vec::new()),
         Drover::ShowSchedule => schedule::upcoming(state, &query(head), now).map(|_| Vec::new()),
         Drover::ListRuns => {
@@ -285,7 +293,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ListTargets | Drover::ListMasters | Drover::ShowState | Drover::Snapshot | Drover::RemoveNode
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
         | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove | Drover::AdoptVolume
-        | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups
+        | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups | Drover::ListClosures | Drover::UploadClosures
         | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier
