@@ -13,6 +13,7 @@ SIZES: dict[str, dict[str, Any]] = {
     "app-writes": {"CLIENTS": [1, 8], "ROUNDS": 1, "SECONDS": 1},
     "starts": {"CASES": [(0, 4, 2), (2, 4, 1)]},
     "images": {"START_ROUNDS": 2, "PULL_ROUNDS": 1, "APPS": 3},
+    "systems": {"ROUNDS": 1, "CLOSURE": (1, 60, 100)},
     "volumes": {"MOVE_ROUNDS": 1, "START_ROUNDS": 1, "SIZE": {"megabytes": 16}},
     "backups": {"ROUNDS": 1, "SIZE": {"megabytes": 20}},
     "network": {"TUNNEL_ROUNDS": 1, "START_ROUNDS": 1},
