@@ -71,7 +71,8 @@ impl Settling {
         let since = instance.running_since().filter(|_| instance.is_running() && self.0 > Millis(0))?;
         let clock = clock.into();
         // A system outlives the crash of a service, which would end another task. Traffic does not wait for this.
-        let recovers = self.0 > FIRST && matches!(instance.task().condition(), Some(Condition::Recovers(_)));
+        let recovers =
+            self.0 > FIRST && matches!(instance.task().condition(), Some(Condition::Recovers(_) | Condition::Fails(_)));
         clock.running_until(instance.id().as_str(), since, self.0).or(recovers.then(|| clock.now + FIRST))
     }
 }

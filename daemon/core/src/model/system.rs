@@ -59,25 +59,25 @@ pub enum Condition {
     Waits(String),
     /// This service has failed, and has not run for long since. Its last error may follow its name.
     Recovers(String),
+    /// It shuts down for this reason, and its task then fails.
+    Fails(String),
     /// It runs. These TCP ports only listen on a loopback address.
     Runs(BTreeSet<u16>),
 }
 
 const WAITS: &str = "its system waits for ";
 const RECOVERS: &str = "its system restarts ";
+const FAILS: &str = "its system fails: ";
 const LOOPBACK: &str = "only on loopback: ";
 
 impl Condition {
-    /// Whether a text is that of a condition, and so no reason of a failure.
-    pub fn is_text(text: &str) -> bool {
-        text.is_empty() || [WAITS, RECOVERS, LOOPBACK].iter().any(|start| text.starts_with(start))
-    }
-
     pub(crate) fn parse(text: &str) -> Self {
         if let Some(units) = text.strip_prefix(WAITS) {
             Self::Waits(units.to_owned())
         } else if let Some(unit) = text.strip_prefix(RECOVERS) {
             Self::Recovers(unit.to_owned())
+        } else if let Some(reason) = text.strip_prefix(FAILS) {
+            Self::Fails(reason.to_owned())
         } else {
             let ports = text.strip_prefix(LOOPBACK).unwrap_or_default().split(", ");
             Self::Runs(ports.filter_map(|port| port.parse().ok()).collect())
@@ -90,6 +90,7 @@ impl fmt::Display for Condition {
         match self {
             Self::Waits(units) => write!(f, "{WAITS}{units}"),
             Self::Recovers(unit) => write!(f, "{RECOVERS}{unit}"),
+            Self::Fails(reason) => write!(f, "{FAILS}{reason}"),
             Self::Runs(ports) if ports.is_empty() => Ok(()),
             Self::Runs(ports) => write!(f, "{LOOPBACK}{}", ports.iter().join(", ")),
         }
@@ -115,6 +116,7 @@ mod tests {
         let all = [
             Condition::Waits("a.service, b.service".into()),
             Condition::Recovers("a.service".into()),
+            Condition::Fails("a.service keeps crashing".into()),
             Condition::Runs([].into()),
             Condition::Runs([3000, 5432].into()),
         ];

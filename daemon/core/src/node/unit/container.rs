@@ -216,6 +216,8 @@ pub(super) fn run_image(
         // However the task ends, its service must not outlive it.
         let words = [&images.droverd, "image", "--runtime", &facts.runtime, "stop-service", "--", &container_name(task)];
         properties.insert("ExecStopPost", exec(words.map(str::to_owned).into()));
+        // The processes that wait for it would delay that.
+        properties.insert("KillMode", V::Text("control-group".to_owned()));
     }
     file
 }

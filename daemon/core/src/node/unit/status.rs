@@ -250,8 +250,8 @@ fn after_failure(unit: &ObservedUnit, spec: &TaskSpec) -> DerivedStatus {
             let why = if unit.status_text.is_empty() { "its log has the reason" } else { &unit.status_text };
             failed(Reason::Exec, format!("its container could not be started: {why}"))
         }
-        "exit-code" if is_system && !Condition::is_text(&unit.status_text) => {
-            failed(Reason::ExitCode, unit.status_text.clone())
+        "exit-code" if is_system && let Condition::Fails(why) = Condition::parse(&unit.status_text) => {
+            failed(Reason::ExitCode, why)
         }
         "exit-code" if !unit.was_active && code == EXIT_CREDENTIALS => failed(Reason::Exec, unreadable_credentials(spec)),
         "exit-code" if !was_executed && let Some(words) = setup_failure(code) => {

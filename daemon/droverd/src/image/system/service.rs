@@ -9,6 +9,7 @@ use crate::image::files::read_json;
 use anyhow::{Context, bail, ensure};
 use drover_agent::NodeImages;
 use drover_core::model::ids::TaskId;
+use drover_core::model::system::Condition;
 use drover_core::node::unit::{ContainerPlan, container_directory, container_name};
 use drover_systemd::main_process;
 use std::fs;
@@ -28,12 +29,18 @@ const STARTED: &str = "started.json";
 pub(super) struct Outcome(pub(super) u8, pub(super) String);
 
 impl Outcome {
+    /// Tells the masters what is coming, so that no deployment counts a system that fails.
+    pub(super) fn announce(&self) -> anyhow::Result<()> {
+        let text = if self.0 == 0 { String::new() } else { Condition::Fails(self.1.clone()).to_string() };
+        main_process::set_status(&text).context("cannot notify systemd")
+    }
+
     /// Makes it that of this unit.
     pub(super) fn report(self) -> anyhow::Result<ExitCode> {
         if self.0 != 0 {
             eprintln!("drover: {}", self.1);
         }
-        main_process::set_status(&self.1).context("cannot notify systemd")?;
+        self.announce()?;
         Ok(self.0.into())
     }
 }

@@ -125,7 +125,7 @@ pub(in crate::image) fn supervise(
     };
     let exit = match supervisor.watch(&received)? {
         End::ShutDown(outcome) => {
-            main_process::set_status(&outcome.1).context("cannot notify systemd")?;
+            outcome.announce()?;
             supervisor.shut_down(&received);
             Ok(outcome)
         }

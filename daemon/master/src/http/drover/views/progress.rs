@@ -150,6 +150,9 @@ fn describe_wait(states: &AppStates<'_>, row: &AppRow<'_>, replacement: &Instanc
         WaitsFor::Settling { .. } if let Some(Condition::Recovers(unit)) = new_task.and_then(|task| task.condition()) => {
             format!("its system, which restarts {unit}")
         }
+        WaitsFor::Settling { .. } if let Some(Condition::Fails(reason)) = new_task.and_then(|task| task.condition()) => {
+            format!("its system to shut down, because {reason}")
+        }
         WaitsFor::Settling { until } => format!("{} more without an end", words::span(until.since(now))),
         WaitsFor::Reconnection => format!("{} to answer", new_task.map_or("its node", |task| &task.host)),
     }
