@@ -69,7 +69,10 @@ impl ResolvConfs {
             let needed: BTreeSet<PathBuf> =
                 self.written.iter().map(|task| PathBuf::from(names_directory(task, &self.runtime))).collect();
             let all = Path::new(&self.runtime).join(NAMES).read_dir().into_iter().flatten().flatten();
-            all.map(|entry| entry.path()).filter(|path| !needed.contains(path)).try_for_each(fs::remove_dir_all)?;
+            // Without a runtime directory of systemd, the resolver's copy of the services is there too.
+            all.map(|entry| entry.path())
+                .filter(|path| !needed.contains(path) && path.is_dir())
+                .try_for_each(fs::remove_dir_all)?;
             self.has_unused = false;
         }
         Ok(())
@@ -135,7 +138,9 @@ mod tests {
         files.update(&tasks, &Services::default(), Some([10, 9, 0, 1].into())).unwrap();
         let text = io::read_to_string(mounted).unwrap();
         assert!(text.starts_with("nameserver 10.9.0.1\nsearch drover.internal") && text.lines().count() == 3, "{text}");
+        let of_resolver = Path::new(runtime).join(NAMES).join("services.json");
+        fs::write(&of_resolver, "").unwrap();
         files.update(&Tasks::new(), &Services::default(), None).unwrap();
-        assert!(!Path::new(&directory).exists());
+        assert!(!Path::new(&directory).exists() && of_resolver.exists());
     }
 }
