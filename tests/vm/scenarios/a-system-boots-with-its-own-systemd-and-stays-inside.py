@@ -26,6 +26,8 @@ ExecStart=/usr/bin/python3 -u /etc/server.py
 Restart=always
 """
 
+JAVA = "[Service]\nExecStart=/bin/sh -c 'trap \"exit 143\" TERM; sleep infinity & wait'\n"
+
 # More attempts, for the root of a system. Each must fail.
 OWN_WAYS = r'''
 def remount(path):
@@ -62,11 +64,12 @@ WAYS = ways.replace("for name, way in ways.items():", f"{OWN_WAYS}\nfor name, wa
 bring_up_with_systems(["/shop", "alone"])
 system = make_system(
     "shop",
-    {"postgresql.service": POSTGRES, "web.service": WEB},
+    {"postgresql.service": POSTGRES, "web.service": WEB, "java.service": JAVA, "skipped.service": f"[Unit]\nConditionPathExists=/no\n{ONESHOT}true\n"},
     {
         "dump.service": f"{ONESHOT}'/usr/lib/postgresql/*/bin/psql -Atc \"select 6 * 7\"'\nUser=postgres\n",
         "broken.service": f"{ONESHOT}'echo no space left; exit 3'\n",
         "slow.service": f"{ONESHOT}'echo begun; exec sleep infinity'\n",
+        "flood.service": f"{ONESHOT}'exec python3 -c \"for n in range(16000): print(n)\"'\n",
         "ways.service": f"{ONESHOT}'exec python3 /etc/ways.py'\nWorkingDirectory=/root\n",
     },
     {"server.py": SERVER, "ways.py": WAYS},
@@ -110,7 +113,7 @@ with subtest("a node boots only the systems that it grants"):
     ask("DELETE", "/v2/apps/other?force=true")
 
 with subtest("it is ready when its services have started, with their sandboxes, credentials and variables"):
-    apply_systems([lender, shop], [job(name) for name in ("dump", "broken", "slow", "ways")])
+    apply_systems([lender, shop], [job(name) for name in ("dump", "broken", "slow", "flood", "ways")])
     [task] = running("/shop/all")
     assert in_system("/shop/all", "systemctl is-active postgresql web; systemctl is-system-running").split() == ["active", "active", "running"]
     expected = ["prepared", f"got {ascii([ODD, 's3cret', 's3cret', None])}"]
@@ -146,7 +149,8 @@ with subtest("a job runs a service in it, and has its output and its exit status
     in_system("/shop/all", "systemctl stop slow")
     assert "there is no app /shop/lender with a 'system'" in apply_systems(jobs=[job("wrong", app="lender")], code=2)
 
-with subtest("neither that failure nor a single crash ends the system"):
+with subtest("neither that failure, a service that fails in its stop, nor a single crash ends the system"):
+    assert in_system("/shop/all", "systemctl stop java; systemctl show -P Result java") == "exit-code"
     in_system("/shop/all", "systemctl kill --signal=KILL web")
     eventually("it is restarted", lambda: lines_of("/shop/all", "--unit web") == expected * 2)
     unchanged(invocations(running("/shop/all")), invocations([task]))
@@ -168,6 +172,10 @@ with subtest("its root reaches nothing outside, and nothing that is read-only be
     assert not [line for line in found if line.partition(": ")[0] not in own and not line.startswith(harmless)], found
     assert n1.succeed("cat /proc/sys/kernel/hostname") == name
     assert in_system("/shop/all", "echo /run/drover/* /var/lib/drover* /etc/drover*") == "/run/drover/journal /var/lib/drover* /etc/drover*"
+
+with subtest("a flood of lines arrives whole, or the log says so"):
+    run_job("flood")
+    eventually("its end is there", lambda: "15999" in lines_of("job:flood") or "lines are missing" in drover_on(n1, "logs /shop/all --lines all")[0])
 
 with subtest("it stops cleanly, and the next task has its machine id, its name and the ids of its users"):
     before = identity()
@@ -201,6 +209,8 @@ with subtest("a system fails with the name of its service, and the old instance 
     for broken, reason in [
         (make_system("crashing", {"a.service": crashing}), "a.service keeps crashing (exit-code): bad setting"),
         (make_system("failing", {"b.service": f"{ONESHOT}'echo no table; exit 5'\n"}), "b.service has failed (exit-code 5): no table"),
+        (make_system("typo", {"c.service": f"[Unit]\nRequires=bd.service\n{JAVA}"}), "c.service was not started, because it requires bd.service"),
+        (make_system("invalid", {"d.service": "[Service]\nUser=root\n"}), "d.service was not started, because its unit file is invalid"),
         (make_system("inactive", {}, last="echo no such user; exit 9"), "its init has exited with status 9: no such user"),
         (programs_of_systems[0], "it is no system, because it has no `init`"),
     ]:
@@ -208,6 +218,15 @@ with subtest("a system fails with the name of its service, and the old instance 
         eventually(reason, lambda reason=reason: reason in failure_of("/shop/try"))
         assert reason in why("/shop/try"), why("/shop/try")
         unchanged(invocations([each for each in running("/shop/try") if each["id"] == old[0]["id"]]), invocations(old))
+
+with subtest("a system whose boot fails can be repaired"):
+    locked = make_system("locked", {"e.service": f"{ONESHOT}'test -e /var/repaired'\n"})
+    apply_systems([{"id": "/shop/locked", "system": locked, "mem": 128, "env": {"SYSTEM_RESCUE": "1"}}], options="--no-block")
+    eventually("it waits", lambda: "waits for the repair of e.service" in why("/shop/locked"))
+    in_system("/shop/locked", ": > /var/repaired && systemctl restart e")
+    eventually("it runs", lambda: running("/shop/locked"))
+    said = apply_systems([{"id": "/shop/locked", "system": locked, "volumes": [{"name": "media", "path": "/srv"}]}], options="--dry-run")
+    assert "loses the state of its services" in said, said
 
 with subtest("a slow boot says what it waits for, and can be stopped at any step"):
     waiting = make_system("waiting", {"migrate.service": f"{ONESHOT}'exec sleep infinity'\n"}, last="busybox sleep 4")

@@ -84,6 +84,27 @@ with subtest("a restore from its backup"):
     backups("restore /shop/db --yes")
     has_every_row(saved)
 
+with subtest("a drain waits for the service of a job, and no canary runs it"):
+    dump = "[Service]\nType=oneshot\nExecStart=/bin/sh -c 'echo {}; until test -e /run/done; do sleep 0.2; done'\n"
+    old, new = (make_system(name, {}, {"dump.service": dump.format(name)}) for name in ("old", "new"))
+    small = {"id": "/shop/small", "system": old, "volumes": [], "mem": 128, "settlingSeconds": 0, "rollout": {"canary": 1}}
+    apply_systems([small], [{"name": "dump", "group": "/shop", "parents": [], "retries": 0, "app": "small", "service": "dump"}])
+    [first] = running("/shop/small")
+    drover_on(n1, "apps stop /shop/db")
+    drover_on(n1, "jobs run dump")
+    eventually("it has begun", lambda: lines_of("job:dump"))
+    drover_on(n1, f"nodes drain {first['node']} --yes --detach")
+    eventually("the replacement runs", lambda: set(ids(running("/shop/small"))) - {first["id"]})
+    drover_on(n1, f"exec {first['id']} -- sh -c ': > /run/done'")
+    eventually("the old instance stops", lambda: first["id"] not in ids(tasks_of("/shop/small")))
+    assert ask("GET", "/drover/v1/jobs/dump")["job"]["last"]["result"] == "finished"
+    apply_systems([{**small, "system": new}], options="--no-block")
+    eventually("the canary runs", lambda: len(running("/shop/small")) == 2)
+    drover_on(n1, "jobs run dump")
+    assert eventually("it has begun again", lambda: lines_of("job:dump")[1:]) == ["old"]
+    ask("DELETE", "/v2/apps/shop/small?force=true")
+    drover_on(n1, f"nodes resume {first['node']}")
+
 with subtest("a system without volumes fails over"):
     ask("DELETE", "/v2/apps/shop/client")
     apply_systems([{**good, "id": "/shop/cache", "volumes": [], "backup": None}])

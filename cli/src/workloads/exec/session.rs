@@ -49,7 +49,7 @@ pub(super) async fn running_task(client: &Client, name: &str) -> Result<String, 
             || [&task.job, &task.run].iter().any(|other| other.as_deref() == Some(name))
     });
     // A system that is still starting reports what it waits for, and that is when users need a shell in it.
-    let is_booting = |state, text: &str| state == TaskState::Starting && !text.is_empty() && Condition::is_text(text);
+    let is_booting = |state, text: &str| state == TaskState::Starting && !matches!(Condition::parse(text), Condition::Runs(_));
     let named: Vec<_> =
         named.filter(|task| task.state == TaskState::Running || is_booting(task.state, &task.status_text)).collect();
     if named.iter().any(|task| task.app.is_some()) && named.iter().any(|task| task.job.is_some()) {

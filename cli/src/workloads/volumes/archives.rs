@@ -154,8 +154,8 @@ pub(super) async fn import(context: &CommandContext, args: ImportArgs) -> Result
     let Volume { node, is_orphaned, .. } = reply.decode()?.volume;
     if is_orphaned {
         let warning = format!(
-            "{reference} is orphaned: no app or job has this volume, so no task gets the data until a definition names it. If the \
-             name is a mistake: drover volumes delete {reference}"
+            "{reference} is orphaned: no task gets the data until an app with this volume has such an instance, or a job names it. If \
+             its app is not just stopped, and the name is a mistake: drover volumes delete {reference}"
         );
         warn(screen, &[warning]);
     }

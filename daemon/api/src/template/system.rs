@@ -10,11 +10,12 @@ use drover_core::model::job::Job;
 use drover_core::model::permissions::overlaps;
 use drover_core::model::resources::Scalars;
 use drover_core::model::store_paths::is_whole_path;
-use drover_core::model::system::{STATE_DIRECTORY, Service, service_name};
+use drover_core::model::system::{STATE_DIRECTORY, Service, is_variable_name, service_name};
 use drover_core::model::task::Program;
 use drover_core::model::template::Template;
 use drover_core::model::time::Millis;
 use drover_core::model::volume::VolumeRequest;
+use std::collections::BTreeMap;
 
 const MEM_BYTES: u64 = 512 << 20;
 
@@ -78,7 +79,7 @@ pub(crate) fn read_service(at: &JsonField<'_>, errors: &mut ValidationErrors) ->
 
 /// Checks the complete app at `path`.
 pub(crate) fn check_app(app: &App, path: &str, errors: &mut ValidationErrors) {
-    check(app.template(), path, errors);
+    check(app.template(), &app.env, path, errors);
     if app.template().system().is_none() {
         return;
     }
@@ -97,7 +98,7 @@ pub(crate) fn check_app(app: &App, path: &str, errors: &mut ValidationErrors) {
 /// Checks a complete job.
 pub(crate) fn check_job(job: &Job, errors: &mut ValidationErrors) {
     let (template, options) = (job.template(), &job.options);
-    check(template, "", errors);
+    check(template, &job.env, "", errors);
     let Some(app) = options.app_of_service() else {
         match (template.system(), &options.service) {
             (Some(_), None) => errors.push("/system", "needs 'service', the unit that a run starts in it"),
@@ -127,7 +128,7 @@ pub(crate) fn check_job(job: &Job, errors: &mut ValidationErrors) {
     }
 }
 
-fn check(template: Template<'_>, path: &str, errors: &mut ValidationErrors) {
+fn check(template: Template<'_>, env: &BTreeMap<String, String>, path: &str, errors: &mut ValidationErrors) {
     let options = template.options;
     let Some((image, container)) = template.system().and(template.image.zip(template.container_options())) else {
         for file in options.files.iter().filter(|file| file.owner.is_some()) {
@@ -147,6 +148,9 @@ fn check(template: Template<'_>, path: &str, errors: &mut ValidationErrors) {
     ];
     for (what, _) in others.into_iter().filter(|(_, is_set)| *is_set) {
         errors.push(&format!("{path}/system"), format!("must not be combined with {what}"));
+    }
+    for name in env.keys().chain(options.secret_env.keys()).filter(|name| !is_variable_name(name)) {
+        errors.push(&format!("{path}/env/{name}"), "must have only letters, digits and '_', or systemd gives it to no service");
     }
     let mounts = [
         ("files", options.files.iter().map(|file| &file.path).collect::<Vec<_>>()),

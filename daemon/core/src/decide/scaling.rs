@@ -267,8 +267,10 @@ impl<'a> Planner<'a, '_> {
         let is_needed =
             |it: Instance<'_>| instances.old.len() <= needed && it.version() == record.fallback().map(|app| app.version);
         old.retain(|&it| {
-            !(is_needed(it) && it.unreachable_since().is_none() && !state.is_leaving(it.task()))
-                && group.budget.take_old(instances.service(it))
+            // A drain lets runs finish.
+            let has_run = state.drain_of(it.task()).is_some() && state.runs_in(it.task()).next().is_some();
+            let stays = has_run || (is_needed(it) && it.unreachable_since().is_none() && !state.is_leaving(it.task()));
+            !stays && group.budget.take_old(instances.service(it))
         });
         let others = instances.new.len() + instances.new_killed + instances.old_killed;
         self.replace_lost(plan, &instances, needed.min(limits.max_capacity.saturating_sub(others)));

@@ -1,4 +1,4 @@
-//! Where a job can run the [service](crate::model::system::Service) of an app: beside each running instance that is a system.
+//! Where a job can run the [service](crate::model::system::Service) of an app: beside each running instance that is a system, and no canary.
 
 use crate::model::ids::{AgentId, AppId, TaskId};
 use crate::model::job::Job;
@@ -19,7 +19,9 @@ impl ServicePlaces {
     pub fn of(state: &ClusterState, job: &Job) -> Option<Self> {
         let app = job.options.app_of_service()?;
         let running = state.instances_of_app(app).filter(|instance| instance.is_running() && !instance.is_being_killed());
-        let systems = running.filter(|instance| instance.task().spec.template().system().is_some());
+        let record = state.apps.get(app).filter(|record| record.keeps_old());
+        let is_canary = |version| record.zip(version).is_some_and(|(record, version)| !record.is_proven(version));
+        let systems = running.filter(|it| it.task().spec.template().system().is_some() && !is_canary(it.version()));
         Some(Self { app: app.clone(), instances: systems.map(|it| (it.agent().clone(), it.id().clone())).collect() })
     }
 }

@@ -14,6 +14,9 @@ pub const BOOT_TIMEOUT: Millis = Millis::from_secs(86_400);
 /// The directory with the state of a system, including the ids of its users.
 pub const STATE_DIRECTORY: &str = "/var";
 
+/// With this variable, a system stays up for a repair when one of its services has failed.
+pub const RESCUE_VARIABLE: &str = "SYSTEM_RESCUE";
+
 /// Longest name of a unit, in bytes.
 const UNIT_BYTES_MAX: usize = 255;
 
@@ -52,6 +55,11 @@ pub fn service_name(text: &str) -> Result<String, &'static str> {
     }
 }
 
+/// Whether systemd passes a variable of this name on to services.
+pub fn is_variable_name(name: &str) -> bool {
+    !name.starts_with(|first: char| first.is_ascii_digit()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+}
+
 /// What a system reports as the `STATUS=` text of its unit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Condition {
@@ -71,7 +79,8 @@ const FAILS: &str = "its system fails: ";
 const LOOPBACK: &str = "only on loopback: ";
 
 impl Condition {
-    pub(crate) fn parse(text: &str) -> Self {
+    /// Reads such a text.
+    pub fn parse(text: &str) -> Self {
         if let Some(units) = text.strip_prefix(WAITS) {
             Self::Waits(units.to_owned())
         } else if let Some(unit) = text.strip_prefix(RECOVERS) {

@@ -11,6 +11,12 @@ impl ClusterState {
         (task.is_moving && task.unreachable_since.is_none()) || self.drain_of(task).is_some()
     }
 
+    /// The runs of jobs that have started a [service](crate::model::system::Service) in this instance, or are about to.
+    pub fn runs_in<'a>(&'a self, instance: &'a Task) -> impl Iterator<Item = &'a Task> {
+        let beside = instance.spec.template().system().into_iter().flat_map(|_| self.tasks_of_agent(&instance.agent));
+        beside.filter(|task| task.spec.options.service.as_ref().is_some_and(|it| it.instance.as_ref() == Some(&instance.id)))
+    }
+
     /// Without `tasks`, the instances of the app that have not been moved yet stay.
     pub(super) fn move_instances(&mut self, id: &AppId, tasks: &[TaskId]) -> Result<(), Rejection> {
         let record = self.apps.get(id).ok_or_else(|| Rejection::NotFound(format!("app {id}")))?;

@@ -257,7 +257,8 @@ impl ClusterState {
     }
 
     fn kill_users(&mut self, volume: &VolumeId, why: &str, events: &mut EventSink) {
-        let users = self.tasks_of_volume(volume).filter(|task| task.kill.is_none());
+        let users = self.tasks_of_volume(volume).flat_map(|task| self.runs_in(task).chain([task]));
+        let users = users.filter(|task| task.kill.is_none());
         let users: Vec<(TaskId, Workload)> = users.map(|task| (task.id.clone(), task.spec.workload.clone())).collect_vec();
         for (task, workload) in users {
             if let Workload::Run { run, .. } = &workload

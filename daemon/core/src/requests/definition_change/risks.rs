@@ -10,6 +10,7 @@ use crate::model::ability::Ability;
 use crate::model::app::{App, PortDefinition, Program};
 use crate::model::feature::Feature;
 use crate::model::ids::AppId;
+use crate::model::system::STATE_DIRECTORY;
 use crate::model::written_paths::{SHARED_LABEL, WrittenPaths};
 use crate::state::{AppChange, ClusterState};
 use std::collections::BTreeSet;
@@ -37,6 +38,7 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
             warnings.push(format!("{id} has no instance until a node fits its constraints"));
         }
         warnings.extend(without_port_variable(app));
+        warnings.extend(without_state_directory(app));
         warnings.extend(uncounted(state, app));
         if let Some(before) = before {
             warnings.extend(
@@ -78,6 +80,18 @@ fn uncounted(state: &ClusterState, app: &App) -> Option<String> {
     }
     let old = state.agents.values().find(|agent| agent.info.is_edge && !agent.info.can(Ability::RequestCounts))?;
     Some(format!("{}: the edge {} counts no requests for {}", app.id, old.info.host, Ability::RequestCounts))
+}
+
+/// A system whose list of volumes has replaced the default one.
+fn without_state_directory(app: &App) -> Option<String> {
+    app.template().system()?;
+    let is_kept = app.options.volumes.iter().any(|volume| volume.path.trim_end_matches('/') == STATE_DIRECTORY);
+    (!is_kept && !app.options.volumes.is_empty()).then(|| {
+        format!(
+            "{} loses the state of its services and the ids of its users at each start: add {{ name = \"var\", path = \"/var\" }} to volumes",
+            app.id
+        )
+    })
 }
 
 /// A command that expects a port, in an app whose list of ports is empty.

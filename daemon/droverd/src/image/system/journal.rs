@@ -9,7 +9,7 @@ pub(super) const OPTIONS: [&str; 4] = [
     "--quiet",
     "--all",
     "--output=json",
-    "--output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER,_PID,_SYSTEMD_UNIT,UNIT,UNIT_RESULT,JOB_RESULT",
+    "--output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER,_PID,_SYSTEMD_UNIT,UNIT,UNIT_RESULT,JOB_TYPE,JOB_RESULT",
 ];
 
 /// Longer lines are split, and then are no entries. journald has split those of programs at 48 KiB.

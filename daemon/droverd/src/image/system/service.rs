@@ -121,7 +121,7 @@ fn look(inside: &Inside, name: &str) -> anyhow::Result<Unit> {
 /// The inner result is that of its start, which for a oneshot lasts until its end. Only the state of the unit explains a failure.
 fn start(inside: &Inside, name: &str, record: Option<&Path>) -> anyhow::Result<anyhow::Result<()>> {
     let before = look(inside, name)?;
-    ensure!(before.is_loaded, "the system has no such service");
+    ensure!(before.load == "loaded", "the system has no such service");
     ensure!(before.is_over(), "it is already running, and a start would do nothing");
     if before.has_failed() {
         inside.systemctl(&["reset-failed", "--", name])?;

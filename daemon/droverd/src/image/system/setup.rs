@@ -8,7 +8,7 @@ use crate::image::volumes::OpenVolume;
 use anyhow::ensure;
 use drover_agent::NodeImages;
 use drover_core::model::container::{HostVolume, RunOptions};
-use drover_core::model::system::STATE_DIRECTORY;
+use drover_core::model::system::{STATE_DIRECTORY, is_variable_name};
 use drover_core::model::volume::INSTANCE_VARIABLE;
 use drover_core::node::unit::{ContainerPlan, container_directory, container_name};
 use drover_images::{Config, Digest, Image};
@@ -36,10 +36,10 @@ const SETTINGS: [(&str, &str); 3] = [
     ("system/service.d/zz-drover.conf", "[Service]\nPrivateUsers=no\n"),
     // Its mounts are locked, so a shutdown must not try to remove them.
     ("system/mount.d/zz-drover.conf", "[Unit]\nDefaultDependencies=no\n"),
-    // This journal only buffers the lines for that of the node, and counts as memory.
+    // This journal only buffers the lines for that of the node, and counts as memory. A limit of its own would drop lines without a gap.
     (
         "journald.conf.d/zz-drover.conf",
-        "[Journal]\nStorage=volatile\nRuntimeMaxUse=16M\nRuntimeMaxFileSize=1M\nRateLimitIntervalSec=1s\nRateLimitBurst=10000\n",
+        "[Journal]\nStorage=volatile\nRuntimeMaxUse=16M\nRuntimeMaxFileSize=1M\nRateLimitIntervalSec=0\n",
     ),
 ];
 
@@ -105,10 +105,7 @@ fn machine_id(plan: &ContainerPlan) -> String {
 
 /// Gives all services the task's variables. systemd would log one whose name it rejects, with its value.
 fn environment(plan: &ContainerPlan) -> String {
-    let is_valid = |name: &str| {
-        !name.starts_with(|first: char| first.is_ascii_digit()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
-    };
-    let valid = plan.env.iter().filter(|(name, _)| is_valid(name));
+    let valid = plan.env.iter().filter(|(name, _)| is_variable_name(name));
     let lines = valid.map(|(name, value)| format!("DefaultEnvironment={}\n", quote(&format!("{name}={value}"))));
     std::iter::once("[Manager]\n".to_owned()).chain(lines).collect()
 }

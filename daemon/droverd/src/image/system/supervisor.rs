@@ -18,7 +18,7 @@ use crate::image::crun::ID;
 use anyhow::{Context, ensure};
 use drover_agent::NodeImages;
 use drover_core::model::container::Network;
-use drover_core::model::system::Condition;
+use drover_core::model::system::{Condition, RESCUE_VARIABLE};
 use drover_core::node::unit::ContainerPlan;
 use drover_systemd::main_process;
 use nix::sys::signal::{SigSet, Signal, kill};
@@ -62,10 +62,10 @@ enum Event {
     Exited(Option<WaitStatus>),
     /// A unit has failed, with this result.
     Failed(String, String),
-    /// The start of a unit was cancelled, because one that it requires has failed.
-    Unstarted(String),
-    /// A start or a stop of a unit has ended.
-    Changed(String),
+    /// The stop of a unit has begun.
+    Stopping(String),
+    /// The start of a unit has begun or ended.
+    Starting(String),
     /// The watched units; `None`: systemd does not respond.
     Units(Option<Vec<Unit>>),
     /// The service of the job has finished.
@@ -147,12 +147,12 @@ fn announce(entry: &Entry, missing: u64, last_lines: &LastLines, events: &SyncSe
         eprintln!("drover: {missing} lines are missing here: the system has written faster than they could be copied");
     }
     let unit = || format!("{:.255}", entry.unit());
-    let event = match (entry.field("UNIT_RESULT"), entry.field("JOB_RESULT")) {
+    let event = match ["UNIT_RESULT", "JOB_TYPE", "JOB_RESULT"].map(|name| entry.field(name)) {
         _ if !entry.is_of_manager() => return last_lines.add(entry.unit(), &entry.message()),
-        ("", "") => return,
-        ("", "dependency") => Event::Unstarted(unit()),
-        ("", _) => Event::Changed(unit()),
-        (result, _) => Event::Failed(unit(), format!("{result:.32}")),
+        ["", "stop" | "restart", ""] => Event::Stopping(unit()),
+        ["", "start", _] => Event::Starting(unit()),
+        ["", ..] => return,
+        [result, ..] => Event::Failed(unit(), format!("{result:.32}")),
     };
     drop(events.send(event));
 }
@@ -187,11 +187,11 @@ impl Supervisor {
                 Event::Stop => return Ok(End::ShutDown(Outcome::default())),
                 Event::Finished(outcome) => return Ok(End::ShutDown(outcome)),
                 Event::Exited(status) => return Ok(End::Exited(status)),
-                Event::Unstarted(unit) => {
-                    look_at = (is_ready && names.contains(&unit)).then(Instant::now).or(look_at);
-                    watch.record_unstarted(unit, self.started.elapsed());
+                Event::Stopping(unit) => watch.record_stop(unit),
+                Event::Starting(unit) => {
+                    look_at = (unit == TARGET).then(Instant::now).or(look_at);
+                    watch.record_start(&unit);
                 }
-                Event::Changed(unit) => look_at = (unit == TARGET).then(Instant::now).or(look_at),
                 Event::Failed(unit, result) => {
                     look_at = (!is_ready || names.contains(&unit)).then(Instant::now).or(look_at);
                     watch.record_failure(unit, result, self.started.elapsed());
@@ -207,6 +207,9 @@ impl Supervisor {
                     };
                     let condition = match condition {
                         Ok(condition) => condition,
+                        Err((unit, what)) if self.plan.env.get(RESCUE_VARIABLE).is_some_and(|value| value == "1") => {
+                            Condition::Waits(format!("the repair of {unit}, which {what}"))
+                        }
                         Err((unit, what)) => {
                             return Ok(End::ShutDown(Outcome(1, self.last_lines.append_to(format!("{unit} {what}"), &unit))));
                         }
@@ -263,7 +266,7 @@ impl Supervisor {
             }
             match events.recv_timeout(PAUSES.0) {
                 Ok(Event::Exited(_)) => return,
-                Ok(Event::Changed(_)) => has_manager = true,
+                Ok(Event::Starting(_) | Event::Stopping(_)) => has_manager = true,
                 _ => {}
             }
         }

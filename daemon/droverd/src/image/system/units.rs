@@ -1,6 +1,6 @@
 //! The units of a system as `systemctl show` prints them, and what they mean for its task. No I/O.
 //!
-//! Only the *watched* units count: the services that [`TARGET`] pulls in, without systemd's own. So a failed backup, which a timer has started,
+//! Only the *watched* units count: the services and sockets that [`TARGET`] pulls in, without systemd's own. So a failed backup, which a timer has started,
 //! ends nothing. `systemctl is-system-running` would call that system degraded, and one whose service keeps crashing running.
 
 use drover_core::model::system::Condition;
@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(super) const TARGET: &str = "multi-user.target";
 
 /// What [`parse`] reads.
-pub(super) const PROPERTIES: &str = "Id,LoadState,ActiveState,SubState,Result,ExecMainStatus,Job,Wants,Requires,BindsTo";
+pub(super) const PROPERTIES: &str = "Id,LoadState,ActiveState,SubState,Result,ExecMainStatus,Job,ConditionTimestampMonotonic,AssertTimestampMonotonic,AssertResult,Wants,Requires,BindsTo";
 
 /// Most units that are watched, and most whose failures are remembered.
 pub(super) const UNITS_MAX: usize = 1024;
@@ -27,14 +27,18 @@ const RECOVERY: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Unit {
     pub(super) id: String,
-    pub(super) is_loaded: bool,
+    /// Such as `loaded`, `not-found` and `masked`.
+    pub(super) load: String,
     pub(super) active: String,
     pub(super) sub: String,
     pub(super) result: String,
     pub(super) exit_status: u8,
     pub(super) has_job: bool,
-    /// The services and targets that it pulls in, as far as they are watched.
-    needs: Vec<String>,
+    /// Whether systemd has begun to start it, which it does by testing its conditions.
+    was_tried: bool,
+    fails_assertion: bool,
+    /// The units that it pulls in, as far as they are watched, each with whether it is required.
+    needs: Vec<(String, bool)>,
 }
 
 impl Unit {
@@ -54,6 +58,21 @@ impl Unit {
         self.sub.contains("auto-restart")
     }
 
+    /// Why the boot has not started it, unless that is as its author meant it: it is masked, optional, or skipped by a condition.
+    fn why_unstarted(&self, all: &[Self]) -> Option<String> {
+        let is_required = |other: &Self| self.needs.contains(&(other.id.clone(), true));
+        Some(match self.load.as_str() {
+            _ if self.active != "inactive" => return None,
+            "bad-setting" | "error" => "its unit file is invalid, as with no or several ExecStart".to_owned(),
+            "not-found" | "masked" => return None,
+            _ if self.was_tried => self.fails_assertion.then(|| "one of its assertions has failed".to_owned())?,
+            _ => match all.iter().find(|other| other.load != "loaded" && is_required(other)) {
+                Some(other) => format!("it requires {} ({})", other.id, other.load),
+                None => "a unit that it requires has failed, or the order of units has a cycle".to_owned(),
+            },
+        })
+    }
+
     /// How it has failed, such as `exit-code 3`.
     pub(super) fn failure(&self) -> String {
         match self.result.as_str() {
@@ -66,11 +85,14 @@ impl Unit {
 /// Reads the output of `systemctl show`.
 pub(super) fn parse(output: &str) -> Vec<Unit> {
     let read = |block: &str| {
-        let mut unit = Unit::default();
+        let (mut unit, mut was_asserted) = (Unit::default(), false);
         for (name, value) in block.lines().filter_map(|line| line.split_once('=')) {
             match name {
                 "Id" => unit.id = value.to_owned(),
-                "LoadState" => unit.is_loaded = value == "loaded",
+                "LoadState" => unit.load = value.to_owned(),
+                "ConditionTimestampMonotonic" => unit.was_tried = value != "0",
+                "AssertTimestampMonotonic" => was_asserted = value != "0",
+                "AssertResult" => unit.fails_assertion = value == "no",
                 "ActiveState" => unit.active = value.to_owned(),
                 "SubState" => unit.sub = value.to_owned(),
                 "Result" => unit.result = value.to_owned(),
@@ -79,19 +101,19 @@ pub(super) fn parse(output: &str) -> Vec<Unit> {
                 "Wants" | "Requires" | "BindsTo" => {
                     // A name with a backslash is quoted as for a shell.
                     let names = value.split(' ').map(|name| name.trim_matches('"').replace("\\\\", "\\"));
-                    unit.needs.extend(names.filter(|name| is_watched(name)));
+                    unit.needs.extend(names.filter(|other| is_watched(other)).map(|other| (other, name != "Wants")));
                 }
                 _ => {}
             }
         }
-        unit
+        Unit { fails_assertion: unit.fails_assertion && was_asserted, ..unit }
     };
     output.split("\n\n").map(read).filter(|unit| !unit.id.is_empty()).collect()
 }
 
 fn is_watched(name: &str) -> bool {
     let is_of_systemd = name.starts_with("systemd-") || ["basic.target", "sysinit.target"].contains(&name);
-    !is_of_systemd && (name.ends_with(".service") || name.ends_with(".target"))
+    !is_of_systemd && [".service", ".socket", ".target"].iter().any(|kind| name.ends_with(kind))
 }
 
 /// The names that [`TARGET`] leads to through these units, with itself.
@@ -99,7 +121,9 @@ pub(super) fn watched(units: &[Unit]) -> BTreeSet<String> {
     let (mut found, mut open) = (BTreeSet::new(), vec![TARGET]);
     while let Some(name) = open.pop().filter(|_| found.len() < UNITS_MAX) {
         if found.insert(name.to_owned()) {
-            open.extend(units.iter().filter(|unit| unit.id == name).flat_map(|unit| &unit.needs).map(String::as_str));
+            open.extend(
+                units.iter().filter(|unit| unit.id == name).flat_map(|unit| &unit.needs).map(|(name, _)| name.as_str()),
+            );
         }
     }
     found
@@ -115,15 +139,15 @@ pub(super) struct Watch {
     failures: BTreeMap<String, (Vec<Duration>, String)>,
     /// When each unit was last known to be down after a failure.
     down_at: BTreeMap<String, Duration>,
-    /// The units whose start was cancelled because of another one.
-    unstarted: BTreeSet<String>,
-    booted_at: Option<Duration>,
+    /// The units that were told to stop, and not started since. It is no crash if they fail in that.
+    stopped: BTreeSet<String>,
+    has_booted: bool,
 }
 
 impl Watch {
     pub(super) fn record_failure(&mut self, unit: String, result: String, now: Duration) {
         self.failures.retain(|_, (times, _)| times.last().is_some_and(|last| *last + CRASHES.1 > now));
-        if self.failures.len() < UNITS_MAX {
+        if self.failures.len() < UNITS_MAX && !self.stopped.contains(&unit) {
             let (times, last) = self.failures.entry(unit).or_default();
             times.drain(..times.len().saturating_sub(CRASHES.0 - 1));
             times.push(now);
@@ -131,30 +155,31 @@ impl Watch {
         }
     }
 
-    pub(super) fn record_unstarted(&mut self, unit: String, now: Duration) {
-        if self.is_booting(now) && self.unstarted.len() < UNITS_MAX {
-            self.unstarted.insert(unit);
+    pub(super) fn record_stop(&mut self, unit: String) {
+        if self.stopped.len() < UNITS_MAX {
+            self.stopped.insert(unit);
         }
     }
 
-    /// The journal may report the last events of a boot after it.
-    fn is_booting(&self, now: Duration) -> bool {
-        self.booted_at.is_none_or(|at| now < at + RECOVERY)
+    pub(super) fn record_start(&mut self, unit: &str) {
+        self.stopped.remove(unit);
     }
 
     /// Judges the watched units. [`Condition::Runs`] has no ports.
     pub(super) fn judge(&mut self, units: &[Unit], now: Duration) -> Result<Condition, Failure> {
-        let services = || units.iter().filter(|unit| unit.id.ends_with(".service"));
+        let services = || units.iter().filter(|unit| !unit.id.ends_with(".target"));
         self.down_at.retain(|_, at| *at + RECOVERY > now);
-        for unit in services() {
+        for unit in services().filter(|unit| !self.stopped.contains(&unit.id)) {
             let (times, result) = self.failures.get(&unit.id).map_or((&[][..], ""), |(times, result)| (times, result));
-            if unit.has_failed() {
+            // The journal may not have reported yet that it was told to stop. Then the next look decides.
+            if unit.has_failed() && (!self.has_booted || !times.is_empty() || self.down_at.contains_key(&unit.id)) {
                 return Err((unit.id.clone(), format!("has failed ({})", unit.failure())));
             }
             if times.iter().filter(|at| **at + CRASHES.1 > now).count() >= CRASHES.0 {
                 return Err((unit.id.clone(), format!("keeps crashing ({result})")));
             }
-            let is_down = (unit.will_restart() && unit.result != "success")
+            let is_down = unit.has_failed()
+                || (unit.will_restart() && unit.result != "success")
                 || (unit.active == "activating" && !unit.will_restart() && self.down_at.contains_key(&unit.id));
             if let Some(at) = if is_down { Some(now) } else { times.last().copied().filter(|at| *at + RECOVERY > now) } {
                 self.down_at.entry(unit.id.clone()).and_modify(|known| *known = at.max(*known)).or_insert(at);
@@ -163,20 +188,16 @@ impl Watch {
         if let Some(unit) = self.down_at.keys().next() {
             return Ok(Condition::Recovers(unit.clone()));
         }
-        if self.is_booting(now) {
-            if self.booted_at.is_none() && units.iter().any(|unit| unit.has_job) {
+        if !self.has_booted {
+            if units.iter().any(|unit| unit.has_job) {
                 let starting = services().filter(|unit| unit.active == "activating").map(|unit| &unit.id).take(3).join(", ");
                 return Ok(Condition::Waits(if starting.is_empty() { TARGET.to_owned() } else { starting }));
             }
-            let is_missing = |unit: &&Unit| {
-                unit.active == "inactive"
-                    && !unit.has_job
-                    && (self.unstarted.contains(&unit.id) || (unit.id == TARGET && self.booted_at.is_none()))
-            };
-            if let Some(unit) = units.iter().find(is_missing) {
-                return Err((unit.id.clone(), "was not started, because a unit that it requires has failed".to_owned()));
+            let mut needed = services().chain(units.iter().filter(|unit| unit.id == TARGET));
+            if let Some((unit, why)) = needed.find_map(|unit| Some((unit, unit.why_unstarted(units)?))) {
+                return Err((unit.id.clone(), format!("was not started, because {why}")));
             }
-            self.booted_at.get_or_insert(now);
+            self.has_booted = true;
         }
         Ok(Condition::Runs(BTreeSet::new()))
     }
@@ -195,7 +216,7 @@ mod tests {
         let [active, sub, result] = state.split(' ').collect_array().unwrap();
         let job = if sub == "start" { "7" } else { "" };
         parse(&format!(
-            "Id={TARGET}\nActiveState=active\nJob=\n\nResult={result}\nExecMainStatus=3\nId=a.service\nActiveState={active}\nSubState={sub}\nJob={job}\n"
+            "Id={TARGET}\nActiveState=active\nJob=\n\nResult={result}\nExecMainStatus=3\nId=a.service\nActiveState={active}\nSubState={sub}\nJob={job}\nConditionTimestampMonotonic=1\n"
         ))
     }
 
@@ -218,9 +239,37 @@ mod tests {
         ] {
             assert_eq!(judged(&mut Watch::default(), state, 1), expect, "{state}");
         }
-        let mut watch = Watch::default();
-        watch.record_unstarted("a.service".into(), at(0));
-        assert!(judged(&mut watch, "inactive dead success", 1).starts_with("a.service was not started"));
+    }
+
+    #[test]
+    fn a_boot_fails_if_it_has_left_out_a_service_by_mistake() {
+        for (lines, expect) in [
+            ("LoadState=masked", ""),
+            ("ConditionTimestampMonotonic=1\nAssertResult=no\nAssertTimestampMonotonic=0", ""),
+            ("ConditionTimestampMonotonic=1\nAssertResult=no\nAssertTimestampMonotonic=1", "one of its assertions"),
+            ("LoadState=bad-setting", "its unit file is invalid"),
+            ("Requires=b.service", "it requires b.service (not-found)"),
+            ("Wants=b.service", "has a cycle"),
+        ] {
+            let units = parse(&format!(
+                "Id=b.service\nActiveState=inactive\nLoadState=not-found\n\nId=a.service\nActiveState=inactive\nLoadState=loaded\n{lines}"
+            ));
+            let why = Watch::default().judge(&units, at(1)).err().unwrap_or_default().1;
+            assert!(why.contains(expect) && why.is_empty() == expect.is_empty(), "{lines}: {why}");
+        }
+    }
+
+    #[test]
+    fn a_failure_in_a_requested_stop_is_no_crash() {
+        let (mut watch, failed) = (Watch::default(), "failed failed exit-code");
+        assert_eq!(judged(&mut watch, "active running success", 1), "");
+        assert_eq!(judged(&mut watch, failed, 2), "its system restarts a.service");
+        watch.record_stop("a.service".into());
+        watch.record_failure("a.service".into(), "exit-code".into(), at(2));
+        assert_eq!(judged(&mut watch, failed, 9), "");
+        watch.record_start("a.service");
+        assert_eq!(judged(&mut watch, failed, 10), "its system restarts a.service");
+        assert_eq!(judged(&mut watch, failed, 11), "a.service has failed (exit-code 3)");
     }
 
     #[test]

@@ -35,8 +35,9 @@ pub(super) fn plan(
     let app = AppId::parse(path).ok().filter(|id| state.apps.contains_key(id));
     let app = app.ok_or_else(|| ProblemResponse::not_found(format!("app {path}")).remedy("drover apps list"))?;
     if state.apps[&app].app.template().system().is_some() {
+        let rescue = format!("if its boot fails, add {}=1 to its env first", drover_core::model::system::RESCUE_VARIABLE);
         let error = format!("{app} is a system, whose commands need its services");
-        return Err(ProblemResponse::bad_request(error).remedy(format!("drover exec {app} -- COMMAND")));
+        return Err(ProblemResponse::bad_request(error).remedy(format!("drover exec {app} -- COMMAND   # {rescue}")));
     }
     let task = TaskId::of_app(&app, unique);
     Ok((Command::QueueOneOff { app, task: task.clone(), command, at }, task))
