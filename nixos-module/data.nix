@@ -14,6 +14,11 @@ let
     description = "name of a secret";
   };
 
+  mkTemplate = mkMember types.nonEmptyStr {
+    example = "postgres://shop:\${secret.db-password|url}@db/shop";
+    description = "A text with the values of secrets; see {file}`docs/guide/secrets.md`. Escape its references for Nix.";
+  };
+
   volume = types.submodule {
     options = {
       name = lib.mkOption {
@@ -87,6 +92,7 @@ let
         example = "/shop/db-password";
         description = "The secret whose value is the content; see {option}`services.drover.secrets`.";
       };
+      template = mkTemplate;
       owner = mkMember (types.strMatching "[^: ]+(:[^: ]+)?") {
         example = "forgejo";
         description = "Only in a system: the user there who owns the file, or `USER:GROUP`. If `null`, it is root.";
@@ -135,6 +141,13 @@ in
 {
   inherit secretReference;
 
+  secretVariable = types.submodule {
+    options = {
+      secret = mkMember secretName { description = "The secret whose value is used; see {option}`services.drover.secrets`."; };
+      template = mkTemplate;
+    };
+  };
+
   ofTask = {
     env = lib.mkOption {
       type = types.attrsOf (
@@ -143,7 +156,7 @@ in
             types.str
             types.path
             types.package
-            secretReference
+            secretVariable
           ]
         )
       );
@@ -153,7 +166,7 @@ in
         PGPASSWORD.secret = "/shop/db-password";
       };
       description = ''
-        Environment variables, as in {option}`environment`. With `NAME.secret`, the variable has the value of that secret; see
+        Environment variables, as in {option}`environment`. With `NAME.secret` or `NAME.template`, the variable has secrets; see
         {option}`services.drover.secrets`.
       '';
     };
@@ -194,7 +207,7 @@ in
           { path = "/run/secrets/db"; secret = "/shop/db-password"; }
         ]
       '';
-      description = "Files of each task; see {file}`docs/guide/files.md`. Each has one of `text`, `source` and `secret`.";
+      description = "Files of each task; see {file}`docs/guide/files.md`. Each has one of `text`, `source`, `secret` and `template`.";
     };
   };
 

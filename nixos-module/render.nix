@@ -229,7 +229,7 @@ let
       concatStringsSep " " list;
 
   # A derivation may have any attribute.
-  isSecret = value: value ? secret && !value ? outPath;
+  isSecret = value: (value ? secret || value ? template) && !value ? outPath;
   # Like that of an app, the name of a secret is absolute also without the first slash.
   secretOf = declared: { secret = idOf (toString declared.secret); };
   settingOf = value: if isSecret value then secretOf value else value;
@@ -238,9 +238,10 @@ let
     declared:
     let
       # Marathon's names in `secrets` are no paths.
-      reference = value: if elem value.secret (attrNames declared.others.secrets or { }) then value else secretOf value;
+      reference =
+        value: if value ? secret && !elem value.secret (attrNames declared.others.secrets or { }) then secretOf value else value;
     in
-    mapAttrs (_: value: if isSecret value then reference value else "${value}") (withoutNull declared.environment);
+    mapAttrs (_: value: if isSecret value then reference (withoutNull value) else "${value}") (withoutNull declared.environment);
 
   volumeOf =
     { of ? null, ... }@volume:
@@ -596,8 +597,8 @@ let
       file = withoutNull declared;
       wrong = why: fault kind name ".files" "${file.path}: ${why}";
     in
-    if length (filter (member: file ? ${member}) [ "text" "source" "secret" "base64" "sha256" ]) != 1 then
-      wrong "must have exactly one of `text`, `source` and `secret`"
+    if length (filter (member: file ? ${member}) [ "text" "source" "secret" "template" "base64" "sha256" ]) != 1 then
+      wrong "must have exactly one of `text`, `source`, `secret` and `template`"
     else if file ? secret then
       faultsOfSecretName wrong file.secret
     else if file ? source && !isPath file.source && !isInStore file.source then
@@ -713,7 +714,17 @@ let
     ++ concatMap (faultsOfFile kind name) declared.files
     ++ faultsOfBackup kind name declared
     ++ concatMap (
-      variable: faultsOfSecretName (fault kind name ".env.${quoted variable}.secret") declared.environment.${variable}.secret
+      variable:
+      let
+        value = withoutNull declared.environment.${variable};
+        wrong = member: fault kind name ".env.${quoted variable}${member}";
+      in
+      if value ? secret == value ? template then
+        wrong "" "must have exactly one of `secret` and `template`"
+      else if value ? secret then
+        faultsOfSecretName (wrong ".secret") value.secret
+      else
+        [ ]
     ) (secretVariables declared)
     ++ concatMap (path: fault kind name path "another option gives this field another value; remove one of them") (
       clashesOf (convert declared) declared.others

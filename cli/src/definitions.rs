@@ -5,6 +5,7 @@ pub(crate) mod apply_request;
 pub(crate) mod changes;
 pub(crate) mod closures;
 pub(crate) mod convert;
+pub(crate) mod copy_guard;
 pub(crate) mod copy_to;
 pub(crate) mod documents;
 pub(crate) mod local_store;

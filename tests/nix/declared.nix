@@ -102,7 +102,7 @@ let
     command = ''sed "s/$PASSWORD/$MARK/g" data/starts'';
     schedule = "@yearly";
     environment.MARK = "secret";
-    environment.PASSWORD.secret = "/shop/password";
+    environment.PASSWORD.template = "\${secret.password}";
     volumes = [
       {
         name = "data";

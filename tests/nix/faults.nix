@@ -203,12 +203,16 @@ let
       expect = "apps.web.env.KEY.secret: /run/secrets/key is a file, not the name of a secret";
     }
     {
+      declared = app { environment.KEY = { secret = "/key"; template = "\${secret.key}"; }; };
+      expect = "apps.web.env.KEY: must have exactly one of `secret` and `template`";
+    }
+    {
       declared = app { files = [ { path = "key"; secret = ./faults.nix; } ]; };
       expect = "apps.web.files: key: ${toString ./faults.nix} is a file, not the name of a secret";
     }
     {
       declared = app { files = [ { path = "key"; text = ""; secret = "/key"; } ]; };
-      expect = "apps.web.files: key: must have exactly one of `text`, `source` and `secret`";
+      expect = "apps.web.files: key: must have exactly one of `text`, `source`, `secret` and `template`";
     }
     {
       declared = app { files = [ { path = "web.ini"; source = "/etc/web.ini"; } ]; };

@@ -34,8 +34,8 @@ export function backupFacts({ backup }) {
 export function contentFacts(definition) {
   const { env = {}, files = [], container } = definition;
   const named = (/** @type {string} */ kind, /** @type {string} */ text, /** @type {any} */ reference) =>
-    /** @type {Fact[]} */ (reference?.secret ? [[kind, text, "the secret", secretOf(reference, definition)]] : []);
-  const stored = files.filter((/** @type {any} */ { secret }) => !secret);
+    /** @type {Fact[]} */ (reference?.secret ? [[kind, text, "the secret", secretOf(reference, definition)]] : reference?.template ? [[kind, text, "a template with secrets"]] : []);
+  const stored = files.filter((/** @type {any} */ { secret, template }) => !secret && !template);
   return [
     ...Object.entries(env).flatMap(([name, value]) => named("Variable", name, value)),
     ...[...files, ...(container?.volumes ?? [])].flatMap((file) => named("File", file.path ?? file.containerPath, file)),

@@ -5,7 +5,7 @@ import { html, useState } from "../lib/html.js";
 import { bytes } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 
-/** @typedef {{ path: string, mode?: string, text?: string, secret?: string, sha256?: string, base64?: string }} File */
+/** @typedef {{ path: string, mode?: string, text?: string, secret?: string, template?: string, owner?: string, sha256?: string, base64?: string }} File */
 
 /**
  * @param {{ files?: File[], stored?: File[], of: { app: string, version: string } | { job: string } | null, isOff: boolean, onChange: (files: File[]) => void }} props
@@ -19,7 +19,7 @@ export function Files({ files: given, stored = [], of, isOff, onChange }) {
   const at = Math.min(chosen, files.length - 1), file = files[at];
   const original = file?.sha256 && stored.find(({ sha256 }) => sha256 === file.sha256);
   const content = original ? !answer.isOld && answer.data?.files.find(({ path }) => path === original.path) : file;
-  const text = content ? content.text : undefined;
+  const member = file?.template === undefined ? "text" : "template", text = content ? content[member] : undefined;
   const change = (/** @type {File} */ next) => onChange(files.map((one, index) => (index === at ? next : one)));
   const add = (/** @type {File} */ fresh) => {
     choose(files.length);
@@ -32,10 +32,10 @@ export function Files({ files: given, stored = [], of, isOff, onChange }) {
   return html`
     ${files.length > 1 && html`<div class="field full code"><label for="file">File</label>
       <select id="file" value=${at} onChange=${(/** @type {any} */ { target }) => choose(Number(target.value))}>${files.map(({ path }, index) => html`<option value=${index}>${path || "new file"}</option>`)}</select></div>`}
-    ${file && html`<div class="field full fields">${input("path", "Path", "/etc/shop.ini")}${input("mode", "Mode", file.secret === undefined ? "0644" : "0400")}${file.secret !== undefined && input("secret", "Secret", "/shop/key")}</div>`}
-    ${file && file.secret === undefined && (typeof text === "string" ? html`<div class="field full code"><label for="file-text">Content</label>
+    ${file && html`<div class="field full fields">${input("path", "Path", "/etc/shop.ini")}${input("mode", "Mode", (file.secret ?? file.template) === undefined ? "0644" : "0400")}${file.secret !== undefined && input("secret", "Secret", "/shop/key")}</div>`}
+    ${file && file.secret === undefined && (typeof text === "string" ? html`<div class="field full code"><label for="file-text">${member === "text" ? "Content" : "Template"}</label>
         <textarea id="file-text" rows=${Math.min(20, text.split("\n").length + 2)} spellcheck=${false} readOnly=${isOff} value=${text}
-          onInput=${(/** @type {any} */ { target }) => change({ path: file.path, mode: file.mode, text: target.value })} /></div>`
+          onInput=${(/** @type {any} */ { target }) => change({ path: file.path, mode: file.mode, owner: file.owner, [member]: target.value })} /></div>`
       : html`<p class="field full dim">${content ? "Its content is not text, and is kept." : answer.problem ? `Its content is kept, but cannot be shown: ${answer.problem.message}` : "Its content is kept."}</p>`)}
     <div class="field full btns">${button("Add file", () => add({ path: "", text: "" }))}${button("Add secret file", () => add({ path: "", secret: "" }))}
       ${file && button("Remove this file", () => onChange(files.filter((_, index) => index !== at)))}</div>`;

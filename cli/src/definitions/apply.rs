@@ -4,6 +4,7 @@ use crate::context::CommandContext;
 use crate::definitions::apply_request::{OwnerArgs, request_of, send};
 use crate::definitions::changes::{kind_of, print_change};
 use crate::definitions::closures;
+use crate::definitions::copy_guard;
 use crate::definitions::copy_to::{self, CopyArgs};
 use crate::definitions::documents::Documents;
 use crate::definitions::plan;
@@ -38,6 +39,7 @@ Examples:
   drover apply -f shop/                      every .json, .toml, .yaml and .yml file there
   drover apply -f shop/ --dry-run            show what would change
   drover apply --owner shop -f shop/         and delete what was removed from the files
+  drover apply -f shop.toml --var env=staging
   drover apply -f compose.yaml -f compose.prod.yaml
   drover apply -f web.toml -f jobs.json --no-block
   drover apply --owner prod --push .#prod    the flake output packages.SYSTEM.prod, built by nix")]
@@ -78,7 +80,7 @@ pub(crate) struct ApplyOptions {
     /// Only check the files, and show what would change, as drover plan does
     #[arg(long)]
     dry_run: bool,
-    /// Cancel conflicting deployments
+    /// Cancel conflicting deployments, and let files with variables take from another copy of them
     #[arg(long)]
     force: bool,
 }
@@ -183,6 +185,7 @@ pub(crate) async fn apply_documents(
     } else {
         None
     };
+    plan.iter().try_for_each(|plan| copy_guard::check(documents, plan, request.options.force))?;
     if let Some(plan) = plan.as_ref().filter(|plan| request.asks && !plan.to_confirm.is_empty()) {
         context.confirm(&plan.to_confirm.join(".\n"), false)?;
     }
@@ -196,8 +199,10 @@ pub(crate) async fn apply_documents(
         let watch = Watch::open(context, &wait).await;
         let sent = async {
             // The client checks this, so that it works with masters of every release.
-            if !protected.is_empty() {
-                protected.check(&send(context, routes::Plan::at(), documents, &body).await?)?;
+            if !protected.is_empty() || documents.varying.is_some() {
+                let plan = send(context, routes::Plan::at(), documents, &body).await?;
+                protected.check(&plan)?;
+                copy_guard::check(documents, &plan, body.force)?;
             }
             send(context, routes::Apply::at(), documents, &body).await
         };

@@ -9,6 +9,7 @@ mod skipped;
 mod tests;
 mod texts;
 mod units;
+mod variables;
 mod yaml;
 
 use crate::client::own_code;
@@ -24,6 +25,8 @@ use skipped::{Skipped, entries_of, is_hidden};
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use variables::Variables;
+pub(crate) use variables::{VariableArgs, VaryingNames};
 
 /// Keys that show, next to an `id` or a `name`, that a YAML file in a directory is meant for drover.
 const OWN_KEYS: [&str; 7] = ["cmd", "args", "container", "instances", "command", "schedule", "parents"];
@@ -51,6 +54,8 @@ pub(crate) struct Documents {
     pub(crate) notifiers: BTreeMap<String, Value>,
     /// The Compose project, whose apps are among the others.
     pub(crate) project: Option<Project>,
+    /// `None`: no file has variables.
+    pub(crate) varying: Option<VaryingNames>,
     /// The file of each, by `app /id`, `job NAME` and `notifier NAME`.
     sources: BTreeMap<String, String>,
     /// Entries of directories that were not read.
@@ -112,17 +117,21 @@ impl Documents {
 /// Reads files, the JSON, TOML and YAML files in directories, and standard input for `-`. Returns the valid definitions, and all errors. No
 /// definitions at all is an error unless `may_be_empty`.
 pub(crate) fn read(paths: &[PathBuf], recursive: bool, may_be_empty: bool) -> (Documents, Vec<String>) {
-    read_with(paths, recursive, may_be_empty, &ComposeArgs::default())
+    read_with(paths, recursive, may_be_empty, &ComposeArgs::default(), &VariableArgs::default())
 }
 
-/// The same, with options for Compose files.
+/// The same, with options for Compose files and variables.
 pub(crate) fn read_with(
     paths: &[PathBuf],
     recursive: bool,
     may_be_empty: bool,
     compose: &ComposeArgs,
+    variables: &VariableArgs,
 ) -> (Documents, Vec<String>) {
-    let mut reader = Reader { named_sources: find_sources(paths, recursive), ..Reader::default() };
+    let mut errors = Vec::new();
+    let variables = Variables::new(variables, &mut errors);
+    let named_sources = find_sources(paths, recursive, variables.clone());
+    let mut reader = Reader { named_sources, variables, errors, ..Reader::default() };
     for path in paths {
         match path.as_os_str() == "-" {
             true => reader.standard_input(),
@@ -131,7 +140,9 @@ pub(crate) fn read_with(
         }
     }
     reader.project(compose);
-    let Reader { found, mut errors, .. } = reader;
+    let Reader { mut found, mut errors, variables, has_unparsed, .. } = reader;
+    errors.extend(variables.undeclared().filter(|_| !has_unparsed));
+    found.varying = variables.names;
     if errors.len() > ERRORS_MAX {
         errors.truncate(ERRORS_MAX);
         errors.push(format!("there are more than {ERRORS_MAX} errors"));
@@ -150,8 +161,8 @@ pub(crate) fn invalid_files(errors: Vec<String>) -> Failure {
 }
 
 /// The sources that the definitions name, which are no definitions themselves. Only needed if a directory is read.
-fn find_sources(paths: &[PathBuf], recursive: bool) -> NamedSources {
-    let mut reader = Reader { only_finds_sources: true, ..Reader::default() };
+fn find_sources(paths: &[PathBuf], recursive: bool, variables: Variables) -> NamedSources {
+    let mut reader = Reader { only_finds_sources: true, variables, ..Reader::default() };
     if paths.iter().any(|path| path.is_dir()) {
         // A pipe can only be read once.
         paths.iter().filter(|path| path.is_file()).for_each(|path| reader.file(path, true));
@@ -172,6 +183,9 @@ struct Reader {
     only_finds_sources: bool,
     seen_sources: NamedSources,
     compose_files: compose::Files,
+    variables: Variables,
+    /// Whether a file cannot be parsed, so that its variables are unknown.
+    has_unparsed: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -316,8 +330,19 @@ impl Reader {
     }
 
     fn parsed(&mut self, source: &str, parsed: Result<Vec<Value>, String>) {
+        self.has_unparsed |= parsed.is_err();
         match parsed {
-            Ok(values) => values.into_iter().for_each(|value| self.value(source, value, None)),
+            Ok(mut values) => {
+                let errors = self.variables.substitute(&mut values);
+                if errors.is_none() && values.iter().any(|value| variables::is_mentioned(&value.to_string())) {
+                    self.found.warnings.push(format!("{source}: it has no vars, so ${{var.NAME}} stays as it is"));
+                }
+                match errors.filter(|errors| !errors.is_empty()) {
+                    // The rest of the file would only add errors that follow from these.
+                    Some(errors) => self.errors.extend(errors.iter().map(|why| format!("{source}: {why}"))),
+                    None => values.into_iter().for_each(|value| self.value(source, value, None)),
+                }
+            }
             // TOML errors show the position in several lines.
             Err(error) => self.errors.extend(error.trim_end().lines().map(|line| format!("{source}: {line}"))),
         }

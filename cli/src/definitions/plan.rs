@@ -5,7 +5,7 @@ use crate::definitions::apply_request::{OwnerArgs, request_of, send};
 use crate::definitions::changes::{field_line, paint, without_variables};
 use crate::definitions::documents::{self, Documents};
 use crate::definitions::sources::SourceArgs;
-use crate::definitions::{project_guard, spelling};
+use crate::definitions::{copy_guard, project_guard, spelling};
 use crate::exit::{Exit, Failure};
 use crate::screen::{Color, Style};
 use crate::text;
@@ -31,7 +31,7 @@ pub(crate) struct PlanArgs {
     sources: SourceArgs,
     #[command(flatten)]
     owner: OwnerArgs,
-    /// As if applied with --force, which cancels conflicting deployments
+    /// As if applied with --force
     #[arg(long)]
     force: bool,
 }
@@ -64,6 +64,7 @@ pub(crate) async fn request(
     if errors.is_empty() {
         let plan = send(context, routes::Plan::at(), documents, &request_of(documents, force, owner)).await?;
         project_guard::check(context, documents, &plan, owner.is_implied).await?;
+        copy_guard::check(documents, &plan, force)?;
         return owner.protected(documents).check(&plan).map(|()| plan);
     }
     // Without the owner: the definitions are incomplete, and the plan would delete the missing ones.

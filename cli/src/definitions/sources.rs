@@ -1,6 +1,6 @@
 //! The sources of definitions for `drover apply`, `plan` and `validate`: files, directories, and outputs of Nix flakes.
 
-use crate::definitions::documents::{self, ComposeArgs, Documents};
+use crate::definitions::documents::{self, ComposeArgs, Documents, VariableArgs};
 use crate::definitions::nix_program::run_nix;
 use crate::exit::{Exit, Failure};
 use crate::screen::Screen;
@@ -19,6 +19,8 @@ pub(crate) struct SourceArgs {
     #[arg(short = 'R', long)]
     recursive: bool,
     #[command(flatten)]
+    variables: VariableArgs,
+    #[command(flatten)]
     compose: ComposeArgs,
 }
 
@@ -29,7 +31,7 @@ impl SourceArgs {
         // A flake output without definitions is most likely a program's package, named by mistake.
         let may_be_empty = may_be_empty && !built.iter().any(|path| path.is_dir());
         let paths: Vec<PathBuf> = self.file.iter().cloned().chain(built).collect();
-        let (documents, errors) = documents::read_with(&paths, self.recursive, may_be_empty, &self.compose);
+        let (documents, errors) = documents::read_with(&paths, self.recursive, may_be_empty, &self.compose, &self.variables);
         documents.print_notices(screen);
         Ok((documents, errors))
     }

@@ -514,7 +514,11 @@ async fn rollback(
 
 fn names_secrets(definition: &Value) -> bool {
     definition["secrets"].is_object()
-        || definition["files"].as_array().into_iter().flatten().any(|file| file["secret"].is_string())
+        || definition["files"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|file| file["secret"].is_string() || file["template"].is_string())
 }
 
 /// Fails if the last change of an app is not its definition of `defined_at`, but the value of a secret. `older`: the version before that.

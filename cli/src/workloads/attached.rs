@@ -1,7 +1,10 @@
 //! The lines about the disk, volumes, files, secrets, downloads and notifications in `apps show` and `jobs show`.
 
 use crate::text;
+use drover_api::SECRET_OPENING;
+use drover_api::references::{Piece, pieces};
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// Files that are listed at most. A directory can have hundreds.
 const FILES_SHOWN: usize = 20;
@@ -19,12 +22,21 @@ pub(crate) fn ping(definition: &Value) -> String {
     ping["secret"].as_str().map_or_else(|| word(ping).to_owned(), |name| format!("secret {name}"))
 }
 
+/// The secrets of a template, as it names them. Viewers do not get its text.
+fn in_template(text: &str) -> Option<String> {
+    let names = pieces(text, SECRET_OPENING).ok()?.into_iter().filter_map(|piece| match piece {
+        Piece::Reference(inner) => inner.split('|').next(),
+        Piece::Text(_) => None,
+    });
+    Some(format!("{} (template)", BTreeSet::from_iter(names).into_iter().collect::<Vec<_>>().join(" and ")).trim().to_owned())
+}
+
 /// The labels and texts for the definition of an app or a job. A text is empty if there is nothing to say.
 pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 5] {
     let items = |list: &'_ Value| list.as_array().cloned().unwrap_or_default();
     // In Marathon's form, a definition has names of its own for secrets.
     let secret = |reference: &Value| {
-        let name = reference["secret"].as_str()?;
+        let Some(name) = reference["secret"].as_str() else { return in_template(reference["template"].as_str()?) };
         Some(definition["secrets"][name]["source"].as_str().unwrap_or(name).to_owned())
     };
     let container = &definition["container"];

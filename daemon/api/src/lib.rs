@@ -21,6 +21,9 @@ pub mod secret;
 pub mod units;
 pub mod v2;
 
+pub use drover_core::model::references;
+pub use drover_core::model::secret_template::OPENING as SECRET_OPENING;
+
 mod container;
 #[cfg(test)]
 mod openapi;

@@ -20,14 +20,14 @@ pub fn file() -> Value {
     // Outside the list of jobs, only these members show that it is one.
     let single_job = json!({ "allOf": [job_ref], "anyOf": [{ "required": ["schedule"] }, { "required": ["schedules"] }, { "required": ["parents"] }] });
     // As in Compose files, `x-` marks a place for YAML anchors.
-    let lists =
-        json!({ "patternProperties": { "^(apps$|jobs$|notifiers$|\\$schema$|x-)": true }, "additionalProperties": false });
+    let lists = json!({ "patternProperties": { "^(apps$|jobs$|notifiers$|vars$|\\$schema$|x-)": true }, "additionalProperties": false });
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Apps and jobs of drover",
         "type": ["object", "array"],
         "items": { "$ref": "#" },
         "properties": {
+            "vars": { "type": "object", "description": "Variables for ${var.NAME} in this file: NAME = DEFAULT, or NAME = { required = true }." },
             "apps": { "type": "array", "items": app_ref, "description": "Apps: programs that are kept running." },
             "jobs": { "type": "array", "items": job_ref, "description": "Jobs: programs that run on a schedule, after other jobs, or on request." },
             "notifiers": { "type": "array", "items": notifier(), "description": "Notifiers: where notices of failures are sent." },
@@ -171,7 +171,7 @@ fn template() -> impl Iterator<Item = Member> {
         ("cmd", text(), "A command line for /bin/sh -c."),
         ("args", list(word()), "In place of cmd: a program with its arguments, or the arguments of the image's entry point."),
         ("user", text(), "The account on the node, or in the image. Default: a dynamic user, or the user of the image."),
-        ("env", map(json!({ "anyOf": [word(), secret()] })), "Environment variables. A value may be { secret = \"/shop/password\" }."),
+        ("env", map(json!({ "anyOf": [word(), secret(), secret_template()] })), "Environment variables. A value may be { secret = \"/shop/password\" }, or a template with secrets."),
         ("fetch", list(download()), "Files that are downloaded into each task's directory before it starts. Archives are unpacked."),
         ("uris", list(text()), "Older form of fetch: only the addresses."),
         ("image", text(), "An OCI image to run in: [REGISTRY/]NAME[:TAG][@DIGEST]."),
@@ -320,6 +320,13 @@ fn job_container() -> Value {
 
 fn secret() -> Value {
     required(object([("secret", text(), "The path of a secret; it may be relative to the group.")]), "secret")
+}
+
+fn secret_template() -> Value {
+    required(
+        object([("template", text(), "A text with ${secret.NAME}, or percent-encoded with ${secret.NAME|url}.")]),
+        "template",
+    )
 }
 
 fn pull_config() -> Member {

@@ -25,7 +25,7 @@ use drover_core::model::ids::GroupId;
 use drover_core::model::image::Container;
 use drover_core::model::resources::Scalars;
 use drover_core::model::sandbox;
-use drover_core::model::secret::SecretRef;
+use drover_core::model::secret_template::SecretVariable;
 use drover_core::model::task::Program;
 use drover_core::model::task_options::TaskOptions;
 use drover_core::model::time::Millis;
@@ -142,7 +142,7 @@ fn spelled<'a>(
 }
 
 /// The variables with plain values, and those with secrets.
-type Environment = (BTreeMap<String, String>, BTreeMap<String, SecretRef>);
+type Environment = (BTreeMap<String, String>, BTreeMap<String, SecretVariable>);
 
 /// Reads the variables of the app or job `at`. Chronos' list cannot name secrets, so a job may have an `env` with only those beside it.
 fn read_environment(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Environment> {
@@ -160,12 +160,12 @@ fn read_environment(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option
     Some((plain, secret))
 }
 
-/// Reads `{NAME: VALUE}`, where a value may be `{secret: NAME}`.
+/// Reads `{NAME: VALUE}`, where a value may be `{secret: NAME}` or `{template: TEXT}`.
 pub(crate) fn read_env(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Environment> {
     let (mut plain, mut secret) = Environment::default();
     for (name, value) in at.entries(errors)? {
         match value.value.is_object() {
-            true => secret.extend(secrets::read_object(&value, errors).map(|found| (name.to_owned(), found))),
+            true => secret.extend(secrets::read_variable(&value, errors).map(|found| (name.to_owned(), found))),
             false => plain.extend(value.text(errors).map(|text| (name.to_owned(), text.to_owned()))),
         }
     }

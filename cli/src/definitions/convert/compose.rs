@@ -54,7 +54,7 @@ pub(super) fn run(context: &CommandContext, args: &ConvertArgs) -> Result<Exit, 
         let usual = USUAL_NAMES.into_iter().map(PathBuf::from).find(|path| path.is_file()).ok_or_else(missing)?;
         paths.extend([Some(usual.clone()), override_of(&usual)].into_iter().flatten());
     }
-    let (documents, mut errors) = documents::read_with(&paths, false, true, &args.compose);
+    let (documents, mut errors) = documents::read_with(&paths, false, true, &args.compose, &documents::VariableArgs::default());
     documents.print_notices(&context.screen);
     let found = request_of(&documents, false, &OwnerArgs::default()).check(Time(jiff::Timestamp::now().as_microsecond()));
     errors.extend(found.iter().map(|error| documents.with_source(&format!("{}: {}", error.path, error.message))));

@@ -47,7 +47,7 @@ pub(super) fn replace(definition: &mut Value, origin: Option<&Path>) -> Vec<Stri
     let (mut errors, mut more, mut totals) = (Vec::new(), Vec::new(), Totals { files: entries.len(), bytes: 0 });
     for (index, entry) in entries.iter_mut().enumerate() {
         // The reader of definitions reports an entry with two contents.
-        let has_another = ["text", "base64", "secret", "sha256"].iter().any(|name| !entry[name].is_null());
+        let has_another = ["text", "base64", "secret", "template", "sha256"].iter().any(|name| !entry[name].is_null());
         if entry["source"].is_null() || has_another {
             continue;
         }

@@ -42,6 +42,11 @@ impl Format {
 
     /// Returns the documents in a text; none if it has only comments.
     pub(crate) fn parse(self, text: &str) -> Result<Vec<Value>, String> {
+        self.parse_as(text, false)
+    }
+
+    /// `is_text`: in TOML and YAML, all values stay as they are written.
+    pub(super) fn parse_as(self, text: &str, is_text: bool) -> Result<Vec<Value>, String> {
         // Otherwise the carriage returns in a command of several lines would reach the shell.
         let text = text.replace("\r\n", "\n");
         match self {
@@ -55,9 +60,9 @@ impl Format {
             },
             Self::Toml => {
                 let table = DeTable::parse(&text).map_err(|error| error.to_string())?.into_inner();
-                Ok((!table.is_empty()).then(|| from_toml(DeValue::Table(table), "", &text, false)).into_iter().collect())
+                Ok((!table.is_empty()).then(|| from_toml(DeValue::Table(table), "", &text, is_text)).into_iter().collect())
             }
-            Self::Yaml => super::yaml::parse(&text),
+            Self::Yaml => super::yaml::parse(&text, is_text),
         }
     }
 }

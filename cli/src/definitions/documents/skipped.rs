@@ -120,6 +120,9 @@ impl Protected {
         // In YAML, an anchor can stand between a key and its value.
         let is_word = |word: &&str| !word.is_empty() && !word.starts_with('&');
         let words = || text.split(|c: char| !c.is_alphanumeric() && !"/._-&".contains(c)).filter(is_word);
+        if super::variables::is_mentioned(&text) && words().any(|word| word == "vars") {
+            return Err(io::Error::other(format!("{} has variables", path.display())));
+        }
         for (_, name) in
             words().zip(words().skip(1)).filter(|(key, _)| ["id", "name"].iter().any(|own| key.eq_ignore_ascii_case(own)))
         {

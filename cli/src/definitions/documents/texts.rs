@@ -1,7 +1,7 @@
 //! Where the parsers of TOML and YAML read every value as text.
 
 /// Members that contain only text. In TOML and YAML, numbers and booleans in them need no quotes, and stay as they are written.
-pub(super) const TEXTS: [&str; 13] = [
+pub(super) const TEXTS: [&str; 14] = [
     "args",
     "arguments",
     "constraints",
@@ -15,4 +15,5 @@ pub(super) const TEXTS: [&str; 13] = [
     "parameters",
     "parents",
     "unit",
+    "vars",
 ];

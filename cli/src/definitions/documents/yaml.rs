@@ -13,9 +13,9 @@ const WORDS: [&str; 11] =
 const COPIED_BYTES_MAX: usize = 64 << 20;
 
 /// Returns the documents that are not empty.
-pub(super) fn parse(text: &str) -> Result<Vec<Value>, String> {
+pub(super) fn parse(text: &str, is_text: bool) -> Result<Vec<Value>, String> {
     let documents = yaml::load(text, &[], COPIED_BYTES_MAX).map_err(|error| error.to_string())?;
-    Ok(documents.into_iter().map(|node| into_value(node, false)).filter(|value| !value.is_null()).collect())
+    Ok(documents.into_iter().map(|node| into_value(node, is_text)).filter(|value| !value.is_null()).collect())
 }
 
 fn into_value(node: Node, is_text: bool) -> Value {

@@ -123,7 +123,7 @@ pub(super) fn page(
     list.line("Routes", crate::workloads::container::routes(app));
     let pairs = |key: &str| {
         let map = app[key].as_object().into_iter().flatten();
-        map.filter(|(_, value)| value.get("secret").is_none())
+        map.filter(|(_, value)| !value.is_object())
             .map(|(name, value)| format!("{name}={}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
             .collect::<Vec<_>>()
             .join(" ")

@@ -129,7 +129,8 @@ fn store(spec: &TaskSpec, plan: &ContentsPlan, received: &[(&FileContent, &[u8])
         |content: &FileContent| received.iter().find(|(other, _)| *other == content).map_or(&[][..], |found| found.1);
     let value_of = |secret: &SecretRef| bytes_of(&FileContent::Secret(secret.clone()));
     let options = &spec.options;
-    let values: BTreeMap<&str, &[u8]> = options.secret_env.iter().map(|(name, of)| (name.as_str(), value_of(of))).collect();
+    let values: BTreeMap<&str, &[u8]> =
+        options.secret_env.iter().map(|(name, of)| (name.as_str(), bytes_of(&of.clone().into()))).collect();
     let mut own = vec![(CONTENTS_VARIABLES, secret_variables(spec, &values)?)];
     if let (Some(secret), Some(image)) = (&options.pull_secret, &spec.image) {
         let login = drover_images::login_for(&image.source.reference, value_of(secret));

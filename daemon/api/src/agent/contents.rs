@@ -14,11 +14,11 @@ use drover_core::model::task_options::TaskOptions;
 /// Path of the request.
 pub const CONTENTS_PATH: &str = "/agent/v1/contents";
 
-/// The secrets and the stored contents that a task names, each once.
+/// The secrets, the stored contents and the templates that a task names, each once.
 pub fn contents_of(options: &TaskOptions) -> Vec<FileContent> {
     let secrets = options.secrets().cloned().map(FileContent::Secret);
-    let mut distinct = Vec::new();
-    for content in secrets.chain(options.contents().cloned().map(FileContent::Stored)) {
+    let (mut distinct, templates) = (Vec::new(), options.templates().cloned().map(FileContent::Template));
+    for content in secrets.chain(options.contents().cloned().map(FileContent::Stored)).chain(templates) {
         if !distinct.contains(&content) {
             distinct.push(content);
         }

@@ -8,7 +8,7 @@ use crate::template::backup::BackupView;
 use crate::template::downloads::DownloadView;
 use crate::template::network::CLUSTER_NETWORK;
 use crate::template::options::OptionsView;
-use crate::template::secrets::RefView;
+use crate::template::secrets::{RefView, ValueView};
 use crate::units::period;
 use drover_core::decide::runs::rewritten_schedule;
 use drover_core::model::app::Operator;
@@ -63,7 +63,7 @@ pub struct JobView<'a> {
     environment_variables: Vec<Variable<'a>>,
     /// The variables whose values are secrets.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    env: BTreeMap<&'a str, RefView<'a>>,
+    env: BTreeMap<&'a str, ValueView<'a>>,
     arguments: &'a [String],
     high_priority: bool,
     run_as_user: &'a str,
@@ -155,7 +155,7 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
             .options
             .secret_env
             .iter()
-            .map(|(name, secret)| (name.as_str(), RefView { secret: secret.name.as_str() }))
+            .map(|(name, secret)| (name.as_str(), ValueView::of(secret, |secret| RefView { secret: secret.name.as_str() })))
             .collect(),
         arguments: &job.arguments,
         high_priority: job.high_priority,

@@ -14,7 +14,7 @@ pub struct DefinedFiles {
     pub files: Vec<DefinedFile>,
 }
 
-/// A file with one of `text`, `base64` and `secret`.
+/// A file with one of `text`, `base64`, `secret` and `template`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DefinedFile {
@@ -29,6 +29,9 @@ pub struct DefinedFile {
     /// The name of the secret that it contains.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
+    /// Its text, with `${secret.NAME}`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
     /// Its permissions in octal, `0644`.
     pub mode: String,
     /// Its user in a system.

@@ -26,9 +26,10 @@ pub(crate) fn task_file() -> Value {
         ("text", word(), "The content, as it is."),
         ("source", text(), "In place of text: a file or directory, relative to this definition. The client reads it."),
         ("secret", text(), "In place of text: the name of a secret."),
+        ("template", text(), "In place of text: a text with the values of secrets, as ${secret.NAME}."),
         ("base64", text(), "In place of text: a binary content."),
         ("sha256", text(), "In place of text: the hash of a content that this app or job already has, as the API shows it."),
-        ("mode", json!({ "type": ["string", "integer"] }), "Permissions in octal. Default: \"0644\", for a secret \"0400\"."),
+        ("mode", json!({ "type": ["string", "integer"] }), "Permissions in octal. Default: \"0644\", with secrets \"0400\"."),
         ("owner", text(), "With system: USER or USER:GROUP in it. Default: root."),
     ]);
     required(file, "path")

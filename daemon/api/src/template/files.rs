@@ -1,6 +1,6 @@
 //! Reads and shows `files` of a definition. [`crate::files`] has their contents.
 
-use super::secrets::{FILE_MODE, read_ref};
+use super::secrets::{FILE_MODE, read_ref, read_template};
 use crate::files::{FILES_MAX, MODE_DEFAULT, check_sum, decode, hash_of, mode_of};
 use crate::read::JsonField;
 use crate::secret::Secret;
@@ -9,6 +9,7 @@ use drover_core::model::file::{FileContent, PATH_BYTES_MAX, TaskFile};
 use drover_core::model::ids::ContentHash;
 use drover_core::model::image::Container;
 use drover_core::model::permissions::is_within;
+use drover_core::model::secret_template::TEMPLATE_BYTES_MAX;
 use drover_core::model::task_options::TaskOptions;
 use drover_core::node::unit::check_file_path;
 use itertools::Itertools;
@@ -32,6 +33,9 @@ pub(crate) struct FileView<'a> {
     /// The secret that it contains.
     #[serde(skip_serializing_if = "Option::is_none")]
     secret: Option<&'a str>,
+    /// Its text, with `${secret.NAME}`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    template: Option<Secret<&'a str>>,
     /// Its permissions in octal, `0644`.
     mode: String,
     /// Its user in a system.
@@ -41,11 +45,12 @@ pub(crate) struct FileView<'a> {
 
 impl<'a> FileView<'a> {
     pub(crate) fn of(TaskFile { path, content, mode, owner }: &'a TaskFile) -> Self {
-        let (sha256, secret) = match content {
-            FileContent::Stored(hash) => (Some(Secret(hash.as_str())), None),
-            FileContent::Secret(secret) => (None, Some(secret.name.as_str())),
+        let (sha256, secret, template) = match content {
+            FileContent::Stored(hash) => (Some(Secret(hash.as_str())), None, None),
+            FileContent::Secret(secret) => (None, Some(secret.name.as_str()), None),
+            FileContent::Template(template) => (None, None, Some(Secret(template.text.as_str()))),
         };
-        Self { path, sha256, secret, mode: format!("{mode:04o}"), owner: owner.as_deref() }
+        Self { path, sha256, secret, template, mode: format!("{mode:04o}"), owner: owner.as_deref() }
     }
 }
 
@@ -55,6 +60,13 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     let items = at.list_up_to(FILES_MAX, errors)?;
     let mut files: Vec<TaskFile> = items.iter().filter_map(|item| read_file(item, &mut sum, errors)).collect_vec();
     check_sum(sum).unwrap_or_else(|why| at.error(errors, why));
+    let bytes = |file: &TaskFile| if let FileContent::Template(template) = &file.content { template.text.len() } else { 0 };
+    if files.iter().map(bytes).sum::<usize>() > TEMPLATE_BYTES_MAX {
+        at.error(
+            errors,
+            format!("must have at most {TEMPLATE_BYTES_MAX} bytes of templates; move what has no secrets to other files"),
+        );
+    }
     files.sort_by(|a, b| a.path.cmp(&b.path));
     Some(files)
 }
@@ -97,19 +109,20 @@ fn read_file(at: &JsonField<'_>, sum: &mut usize, errors: &mut ValidationErrors)
     }
     // A misspelt mode must not be ignored.
     at.reject_unknown();
-    let given = ["text", "base64", "source", "secret", "sha256"].into_iter().filter_map(|name| at.get(name)).collect_vec();
+    let given =
+        ["text", "base64", "source", "secret", "template", "sha256"].into_iter().filter_map(|name| at.get(name)).collect_vec();
     let content = match given.as_slice() {
         [only] => read_content(only, sum, errors),
         several => {
             let names: Vec<&str> = several.iter().map(JsonField::name).collect_vec();
             let has = if names.is_empty() { "none".to_owned() } else { names.join(" and ") };
-            at.error(errors, format!("must have exactly one of text, source, secret and base64, and has {has}"));
+            at.error(errors, format!("must have exactly one of text, source, secret, template and base64, and has {has}"));
             None
         }
     };
     let content = content.unwrap_or_else(|| FileContent::Stored(hash_of(b"")));
     let mode = at.get("mode").and_then(|mode| mode_of(mode.value).map_err(|why| mode.error(errors, why)).ok());
-    let mode = mode.unwrap_or(if matches!(content, FileContent::Secret(_)) { FILE_MODE } else { MODE_DEFAULT });
+    let mode = mode.unwrap_or(if matches!(content, FileContent::Stored(_)) { MODE_DEFAULT } else { FILE_MODE });
     let owner = at.get("owner").and_then(|owner| read_owner(&owner, errors));
     let Some(path) = at.get("path") else {
         at.error(errors, "must have a path, where the task sees the file");
@@ -139,6 +152,7 @@ fn read_content(at: &JsonField<'_>, sum: &mut usize, errors: &mut ValidationErro
     let is_hash = |text: &&str| text.len() == 64 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
     let hash = match at.name() {
         "secret" => return read_ref(at, errors).map(FileContent::Secret),
+        "template" => return read_template(at, errors).map(FileContent::Template),
         "source" => Err("is read by the client: use `drover apply -f FILE`, or send the content as text or base64".to_owned()),
         "sha256" => {
             let hash = at.value.as_str().filter(is_hash).map(ContentHash::new);

@@ -7,6 +7,7 @@ use crate::secret::Secret;
 use crate::validation::ValidationErrors;
 use drover_core::model::ids::{GroupId, SecretName};
 use drover_core::model::secret::SecretRef;
+use drover_core::model::secret_template::{Part, SecretTemplate, SecretVariable, TEMPLATE_BYTES_MAX, parts};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -20,6 +21,20 @@ pub(crate) const FILE_MODE: u32 = 0o400;
 pub(crate) enum ValueView<'a> {
     Plain(Secret<&'a str>),
     Named(RefView<'a>),
+    Template {
+        /// A text with `${secret.NAME}`.
+        template: Secret<&'a str>,
+    },
+}
+
+impl<'a> ValueView<'a> {
+    /// `name`: how the definition names a secret.
+    pub(crate) fn of(variable: &'a SecretVariable, name: impl FnOnce(&'a SecretRef) -> RefView<'a>) -> Self {
+        match variable {
+            SecretVariable::Whole(secret) => Self::Named(name(secret)),
+            SecretVariable::Template(template) => Self::Template { template: Secret(template.text.as_str()) },
+        }
+    }
 }
 
 /// The name of a secret, as it is returned.
@@ -44,11 +59,43 @@ pub(crate) fn read_object(at: &JsonField<'_>, errors: &mut ValidationErrors) -> 
         at.error(errors, "must have the name of a `secret`");
         return None;
     };
-    let has_others = at.value.as_object().into_iter().flatten().any(|(name, value)| name != "secret" && !value.is_null());
-    if has_others {
-        at.error(errors, "must have no other member than `secret`");
-    }
+    reject_others(at, "secret", errors);
     read_ref(&secret, errors)
+}
+
+/// Reads `{secret: NAME}` or `{template: TEXT}`.
+pub(crate) fn read_variable(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<SecretVariable> {
+    let Some(template) = at.get("template") else { return read_object(at, errors).map(SecretVariable::Whole) };
+    reject_others(at, "template", errors);
+    read_template(&template, errors).map(SecretVariable::Template)
+}
+
+fn reject_others(at: &JsonField<'_>, only: &str, errors: &mut ValidationErrors) {
+    if at.value.as_object().into_iter().flatten().any(|(name, value)| name != only && !value.is_null()) {
+        at.error(errors, format!("must have no other member than `{only}`"));
+    }
+}
+
+/// Reads a text with `${secret.NAME}`. Its names are paths, and never keys of `secrets`.
+pub(crate) fn read_template(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<SecretTemplate> {
+    let text = at.text(errors)?;
+    let parts = match parts(text) {
+        _ if text.len() > TEMPLATE_BYTES_MAX => Err(format!("must have at most {TEMPLATE_BYTES_MAX} bytes")),
+        _ if text.contains('\0') => Err("must not contain a null character".to_owned()),
+        Ok(parts) if parts.iter().all(|part| matches!(part, Part::Text(_))) => {
+            Err("must name a secret, as in ${secret.NAME} or ${secret.NAME|url}".to_owned())
+        }
+        parts => parts,
+    };
+    let mut secrets = BTreeMap::new();
+    for part in parts.map_err(|why| at.error(errors, why)).ok()? {
+        let (Part::Value(written) | Part::ForUrl(written)) = part else { continue };
+        match SecretName::resolve(written, &at.secret_scope().group) {
+            Ok(name) => _ = secrets.insert(written.to_owned(), SecretRef { name, version: 0 }),
+            Err(bad) => at.error(errors, format!("the secret {:?} {}", format!("{written:.64}"), bad.0)),
+        }
+    }
+    Some(SecretTemplate { text: text.to_owned(), secrets })
 }
 
 /// Reads the secret with the credentials for the registry, from the `container` of an app or a job.

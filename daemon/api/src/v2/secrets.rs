@@ -14,6 +14,7 @@ use drover_core::model::file::{FileContent, TaskFile};
 use drover_core::model::ids::SecretName;
 use drover_core::model::image::SANDBOX;
 use drover_core::model::secret::SecretRef;
+use drover_core::model::secret_template::SecretVariable;
 use itertools::Itertools;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -81,7 +82,11 @@ pub(super) fn remove_entries(app: &mut App) {
 /// The `env` of an app.
 pub(super) fn env(app: &App) -> BTreeMap<&str, ValueView<'_>> {
     let plain = app.env.iter().map(|(name, value)| (name.as_str(), ValueView::Plain(Secret(value.as_str()))));
-    let named = app.options.secret_env.iter().map(|(name, secret)| (name.as_str(), ValueView::Named(reference(app, secret))));
+    let named = app
+        .options
+        .secret_env
+        .iter()
+        .map(|(name, secret)| (name.as_str(), ValueView::of(secret, |secret| reference(app, secret))));
     plain.chain(named).collect()
 }
 
@@ -111,8 +116,8 @@ fn set_aliases(app: &mut App, new: BTreeMap<String, SecretName>) {
     let volumes =
         volumes.filter_map(|file| if let FileContent::Secret(secret) = &mut file.content { Some(secret) } else { None });
     let of_sidecars = options.init.iter_mut().chain(&mut options.sidecars);
-    let of_sidecars = of_sidecars.flat_map(|one| one.secret_env.values_mut().chain(&mut one.pull_secret));
-    for secret in options.secret_env.values_mut().chain(&mut options.pull_secret).chain(volumes).chain(of_sidecars) {
+    let of_sidecars = of_sidecars.flat_map(|one| whole(&mut one.secret_env).chain(&mut one.pull_secret));
+    for secret in whole(&mut options.secret_env).chain(&mut options.pull_secret).chain(volumes).chain(of_sidecars) {
         if let Some(source) = new.get(name_in(&notation.aliases, secret)) {
             secret.name = source.clone();
         }
@@ -120,10 +125,14 @@ fn set_aliases(app: &mut App, new: BTreeMap<String, SecretName>) {
     notation.aliases = new;
 }
 
+fn whole(env: &mut BTreeMap<String, SecretVariable>) -> impl Iterator<Item = &mut SecretRef> {
+    env.values_mut().filter_map(|value| if let SecretVariable::Whole(secret) = value { Some(secret) } else { None })
+}
+
 fn in_volumes(app: &App) -> impl Iterator<Item = (&str, &SecretRef)> {
     app.options.files.iter().filter_map(|file| match &file.content {
         FileContent::Secret(secret) => Some((app.secret_notation.volumes.get(&file.path)?.as_str(), secret)),
-        FileContent::Stored(_) => None,
+        FileContent::Stored(_) | FileContent::Template(_) => None,
     })
 }
 

@@ -337,8 +337,10 @@ impl<'a> SidecarView<'a> {
             Program::Argv(args) => (None, Some(args.as_slice()).filter(|args| !args.is_empty())),
         };
         let plain = one.env.iter().map(|(name, value)| (name.as_str(), ValueView::Plain(Secret(value.as_str()))));
-        let named =
-            one.secret_env.iter().map(|(name, secret)| (name.as_str(), ValueView::Named(secrets::reference(app, secret))));
+        let named = one
+            .secret_env
+            .iter()
+            .map(|(name, secret)| (name.as_str(), ValueView::of(secret, |secret| secrets::reference(app, secret))));
         let pull_config = one.pull_secret.as_ref().map(|secret| secrets::reference(app, secret));
         Self {
             name: &one.name,

@@ -64,6 +64,8 @@ pub enum Ability {
     SteadyHeartbeats,
     /// It boots [systems](crate::model::system), and runs their services for jobs.
     Systems,
+    /// It gives tasks variables and files with a `template`.
+    SecretTemplates,
 }
 
 /// Lists the abilities that agents announce by name, in [`AgentInfo::abilities`]. Every agent of this release has them, unless its
@@ -90,7 +92,7 @@ macro_rules! named {
     };
 }
 
-named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Backups "backups", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems");
+named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Backups "backups", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -133,6 +135,7 @@ impl fmt::Display for Ability {
             Self::Downloads => ("downloads", "them"),
             Self::StatusChecks => ("check", "it"),
             Self::Terminals => ("tty", "it"),
+            Self::SecretTemplates => ("template", "templates"),
             Self::Secrets => ("secrets", "them"),
             Self::Exec => return f.write_str("commands in tasks: it has `exec = false` in [agent], or its drover is too old"),
             Self::OneOffs => ("beforeDeploy", "it"),

@@ -194,6 +194,8 @@ pub enum Feature {
     Systems,
     /// Masters keep the closures of store paths, and agents fetch from them.
     Closures,
+    /// `template` in variables and files.
+    SecretTemplates,
 }
 
 impl Feature {
@@ -227,7 +229,7 @@ impl Feature {
             | Files => 12,
             EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | ErrorLimits | EarlyRunNumbers | Prefetches
             | RuledOutJobs => 13,
-            AppAddresses | Systems | Closures => 13,
+            AppAddresses | Systems | Closures | SecretTemplates => 13,
         }
     }
 }

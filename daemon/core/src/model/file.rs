@@ -2,6 +2,7 @@
 
 use crate::model::ids::ContentHash;
 use crate::model::secret::SecretRef;
+use crate::model::secret_template::{SecretTemplate, SecretVariable};
 use data_encoding::BASE64;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
@@ -42,6 +43,17 @@ pub enum FileContent {
     Stored(ContentHash),
     /// The value of a secret.
     Secret(SecretRef),
+    /// A text with the values of secrets.
+    Template(SecretTemplate),
+}
+
+impl From<SecretVariable> for FileContent {
+    fn from(variable: SecretVariable) -> Self {
+        match variable {
+            SecretVariable::Whole(secret) => Self::Secret(secret),
+            SecretVariable::Template(template) => Self::Template(template),
+        }
+    }
 }
 
 /// The bytes of a file. Clones share them. It is serialised in base64, and `Debug` only shows its size.

@@ -11,6 +11,7 @@ use crate::model::image::Container;
 use crate::model::program::Program;
 use crate::model::resource_limits::ResourceLimits;
 use crate::model::secret::SecretRef;
+use crate::model::secret_template::SecretVariable;
 use crate::model::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -58,7 +59,7 @@ pub struct Sidecar {
     pub env: BTreeMap<String, String>,
     /// Those whose values are secrets.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub secret_env: BTreeMap<String, SecretRef>,
+    pub secret_env: BTreeMap<String, SecretVariable>,
     /// Whether it only gets those variables of the app that drover sets.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub omits_app_env: bool,

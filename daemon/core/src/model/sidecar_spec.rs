@@ -6,7 +6,7 @@ use crate::model::ids::{TaskId, VolumeId};
 use crate::model::image::TaskImage;
 use crate::model::permissions::is_within;
 use crate::model::resources::Scalars;
-use crate::model::secret::SecretRef;
+use crate::model::secret_template::SecretVariable;
 use crate::model::sidecar::{INIT_TIMEOUT_DEFAULT, Mount, SCRATCH, Sidecar, StepKind, StepOf, step_id};
 use crate::model::task::{Program, TaskSpec};
 use crate::model::task_options::TaskOptions;
@@ -229,7 +229,7 @@ impl TaskSpec {
         }
     }
 
-    fn variables_of(&self, one: &Sidecar) -> (Variables, BTreeMap<String, SecretRef>) {
+    fn variables_of(&self, one: &Sidecar) -> (Variables, BTreeMap<String, SecretVariable>) {
         let is_own = |name: &str| one.env.contains_key(name) || one.secret_env.contains_key(name);
         let plain = self.env.iter().filter(|(name, value)| !is_own(name) && (!one.omits_app_env || is_of_drover(name, value)));
         let mut env: BTreeMap<&str, &str> = BTreeMap::new();

@@ -63,6 +63,7 @@ fn of<'a>(template: Template<'a>, more: &mut dyn Iterator<Item = &'a str>) -> BT
     for text in own
         .map(String::as_str)
         .chain(copied)
+        .chain(template.options.templates().map(|with_secrets| with_secrets.text.as_str()))
         .chain(more)
         .filter(|text| text.len() > STORE.len() + HASH_BYTES && text.contains(STORE))
     {

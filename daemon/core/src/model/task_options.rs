@@ -11,6 +11,7 @@ use crate::model::ids::{AppId, ContentHash, GroupId, TaskId};
 use crate::model::network::ClusterNetwork;
 use crate::model::resource_limits::ResourceLimits;
 use crate::model::secret::SecretRef;
+use crate::model::secret_template::{SecretTemplate, SecretVariable};
 use crate::model::sidecar::{Mount, Sidecar, StepOf};
 use crate::model::sparse::unset;
 use crate::model::system::Service;
@@ -42,7 +43,7 @@ pub struct TaskOptions {
     pub is_disk_enforced: bool,
     /// The variables whose values are secrets.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub secret_env: BTreeMap<String, SecretRef>,
+    pub secret_env: BTreeMap<String, SecretVariable>,
     /// The secret with the credentials for the registry of its image, in the form of Docker's `config.json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pull_secret: Option<SecretRef>,
@@ -139,6 +140,7 @@ impl TaskOptions {
             (!volumes.is_empty() || *is_disk_enforced, Feature::Volumes, Ability::Volumes),
             (!host_volumes.is_empty(), Feature::SharedDirectories, Ability::SharedDirectories),
             (self.secrets().next().is_some(), Feature::Secrets, Ability::Secrets),
+            (self.templates().next().is_some(), Feature::SecretTemplates, Ability::SecretTemplates),
             (!files.is_empty(), Feature::Files, Ability::Files),
             (!downloads.is_empty(), Feature::Downloads, Ability::Downloads),
             (status_check.is_some(), Feature::StatusChecks, Ability::StatusChecks),
@@ -179,9 +181,22 @@ impl TaskOptions {
         self.volumes.iter().filter(|request| request.name == name).min_by_key(|request| !request.is_own())
     }
 
-    /// The secrets that are variables of any of its programs.
-    pub fn secret_variables(&self) -> impl Iterator<Item = &SecretRef> {
+    fn all_secret_env(&self) -> impl Iterator<Item = &SecretVariable> {
         self.secret_env.values().chain(self.all_sidecars().flat_map(|one| one.secret_env.values()))
+    }
+
+    /// The secrets in the variables of any of its programs.
+    pub fn secret_variables(&self) -> impl Iterator<Item = &SecretRef> {
+        self.all_secret_env().flat_map(SecretVariable::secrets)
+    }
+
+    /// The templates of its variables and files.
+    pub fn templates(&self) -> impl Iterator<Item = &SecretTemplate> {
+        let of_files = self.files.iter().filter_map(|file| match &file.content {
+            FileContent::Template(template) => Some(template),
+            FileContent::Stored(_) | FileContent::Secret(_) => None,
+        });
+        self.all_secret_env().filter_map(SecretVariable::template).chain(of_files)
     }
 
     /// The secrets with the credentials for all its images.
@@ -193,15 +208,16 @@ impl TaskOptions {
     pub fn contents(&self) -> impl Iterator<Item = &ContentHash> {
         self.files.iter().filter_map(|file| match &file.content {
             FileContent::Stored(hash) => Some(hash),
-            FileContent::Secret(_) => None,
+            FileContent::Secret(_) | FileContent::Template(_) => None,
         })
     }
 
     /// The secrets that it names, with repetitions.
     pub fn secrets(&self) -> impl Iterator<Item = &SecretRef> {
-        let in_files = self.files.iter().filter_map(|file| match &file.content {
-            FileContent::Secret(secret) => Some(secret),
-            FileContent::Stored(_) => None,
+        let in_files = self.files.iter().flat_map(|file| match &file.content {
+            FileContent::Secret(secret) => vec![secret],
+            FileContent::Template(template) => template.secrets.values().collect(),
+            FileContent::Stored(_) => Vec::new(),
         });
         self.secret_variables().chain(self.pull_secrets()).chain(in_files)
     }

@@ -12,6 +12,7 @@ use crate::model::file::FileContent;
 use crate::model::ids::{SecretName, TaskId};
 use crate::model::job::Job;
 use crate::model::secret::{SealedValue, SecretError, SecretRecord, SecretRef};
+use crate::model::secret_template::SecretVariable;
 use crate::model::task_options::TaskOptions;
 use itertools::Itertools;
 use std::collections::BTreeMap;
@@ -41,17 +42,26 @@ impl ClusterState {
 
     /// Gives all secrets of a definition their current version, also those that had an earlier one. Returns the errors.
     pub fn fill_in_secrets(&self, options: &mut TaskOptions) -> Vec<SecretError> {
-        let variables = options.secret_env.iter_mut().map(|(name, secret)| (format!("/env/{name}"), true, secret));
+        fn of_env(
+            at: String,
+            env: &mut BTreeMap<String, SecretVariable>,
+        ) -> impl Iterator<Item = (String, bool, &mut SecretRef)> {
+            let named =
+                env.iter_mut().flat_map(|(name, value)| value.secrets_mut().into_iter().map(move |secret| (name, secret)));
+            named.map(move |(name, secret)| (format!("{at}/env/{name}"), true, secret))
+        }
+        let variables = of_env(String::new(), &mut options.secret_env);
         let pull = options.pull_secret.iter_mut().map(|secret| ("/container".to_owned(), false, secret));
-        let files = options.files.iter_mut().filter_map(|file| match &mut file.content {
-            FileContent::Secret(secret) => Some(("/files".to_owned(), false, secret)),
-            FileContent::Stored(_) => None,
+        let files = options.files.iter_mut().flat_map(|file| match &mut file.content {
+            FileContent::Secret(secret) => vec![secret],
+            FileContent::Template(template) => template.secrets.values_mut().collect(),
+            FileContent::Stored(_) => Vec::new(),
         });
+        let files = files.map(|secret| ("/files".to_owned(), false, secret));
         let mut of_sidecars = Vec::new();
         for (list, all) in [("init", &mut options.init), ("sidecars", &mut options.sidecars)] {
             for (index, one) in all.iter_mut().enumerate() {
-                let variables = one.secret_env.iter_mut();
-                of_sidecars.extend(variables.map(|(name, secret)| (format!("/{list}({index})/env/{name}"), true, secret)));
+                of_sidecars.extend(of_env(format!("/{list}({index})"), &mut one.secret_env));
                 of_sidecars
                     .extend(one.pull_secret.as_mut().map(|secret| (format!("/{list}({index})/container"), false, secret)));
             }

@@ -143,7 +143,7 @@ fn each_container_has_its_own_variables_and_those_of_the_pod() {
         [(main, "s3cret-1|of the pod|web|80|31000|web|32.0"), (sync, "s3cret-1|s3cret-2||80|31000|Sync|16.0")]
     {
         assert_eq!(names.map(|name| spec.env.get(name).unwrap_or_default()).join("|"), expected);
-        assert_eq!(spec.options.secret_env["KEY"].name.as_str(), "/shop/key");
+        assert_eq!(spec.options.secret_env["KEY"].secrets()[0].name.as_str(), "/shop/key");
     }
 }
 

@@ -88,7 +88,7 @@ fn running(apps: &[&str]) -> Sim {
         let secret = set_secret(&mut sim, name);
         update(&mut sim, name, false, |app| {
             (app.program, app.instances, app.resources.cpus_milli) = (run("v1"), 2, 100);
-            app.options.secret_env.insert("KEY".into(), secret);
+            app.options.secret_env.insert("KEY".into(), crate::model::secret_template::SecretVariable::Whole(secret));
             app.dependencies.extend((*name == "/worker").then(|| "/web".to_owned()));
         });
     }

@@ -222,6 +222,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::model::ids::{AppId, ContentHash, GroupId, SecretName};
     use crate::model::secret::SecretRef;
+    use crate::model::secret_template::SecretVariable;
     use crate::model::task::{Program, Workload};
     use crate::model::time::Timestamp;
     use crate::node::secret_variables::secret_variables;
@@ -244,7 +245,8 @@ pub(crate) mod tests {
     pub(crate) fn spec(variables: &[&str], paths: &[&str]) -> TaskSpec {
         let workload = Workload::App { app: AppId::parse("/web").unwrap(), version: Timestamp(1) };
         let mut spec = TaskSpec::new(workload, Program::Shell("exec web".into()));
-        spec.options.secret_env = variables.iter().map(|name| ((*name).to_owned(), secret("/db"))).collect();
+        spec.options.secret_env =
+            variables.iter().map(|name| ((*name).to_owned(), SecretVariable::Whole(secret("/db")))).collect();
         let file = |path: &&str| TaskFile {
             path: (*path).to_owned(),
             content: FileContent::Secret(secret("/db")),

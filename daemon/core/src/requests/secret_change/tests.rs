@@ -8,6 +8,7 @@ use crate::model::job::{Cause, Run};
 use crate::model::principal::Grant;
 use crate::model::resources::Allocation;
 use crate::model::secret::{SecretError, SecretRef};
+use crate::model::secret_template::SecretVariable;
 use crate::model::task::{Program, TaskSpec, TaskState};
 use crate::model::task_options::TaskOptions;
 use crate::model::{app_spec, run_spec};
@@ -26,7 +27,8 @@ fn value(key: &str) -> SealedValue {
 }
 
 fn in_variable(secret: &str) -> TaskOptions {
-    TaskOptions { secret_env: [("X".into(), SecretRef { name: name(secret), version: 0 })].into(), ..TaskOptions::default() }
+    let value = SecretVariable::Whole(SecretRef { name: name(secret), version: 0 });
+    TaskOptions { secret_env: [("X".into(), value)].into(), ..TaskOptions::default() }
 }
 
 fn in_file(secret: &str) -> TaskOptions {
@@ -151,7 +153,7 @@ fn a_new_value_rolls_its_apps_and_continues_the_deployment_that_it_replaces() {
     let expected = ["RestartApplication /shop/db", "RestartApplication /shop/web", "ScaleApplication /shop/plain"];
     assert_eq!((state.deployments.len(), actions), (1, expected.map(String::from).into()));
     let job = &state.jobs["backup"];
-    assert_eq!((job.job.options.secret_env["X"].version, job.record.next), (2, next));
+    assert_eq!((job.job.options.secret_env["X"].secrets()[0].version, job.record.next), (2, next));
     assert_eq!(kept_versions(&state), [1, 2]);
     // Neither the same file nor an earlier version brings the replaced value back.
     for definition in [app("/shop/web", in_variable("/shop/key")), old] {

@@ -36,6 +36,7 @@ pub(super) fn show(state: &ClusterState, grant: &Grant, query: &[(String, String
             DefinedFile { path: path.clone(), mode: format!("{mode:04o}"), owner: owner.clone(), ..DefinedFile::default() };
         match content {
             FileContent::Secret(secret) => DefinedFile { secret: Some(secret.name.to_string()), ..file },
+            FileContent::Template(template) => DefinedFile { template: Some(template.text.clone()), ..file },
             FileContent::Stored(hash) => match encode(state.contents[hash].bytes()) {
                 ("text", text) => DefinedFile { text: Some(text), ..file },
                 (_, base64) => DefinedFile { base64: Some(base64), ..file },

@@ -60,7 +60,7 @@ pub(super) fn of_commands<'a>(state: &'a ClusterState, commands: &'a [Command]) 
 fn hashes(options: &TaskOptions) -> BTreeMap<&str, &ContentHash> {
     let stored = options.files.iter().filter_map(|file| match &file.content {
         FileContent::Stored(hash) => Some((file.path.as_str(), hash)),
-        FileContent::Secret(_) => None,
+        FileContent::Secret(_) | FileContent::Template(_) => None,
     });
     stored.collect()
 }
