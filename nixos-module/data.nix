@@ -111,6 +111,13 @@ let
     };
   };
 
+  secretVariable = types.submodule {
+    options = {
+      secret = mkMember secretName { description = "The secret whose value is used; see {option}`services.drover.secrets`."; };
+      template = mkTemplate;
+    };
+  };
+
   secret = types.submodule {
     options = {
       file = mkMember types.path {
@@ -140,13 +147,6 @@ let
 in
 {
   inherit secretReference;
-
-  secretVariable = types.submodule {
-    options = {
-      secret = mkMember secretName { description = "The secret whose value is used; see {option}`services.drover.secrets`."; };
-      template = mkTemplate;
-    };
-  };
 
   ofTask = {
     env = lib.mkOption {

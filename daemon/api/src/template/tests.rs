@@ -282,3 +282,23 @@ fn all_errors_of_downloads_are_reported_without_their_addresses() {
     assert_eq!(paths, ["fetch", "fetch(0)/destPath", "fetch(0)/sha256", "fetch(0)/uri", "fetch(1)/sha265", "fetch(2)", "uris"]);
     assert!(errors.concat().contains("pullConfig") && !errors.concat().contains("s3cret"), "{errors:?}");
 }
+
+#[test]
+fn a_template_names_its_secrets_or_says_what_is_wrong() {
+    let with_template = |text: &str| job(&json!({"cmd": "x", "group": "/shop", "env": {"A": {"template": text}}}));
+    let valid = with_template("${secret.a|url} ${secret./b} $${secret.c} ${PORT0}").unwrap();
+    assert_eq!(valid.options.secrets().map(|secret| secret.name.as_str()).collect::<Vec<_>>(), ["/b", "/shop/a"]);
+    for (text, why) in [
+        ("${secrets.a}", "must name a secret"),
+        ("${secret.a", "without its }"),
+        ("${secret.a|base64}", "unknown filter"),
+        ("${secret.a b}", "the secret \"a b\" must be a path"),
+        (&"${secret.a}".repeat(6000), "at most 65536 bytes"),
+    ] {
+        let errors = with_template(text).unwrap_err();
+        assert!(errors.len() == 1 && errors[0].contains("/env/A/template: ") && errors[0].contains(why), "{errors:?}");
+    }
+    let files: Vec<Value> =
+        (0..2).map(|at| json!({"path": format!("f{at}"), "template": "${secret.a}".repeat(4000)})).collect();
+    assert!(job(&json!({"cmd": "x", "files": files})).unwrap_err()[0].contains("bytes of templates"));
+}

@@ -73,7 +73,7 @@ fn a_partial_update_keeps_what_it_does_not_name() {
 #[test]
 fn other_apis_ignore_members_that_mean_something_else() {
     let document = json!({"name": "a", "command": "x", "system": "billing", "app": "crm", "service": 7});
-    let job = chronos::read_job(&document, Kind::Scheduled, Timestamp(0)).unwrap();
+    let job = chronos::read_job(&document, Kind::Scheduled, Timestamp(1_800_000_000_000)).unwrap();
     assert_eq!((job.container, &job.options.service), (None, &None));
 }
 
