@@ -105,7 +105,7 @@ with subtest("another archive replaces it, and a rollback fetches the first agai
     t.assertEqual(page(), "first")
 
 with subtest("a missing archive, one beyond the limits, and a link to a file of the node fail with their reasons"):
-    fails("/missing", f"/nix/store/{'a' * 32}-missing.tar.gz", "cannot be pulled: don't know how to build these paths")
+    fails("/missing", f"/nix/store/{'a' * 32}-missing.tar.gz", "drover apply --push); from the substituters: don't know how to build these paths")
     fails("/large", archive("large", ["lower", "upper"] * 2), "the node's limit `max_layers` is 3")
     link = n1.succeed(f"ln -s /root/image/web.tar.gz /root/link; nix-store --store {CACHE} --add /root/link").strip()
     fails("/link", link, "the store path is a symbolic link")
