@@ -12,5 +12,6 @@ pub(crate) mod notifiers;
 pub(crate) mod offers;
 pub(crate) mod proxy;
 pub(crate) mod roles;
+mod rotation;
 pub(crate) mod token;
 pub(crate) mod ui;

@@ -2,6 +2,7 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::operate::rotation::{self, RotateArgs};
 use crate::operate::{cluster_wait, masters};
 use crate::setup::defaults::DATA_DIR;
 use crate::setup::init::{self, InitArgs};
@@ -93,6 +94,16 @@ Examples:
         #[arg(short, long)]
         yes: bool,
     },
+    /// Replace the authority, the certificates of all machines, the key of the secrets and the keys of ordered certificates
+    #[command(after_help = "\
+Everything keeps running. The masters carry it out, so it continues without this command. A machine that is away gets its certificate when it
+returns. After a theft, use `drover nodes remove NODE --compromised` instead.
+
+Examples:
+  drover cluster rotate
+  drover cluster secrets new/ && drover cluster rotate --authority-file new/authority
+  drover cluster rotate --status")]
+    Rotate(RotateArgs),
     /// Back up the cluster to a file, and restore it
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
@@ -133,7 +144,7 @@ Examples:
     },
     /// Write the key of the secrets to a file; run it on a master
     #[command(after_help = "\
-The secrets in a backup cannot be read without it. The key does not change, so once is enough. Keep it apart from the backups.
+The secrets in a backup cannot be read without it. Save it again after a rotation. Keep it apart from the backups.
 
 Examples:
   drover cluster snapshot save-key /root/drover-key
@@ -194,6 +205,7 @@ pub(crate) async fn run(context: &CommandContext, command: ClusterCommand) -> Re
         ClusterCommand::Snapshot(SnapshotCommand::Restore { file, machine, yes }) => {
             restore(context, &file, &machine, yes).await
         }
+        ClusterCommand::Rotate(args) => rotation::rotate(context, args).await,
         ClusterCommand::RaiseVersion { to, yes } => raise_version(context, to, yes).await,
     }
 }

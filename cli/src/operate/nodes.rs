@@ -85,13 +85,14 @@ Examples:
 The masters carry it out, so it continues without this command, and with another leader. They upgrade one master at a time and the leader
 last, wait for healthy apps after each wave, and stop at the first failure.")]
     Upgrade(UpgradeArgs),
-    /// Remove a node permanently, because it is lost or was reinstalled
+    /// Remove a node permanently, because it is lost, stolen or was reinstalled
     #[command(
         visible_alias = "rm",
         after_help = "\
 Examples:
   drover nodes remove n07
   drover nodes remove n07 --force    although it is up: its tasks are killed and start on other nodes
+  drover nodes remove n3 --compromised
 
 Apps that write paths of the node start on other nodes, without the data. Instances whose volumes are on it wait, until the volumes are
 imported elsewhere or deleted.
@@ -103,6 +104,9 @@ Its certificate is no longer accepted. To add the machine again, delete its agen
         /// Remove it although it is up
         #[arg(long)]
         force: bool,
+        /// Somebody else has its disk: also remove it as a master, replace the cluster's keys, and list what it could read
+        #[arg(long)]
+        compromised: bool,
         /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
@@ -128,7 +132,14 @@ pub(crate) async fn run(context: &CommandContext, command: NodesCommand) -> Resu
         NodesCommand::Drain(args) => drain::run(context, args).await,
         NodesCommand::Resume { nodes } => change(context, &nodes, routes::ResumeNode::at, "can run tasks again").await,
         NodesCommand::Upgrade(args) => upgrade::run(context, args).await,
-        NodesCommand::Remove { node, force, yes } => remove(context, &node, force, yes).await,
+        NodesCommand::Remove { node: name, compromised: true, yes, .. } => {
+            let all = context.client.read(routes::ListNodes::at()).await?;
+            for node in all.nodes.iter().filter(|node| node.id == name || node.name.eq_ignore_ascii_case(&name)) {
+                warn_of_data(context, node).await?;
+            }
+            super::rotation::remove_compromised(context, &name, yes).await
+        }
+        NodesCommand::Remove { node, force, yes, .. } => remove(context, &node, force, yes).await,
         NodesCommand::Join(args) => join::join(context, args).await,
     }
 }
@@ -169,6 +180,14 @@ async fn remove(context: &CommandContext, text: &str, force: bool, yes: bool) ->
     let all = context.client.read(routes::ListNodes::at()).await?;
     let node = exact_node(&all.nodes, text, |node| node.state != NodeState::Up)?;
     let tasks = text::count(u64::from(node.tasks), "task");
+    warn_of_data(context, node).await?;
+    context.confirm(&format!("This removes node {} ({}, {tasks}) permanently", node.name, label(node)), yes)?;
+    context.client.send(routes::RemoveNode::at(&node.id), &NodeRemoval { force }).await?;
+    context.screen.notice(&format!("{} is removed", node.name));
+    Ok(Exit::Ok)
+}
+
+async fn warn_of_data(context: &CommandContext, node: &Node) -> Result<(), Failure> {
     // Masters of the first release do not have this route.
     let preview = context.client.read(routes::PreviewDrain::at(&node.id)).await;
     if let Some(DrainPreview { data_of, .. }) = preview.ok().filter(|preview| !preview.data_of.is_empty()) {
@@ -184,10 +203,7 @@ async fn remove(context: &CommandContext, text: &str, force: bool, yes: bool) ->
         );
         crate::warning::warn(&context.screen, &[warning]);
     }
-    context.confirm(&format!("This removes node {} ({}, {tasks}) permanently", node.name, label(node)), yes)?;
-    context.client.send(routes::RemoveNode::at(&node.id), &NodeRemoval { force }).await?;
-    context.screen.notice(&format!("{} is removed", node.name));
-    Ok(Exit::Ok)
+    Ok(())
 }
 
 fn status_dot(node: &Node) -> StatusDot {

@@ -56,7 +56,8 @@ pub(crate) async fn fetch(context: &CommandContext, args: &RestoreArgs, data_dir
             errors.into_iter().map(|error| format!("{} {}", error.path, error.message)).fold(failure, Failure::because)
         },
     )?;
-    let repository = Repository { access, name: MASTERS_REPOSITORY.to_owned(), password: key.password_of(MASTERS_REPOSITORY) };
+    let name = MASTERS_REPOSITORY.to_owned() + &key.suffix();
+    let repository = Repository { access, password: key.password_of(&name), name };
 
     let mut list = Vec::new();
     let listed =

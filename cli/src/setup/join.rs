@@ -155,6 +155,7 @@ fn join_failure(error: &JoinError, master: &str, role: Role) -> Failure {
         JoinError::Client(ClientError::Handshake { .. }) => {
             Failure::new(Exit::NotPermitted, format!("{master} is not a master of the token's cluster"))
                 .caused_by(error)
+                .because("a token from before `drover cluster rotate` fails in the same way")
                 .because(NOTHING_USED)
                 .remedy("drover token create   # on a master of the cluster to join; then use its address with --master")
         }

@@ -18,7 +18,7 @@ impl Cluster {
         let data_dir = tempfile::tempdir().unwrap();
         directory::init_cluster(data_dir.path(), "n1", "n1:7071", false).unwrap();
         let credentials = Credentials::load(data_dir.path(), Role::Master).unwrap();
-        let token = JoinToken::generate(credentials.ca_certificate()).to_string();
+        let token = JoinToken::generate(&credentials.ca_certificate()).to_string();
         Self { master: Server::start_master(data_dir.path()), data_dir, token }
     }
 

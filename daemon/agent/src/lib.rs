@@ -132,6 +132,7 @@ pub async fn run(
     shutdown: CancellationToken,
 ) -> anyhow::Result<()> {
     let credentials = Credentials::load(&config.data_dir, Role::Agent).context("this node is not an agent of a cluster")?;
+    credentials.complete_renewal();
     let id = AgentId::new(credentials.identity.id.clone());
     let ledger = LedgerFile::open(&config.data_dir.join("agent"), &id)?;
     let metrics_socket = listeners::metrics_listener::open(&config.metrics_listen).await?;

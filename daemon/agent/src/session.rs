@@ -24,6 +24,7 @@ use drover_core::node::{self, Keepalive, MasterDetector, Next, Timer};
 use drover_pki::Credentials;
 use drover_pki::batch::{LineProgress, Lines, TooLong, batched, write_line};
 use drover_pki::client::{ClientError, ClusterClient, error_chain, full};
+use drover_pki::join;
 use drover_pki::tls::Expect;
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
@@ -175,7 +176,7 @@ struct Session {
     leader_address: watch::Sender<Option<IpAddr>>,
     address_lookup: JoinSet<()>,
     /// The renewal of the certificate, if one is in progress. It outlives a session, so that two never write the files at once.
-    renewal: JoinSet<Option<Credentials>>,
+    renewal: JoinSet<()>,
     /// Longest line that a leader may send. An assignment of a few thousand tasks must fit.
     line_bytes_max: usize,
 }
@@ -321,6 +322,7 @@ impl Session {
                     let LineProgress::Line(line) = arrived else { continue };
                     match serde_json::from_slice(&line).map_err(DisconnectReason::Malformed)? {
                         MasterMessage::Ping => {}
+                        MasterMessage::Renew { authority } => self.renew(&client, Some(authority)),
                         MasterMessage::Rejected { reason } => return Err(DisconnectReason::Rejected(reason)),
                         // The reply to a later Hello, or the masters have changed.
                         MasterMessage::Welcome { masters, .. } if *connected => self.learn(master, &masters),
@@ -338,7 +340,7 @@ impl Session {
                             self.look_up_leader_address(master);
                             self.stream_connection.send_replace(Some(StreamConnection::for_session(&client)));
                             with_heartbeats(self.notify_driver(FromLeader::Connected { usage_every }), &mut keepalive, &to_wire).await??;
-                            self.renew_if_due(&client);
+                            self.renew(&client, None);
                         }
                         MasterMessage::Services { revision, full, changes, more, confirm } => {
                             if let Some(Follower { updates, .. }) = &self.services {
@@ -376,9 +378,9 @@ impl Session {
                 _ = check.tick(), if *connected && !has_said_goodbye => {
                     let hello = self.hello_message(None);
                     send(&to_wire, hello).await?;
-                    self.renew_if_due(&client);
+                    self.renew(&client, None);
                 }
-                Some(Ok(Some(renewed))) = self.renewal.join_next() => self.credentials = renewed,
+                Some(_) = self.renewal.join_next() => {}
                 timer = next_timer(&mut keepalive) => match timer {
                     Some(Timer::Heartbeat) => send(&to_wire, AgentMessage::Heartbeat).await?,
                     Some(Timer::TimedOut(elapsed)) => return Err(DisconnectReason::TimedOut(elapsed)),
@@ -420,23 +422,25 @@ impl Session {
         self.detector.leader_found(leader, self.learned.addresses());
     }
 
-    /// Starts to renew the certificate before it expires. The next connection uses the new one.
-    fn renew_if_due(&mut self, client: &ClusterClient) {
-        if !self.credentials.is_renewal_due() || !self.renewal.is_empty() {
+    /// Starts to renew the certificate, for another authority or before it expires. The next connection uses the new one.
+    fn renew(&mut self, client: &ClusterClient, authority: Option<u32>) {
+        if !(authority.is_some() || self.credentials.is_renewal_due()) || !self.renewal.is_empty() {
             return;
         }
         let (credentials, client) = (self.credentials.clone(), client.clone());
+        let renewal = async move {
+            match authority {
+                Some(number) => join::follow_authority(&credentials, &client, number).await,
+                None => join::renew(&credentials, &client).await,
+            }
+        };
         // In its own Tokio task because the reply may take long and the leader expects heartbeats.
         self.renewal.spawn(async move {
-            match tokio::time::timeout(RENEWAL_TIMEOUT, drover_pki::join::renew(&credentials, &client)).await {
-                Ok(Ok(renewed)) => {
-                    info!("renewed the node's certificate");
-                    return Some(renewed);
-                }
+            match tokio::time::timeout(RENEWAL_TIMEOUT, renewal).await {
+                Ok(Ok(())) => info!("renewed the node's certificate"),
                 Ok(Err(error)) => warn!("cannot renew the certificate: {}", error_chain(&error)),
                 Err(_) => warn!("cannot renew the certificate: the leader did not reply in time"),
             }
-            None
         });
     }
 
@@ -576,7 +580,7 @@ pub(crate) mod tests {
         params.not_after = (SystemTime::now() + Duration::from_secs(3600)).into();
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &issuer).unwrap();
-        let agent = agent.replace_certificate(&certificate.pem(), &key.serialize_pem()).unwrap();
+        agent.replace_certificate(&certificate.pem(), &key.serialize_pem()).unwrap();
         assert!(agent.is_renewal_due());
     }
 

@@ -202,6 +202,11 @@ pub enum MasterMessage {
     },
     /// Sent after each [`AgentMessage::Heartbeat`], and also if that is late.
     Ping,
+    /// The agent must get a certificate of a newer authority, and show it. Repeated until it has; only for agents with the ability.
+    Renew {
+        /// The number of the authority.
+        authority: u32,
+    },
     /// The tasks that the agent must run from now on.
     Assign {
         /// Version of the assignment; the agent ignores an older one than its own.

@@ -46,6 +46,7 @@ mod repair;
 pub(crate) mod resource_limits;
 mod role;
 mod rollout;
+mod rotation;
 mod schedule;
 mod secret;
 mod services;
@@ -100,6 +101,7 @@ pub use repair::{
 pub use resource_limits::{ResourceLimit, ResourceLimits};
 pub use role::{QuotaAmounts, QuotaChanges, Role, RoleRequest, Roles, RolesRequest};
 pub use rollout::{RolloutAction, RolloutChanged, RolloutRequest, RolloutStatus};
+pub use rotation::{Exposed, PendingKey, RecoveryKeyRequest, RotationRequest, RotationStatus, UnsavedKey};
 pub use schedule::Upcoming;
 pub use secret::{GenerateRequest, SecretChange, SecretItem, SecretOutcome, SecretValue, Secrets};
 pub use services::{

@@ -152,7 +152,12 @@ pub fn unread_snapshots(errors: &str) -> Option<String> {
 /// The newest complete one of such a list, up to the second of `at`.
 pub fn newest(backups: &[Backup], at: Option<crate::drover::Time>) -> Option<(&Backup, Generation)> {
     let mut complete = backups.iter().filter_map(|backup| Some((backup, backup.generation?)));
-    complete.find(|(_, generation)| at.is_none_or(|at| generation.at.0.div_euclid(1000) <= at.millis().div_euclid(1000)))
+    complete.find(|(_, generation)| is_up_to(*generation, at))
+}
+
+/// Whether a backup is not later than the second of `at`.
+pub fn is_up_to(generation: Generation, at: Option<crate::drover::Time>) -> bool {
+    at.is_none_or(|at| generation.at.0.div_euclid(1000) <= at.millis().div_euclid(1000))
 }
 
 impl Backup {

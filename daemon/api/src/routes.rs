@@ -400,6 +400,14 @@ table! {
         RemoveMaster POST "/drover/v1/masters/{name}/remove" WriteCluster, (name) () => d::Masters;
         /// Raises the cluster version.
         RaiseVersion POST "/drover/v1/version/raise" WriteCluster, () d::RaiseRequest => d::Masters { is_body_optional: true };
+        /// What remains of the last rotation of keys, and what compromised machines could read.
+        ShowRotation GET "/drover/v1/rotation" ReadCluster, () () => d::RotationStatus;
+        /// Replaces the authority and the key of the secrets. The certificates of nodes and of host names follow.
+        RotateKeys POST "/drover/v1/rotation" WriteCluster, () d::RotationRequest => d::RotationStatus { is_body_optional: true };
+        /// Removes the master and the nodes with this name, and has all keys replaced.
+        RemoveCompromised POST "/drover/v1/rotation/compromised/{name}" WriteCluster, (name) () => d::RotationStatus;
+        /// The recovery key that a rotation has made, until a request confirms it.
+        TakeRecoveryKey POST "/drover/v1/rotation/recovery-key" WriteCluster, () d::RecoveryKeyRequest => d::UnsavedKey { is_body_optional: true };
         /// The digest of the leader's state.
         ShowState GET "/drover/v1/state" Read, () () => d::HeldState { query: &[one("stale", Flag, "That of the master that is asked.")] };
         /// The whole state, for a backup. It contains the environments and the hashes of tokens.

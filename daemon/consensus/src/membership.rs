@@ -206,7 +206,8 @@ impl Consensus {
         self.inner.network.unreachable_reason(id).is_some()
     }
 
-    pub(crate) async fn remove(&self, name: &str, by: Option<&str>) -> Result<(), MembershipError> {
+    /// Checks that the cluster can do without a master. Returns its id, and whether it has a vote.
+    pub fn check_removal(&self, name: &str) -> Result<(u64, bool), MembershipError> {
         let raft = &self.inner.raft;
         let (id, voters) = {
             let metrics = raft.metrics();
@@ -222,6 +223,11 @@ impl Consensus {
         if is_voter && self.inner.view.borrow().leader == Some(self.inner.local.id) {
             self.check_majority(&voters.into_iter().filter(|voter| *voter != id).collect())?;
         }
+        Ok((id, is_voter))
+    }
+
+    pub(crate) async fn remove(&self, name: &str, by: Option<&str>) -> Result<(), MembershipError> {
+        let (id, is_voter) = self.check_removal(name)?;
         // Before the membership changes: otherwise the master would ask to be added again, and a leader that removes itself could not
         // propose the command any more.
         // Version 3 introduced `Command::RevokeNode`, and version 4 its field `master`.

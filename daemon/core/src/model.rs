@@ -52,6 +52,7 @@ pub(crate) mod resource_sum;
 pub mod resources;
 pub mod restarts;
 pub mod rollout;
+pub mod rotation;
 pub mod route;
 pub mod run_spec;
 pub mod sandbox;

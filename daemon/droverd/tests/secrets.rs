@@ -7,6 +7,8 @@
 mod history;
 #[path = "secrets/notifiers.rs"]
 mod notifiers;
+#[path = "secrets/rotation.rs"]
+mod rotation;
 mod support;
 
 use drover_agent::{SimulationTotals, simulate};

@@ -3,7 +3,7 @@
 //!
 //! Only results are replicated. An operation ends with its leader: the next one finds a backup still due, and aborts the imports of a restore.
 
-mod listing;
+pub(crate) mod listing;
 pub(crate) mod local;
 mod masters;
 pub(crate) mod operation;
@@ -26,6 +26,7 @@ use drover_history::History;
 use drover_pki::Credentials;
 use drover_pki::backup::RESTORED_DESTINATION;
 use drover_pki::recovery::RecoveryKey;
+use drover_pki::sealing::SealingKey;
 use futures_util::future::OptionFuture;
 use itertools::Itertools;
 use operation::{Kind, Operation};
@@ -64,7 +65,7 @@ pub(crate) struct Backups {
     /// One for each repository and each node that a backup or a check uses or waits for.
     turns: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
     permits: Semaphore,
-    /// Held while a destination is tested and set. With the key of the last attempt that has failed, which may have made a repository.
+    /// Held while a destination is tested and set, or keys are replaced. With the key of the last attempt that has failed, which may have made a repository.
     pub(crate) setting_up: tokio::sync::Mutex<OnceLock<RecoveryKey>>,
 }
 
@@ -74,6 +75,8 @@ struct Settings {
     access: Access,
     /// The recovery key.
     key: String,
+    #[serde(default)]
+    former: Vec<String>,
 }
 
 /// A destination with the key of its repositories.
@@ -81,12 +84,31 @@ struct Settings {
 pub(crate) struct Vault {
     pub(crate) access: Access,
     pub(crate) key: RecoveryKey,
+    /// The keys that rotations have replaced. Their repositories are only read.
+    pub(crate) former: Vec<RecoveryKey>,
 }
 
 impl Vault {
     pub(crate) fn repository_of(&self, subject: &BackupSubject) -> Repository {
-        let name = repository_name(subject);
+        let name = repository_name(subject) + &self.key.suffix();
         Repository { access: self.access.clone(), password: self.key.password_of(&name), name }
+    }
+
+    /// The same destination with a new key.
+    pub(crate) fn rotated(mut self) -> Self {
+        self.former.push(std::mem::replace(&mut self.key, RecoveryKey::generate_rotated()));
+        self
+    }
+
+    /// The same destination with the former key that has this id.
+    pub(crate) fn with_former(&self, id: &str) -> Option<Self> {
+        Some(Self { key: self.former.iter().find(|key| key.id() == id)?.clone(), ..self.clone() })
+    }
+
+    pub(crate) fn seal(self, sealing: &SealingKey, since: Timestamp) -> Destination {
+        let (address, former) = (self.access.shown(), self.former.iter().map(RecoveryKey::to_text).collect());
+        let settings = drover_core::model::json::to_vec(&Settings { access: self.access, key: self.key.to_text(), former });
+        Destination { address, key_id: self.key.id().to_owned(), settings: seal(sealing, SEALED_AS, 0, &settings), since }
     }
 }
 
@@ -106,7 +128,11 @@ impl Backups {
         let destination = state.backups.destination.as_ref().ok_or("backups have no destination: run `drover backups init`")?;
         let settings = self.keys.open_value(&destination.settings, SEALED_AS, 0);
         let settings = settings.and_then(|settings| serde_json::from_slice::<Settings>(&settings).ok());
-        settings.and_then(|Settings { access, key }| Some(Vault { access, key: RecoveryKey::parse(&key)? })).ok_or_else(|| {
+        let parse = |Settings { access, key, former }| {
+            let former = former.iter().filter_map(|key| RecoveryKey::parse(key)).collect();
+            Some(Vault { access, key: RecoveryKey::parse(&key)?, former })
+        };
+        settings.and_then(parse).ok_or_else(|| {
             format!("the leader lacks the key of the secrets: run `{RESTORE_KEY}`, or `drover backups init` with --key-file")
         })
     }
@@ -199,16 +225,10 @@ impl Backups {
     }
 
     /// Seals a destination. Returns it with the change that sets it.
-    pub(crate) async fn change_to(
-        &self,
-        Vault { access, key }: Vault,
-        since: Timestamp,
-    ) -> Result<(Destination, BackupChange), String> {
+    pub(crate) async fn change_to(&self, vault: Vault, since: Timestamp) -> Result<(Destination, BackupChange), String> {
         let (_, state) = self.consensus.copy();
         let sealing = self.keys.prepare(&state).await.map_err(|error| error.to_string())?;
-        let (address, settings) = (access.shown(), drover_core::model::json::to_vec(&Settings { access, key: key.to_text() }));
-        let destination =
-            Destination { address, key_id: key.id().to_owned(), settings: seal(&sealing, SEALED_AS, 0, &settings), since };
+        let destination = vault.seal(&sealing, since);
         Ok((destination.clone(), BackupChange::SetDestination { destination, key_before: state.secret_key.clone() }))
     }
 
@@ -223,7 +243,8 @@ impl Backups {
         let busy: BTreeSet<&BackupSubject> =
             unfinished.iter().flat_map(|operation| [&operation.subject, &operation.source]).collect();
         let mut nodes: BTreeSet<_> = busy.iter().filter_map(|subject| Some(&node_taken_by(&state, subject)?.info.id)).collect();
-        let due = state.instances_to_back_up().chain([BackupSubject::Masters]).filter(|subject| !busy.contains(subject));
+        let masters = self.has_present_keys(&state).then_some(BackupSubject::Masters);
+        let due = state.instances_to_back_up().chain(masters).filter(|subject| !busy.contains(subject));
         let due = due.filter_map(|subject| Some((next_work(&state, &subject, now)?, subject)));
         let saved_at = |subject: &BackupSubject| state.backups.record_of(subject).and_then(|record| record.saved_at);
         let due = due.sorted_by_cached_key(|(work, subject)| (*work == Work::Check, saved_at(subject)));
@@ -233,6 +254,11 @@ impl Backups {
                 && node_taken_by(&state, subject).is_none_or(|agent| nodes.insert(&agent.info.id))
         };
         due.filter(can_start).take(RUNNING_MAX.saturating_sub(unfinished.len())).collect_vec()
+    }
+
+    /// Whether no rotation is due, and this master's disk has the result of the last.
+    fn has_present_keys(&self, state: &ClusterState) -> bool {
+        !state.rotation.is_due && self.credentials.authority_number() >= state.rotation.number()
     }
 
     async fn turn(&self, key: String) -> OwnedMutexGuard<()> {

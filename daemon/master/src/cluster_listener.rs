@@ -9,6 +9,7 @@
 //! | `/cluster/v1/closures/…` | masters         | copies store paths, by the [`Handler`]                           |
 //! | `/join/v1`            | holders of a token | issues a certificate for a new node; forwarded to the leader     |
 //! | `/renew/v1`           | any node           | issues a new certificate for the same node                       |
+//! | `/renew/v1/show`      | any node           | pins the key of its certificate                                  |
 //! | `/agent/…`            | agents             | sessions and log streams, by the [`Handler`]                     |
 //! | everything else       | masters            | API requests forwarded by other masters, by the [`Handler`]      |
 //!
@@ -21,6 +22,7 @@
 
 mod body;
 mod join;
+mod peer;
 mod unauthenticated;
 
 use std::convert::Infallible;
@@ -32,7 +34,7 @@ use std::time::Duration;
 use drover_api::agent::SESSION_PATH;
 use drover_api::drover::code;
 use drover_pki::client::{Body, LARGE_FRAME_BYTES};
-use drover_pki::join::{JOIN_PATH, RENEW_PATH};
+use drover_pki::join::{JOIN_PATH, RENEW_PATH, SHOW_PATH};
 use drover_pki::{Credentials, PeerIdentity, Role, tls};
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
@@ -51,8 +53,11 @@ use tokio_util::task::TaskTracker;
 use crate::connections::{ConnectionLimiter, accepted};
 use crate::http::problem::ProblemResponse;
 use crate::http::{self, json};
+use crate::node_certificates::Shown;
 use drover_consensus::{AddMasterRequest, AddMasterResponse, Consensus, MEMBERS_PATH, MembershipError, RAFT_PREFIX};
+use futures_util::future::OptionFuture;
 use join::Admission;
+use peer::Peer;
 use unauthenticated::{UnauthenticatedLimiter, UnauthenticatedPermit};
 
 /// Prefix of the paths for agents.
@@ -116,10 +121,11 @@ impl ClusterListener {
         limiter: ConnectionLimiter,
         unauthenticated_max: usize,
     ) -> Result<Arc<Self>, drover_pki::Error> {
-        let authority = credentials.load_authority()?;
+        // A master that could admit no node does not start.
+        credentials.load_authority()?;
         let tls = tls::server_config(&credentials);
         let unauthenticated = UnauthenticatedLimiter::new(unauthenticated_max);
-        let admission = Admission { consensus: consensus.clone(), credentials, authority };
+        let admission = Admission { consensus: consensus.clone(), credentials };
         Ok(Arc::new(Self { consensus, admission, tls, handler, client_handler, limiter, unauthenticated }))
     }
 
@@ -163,6 +169,7 @@ impl ClusterListener {
             tracing::debug!(%error, "TCP_NODELAY not set, ignoring");
         }
         let from = stream.peer_addr().map_or_else(|_| "unknown".to_owned(), |address| address.to_string());
+        let trusted = self.admission.credentials.trusted_number();
         let handshake = async {
             // While thousands of nodes connect, some time out in the kernel's queue. A handshake for them would delay the others.
             if stream.ready(Interest::READABLE).await?.is_read_closed() {
@@ -179,11 +186,13 @@ impl ClusterListener {
                 Err(_) => return tracing::debug!(%from, "TLS handshake timed out"),
             },
         };
-        let peer = tls::peer_of(stream.get_ref().1);
+        // A certificate without an identity is treated like none.
+        let shown = stream.get_ref().1.peer_certificates().and_then(|chain| Shown::of(chain.first()?.clone()));
+        let peer = shown.map(|shown| Arc::new(Peer::new(shown, trusted)));
         if tls::is_for_api(stream.get_ref().1) {
             drop(unauthenticated);
             // The certificate only shows that the client is on a node. Clients have a limit of their own, so that they cannot lock out nodes.
-            if self.check(peer, AGENT_PREFIX).is_ok() {
+            if self.check(peer.as_deref(), AGENT_PREFIX).is_ok() {
                 (self.client_handler)(stream).await;
             }
             return;
@@ -198,11 +207,12 @@ impl ClusterListener {
             }
         };
         let streams_max = if unauthenticated.is_some() { UNAUTHENTICATED_STREAMS_MAX } else { STREAMS_MAX };
-        let is_agent = peer.as_ref().is_some_and(|peer| peer.role == Role::Agent);
-        let closing = shutdown.clone();
+        let is_agent = peer.as_ref().is_some_and(|peer| peer.shown.peer.role == Role::Agent);
+        let (closing, consensus, watched) = (shutdown.clone(), self.consensus.clone(), peer.clone());
+        let rejected = OptionFuture::from(watched.as_ref().map(|peer| peer.rejected(&consensus)));
         let service = service_fn(move |request| {
             let (shared, peer, closing) = (self.clone(), peer.clone(), closing.clone());
-            async move { Ok::<_, Infallible>(shared.handle(peer, request, &closing).await) }
+            async move { Ok::<_, Infallible>(shared.handle(peer.as_deref(), request, &closing).await) }
         });
         let mut http = http2::Builder::new(TokioExecutor::new());
         http.timer(TokioTimer::new()).max_concurrent_streams(streams_max).keep_alive_timeout(PING_TIMEOUT);
@@ -222,6 +232,7 @@ impl ClusterListener {
         tokio::pin!(connection);
         let result = tokio::select! {
             result = connection.as_mut() => result,
+            Some(()) = rejected => return tracing::info!(%from, "closing a connection with a key that a rotation has not kept"),
             () = must_close(unauthenticated.as_ref()) => return tracing::debug!(%from, "closing a connection without a certificate"),
             () = shutdown.cancelled() => {
                 connection.as_mut().graceful_shutdown();
@@ -233,25 +244,36 @@ impl ClusterListener {
         }
     }
 
-    async fn handle(
-        &self,
-        peer: Option<PeerIdentity>,
-        request: Request<Incoming>,
-        closing: &CancellationToken,
-    ) -> Response<Body> {
+    async fn handle(&self, peer: Option<&Peer>, request: Request<Incoming>, closing: &CancellationToken) -> Response<Body> {
         let path = request.uri().path();
         if path == JOIN_PATH {
             return self.admission.admit(request).await;
         }
-        let peer = match self.check(peer, path) {
+        let node = match self.check(peer, path) {
             Ok(peer) => peer,
             Err(problem) => {
                 http::body::discard(request);
                 return problem.into();
             }
         };
+        let response = self.route(&node.shown, request, closing).await;
+        // It may contain a key that is newer than the check.
+        if node.is_accepted(&self.consensus) { response } else { former_authority().into() }
+    }
+
+    async fn route(&self, shown: &Shown, request: Request<Incoming>, closing: &CancellationToken) -> Response<Body> {
+        let (path, peer) = (request.uri().path(), shown.peer.clone());
+        if [SESSION_PATH, RENEW_PATH, SHOW_PATH].contains(&path)
+            && self.consensus.leadership().borrow().is_me
+            && let Err(error) = shown.record(&self.consensus, &self.admission.credentials).await
+        {
+            tracing::debug!(%error, "the key of {peer} is not recorded yet");
+        }
+        if path == SHOW_PATH {
+            return body::read::<()>(request).await.map_or_else(Response::from, |()| json(StatusCode::OK, &()));
+        }
         if path == RENEW_PATH {
-            return self.admission.renew(&peer, request).await;
+            return self.admission.renew(shown, request).await;
         }
         if path.starts_with(RAFT_PREFIX) {
             return self.consensus.serve(&peer, request, closing).await;
@@ -263,8 +285,9 @@ impl ClusterListener {
     }
 
     /// Returns the peer if its certificate permits this path.
-    fn check(&self, peer: Option<PeerIdentity>, path: &str) -> Result<PeerIdentity, ProblemResponse> {
-        let peer = peer.ok_or_else(|| ProblemResponse::forbidden("this needs a certificate of the cluster"))?;
+    fn check<'a>(&self, node: Option<&'a Peer>, path: &str) -> Result<&'a Peer, ProblemResponse> {
+        let node = node.ok_or_else(|| ProblemResponse::forbidden("this needs a certificate of the cluster"))?;
+        let peer = node.is_accepted(&self.consensus).then_some(&node.shown.peer).ok_or_else(former_authority)?;
         // Raft messages have their own response for a removed master, and a leader that removes itself has to complete the change. A removed
         // agent gets an empty assignment in its session.
         let is_handled_there = path.starts_with(RAFT_PREFIX) || path == SESSION_PATH;
@@ -274,11 +297,11 @@ impl ClusterListener {
                 .remedy("remove its data directory, and let the machine join with a new token"));
         }
         let wanted = if path.starts_with(AGENT_PREFIX) { Role::Agent } else { Role::Master };
-        if path != RENEW_PATH && peer.role != wanted {
+        if ![RENEW_PATH, SHOW_PATH].contains(&path) && peer.role != wanted {
             return Err(ProblemResponse::forbidden(format!("{path} is for a {wanted}'s certificate"))
                 .because(format!("the peer is {peer}")));
         }
-        Ok(peer)
+        Ok(node)
     }
 
     /// Adds a master to the members, at its own request.
@@ -319,6 +342,10 @@ async fn must_close(permit: Option<&UnauthenticatedPermit>) {
         None => std::future::pending().await,
         Some(permit) => tokio::time::timeout(UNAUTHENTICATED_TIMEOUT, permit.must_close()).await.unwrap_or(()),
     }
+}
+
+fn former_authority() -> ProblemResponse {
+    ProblemResponse::forbidden("the authority of this certificate has been replaced")
 }
 
 fn answer(status: StatusCode, error: String, leader: Option<String>) -> Response<Body> {

@@ -115,6 +115,7 @@ impl CommandLog {
             | Command::SetNetwork { .. }
             | Command::ChangeCertificates { .. }
             | Command::ChangeUpgrade { .. }
+            | Command::ChangeKeys { .. }
             | Command::SetBounds { .. }
             | Command::RaiseVersion { .. }
             | Command::RevokeNode { .. }
@@ -287,6 +288,7 @@ fn describe(command: &Command) -> String {
         Command::AssignSubnet { subnet, .. } => format!("the node gets the subnet {subnet}"),
         Command::ChangeBackups { change, .. } => change.to_string(),
         Command::ChangeCertificates { change, .. } => change.to_string(),
+        Command::ChangeKeys { change, .. } => change.to_string(),
         Command::ChangeUpgrade { change, .. } => change.to_string(),
         Command::SetBounds { bounds, .. } => format!("{bounds:?}"),
         Command::RaiseVersion { to, .. } => format!("the cluster is at version {}", to.0),

@@ -148,6 +148,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::ChangeReservation { .. } => "change-reservation",
         Command::SetNetwork { .. } => "set-network",
         Command::AssignSubnet { .. } => "assign-subnet",
+        Command::ChangeKeys { .. } => "change-keys",
         Command::ChangeUpgrade { .. } => "change-upgrade",
         Command::ChangeCertificates { .. } => "change-certificates",
         Command::SetBounds { .. } => "set-bounds",

@@ -7,6 +7,7 @@ use crate::clock;
 use drover_consensus::Consensus;
 use drover_core::model::join_token::{JoinToken, NodeRole};
 use drover_core::state::{ClusterState, Command};
+use drover_pki::authority::AuthorityKey;
 use drover_pki::{Credentials, Role};
 
 /// Does what is still to do. Safe to repeat after a crash.
@@ -33,11 +34,18 @@ pub(crate) async fn prepare(consensus: &Consensus, credentials: &mut Credentials
     Ok(())
 }
 
+/// The commands that store the join tokens of an authority from `drover cluster secrets`.
+pub(crate) fn permanent_tokens(key: &AuthorityKey) -> [Command; 2] {
+    [(Role::Master, NodeRole::Master), (Role::Agent, NodeRole::Agent)].map(|(role, node_role)| Command::PutJoinToken {
+        hash: key.token(role).hash(),
+        token: JoinToken::permanent(node_role),
+        at: clock::now(),
+    })
+}
+
 async fn store_tokens(consensus: &Consensus, credentials: &mut Credentials) -> anyhow::Result<()> {
-    let key = credentials.load_authority()?.key();
-    for (role, node_role) in [(Role::Master, NodeRole::Master), (Role::Agent, NodeRole::Agent)] {
-        let (hash, token) = (key.token(role).hash(), JoinToken::permanent(node_role));
-        consensus.propose(Command::PutJoinToken { hash, token, at: clock::now() }).await?;
+    for command in permanent_tokens(&credentials.load_authority()?.key()) {
+        consensus.propose(command).await?;
     }
     Ok(credentials.update_identity(|identity| identity.has_pending_tokens = false)?)
 }

@@ -49,6 +49,7 @@ use tracing::info;
 /// fatal error, such as a full or broken disk. No acknowledged entry is lost.
 pub async fn run(config: MasterConfig, ready: watch::Sender<bool>, shutdown: CancellationToken) -> anyhow::Result<()> {
     let mut credentials = Credentials::load(&config.data_dir, Role::Master)?.renew_master();
+    credentials.complete_renewal();
     check_identity(&config, &mut credentials)?;
     let settings = Settings {
         heartbeat_interval: config.heartbeat_interval,
@@ -144,6 +145,7 @@ async fn serve(
     });
     until_stop(Box::pin(Arc::clone(&api.volume_transfers).run()));
     until_stop(Box::pin(Arc::clone(&api.backups).run()));
+    until_stop(Box::pin(Arc::clone(&api.rotations).run()));
     until_stop(Box::pin(Arc::clone(&api.closures).run()));
     until_stop(Box::pin(Arc::clone(&api.node_upgrades).run()));
     until_stop(Box::pin(Arc::clone(&api.acme).run()));

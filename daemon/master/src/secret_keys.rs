@@ -4,6 +4,8 @@
 //! - A master whose state names a key that it lacks asks the others, until one has it.
 //! - The leader makes a new key only if the state names none, or if every voter has responded that it lacks that one. `apply` accepts only
 //!   one of two such keys.
+//! - The key of a [rotation](crate::rotation) must not reach a thief of the present authority. So it is only sent to pinned keys, and no
+//!   master gives a key away before its state names it. By then it rejects that authority.
 //!
 //! All of that is one request of the cluster listener, [`KEYS_PATH`], which only masters may send.
 
@@ -99,6 +101,8 @@ struct Known {
     keys: BTreeMap<SecretKeyId, SealingKey>,
     /// The key that this master introduces if the cluster needs one. Concurrent and repeated requests share it.
     candidate: Option<SealingKey>,
+    /// The same for a rotation, with the numbers of rotations and of compromised machines before it.
+    next: Option<((u32, usize), SealingKey)>,
     /// On the leader: the names of the masters that lack a key which it has.
     lacking: Vec<String>,
     clients: BTreeMap<(u64, String), ClusterClient>,
@@ -161,20 +165,51 @@ impl SecretKeys {
             Some(None) | None => self.known().candidate.get_or_insert_with(SealingKey::generate).clone(),
         };
         self.store(vec![key.clone()]).await.map_err(|why| PrepareError::NoMajority(vec![why]))?;
+        self.spread(&key, |member| self.client_of(member)).await.map_err(PrepareError::NoMajority)?;
+        Ok(key)
+    }
+
+    /// A new key for a rotation, once a majority of the masters has it on disk.
+    pub(crate) async fn introduce(&self, state: &ClusterState) -> Result<SealingKey, String> {
+        let pins_of = |id: u64| state.rotation.pins.get(&id.to_string()).map(|pins| pins.keys.clone());
+        pins_of(self.consensus.local_master().id).ok_or("the key of the leader is not recorded yet")?;
+        let pinned = |member: &Member| {
+            ClusterClient::new(
+                &self.credentials,
+                member.address.as_str(),
+                Expect::Pinned(pins_of(member.id).unwrap_or_default()),
+            )
+        };
+        // The attempts that the leader repeats by itself share a key, so that they do not fill the disks.
+        let attempt = (state.rotation.number(), state.rotation.exposed());
+        let key = {
+            let mut known = self.known();
+            known.next.take_if(|(made_for, _)| *made_for != attempt || !state.rotation.is_due);
+            known.next.get_or_insert_with(|| (attempt, SealingKey::generate())).1.clone()
+        };
+        self.store(vec![key.clone()]).await?;
+        let spread = self.spread(&key, pinned).await;
+        spread
+            .map(|()| key)
+            .map_err(|reasons| format!("no majority of the masters has stored the new key: {}", reasons.join("; ")))
+    }
+
+    /// Sends a key to the voters, until they are a majority with this master. The error has their reasons.
+    async fn spread(&self, key: &SealingKey, client_of: impl Fn(&Member) -> ClusterClient) -> Result<(), Vec<String>> {
         let request = Exchange { keys: vec![key.to_text()], ..Exchange::default() };
         let voters: Vec<Member> = self.others().into_iter().filter(|member| member.role != MemberRole::Learner).collect_vec();
-        // This master is one of the majority.
         let mut awaited = voters.len().div_ceil(2);
-        let mut responses: FuturesUnordered<_> = voters.iter().map(|member| self.exchange(member, &request)).collect();
+        let mut responses: FuturesUnordered<_> =
+            voters.iter().map(|member| exchange(client_of(member), member, &request)).collect();
         let mut failures = Vec::new();
         while awaited > 0 {
             match responses.next().await {
                 Some(Ok(_)) => awaited -= 1,
                 Some(Err(why)) => failures.push(why),
-                None => return Err(PrepareError::NoMajority(failures)),
+                None => return Err(failures),
             }
         }
-        Ok(key)
+        Ok(())
     }
 
     /// Gives the keys to all masters that stay when `leaving` is removed. They may have joined only a moment ago.
@@ -195,7 +230,11 @@ impl SecretKeys {
         let body = body.await.ok().and_then(Result::ok).map(|body| body.to_bytes());
         let (status, body) = match body.and_then(|body| serde_json::from_slice::<Exchange>(&body).ok()) {
             None => (StatusCode::BAD_REQUEST, "the request is invalid".to_owned()),
-            Some(request) => {
+            Some(mut request) => {
+                if !request.ids.is_empty() {
+                    let (_, state) = self.consensus.copy();
+                    request.ids = state.keys_in_use().into_iter().filter(|id| request.ids.contains(*id)).cloned().collect();
+                }
                 match self.store(request.keys.iter().filter_map(|text| SealingKey::parse(text)).collect_vec()).await {
                     Err(why) => (StatusCode::INTERNAL_SERVER_ERROR, why),
                     Ok(()) => {
@@ -272,6 +311,8 @@ impl SecretKeys {
                 Ok(response) => {
                     let keys = response.keys.iter().filter_map(|text| SealingKey::parse(text)).collect_vec();
                     failures.extend(self.store(keys).await.err());
+                    let withholds = request.ids.iter().any(|id| response.ids.contains(id) && !self.has(id));
+                    failures.extend(withholds.then(|| format!("master {}: it has not caught up", member.name)));
                 }
                 Err(why) if member.role == MemberRole::Learner => debug!(why, "a learner has not sent its keys, ignoring"),
                 Err(why) => failures.push(why),
@@ -302,24 +343,12 @@ impl SecretKeys {
     }
 
     async fn exchange(&self, member: &Member, request: &Exchange) -> Result<Exchange, String> {
+        exchange(self.client_of(member), member, request).await
+    }
+
+    fn client_of(&self, member: &Member) -> ClusterClient {
         let connect = || ClusterClient::new(&self.credentials, member.address.as_str(), Expect::Master(member.id));
-        let client = self.known().clients.entry((member.id, member.address.clone())).or_insert_with(connect).clone();
-        let body = client::full(drover_core::model::json::to_vec(request));
-        let request = Request::post(KEYS_PATH).body(body).expect("a constant path makes a request");
-        let why = match tokio::time::timeout(EXCHANGE_TIMEOUT, client.call(request, MESSAGE_BYTES_MAX)).await {
-            Ok(Ok(response)) if response.status() == StatusCode::OK => match serde_json::from_slice(response.body()) {
-                Ok(response) => return Ok(response),
-                // The parser's message could quote a key.
-                Err(_) => "its response is invalid".to_owned(),
-            },
-            Ok(Ok(response)) => String::from_utf8_lossy(response.body()).into_owned(),
-            Ok(Err(error)) => error_chain(&error),
-            Err(_) => {
-                client.disconnect();
-                "it does not respond".to_owned()
-            }
-        };
-        Err(format!("master {}: {why}", member.name))
+        self.known().clients.entry((member.id, member.address.clone())).or_insert_with(connect).clone()
     }
 
     async fn store(&self, keys: Vec<SealingKey>) -> Result<(), String> {
@@ -348,7 +377,7 @@ impl SecretKeys {
         named_keys(state).into_iter().filter(|id| !self.has(id)).collect()
     }
 
-    fn key(&self, id: &SecretKeyId) -> Option<SealingKey> {
+    pub(crate) fn key(&self, id: &SecretKeyId) -> Option<SealingKey> {
         self.known().keys.get(id).cloned()
     }
 
@@ -364,6 +393,25 @@ impl SecretKeys {
     fn known(&self) -> MutexGuard<'_, Known> {
         self.known.lock().expect("nothing panics while it holds this")
     }
+}
+
+async fn exchange(client: ClusterClient, member: &Member, request: &Exchange) -> Result<Exchange, String> {
+    let body = client::full(drover_core::model::json::to_vec(request));
+    let request = Request::post(KEYS_PATH).body(body).expect("a constant path makes a request");
+    let why = match tokio::time::timeout(EXCHANGE_TIMEOUT, client.call(request, MESSAGE_BYTES_MAX)).await {
+        Ok(Ok(response)) if response.status() == StatusCode::OK => match serde_json::from_slice(response.body()) {
+            Ok(response) => return Ok(response),
+            // The parser's message could quote a key.
+            Err(_) => "its response is invalid".to_owned(),
+        },
+        Ok(Ok(response)) => String::from_utf8_lossy(response.body()).into_owned(),
+        Ok(Err(error)) => error_chain(&error),
+        Err(_) => {
+            client.disconnect();
+            "it does not respond".to_owned()
+        }
+    };
+    Err(format!("master {}: {why}", member.name))
 }
 
 /// The keys of the current values and of new ones. A lost key is not among them once all its values are set again.

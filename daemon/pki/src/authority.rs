@@ -1,4 +1,7 @@
 //! The cluster's certificate authority. `drover cluster init` creates it, and every master has its key.
+//!
+//! A rotation replaces it by a successor with the same name and the next number. The predecessor signs a *link*: a second certificate for
+//! the successor's key. Links follow each node's certificate, so that a peer which only knows an earlier authority can verify it.
 
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
@@ -10,14 +13,15 @@ use rcgen::{
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use uuid::Uuid;
+use x509_parser::extensions::GeneralName;
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::Role;
 use crate::identity::{self, PeerIdentity};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// Lifetime of an authority: longer than any cluster is expected to exist, because all nodes must join again when it is
-/// replaced.
+/// Lifetime of an authority: longer than any cluster is expected to exist.
 pub const AUTHORITY_LIFETIME: Duration = DAY.saturating_mul(365 * 20);
 
 /// Lifetime of a node's certificate. A node renews a certificate that is valid for less than [`RENEW_BELOW`] when it starts.
@@ -29,6 +33,14 @@ pub const RENEW_BELOW: Duration = DAY.saturating_mul(365 * 4);
 /// The start of an authority's validity is one day before its creation, so that nodes whose clock is slow accept it.
 const BACKDATED: Duration = DAY;
 
+/// Number of links that an authority keeps. A node that was away during more rotations must join again. rustls follows at most six.
+pub const LINKS_MAX: usize = 5;
+
+/// Precedes the number of a successor in its second URI.
+const NUMBER_MARK: &str = "/authority/";
+
+const PEM_START: &str = "-----BEGIN CERTIFICATE-----";
+
 /// Signs the certificates of a cluster's nodes.
 pub struct Authority {
     cluster: Uuid,
@@ -36,6 +48,8 @@ pub struct Authority {
     since: SystemTime,
     certificate: CertificateDer<'static>,
     certificate_pem: String,
+    /// As PEM, the newest first.
+    links: String,
     issuer: Issuer<'static, KeyPair>,
 }
 
@@ -70,6 +84,11 @@ impl AuthorityKey {
     pub fn generate() -> Result<Self, AuthorityError> {
         Ok(Self(KeyPair::generate()?))
     }
+
+    /// The SHA-256 of its public key.
+    pub fn id(&self) -> String {
+        crate::sha256_hex(&self.0.subject_public_key_info())
+    }
 }
 
 impl Authority {
@@ -81,22 +100,23 @@ impl Authority {
     /// Creates the authority of a new cluster with an existing key. Its name contains the id of the cluster, so it does not
     /// accept the certificates of another cluster with the same key.
     pub fn with_key(cluster: Uuid, key: &AuthorityKey) -> Result<Self, AuthorityError> {
-        let key = KeyPair::try_from(key.0.serialized_der())?;
-        let mut params = CertificateParams::default();
-        params.distinguished_name = common_name(&format!("drover {cluster}"));
-        params.subject_alt_names = vec![SanType::URI(format!("drover://{cluster}").try_into()?)];
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let since = SystemTime::now() - BACKDATED;
-        set_validity(&mut params, since, AUTHORITY_LIFETIME);
-        let certificate = params.self_signed(&key)?;
-        Ok(Self {
-            cluster,
-            since,
-            certificate: certificate.der().clone(),
-            certificate_pem: certificate.pem(),
-            issuer: Issuer::new(params, key),
-        })
+        let certificate = authority_params(cluster, SystemTime::now() - BACKDATED)?.self_signed(&key.0)?;
+        Self::from_pem(&certificate.pem(), &key.0.serialize_pem())
+    }
+
+    /// Creates the authority that replaces this one.
+    pub fn successor(&self, key: &AuthorityKey) -> Result<Self, AuthorityError> {
+        let mut params = authority_params(self.cluster, self.since)?;
+        let number = number_of(&self.certificate) + 1;
+        params.subject_alt_names.push(SanType::URI(format!("drover://{}{NUMBER_MARK}{number}", self.cluster).try_into()?));
+        let certificate = params.self_signed(&key.0)?;
+        // Later links lie below this one. Browsers reject two certificates with the same issuer and serial number.
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.serial_number = Some(crate::random_master_id().into());
+        params.use_authority_key_identifier_extension = true;
+        let mut links = params.signed_by(&key.0, &self.issuer)?.pem() + &self.links;
+        links.truncate(links.match_indices(PEM_START).nth(LINKS_MAX).map_or(links.len(), |(end, _)| end));
+        Self::from_pem(&certificate.pem(), &(key.0.serialize_pem() + &links))
     }
 
     /// Reads an authority from its two files.
@@ -104,12 +124,13 @@ impl Authority {
         let certificate =
             CertificateDer::from_pem_slice(certificate_pem.as_bytes()).map_err(|_| AuthorityError::NotAnAuthority)?;
         let (cluster, since, public_key) = read_authority(&certificate).ok_or(AuthorityError::NotAnAuthority)?;
+        let (key_pem, links) = key_pem.split_at(key_pem.find(PEM_START).unwrap_or(key_pem.len()));
         let key = KeyPair::from_pem(key_pem)?;
         if key.subject_public_key_info() != public_key {
             return Err(AuthorityError::WrongKey);
         }
         let issuer = Issuer::from_ca_cert_der(&certificate, key)?;
-        Ok(Self { cluster, since, certificate, certificate_pem: certificate_pem.to_owned(), issuer })
+        Ok(Self { cluster, since, certificate, certificate_pem: certificate_pem.to_owned(), links: links.to_owned(), issuer })
     }
 
     /// Id of the authority's cluster.
@@ -127,9 +148,9 @@ impl Authority {
         &self.certificate_pem
     }
 
-    /// The authority's private key in the format of `ca.key`. With it, one can join the cluster as any node.
+    /// The authority's private key and its links, in the format of `ca.key`. With it, one can join the cluster as any node.
     pub fn key_pem(&self) -> String {
-        self.issuer.key().serialize_pem()
+        self.issuer.key().serialize_pem() + &self.links
     }
 
     /// The authority's private key.
@@ -152,7 +173,12 @@ impl Authority {
         Ok((self.sign(peer, hosts, &key)?, key.serialize_pem()))
     }
 
-    fn sign(&self, peer: &PeerIdentity, hosts: &[String], key: &impl PublicKeyData) -> Result<String, AuthorityError> {
+    pub(crate) fn sign(
+        &self,
+        peer: &PeerIdentity,
+        hosts: &[String],
+        key: &impl PublicKeyData,
+    ) -> Result<String, AuthorityError> {
         identity::check_name(&peer.name)?;
         let mut params = CertificateParams::default();
         params.distinguished_name = common_name(&peer.name);
@@ -176,7 +202,7 @@ impl Authority {
         // As long as the authority is valid. If the clock was fast when the certificate was issued, it must also be valid after
         // the clock is corrected.
         set_validity(&mut params, self.since, NODE_LIFETIME);
-        Ok(params.signed_by(key, &self.issuer)?.pem())
+        Ok(params.signed_by(key, &self.issuer)?.pem() + &self.links)
     }
 }
 
@@ -201,6 +227,26 @@ pub fn cluster_of(certificate: &[u8]) -> Option<Uuid> {
     read_authority(certificate).map(|(cluster, ..)| cluster)
 }
 
+/// How many predecessors the authority with this certificate (DER) has.
+pub fn number_of(certificate: &[u8]) -> u32 {
+    let read = || {
+        let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
+        certificate.subject_alternative_name().ok()??.value.general_names.iter().find_map(|name| match name {
+            GeneralName::URI(uri) => uri.split_once(NUMBER_MARK)?.1.parse().ok(),
+            _ => None,
+        })
+    };
+    read().unwrap_or(0)
+}
+
+/// Whether an authority has signed a certificate itself (both DER).
+pub fn has_signed(authority: &[u8], certificate: &[u8]) -> bool {
+    match (X509Certificate::from_der(authority), X509Certificate::from_der(certificate)) {
+        (Ok((_, authority)), Ok((_, certificate))) => certificate.verify_signature(Some(authority.public_key())).is_ok(),
+        _ => false,
+    }
+}
+
 /// The public key in an authority's certificate (DER); `None` if it is not an authority.
 pub(crate) fn public_key_of(certificate: &[u8]) -> Option<Vec<u8>> {
     read_authority(certificate).map(|(.., key)| key)
@@ -208,8 +254,6 @@ pub(crate) fn public_key_of(certificate: &[u8]) -> Option<Vec<u8>> {
 
 /// The cluster, the start of the validity, and the public key.
 fn read_authority(certificate: &[u8]) -> Option<(Uuid, SystemTime, Vec<u8>)> {
-    use x509_parser::extensions::GeneralName;
-    use x509_parser::prelude::{FromDer, X509Certificate};
     let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
     let names = certificate.subject_alternative_name().ok()??;
     let cluster = names.value.general_names.iter().find_map(|name| match name {
@@ -219,6 +263,16 @@ fn read_authority(certificate: &[u8]) -> Option<(Uuid, SystemTime, Vec<u8>)> {
     let since = u64::try_from(certificate.validity().not_before.timestamp()).ok()?;
     let since = SystemTime::UNIX_EPOCH + Duration::from_secs(since);
     certificate.is_ca().then(|| (cluster, since, certificate.public_key().raw.to_vec()))
+}
+
+fn authority_params(cluster: Uuid, since: SystemTime) -> Result<CertificateParams, AuthorityError> {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = common_name(&format!("drover {cluster}"));
+    params.subject_alt_names = vec![SanType::URI(format!("drover://{cluster}").try_into()?)];
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    set_validity(&mut params, since, AUTHORITY_LIFETIME);
+    Ok(params)
 }
 
 fn common_name(name: &str) -> DistinguishedName {

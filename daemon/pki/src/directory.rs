@@ -2,15 +2,18 @@
 //!
 //! ```text
 //! ca.pem         the authority's certificate
-//! ca.key         the authority's key            (masters only)
-//! node.pem       this node's certificate
+//! ca.key         the authority's key and links  (masters only)
+//! node.pem       this node's certificate, and the links
 //! node.key       this node's key
 //! identity.json  the identity, and the addresses of masters
+//! trust.json     the authority of the state, and the pins of other masters  (masters only, after a rotation)
+//! renewal.json   newer contents of the first four, until they are written
 //! ```
 //!
 //! Directories have mode 0700 and files 0600. A directory is written under another name and then renamed, so it is always
 //! complete. Loading validates all files together, and rejects them if they do not match.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
@@ -20,19 +23,23 @@ use std::time::{Duration, SystemTime};
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 use uuid::Uuid;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::authority::{self, AuthorityError};
 use crate::identity::{self, Identity, PeerIdentity, Role};
 use crate::secrets::AuthorityKey;
+use crate::trust::Trust;
 use crate::{Authority, files, random_master_id};
 
-const AUTHORITY_CERTIFICATE: &str = "ca.pem";
-const AUTHORITY_KEY: &str = "ca.key";
-const NODE_CERTIFICATE: &str = "node.pem";
-const NODE_KEY: &str = "node.key";
+pub(crate) const AUTHORITY_CERTIFICATE: &str = "ca.pem";
+pub(crate) const AUTHORITY_KEY: &str = "ca.key";
+pub(crate) const NODE_CERTIFICATE: &str = "node.pem";
+pub(crate) const NODE_KEY: &str = "node.key";
+pub(crate) const TRUST: &str = "trust.json";
+pub(crate) const RENEWAL: &str = "renewal.json";
 const IDENTITY: &str = "identity.json";
 
 /// Why an identity could not be read or written.
@@ -117,16 +124,28 @@ pub enum Error {
     Authority(#[from] AuthorityError),
 }
 
-/// An identity with its certificate and key, validated.
+/// An identity with its certificate and key, validated. Clones share a renewal.
 #[derive(Clone)]
 pub struct Credentials {
     /// The identity.
     pub identity: Identity,
-    /// The certificate of the cluster's certificate authority.
-    pub(crate) ca_certificate: CertificateDer<'static>,
+    pub(crate) certified: watch::Sender<Certified>,
+    pub(crate) trust: watch::Sender<Arc<Trust>>,
+    dir: PathBuf,
+}
+
+/// A certificate with its key.
+pub(crate) struct Certified {
+    /// Its chain is the certificate, that of its authority for peers that only know a fingerprint, and the links.
     pub(crate) key: Arc<CertifiedKey>,
     not_after: SystemTime,
-    dir: PathBuf,
+}
+
+/// Content of `trust.json`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredTrust {
+    pub(crate) authority: String,
+    pub(crate) masters: BTreeSet<String>,
 }
 
 /// Content of the files in an identity's directory.
@@ -178,7 +197,7 @@ pub fn first_master(data_dir: &Path, name: &str, advertise: &str, key: Option<&A
     match (identity(data_dir, Role::Master)?, identity(data_dir, Role::Agent)?) {
         (Some(master), _) => {
             let credentials = Credentials::load(data_dir, Role::Master)?;
-            let is_same_cluster = key.map_or(master.bootstrap, |key| key.is_for_ca(credentials.ca_certificate()));
+            let is_same_cluster = key.map_or(master.bootstrap, |key| key.is_for_ca(&credentials.ca_certificate()));
             if !is_same_cluster || master.name != name {
                 return Err(exists_error(data_dir, master));
             }
@@ -343,20 +362,35 @@ impl Credentials {
         if identity.role != role {
             return Err(Error::WrongRole { dir, found: identity.role, wanted: role });
         }
-        let corrupt = |name: &str, what: &str| Error::Corrupt { path: dir.join(name), dir: dir.clone(), what: what.to_owned() };
-        let certificate = |name: &str| {
-            CertificateDer::from_pem_slice(read(&dir, name)?.as_bytes())
-                .map_err(|_| corrupt(name, "it contains no certificate"))
+        let (certified, mut trust) = Self::validate(&identity, &dir, |name| read(&dir, name))?;
+        if dir.join(TRUST).exists() {
+            let stored = serde_json::from_str(&read(&dir, TRUST)?).ok();
+            let stored = stored.and_then(|StoredTrust { authority, masters }| Trust::new(&authority, masters));
+            trust = stored.ok_or_else(|| corrupt(&dir, TRUST, "it names no authority"))?;
+        }
+        Ok(Self { identity, certified: watch::Sender::new(certified), trust: watch::Sender::new(Arc::new(trust)), dir })
+    }
+
+    /// Checks that the files, whose content `read` returns, belong together.
+    pub(crate) fn validate(
+        identity: &Identity,
+        dir: &Path,
+        read: impl Fn(&str) -> Result<String, Error>,
+    ) -> Result<(Certified, Trust), Error> {
+        let corrupt = |name: &str, what: &str| corrupt(dir, name, what);
+        let certificates = |name: &str| {
+            let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(read(name)?.as_bytes()).collect();
+            all.ok().filter(|all| !all.is_empty()).ok_or_else(|| corrupt(name, "it contains no certificate"))
         };
-        let ca_certificate = certificate(AUTHORITY_CERTIFICATE)?;
-        let node = certificate(NODE_CERTIFICATE)?;
-        let keys: Result<Vec<_>, _> = PrivateKeyDer::pem_slice_iter(read(&dir, NODE_KEY)?.as_bytes()).collect();
+        let ca_certificate = certificates(AUTHORITY_CERTIFICATE)?.swap_remove(0);
+        let mut chain = certificates(NODE_CERTIFICATE)?;
+        let keys: Result<Vec<_>, _> = PrivateKeyDer::pem_slice_iter(read(NODE_KEY)?.as_bytes()).collect();
         let keys = keys.ok().filter(|keys| !keys.is_empty()).ok_or_else(|| corrupt(NODE_KEY, "it contains no private key"))?;
 
-        if authority::cluster_of(&ca_certificate) != Some(identity.cluster) {
-            return Err(corrupt(AUTHORITY_CERTIFICATE, "it is not the authority of this node's cluster"));
-        }
-        match PeerIdentity::from_certificate(&node) {
+        let trust = Trust::new(&read(AUTHORITY_CERTIFICATE)?, BTreeSet::new())
+            .filter(|_| authority::cluster_of(&ca_certificate) == Some(identity.cluster))
+            .ok_or_else(|| corrupt(AUTHORITY_CERTIFICATE, "it is not the authority of this node's cluster"))?;
+        match PeerIdentity::from_certificate(&chain[0]) {
             Ok(peer) if peer == identity.peer() => {}
             Ok(peer) => {
                 let what = format!("it is the certificate of {peer}, but {IDENTITY} says {}", identity.peer());
@@ -364,14 +398,13 @@ impl Credentials {
             }
             Err(error) => return Err(corrupt(NODE_CERTIFICATE, &error.to_string())),
         }
-        let not_after = check_signature_and_time(&ca_certificate, &node, &dir)?;
+        let not_after = check_signature_and_time(&ca_certificate, &chain[0], dir)?;
         let provider = rustls::crypto::ring::default_provider();
-        // Peers that only know the authority's fingerprint need its certificate.
-        let chain = vec![node, ca_certificate.clone()];
-        // There are two keys if the machine stopped while the certificate was being replaced.
+        chain.insert(1, ca_certificate);
+        // There are two keys if an earlier release stopped while it replaced the certificate.
         let key = keys.into_iter().find_map(|key| CertifiedKey::from_der(chain.clone(), key, &provider).ok());
         let key = key.ok_or_else(|| corrupt(NODE_KEY, "it does not belong to the certificate"))?;
-        Ok(Self { identity, ca_certificate, key: Arc::new(key), not_after, dir })
+        Ok((Certified { key: Arc::new(key), not_after }, trust))
     }
 
     /// Directory from which this was read.
@@ -390,48 +423,33 @@ impl Credentials {
     }
 
     /// The certificate of the cluster's certificate authority.
-    pub fn ca_certificate(&self) -> &CertificateDer<'static> {
-        &self.ca_certificate
+    pub fn ca_certificate(&self) -> CertificateDer<'static> {
+        self.certified.borrow().key.cert[1].clone()
+    }
+
+    /// The certificate of this node.
+    pub fn certificate(&self) -> CertificateDer<'static> {
+        self.certified.borrow().key.cert[0].clone()
+    }
+
+    /// The [number](authority::number_of) of the authority that has signed it.
+    pub fn authority_number(&self) -> u32 {
+        authority::number_of(&self.ca_certificate())
+    }
+
+    /// The number of the oldest authority that this node accepts.
+    pub fn trusted_number(&self) -> u32 {
+        self.trust.borrow().number
+    }
+
+    /// The further names in its certificate.
+    pub fn hosts(&self) -> Vec<String> {
+        self.identity.advertise.as_deref().and_then(host_of).into_iter().collect()
     }
 
     /// Whether the certificate should be renewed.
     pub fn is_renewal_due(&self) -> bool {
-        self.not_after.duration_since(SystemTime::now()).unwrap_or(Duration::ZERO) < authority::RENEW_BELOW
-    }
-
-    /// Renews the certificate of a master, if it is due. A master can do that itself, because it has the authority's key. After
-    /// an error the old certificate is used until the next start.
-    #[must_use]
-    pub fn renew_master(self) -> Self {
-        if !self.is_renewal_due() {
-            return self;
-        }
-        let hosts: Vec<String> = self.identity.advertise.as_deref().and_then(host_of).into_iter().collect();
-        let issued = self.load_authority().and_then(|authority| Ok(authority.issue(&self.identity.peer(), &hosts)?));
-        match issued.and_then(|(certificate_pem, key_pem)| self.replace_certificate(&certificate_pem, &key_pem)) {
-            Ok(renewed) => {
-                tracing::info!(name = %renewed.identity.name, "renewed the certificate of this master");
-                renewed
-            }
-            Err(error) => {
-                tracing::warn!(error = &error as &dyn std::error::Error, "cannot renew the certificate of this master");
-                self
-            }
-        }
-    }
-
-    /// Replaces the key and the certificate of this node, for the same identity.
-    ///
-    /// The old certificate remains valid until it expires. While the certificate is being replaced, the key file contains both
-    /// keys, so that one of them matches after a crash.
-    pub fn replace_certificate(&self, certificate_pem: &str, key_pem: &str) -> Result<Self, Error> {
-        let both_keys = format!("{}\n{key_pem}", read(&self.dir, NODE_KEY)?);
-        for (name, text) in [(NODE_KEY, both_keys.as_str()), (NODE_CERTIFICATE, certificate_pem), (NODE_KEY, key_pem)] {
-            let path = self.dir.join(name);
-            files::write_atomically(&path, text.as_bytes()).map_err(|source| Error::Io { doing: "write", path, source })?;
-        }
-        let data_dir = self.dir.parent().and_then(Path::parent).expect("a pki directory is in the directory of its role");
-        Self::load(data_dir, self.identity.role)
+        self.not_after().duration_since(SystemTime::now()).unwrap_or(Duration::ZERO) < authority::RENEW_BELOW
     }
 
     /// Changes the address of this node.
@@ -442,7 +460,7 @@ impl Credentials {
 
     /// End of the certificate's validity.
     pub fn not_after(&self) -> SystemTime {
-        self.not_after
+        self.certified.borrow().not_after
     }
 
     /// Changes `identity.json`. The change is synced before this returns.
@@ -469,7 +487,24 @@ impl std::fmt::Debug for Credentials {
     }
 }
 
-fn read(dir: &Path, name: &str) -> Result<String, Error> {
+fn corrupt(dir: &Path, name: &str, what: &str) -> Error {
+    Error::Corrupt { path: dir.join(name), dir: dir.to_owned(), what: what.to_owned() }
+}
+
+/// The files in `renewal.json`, if that exists.
+pub(crate) fn read_renewal(dir: &Path) -> Result<BTreeMap<String, String>, Error> {
+    match std::fs::read(dir.join(RENEWAL)) {
+        Ok(json) => serde_json::from_slice(&json).map_err(|_| corrupt(dir, RENEWAL, "it is malformed")),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
+        Err(error) => Err(io_error("read", dir)(error)),
+    }
+}
+
+/// The newest content of a file.
+pub(crate) fn read(dir: &Path, name: &str) -> Result<String, Error> {
+    if let Some(renewed) = read_renewal(dir)?.remove(name) {
+        return Ok(renewed);
+    }
     let path = dir.join(name);
     std::fs::read_to_string(&path).map_err(|source| match source.kind() {
         io::ErrorKind::NotFound => Error::Corrupt { path, dir: dir.to_owned(), what: "the file is missing".to_owned() },
@@ -634,20 +669,21 @@ mod tests {
         let credentials = Credentials::load(data_dir.path(), Role::Master).unwrap();
         let (key, request) = authority::signing_request().unwrap();
         let certificate = credentials.load_authority().unwrap().certify(&credentials.identity.peer(), &[], &request).unwrap();
-        let renewed = credentials.replace_certificate(&certificate, &key).unwrap();
-        assert_eq!(renewed.identity, credentials.identity);
-        assert_ne!(renewed.key.cert[0], credentials.key.cert[0]);
+        let before = credentials.certificate();
+        credentials.clone().replace_certificate(&certificate, &key).unwrap();
+        let loaded = Credentials::load(data_dir.path(), Role::Master).unwrap();
+        assert_ne!(loaded.certificate(), before);
+        assert_eq!((loaded.certificate(), loaded.identity), (credentials.certificate(), credentials.identity));
     }
 
     #[test]
-    fn a_renewal_can_be_interrupted_at_any_step() {
+    fn the_interrupted_renewal_of_an_earlier_release_is_loaded() {
         let data_dir = cluster();
         let credentials = Credentials::load(data_dir.path(), Role::Master).unwrap();
         let path = |name: &str| credentials.dir().join(name);
         let (old_certificate, old_key) =
             (std::fs::read(path("node.pem")).unwrap(), read(credentials.dir(), "node.key").unwrap());
         let (certificate, key) = credentials.load_authority().unwrap().issue(&credentials.identity.peer(), &[]).unwrap();
-        // The states between the steps of `replace_certificate`.
         std::fs::write(path("node.key"), format!("{old_key}\n{key}")).unwrap();
         for shown in [old_certificate.as_slice(), certificate.as_bytes()] {
             std::fs::write(path("node.pem"), shown).unwrap();

@@ -29,6 +29,12 @@ pub const JOIN_PATH: &str = "/join/v1";
 /// Path of the request to renew a certificate.
 pub const RENEW_PATH: &str = "/renew/v1";
 
+/// The query of that request if the node can change its authority. Earlier releases would reject a further field.
+pub const ANY_AUTHORITY: &str = "any-authority";
+
+/// Path of the request with which a node shows the leader its certificate.
+pub const SHOW_PATH: &str = "/renew/v1/show";
+
 /// Start of the error if the leader cannot resolve the address of a new master.
 pub const UNRESOLVED: &str = "the leader cannot resolve";
 
@@ -85,11 +91,17 @@ pub struct RenewRequest {
 }
 
 /// Response to a request to renew a certificate.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RenewResponse {
     /// The node's new certificate, PEM.
     pub certificate: String,
+    /// The authority's certificate, PEM. Earlier releases do not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<String>,
+    /// The authority's key, PEM; only for masters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_key: Option<String>,
 }
 
 /// Why a machine could not join.
@@ -207,7 +219,7 @@ pub fn resume(token: Option<&JoinToken>, options: JoinOptions<'_>) -> Result<Opt
     identity::check_name(options.name)?;
     let Some(existing) = directory::identity(options.data_dir, options.role)? else { return Ok(None) };
     let credentials = Credentials::load(options.data_dir, options.role)?;
-    if existing.name != options.name || token.is_some_and(|token| !token.is_for_ca(credentials.ca_certificate())) {
+    if existing.name != options.name || token.is_some_and(|token| !token.is_for_ca(&credentials.ca_certificate())) {
         return Err(directory::exists_error(options.data_dir, existing).into());
     }
     Ok(Some(match options.advertise {
@@ -232,12 +244,21 @@ async fn check_clock(client: &ClusterClient) -> Result<(), JoinError> {
     }
 }
 
-/// Renews the certificate of this node, with a new key, and writes it.
-pub async fn renew(credentials: &Credentials, client: &ClusterClient) -> Result<Credentials, JoinError> {
-    let (key_pem, csr) = authority::signing_request()?;
-    let hosts = credentials.identity.advertise.as_deref().and_then(directory::host_of).into_iter().collect();
-    let response: RenewResponse = post(client, RENEW_PATH, &RenewRequest { hosts, csr }).await?;
-    Ok(credentials.replace_certificate(&response.certificate, &key_pem)?)
+/// Renews the certificate of this node, with a new key, and writes it. This uses a new connection: the leader keeps the pin of the key
+/// that asks, which must be the one on the disk.
+pub async fn renew(credentials: &Credentials, leader: &ClusterClient) -> Result<(), JoinError> {
+    let (key, csr) = authority::signing_request()?;
+    let (path, request) = (format!("{RENEW_PATH}?{ANY_AUTHORITY}"), RenewRequest { hosts: credentials.hosts(), csr });
+    let RenewResponse { certificate, ca, ca_key } = post(&leader.apart(), &path, &request).await?;
+    Ok(tokio::task::block_in_place(|| credentials.replace(&certificate, &key, ca.as_deref(), ca_key.as_deref()))?)
+}
+
+/// Gets a certificate of the authority with this number, unless this node has one, and shows it to the leader.
+pub async fn follow_authority(credentials: &Credentials, leader: &ClusterClient, number: u32) -> Result<(), JoinError> {
+    if credentials.authority_number() < number {
+        renew(credentials, leader).await?;
+    }
+    post(&leader.apart(), SHOW_PATH, &()).await
 }
 
 async fn post<A: for<'a> Deserialize<'a>>(

@@ -1,7 +1,7 @@
 //! Identities and trust: the certificate authority, the identity of each node on disk, join tokens, and the TLS configurations
 //! of masters, agents and joining nodes.
 //!
-//! Each cluster has one authority, which `drover cluster init` creates. Every master has its key, so each of them can admit
+//! Each cluster has one authority at a time, of which `drover cluster init` creates the first. Every master has its key, so each of them can admit
 //! nodes. The private key of a node is created on that node and never leaves it: a joining node sends a signing request and
 //! receives a certificate.
 //!
@@ -9,7 +9,7 @@
 //! `drover://<cluster>/<role>/<id>`, and both sides verify the peer's authority and this URI. So addresses can change, or
 //! belong to a tunnel, without making certificates invalid.
 //!
-//! Suggested reading order: [`identity`], [`authority`], [`directory`], [`token`], [`secrets`], [`tls`], [`client`], [`batch`], [`join`], [`backup`], [`sealing`], [`host_certificate`].
+//! Suggested reading order: [`identity`], [`authority`], [`directory`], [`trust`], [`token`], [`secrets`], [`tls`], [`client`], [`batch`], [`join`], [`backup`], [`sealing`], [`host_certificate`].
 //!
 //! Tasks: a [`client::ClusterClient`] starts a task for each connection, which handles its HTTP/2 protocol and stops with it.
 //! Nothing else here runs in the background.
@@ -19,6 +19,10 @@ pub mod identity;
 pub mod authority;
 
 pub mod directory;
+
+pub mod trust;
+
+mod renewal;
 
 pub mod token;
 

@@ -19,6 +19,9 @@ use std::path::Path;
 
 const PREFIX: &str = "drover-recovery-key-";
 
+/// Follows the prefix in a key that has replaced another.
+const ROTATED: &str = "rotated-";
+
 const MAGIC: &str = "drover-masters-1 ";
 const FIRST_LINE_BYTES: usize = MAGIC.len() + 33;
 
@@ -27,7 +30,10 @@ const RECORD_BYTES_MAX: usize = 48 << 20;
 
 /// Opens all backups of a cluster.
 #[derive(Clone, Debug)]
-pub struct RecoveryKey(SealingKey);
+pub struct RecoveryKey {
+    key: SealingKey,
+    is_rotated: bool,
+}
 
 /// The kinds of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,23 +72,34 @@ pub struct Corrupt;
 impl RecoveryKey {
     /// Creates a random key.
     pub fn generate() -> Self {
-        Self(SealingKey::generate())
+        Self { key: SealingKey::generate(), is_rotated: false }
+    }
+
+    /// Creates a random key for a destination that has the repositories of another one.
+    pub fn generate_rotated() -> Self {
+        Self { is_rotated: true, ..Self::generate() }
+    }
+
+    /// What follows the names of its repositories. restic cannot change the key of the data in one, so a new key needs new ones.
+    pub fn suffix(&self) -> String {
+        if self.is_rotated { format!("-{}", self.id()) } else { String::new() }
     }
 
     /// Finds the result of [`Self::to_text`] among the words of a text. `None`: there is none, or it has been changed.
     pub fn parse(text: &str) -> Option<Self> {
         let rest = text.split_whitespace().find_map(|word| word.strip_prefix(PREFIX))?;
-        SealingKey::parse(&format!("{}{rest}", sealing::PREFIX)).map(Self)
+        let key = SealingKey::parse(&format!("{}{}", sealing::PREFIX, rest.trim_start_matches(ROTATED)))?;
+        Some(Self { key, is_rotated: rest.starts_with(ROTATED) })
     }
 
     /// The key itself, as one word.
     pub fn to_text(&self) -> String {
-        self.0.to_text().replace(sealing::PREFIX, PREFIX)
+        self.key.to_text().replace(sealing::PREFIX, &[PREFIX, if self.is_rotated { ROTATED } else { "" }].concat())
     }
 
     /// The beginning of its hash. It is public.
     pub fn id(&self) -> &str {
-        self.0.id()
+        self.key.id()
     }
 
     /// The password of the restic repository with this name. The manual shows how a shell computes it.
@@ -116,14 +133,14 @@ impl Sealer {
     }
 
     fn new(key: &RecoveryKey) -> Self {
-        Self { key: key.0.clone(), first_line: format!("{MAGIC}{}\n", random_hex(16)), number: 0 }
+        Self { key: key.key.clone(), first_line: format!("{MAGIC}{}\n", random_hex(16)), number: 0 }
     }
 }
 
 impl Opener {
     /// One that has read nothing.
     pub fn new(key: &RecoveryKey) -> Self {
-        Self { key: key.0.clone(), unread: Vec::new(), first_line: None, number: 0, is_whole: false }
+        Self { key: key.key.clone(), unread: Vec::new(), first_line: None, number: 0, is_whole: false }
     }
 
     /// Takes the next bytes of the archive, and returns the records that they complete.
@@ -211,6 +228,6 @@ mod tests {
         let text = key.to_text();
         assert_eq!(RecoveryKey::parse(&format!("# shop\r\n{text}\r\n")).unwrap().id(), key.id());
         let mistyped = format!("{}{}", &text[..text.len() - 1], if text.ends_with('0') { 1 } else { 0 });
-        assert!(RecoveryKey::parse(&mistyped).is_none() && RecoveryKey::parse(&key.0.to_text()).is_none());
+        assert!(RecoveryKey::parse(&mistyped).is_none() && RecoveryKey::parse(&key.key.to_text()).is_none());
     }
 }

@@ -1,7 +1,7 @@
 //! The keys that seal the values of secrets, and their files: `master/secret-keys/<id>` in the data directory. They are in no log or
 //! snapshot, and only encrypted in the [masters' archive](crate::recovery).
 //!
-//! A cluster usually has one key. It gets another one only if no master has the first any more.
+//! A cluster gets another key by a rotation, or if no master has the present one any more. Former keys stay, for earlier snapshots.
 
 use crate::directory::{Error, inherit_owner, io_error};
 use crate::{files, hex, sha256_hex};

@@ -62,6 +62,11 @@ impl AuthorityKey {
         authority::public_key_of(certificate) == Some(self.0.subject_public_key_info())
     }
 
+    /// The content of the file `authority`.
+    pub fn to_text(&self) -> String {
+        format!("{PREFIX}{}", hex(self.0.serialized_der()))
+    }
+
     /// Writes the [`FILES`] into a directory, which is created if necessary. Only this user can read them.
     pub fn write_secrets(&self, dir: &Path) -> Result<(), WriteError> {
         let paths = FILES.map(|name| dir.join(name));
@@ -70,8 +75,7 @@ impl AuthorityKey {
             return Err(WriteError::Exists(existing));
         }
         files::create_dir(dir).map_err(|error| WriteError::Io(dir.to_owned(), error))?;
-        let key = format!("{PREFIX}{}", hex(self.0.serialized_der()));
-        let lines = [key, self.token(Role::Master).to_string(), self.token(Role::Agent).to_string()];
+        let lines = [self.to_text(), self.token(Role::Master).to_string(), self.token(Role::Agent).to_string()];
         for (written, (path, line)) in paths.iter().zip(lines).enumerate() {
             if let Err(error) = files::write_new(path, format!("{line}\n").as_bytes()) {
                 for incomplete in &paths[..written] {
@@ -166,10 +170,10 @@ mod tests {
             directory::first_master(data_dir.path(), "n1", "n1:7071", Some(&key)).unwrap();
             Credentials::load(data_dir.path(), Role::Master).unwrap()
         });
-        let (certificate, chain) = old.key.cert.split_first().unwrap();
+        let (certificate, chain) = (&old.certificate(), &[old.ca_certificate()]);
         for (master, is_valid) in [(&old, true), (&new, false)] {
             let mut roots = rustls::RootCertStore::empty();
-            roots.add(master.ca_certificate().clone()).unwrap();
+            roots.add(master.ca_certificate()).unwrap();
             let verifier = rustls::server::WebPkiClientVerifier::builder(roots.into()).build().unwrap();
             assert_eq!(verifier.verify_client_cert(certificate, chain, rustls_pki_types::UnixTime::now()).is_ok(), is_valid);
         }

@@ -9,16 +9,19 @@ use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
+use rustls::client::{ResolvesClientCert, Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
-use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert, WebPkiClientVerifier};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, RootCertStore, ServerConfig, SignatureScheme,
+};
 use rustls_pki_types::pem::{self, PemObject};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use uuid::Uuid;
 
 use crate::identity::{PeerIdentity, Role};
+use crate::trust::pin_of;
 use crate::{Credentials, JoinToken, authority};
 
 /// Application protocol of the requests of nodes.
@@ -29,26 +32,23 @@ const ALPN: &[u8] = b"h2";
 pub(crate) const API_ALPN: &[u8] = b"drover-api";
 
 /// The masters that a client accepts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Expect {
     /// Any master of the client's cluster.
     AnyMaster,
     /// Only the master with this Raft node id.
     Master(u64),
+    /// Only a master with one of these [pins](crate::trust::pin_of). For what a thief of the authority must not get.
+    Pinned(Vec<String>),
 }
 
 /// Configuration of a master's cluster listener.
 pub fn server_config(credentials: &Credentials) -> Arc<ServerConfig> {
-    let provider = provider();
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(&credentials.ca_certificate)), provider.clone())
-        .allow_unauthenticated()
-        .build()
-        .expect("one root is enough for a verifier");
-    let mut config = ServerConfig::builder_with_provider(provider)
+    let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect("ring speaks TLS 1.3")
-        .with_client_cert_verifier(verifier)
-        .with_cert_resolver(Arc::new(SingleCertAndKey::from(credentials.key.clone())));
+        .with_client_cert_verifier(Arc::new(NodeVerifier(credentials.clone())))
+        .with_cert_resolver(Arc::new(credentials.clone()));
     config.alpn_protocols = vec![ALPN.to_vec(), API_ALPN.to_vec()];
     // Nodes do not resume sessions.
     config.send_tls13_tickets = 0;
@@ -57,7 +57,7 @@ pub fn server_config(credentials: &Credentials) -> Arc<ServerConfig> {
 
 /// Configuration of the HTTP API with the node's certificate, which contains its name, `localhost` and its addresses.
 pub fn api_config(credentials: &Credentials) -> Arc<ServerConfig> {
-    api_server(Arc::new(SingleCertAndKey::from(credentials.key.clone())))
+    api_server(Arc::new(ForApi(credentials.clone())))
 }
 
 /// Configuration of the HTTP API with the operator's certificate, from two PEM files. Changed files are loaded automatically.
@@ -144,10 +144,8 @@ fn read_certificate(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>,
 
 /// Configuration for a node's connections to masters.
 pub fn client_config(credentials: &Credentials, expect: Expect) -> Arc<ClientConfig> {
-    let trust =
-        Trust::Authority { roots: Arc::new(roots(&credentials.ca_certificate)), cluster: credentials.identity.cluster, expect };
-    let config = client_builder(trust).with_client_cert_resolver(Arc::new(SingleCertAndKey::from(credentials.key.clone())));
-    finish(config)
+    let trust = Trust::Authority(Box::new(credentials.clone()), expect);
+    finish(client_builder(trust).with_client_cert_resolver(Arc::new(credentials.clone())))
 }
 
 /// Configuration for a joining node, which has no certificate yet: accepts the authority in its token.
@@ -163,12 +161,6 @@ pub fn unauthenticated_config() -> Arc<ClientConfig> {
 fn provider() -> Arc<CryptoProvider> {
     crate::install_crypto_provider();
     CryptoProvider::get_default().expect("the provider was just installed").clone()
-}
-
-fn roots(ca_certificate: &CertificateDer<'static>) -> RootCertStore {
-    let mut roots = RootCertStore::empty();
-    roots.add(ca_certificate.clone()).expect("the certificate of the authority was already parsed");
-    roots
 }
 
 fn client_builder(trust: Trust) -> rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert> {
@@ -191,11 +183,7 @@ fn finish(mut config: ClientConfig) -> Arc<ClientConfig> {
 
 #[derive(Debug)]
 enum Trust {
-    Authority {
-        roots: Arc<RootCertStore>,
-        cluster: Uuid,
-        expect: Expect,
-    },
+    Authority(Box<Credentials>, Expect),
     Token(JoinToken),
     /// Connections with this must not send secrets.
     AnyCluster,
@@ -215,16 +203,24 @@ impl MasterVerifier {
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
-    ) -> Result<PeerIdentity, rustls::Error> {
+    ) -> Result<(), rustls::Error> {
         let parsed = ParsedCertificate::try_from(certificate)?;
         let algorithms = self.provider.signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms)?;
-        let peer = PeerIdentity::from_certificate(certificate).map_err(|error| rejection(error.to_string()))?;
-        match peer.role {
-            Role::Master => Ok(peer),
-            Role::Agent => Err(rejection(format!("the peer is {peer}, not a master"))),
-        }
+        verify_server_cert_signed_by_trust_anchor(&parsed, roots, links(intermediates), now, algorithms)
     }
+}
+
+fn master_of(certificate: &[u8]) -> Result<PeerIdentity, rustls::Error> {
+    let peer = PeerIdentity::from_certificate(certificate).map_err(|error| rejection(error.to_string()))?;
+    match peer.role {
+        Role::Master => Ok(peer),
+        Role::Agent => Err(rejection(format!("the peer is {peer}, not a master"))),
+    }
+}
+
+/// Without the authority's own certificate. It has the name of the links, so the search for a path would try all their orders below it.
+fn links<'a>(intermediates: &'a [CertificateDer<'a>]) -> &'a [CertificateDer<'a>] {
+    intermediates.get(1..).unwrap_or_default()
 }
 
 impl ServerCertVerifier for MasterVerifier {
@@ -237,9 +233,10 @@ impl ServerCertVerifier for MasterVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         match &self.trust {
-            Trust::Authority { roots, cluster, expect } => {
+            Trust::Authority(credentials, expect) => {
+                let (cluster, trust) = (credentials.identity.cluster, credentials.trust.borrow().clone());
                 // Before the signature, whose error would not tell the operator what has happened.
-                if let Some(peer) = PeerIdentity::from_certificate(end_entity).ok().filter(|peer| peer.cluster != *cluster) {
+                if let Some(peer) = PeerIdentity::from_certificate(end_entity).ok().filter(|peer| peer.cluster != cluster) {
                     return Err(rejection(format!(
                         "{} belongs to another cluster, {}. If this cluster still has a majority of its masters, stop droverd there, \
                          empty its /var/lib/droverd, and let it join. Otherwise restore a backup there (`drover cluster snapshot \
@@ -248,12 +245,26 @@ impl ServerCertVerifier for MasterVerifier {
                         peer.cluster
                     )));
                 }
-                let peer = self.verify_chain(roots, end_entity, intermediates, now)?;
+                if !trust.is_pinned(end_entity) {
+                    self.verify_chain(&trust.roots, end_entity, intermediates, now).map_err(|error| {
+                        match intermediates.first().map(|certificate| authority::number_of(certificate)) {
+                            Some(number) if number != trust.number => rejection(format!(
+                                "it has the authority after {number} rotations, and this machine the one after {}: {error}",
+                                trust.number
+                            )),
+                            _ => error,
+                        }
+                    })?;
+                }
+                let peer = master_of(end_entity)?;
                 match expect {
                     Expect::Master(id) if peer.master_id() != Some(*id) => {
                         Err(rejection(format!("the peer is {peer}, not the master with id {id}")))
                     }
-                    Expect::Master(_) | Expect::AnyMaster => Ok(ServerCertVerified::assertion()),
+                    Expect::Pinned(pins) if !pin_of(end_entity).is_some_and(|pin| pins.contains(&pin)) => {
+                        Err(rejection(format!("{peer} has a key that the cluster has not recorded")))
+                    }
+                    Expect::Master(_) | Expect::Pinned(_) | Expect::AnyMaster => Ok(ServerCertVerified::assertion()),
                 }
             }
             Trust::Token(_) | Trust::AnyCluster => {
@@ -268,7 +279,7 @@ impl ServerCertVerifier for MasterVerifier {
                 let mut roots = RootCertStore::empty();
                 roots.add(ca_certificate.clone())?;
                 self.verify_chain(&roots, end_entity, intermediates, now)?;
-                Ok(ServerCertVerified::assertion())
+                master_of(end_entity).map(|_| ServerCertVerified::assertion())
             }
         }
     }
@@ -296,6 +307,85 @@ impl ServerCertVerifier for MasterVerifier {
     }
 }
 
+/// Verifies the certificate of a node that connects, if it has one.
+#[derive(Debug)]
+struct NodeVerifier(Credentials);
+
+impl ClientCertVerifier for NodeVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        false
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, rustls::Error> {
+        let trust = self.0.trust.borrow().clone();
+        match trust.is_pinned(end_entity) {
+            true => Ok(ClientCertVerified::assertion()),
+            false => trust.of_clients.verify_client_cert(end_entity, links(intermediates), now),
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls12_signature(message, cert, dss, &provider().signature_verification_algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls13_signature(message, cert, dss, &provider().signature_verification_algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        provider().signature_verification_algorithms.supported_schemes()
+    }
+}
+
+impl ResolvesServerCert for Credentials {
+    fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        Some(self.certified.borrow().key.clone())
+    }
+}
+
+impl ResolvesClientCert for Credentials {
+    fn resolve(&self, _authorities: &[&[u8]], _schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        Some(self.certified.borrow().key.clone())
+    }
+
+    fn has_certs(&self) -> bool {
+        true
+    }
+}
+
+/// Leaves out the authority's own certificate if there are links: OpenSSL would stop there.
+#[derive(Debug)]
+struct ForApi(Credentials);
+
+impl ResolvesServerCert for ForApi {
+    fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let mut key = CertifiedKey::clone(&self.0.certified.borrow().key);
+        if key.cert.len() > 2 {
+            key.cert.remove(1);
+        }
+        Some(Arc::new(key))
+    }
+}
+
 fn rejection(reason: String) -> rustls::Error {
     rustls::Error::General(reason)
 }
@@ -303,11 +393,4 @@ fn rejection(reason: String) -> rustls::Error {
 /// Whether a connection to the cluster listener is that of a client, which the peer forwards to the API.
 pub fn is_for_api(connection: &rustls::ServerConnection) -> bool {
     connection.alpn_protocol() == Some(API_ALPN)
-}
-
-/// The identity of a server connection's peer; `None` without a certificate.
-///
-/// rustls has already verified the certificate. A certificate without an identity is treated like none.
-pub fn peer_of(connection: &rustls::ServerConnection) -> Option<PeerIdentity> {
-    PeerIdentity::from_certificate(connection.peer_certificates()?.first()?).ok()
 }

@@ -70,7 +70,9 @@ impl<'a> Restic<'a> {
                     "{needed} cannot be read: {error}; {directory} must exist, on a file system that all nodes have mounted"
                 )
             };
-            tokio::fs::metadata(&needed).await.map_err(missing)?;
+            if !has_masters(directory).await {
+                tokio::fs::metadata(&needed).await.map_err(missing)?;
+            }
         }
         let program = programs::find("restic", None)?.to_string_lossy().into_owned();
         let file = EnvironmentFile::new(format!("{}/restic-{}", facts.runtime, running.name), &repository.variables());
@@ -197,6 +199,18 @@ impl<'a> Restic<'a> {
         }
         all.into_iter().collect_vec()
     }
+}
+
+/// Whether a directory has a repository of the masters, with any recovery key.
+async fn has_masters(directory: &str) -> bool {
+    let Ok(mut entries) = tokio::fs::read_dir(directory).await else { return false };
+    while let Ok(Some(entry)) = entries.next_entry().await {
+        let is_named = entry.file_name().to_string_lossy().starts_with(MASTERS_REPOSITORY);
+        if is_named && tokio::fs::metadata(entry.path().join("config")).await.is_ok() {
+            return true;
+        }
+    }
+    false
 }
 
 impl Drop for Restic<'_> {

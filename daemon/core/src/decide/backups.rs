@@ -49,7 +49,9 @@ pub fn due_at(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> 
             oldest if oldest > saved_at => Some(oldest),
             _ => record.saved_at.max(Some(saved_at + MASTERS_PAUSE)),
         });
-        return because_of_newer.chain([slot_after(policy, saved_at)]).min();
+        // Nodes reject a master that is restored with a former authority.
+        let rotated_at = state.rotation.authority.as_ref().map(|authority| authority.at).filter(|at| *at > saved_at);
+        return because_of_newer.chain(rotated_at).chain([slot_after(policy, saved_at)]).min();
     }
     let created_at = state.volumes_to_back_up(subject).iter().map(|volume| volume.created_at).max()?;
     let created_at = record.and_then(|record| record.replaced_at).map_or(created_at, |at| at.max(created_at));

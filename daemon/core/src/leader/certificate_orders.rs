@@ -193,7 +193,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Whether a name has no certificate, or one that is to be replaced. The cluster only changes the key of its secrets if that is lost.
+    /// Whether a name has no certificate, or one that is to be replaced. So is one from before the loss or the rotation of the secrets' key.
     pub fn needs_order(&self, record: &HostRecord) -> bool {
         record.order.is_some()
             || record.issued.as_ref().is_none_or(|issued| {

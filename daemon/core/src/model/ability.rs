@@ -34,6 +34,8 @@ pub enum Ability {
     Volumes,
     /// It saves and restores volumes with restic. No task needs this.
     Backups,
+    /// It changes to a new authority. No task needs this.
+    Rotations,
     /// It mounts shared directories for tasks without an image.
     SharedDirectories,
     /// It runs executors in images.
@@ -92,7 +94,7 @@ macro_rules! named {
     };
 }
 
-named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Backups "backups", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
+named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Backups "backups", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -129,6 +131,7 @@ impl fmt::Display for Ability {
             Self::Restarts => ("restarts without masters", "them"),
             Self::Devices => ("devices", "them"),
             Self::Volumes => ("volumes", "them"),
+            Self::Rotations => ("rotations", "them"),
             Self::Backups => ("backups", "them"),
             Self::SharedDirectories => ("volumes without an image", "them"),
             Self::ExecutorImages => ("executors in images", "them"),

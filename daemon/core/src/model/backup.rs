@@ -110,6 +110,9 @@ pub struct BackupRecord {
     pub subject: BackupSubject,
     /// The complete ones, the newest first.
     pub generations: Vec<Generation>,
+    /// Those in the repositories of former recovery keys, with the ids of these keys. The newest are first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<(String, Vec<Generation>)>,
     /// When the last one was made. Unless the clock was set back, that is the first of `generations`.
     pub saved_at: Option<Timestamp>,
     /// Set if the last backup has failed.
@@ -204,7 +207,28 @@ impl BackupRecord {
     /// The record of a subject without backups.
     pub fn new(subject: BackupSubject) -> Self {
         let (generations, saved_at, failure, checked_at, check_failure, prune_error, warning, replaced_at) = Default::default();
-        Self { subject, generations, saved_at, failure, checked_at, check_failure, prune_error, warning, replaced_at }
+        Self {
+            subject,
+            generations,
+            earlier: Vec::new(),
+            saved_at,
+            failure,
+            checked_at,
+            check_failure,
+            prune_error,
+            warning,
+            replaced_at,
+        }
+    }
+
+    /// Its backups with any key, the newest first.
+    pub fn all(&self) -> impl Iterator<Item = &Generation> {
+        self.generations.iter().chain(self.earlier.iter().flat_map(|(_, generations)| generations))
+    }
+
+    /// The first of these.
+    pub fn newest(&self) -> Option<&Generation> {
+        self.all().next()
     }
 }
 

@@ -124,6 +124,8 @@ pub enum Feature {
     UnkeptPaths,
     /// Backups of volumes and of the masters.
     Backups,
+    /// The pins of nodes, and the rotation of keys.
+    Rotations,
     /// Downloads of tasks.
     Downloads,
     /// Secrets.
@@ -216,7 +218,7 @@ impl Feature {
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ImageArchives => 12,
-            VolumeCopies | UnkeptPaths | Backups => 13,
+            VolumeCopies | UnkeptPaths | Backups | Rotations => 13,
             NodeUpgrades | StatusChecks | Terminals => 12,
             WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,

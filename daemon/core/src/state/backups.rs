@@ -1,7 +1,7 @@
 //! The command about [backups](crate::model::backup), and what a rehearsal leaves out.
 
 use super::{ClusterState, EventSink, Rejection};
-use crate::model::backup::{BackupChange, BackupPolicy, BackupRecord, BackupSubject};
+use crate::model::backup::{BackupChange, BackupPolicy, BackupRecord, BackupSubject, Destination};
 use crate::model::event::{Event, EventKind};
 use crate::model::ids::JobName;
 use crate::model::job::StopReason;
@@ -47,6 +47,8 @@ impl ClusterState {
                 if known_since != Some(destination.since) {
                     self.backups.records.clear();
                 }
+                self.rotation.has_unsaved_key &=
+                    self.backups.destination.as_ref().is_some_and(|old| old.key_id == destination.key_id);
                 self.secret_key = Some(destination.settings.key.clone());
                 self.backups.destination = Some(Arc::new(destination.clone()));
             }
@@ -60,6 +62,18 @@ impl ClusterState {
             BackupChange::Rehearse => self.start_rehearsal(events),
         }
         Ok(())
+    }
+
+    /// Sets the same destination with other keys. Another recovery key has empty repositories, so all backups are due.
+    pub(super) fn rotate_destination(&mut self, destination: &Destination) {
+        let before = self.backups.destination.replace(Arc::new(destination.clone()));
+        let Some(before) = before.filter(|before| before.key_id != destination.key_id) else { return };
+        self.rotation.has_unsaved_key = true;
+        for (key, record) in &self.backups.records.clone() {
+            let last = (!record.generations.is_empty()).then(|| (before.key_id.clone(), record.generations.clone()));
+            let earlier = last.into_iter().chain(record.earlier.clone()).collect_vec();
+            self.backups.records.insert(key.clone(), BackupRecord { earlier, ..BackupRecord::new(record.subject.clone()) });
+        }
     }
 
     /// The last backup has what this volume replaces, so the next one must not wait for its slot.

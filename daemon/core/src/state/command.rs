@@ -28,6 +28,7 @@ use crate::model::repair::RepairChange;
 use crate::model::reservation::ReservationChange;
 use crate::model::resources::Allocation;
 use crate::model::rollout::RolloutStep;
+use crate::model::rotation::KeyChange;
 use crate::model::secret::SealedValue;
 use crate::model::task::{TaskGroup, TaskState, TaskStatus};
 use crate::model::time::{Millis, Timestamp};
@@ -72,6 +73,8 @@ pub enum Command {
     ChangeReservation { agent: AgentId, changes: Vec<ReservationChange>, by: Option<FrameworkId>, at: Timestamp },
     /// Deletes, moves or imports volumes of apps and jobs, or makes a step of that.
     ChangeVolumes { change: Box<VolumeChange>, at: Timestamp },
+    /// Replaces the keys of the cluster, or records those of nodes.
+    ChangeKeys { change: Box<KeyChange>, at: Timestamp },
     /// Sets the destination of backups, or records what it has.
     ChangeBackups { change: Box<BackupChange>, at: Timestamp },
     /// Starts the cluster network, or changes its settings. With another range or `node_prefix` all agents lose their subnets, so that
@@ -300,6 +303,7 @@ impl Command {
             | Self::ChangeUpgrade { at, .. }
             | Self::ChangeReservation { at, .. }
             | Self::ChangeVolumes { at, .. }
+            | Self::ChangeKeys { at, .. }
             | Self::ChangeBackups { at, .. }
             | Self::SetNetwork { at, .. }
             | Self::AssignSubnet { at, .. }

@@ -57,6 +57,7 @@ impl Command {
                 _ => Feature::Volumes,
             }),
             Self::SetNetwork { .. } | Self::AssignSubnet { .. } => used.add(Feature::ClusterNetwork),
+            Self::ChangeKeys { .. } => used.add(Feature::Rotations),
             Self::ChangeBackups { .. } => used.add(Feature::Backups),
             Self::ChangeCertificates { .. } => used.add(Feature::Certificates),
             Self::SetBounds { bounds, .. } => used.add_if(bounds.state_bytes.is_some(), Feature::StateSizeLimit),

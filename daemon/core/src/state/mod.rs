@@ -40,6 +40,7 @@ mod reservations;
 mod resizes;
 mod rollout_starts;
 mod rollouts;
+mod rotation;
 mod ruled_out;
 mod run_policies;
 mod runs;
@@ -124,6 +125,7 @@ use crate::model::quota::Quota;
 use crate::model::repair::Repairs;
 use crate::model::resources::Pools;
 use crate::model::rollout::{Rollout, RolloutFailure};
+use crate::model::rotation::Rotation;
 use crate::model::secret::SecretRecord;
 use crate::model::table::Table;
 use crate::model::task::{Task, TaskFailure};
@@ -263,6 +265,9 @@ pub struct ClusterState {
     /// The key with which new values are sealed. Masters have the key itself in a file. `None` before the first secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_key: Option<SecretKeyId>,
+    /// The authority after a rotation, and the keys of the nodes.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub rotation: Rotation,
     /// Time of the last change of any app or job. The version of the next change must be later.
     #[serde(rename = "last_version")]
     pub definitions_changed_at: Timestamp,
@@ -435,6 +440,7 @@ impl ClusterState {
                 self.change_reservations(agent, changes, by.as_ref(), events)
             }
             Command::ChangeVolumes { change, at: _ } => self.change_volumes(change, events),
+            Command::ChangeKeys { change, at: _ } => self.change_keys(change, events),
             Command::ChangeBackups { change, at: _ } => self.change_backups(change, events),
             Command::SetNetwork { settings, at: _ } => self.set_network(*settings, events),
             Command::AssignSubnet { agent, subnet, at: _ } => self.assign_subnet(agent, *subnet, events),

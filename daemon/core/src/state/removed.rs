@@ -26,6 +26,7 @@ impl ClusterState {
     }
 
     pub(super) fn revoke_node(&mut self, id: &str, at: Timestamp) {
+        self.rotation.pins.remove(id);
         let kept = self.expired_kept();
         while self.removed.len() >= kept
             && let Some(expired) = take_first(&mut self.index.removed, |removed_at| at.since(removed_at) >= REMOVED_KEPT)

@@ -99,6 +99,7 @@ impl ClusterState {
             | Command::SetQuotas { .. }
             | Command::CordonAgent { .. }
             | Command::ChangeUpgrade { .. }
+            | Command::ChangeKeys { .. }
             | Command::ChangeVolumes { .. }
             | Command::SetNetwork { .. }
             | Command::AssignSubnet { .. }

@@ -109,7 +109,7 @@ impl ClusterState {
 
     fn last_backup_of(&self, volume: &Volume) -> Option<(String, Timestamp)> {
         let subject = BackupSubject::Instance { owner: volume.owner.clone(), instance: volume.instance };
-        Some((subject.to_string(), self.backups.record_of(&subject)?.generations.first()?.at))
+        Some((subject.to_string(), self.backups.record_of(&subject)?.newest()?.at))
     }
 
     /// The decision that a copy needs.

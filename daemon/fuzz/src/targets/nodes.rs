@@ -78,6 +78,7 @@ pub(super) fn master_messages(bytes: &[u8]) {
                 continue;
             }
             MasterMessage::Ping
+            | MasterMessage::Renew { .. }
             | MasterMessage::Rejected { .. }
             | MasterMessage::Query { .. }
             | MasterMessage::CloseStream { .. }

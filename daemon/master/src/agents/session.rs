@@ -14,6 +14,8 @@ use drover_consensus::Consensus;
 use drover_core::decide::services::ServiceChange;
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
+use drover_core::model::ability::Ability;
+use drover_core::model::feature::Feature;
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::network::Subnet;
 use drover_core::model::task::TaskState;
@@ -81,6 +83,7 @@ impl Agents {
             sent_subnet: None,
             hold: None,
             sent_membership: None,
+            turn: number,
         };
         let span = info_span!("session", agent_id = %agent, number);
         tokio::spawn(session.run(request.into_body()).instrument(span));
@@ -114,6 +117,9 @@ const CHECKS_PER_HEARTBEAT: u32 = 10;
 
 /// How often agents report the resource usage of their tasks. Ten thousand agents send a thousand reports per second.
 const USAGE_EVERY: Millis = Millis::from_secs(10);
+
+/// About this many agents renew their certificates in one heartbeat interval. Each takes two TLS handshakes.
+const RENEWALS_MAX: usize = 250;
 
 /// How long an assignment waits for the services at most.
 const HOLD_MAX: Duration = Duration::from_secs(5);
@@ -160,6 +166,8 @@ struct Session {
     hold: Option<Hold>,
     /// The [`Consensus::membership_index`] at the last `Welcome`, which names the masters.
     sent_membership: Option<u64>,
+    /// Increases with each heartbeat, and differs between sessions.
+    turn: u64,
 }
 
 /// How a connected agent gets the services.
@@ -411,6 +419,18 @@ impl Session {
         Ok(())
     }
 
+    /// Asks the agent for a certificate of the present authority, until it has shown one.
+    fn ask_to_renew(&mut self) -> Result<(), CloseReason> {
+        self.turn += 1;
+        let authority = self.consensus.read(|state| {
+            let (id, turns) = (self.logic.agent(), state.agents.len().div_ceil(RENEWALS_MAX) as u64);
+            let is_due =
+                self.turn.is_multiple_of(turns) && state.has(Feature::Rotations) && !state.rotation.is_current(id.as_str());
+            (is_due && state.agents.get(id)?.info.can(Ability::Rotations)).then(|| state.rotation.number())
+        });
+        authority.map_or(Ok(()), |authority| self.send(MasterMessage::Renew { authority }.into()))
+    }
+
     fn send_welcome(&mut self) -> Result<(), CloseReason> {
         self.sent_membership = self.consensus.membership_index();
         let masters = self.consensus.members().into_iter().map(|member| member.address).collect_vec();
@@ -453,7 +473,10 @@ impl Session {
                 self.check_is_only_machine(&info.boot_id).await?;
                 SessionInput::Hello(info)
             }
-            AgentMessage::Heartbeat => SessionInput::Heartbeat,
+            AgentMessage::Heartbeat => {
+                self.ask_to_renew()?;
+                SessionInput::Heartbeat
+            }
             AgentMessage::Statuses { statuses } => SessionInput::Statuses(statuses),
             AgentMessage::Goodbye { absence } => SessionInput::Goodbye(absence),
             AgentMessage::ServicesApplied(report) => {

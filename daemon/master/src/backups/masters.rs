@@ -18,10 +18,18 @@ impl Backups {
         &self,
         key: &RecoveryKey,
     ) -> Result<(Body, impl Future<Output = Result<(), String>> + use<>), String> {
+        // The archive gets the keys that belong to its snapshot, and none that are newer than its recovery key.
+        let no_rotation = self.setting_up.lock().await;
+        let (_, state) = self.consensus.copy();
+        if !self.has_present_keys(&state) || self.vault(&state)?.key.id() != key.id() {
+            return Err("the keys of the cluster are being replaced".to_owned());
+        }
         let (index, mut snapshot) = self.consensus.backup().await.map_err(|error| format!("there is no snapshot: {error}"))?;
+        let started = tokio::task::block_in_place(|| Sealer::start(key, &self.credentials, &self.data_dir));
+        let (mut sealer, start) = started.map_err(|error| error_chain(&error))?;
+        drop(no_rotation);
         let (to_node, frames) = mpsc::channel::<Bytes>(4);
-        let (key, credentials, data_dir, history) =
-            (key.clone(), self.credentials.clone(), self.data_dir.clone(), Arc::clone(&self.history));
+        let history = Arc::clone(&self.history);
         let runtime = tokio::runtime::Handle::current();
         let sealing = tokio::task::spawn_blocking(move || {
             // If the node has stopped to read, it reports why.
@@ -30,7 +38,6 @@ impl Backups {
                     .chunks(PAYLOAD_BYTES_MAX)
                     .all(|piece| to_node.blocking_send(Frame::Stdout(piece.to_vec().into()).encode()).is_ok())
             };
-            let (mut sealer, start) = Sealer::start(&key, &credentials, &data_dir).map_err(|error| error_chain(&error))?;
             let mut is_read = send(start);
             while is_read && let Some(frame) = runtime.block_on(snapshot.frame()) {
                 let bytes =

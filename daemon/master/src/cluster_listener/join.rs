@@ -12,7 +12,7 @@ use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_pki::authority::AuthorityError;
 use drover_pki::client::{self, Body, ClusterClient};
-use drover_pki::join::{JOIN_PATH, JoinRequest, JoinResponse, RenewRequest, RenewResponse, UNRESOLVED};
+use drover_pki::join::{ANY_AUTHORITY, JOIN_PATH, JoinRequest, JoinResponse, RenewRequest, RenewResponse, UNRESOLVED};
 use drover_pki::tls::Expect;
 use drover_pki::token::MalformedToken;
 use drover_pki::{Authority, Credentials, Identity, JoinToken, PeerIdentity, Role, random_master_id};
@@ -26,6 +26,7 @@ use crate::clock;
 use crate::http::forward::may_be_received;
 use crate::http::json;
 use crate::http::problem::ProblemResponse;
+use crate::node_certificates::{Shown, present_authority};
 use drover_consensus::{Consensus, Leader, Master, Member, ProposeError};
 
 /// How long a joining node waits for a leader.
@@ -41,7 +42,6 @@ const FORWARDED: HeaderName = HeaderName::from_static("drover-handed-on");
 pub(super) struct Admission {
     pub(super) consensus: Consensus,
     pub(super) credentials: Credentials,
-    pub(super) authority: Authority,
 }
 
 impl Admission {
@@ -74,9 +74,12 @@ impl Admission {
     async fn certify(&self, request: JoinRequest) -> Result<Response<Body>, ProblemResponse> {
         let token: JoinToken =
             request.token.parse().map_err(|error: MalformedToken| ProblemResponse::forbidden(error.to_string()))?;
-        if !token.is_for_ca(self.authority.certificate()) {
-            return Err(ProblemResponse::forbidden("the token is not for this cluster")
-                .because(format!("the token is for another cluster than {}", self.authority.cluster())));
+        let authority = self.authority()?;
+        if !token.is_for_ca(authority.certificate()) {
+            return Err(ProblemResponse::forbidden("the token is not for this cluster").because(format!(
+                "the token is for another cluster than {}, or older than its last rotation",
+                authority.cluster()
+            )));
         }
         let role = match request.role {
             Role::Agent => NodeRole::Agent,
@@ -84,7 +87,7 @@ impl Admission {
         };
         self.check_token(&token, role).await?;
         let members = self.consensus.members();
-        let former = members.iter().find(|member| self.is_former_self(member, &request, &token)).cloned();
+        let former = members.iter().find(|member| self.is_former_self(member, &request, &token, &authority)).cloned();
         let id = match request.role {
             Role::Agent => {
                 self.check_name_is_free(&request.name)?;
@@ -113,7 +116,7 @@ impl Admission {
         };
         let identity = Identity {
             format: Identity::FORMAT,
-            cluster: self.authority.cluster(),
+            cluster: authority.cluster(),
             role: request.role,
             id,
             name: request.name,
@@ -123,9 +126,9 @@ impl Admission {
             has_log: false,
             has_pending_tokens: false,
         };
-        let certificate = self.sign(&identity.peer(), &request.hosts, &request.csr)?;
-        let ca_key = (request.role == Role::Master).then(|| self.authority.key_pem());
-        let response = JoinResponse { ca: self.authority.certificate_pem().to_owned(), certificate, identity, ca_key };
+        let certificate = sign(&authority, &identity.peer(), &request.hosts, &request.csr)?;
+        let ca_key = (request.role == Role::Master).then(|| authority.key_pem());
+        let response = JoinResponse { ca: authority.certificate_pem().to_owned(), certificate, identity, ca_key };
 
         self.use_token(&token, role, clock::now()).await?;
         if let Some(Member { id, name, .. }) = former {
@@ -141,9 +144,9 @@ impl Admission {
 
     /// Whether a member is what the joining master was before its machine was installed again. Only for the permanent token, with which
     /// machines join while no operator is there to remove the member. The new master has a new id, and no vote until it has the log.
-    fn is_former_self(&self, member: &Member, request: &JoinRequest, token: &JoinToken) -> bool {
+    fn is_former_self(&self, member: &Member, request: &JoinRequest, token: &JoinToken, authority: &Authority) -> bool {
         let is_same_machine = member.name == request.name && Some(&member.address) == request.advertise.as_ref();
-        is_same_machine && self.consensus.is_unreachable(member.id) && *token == self.authority.key().token(Role::Master)
+        is_same_machine && self.consensus.is_unreachable(member.id) && *token == authority.key().token(Role::Master)
     }
 
     /// Checks that no reachable node has the name of the new one: constraints, `drover logs` and users could not distinguish them. If a machine
@@ -175,25 +178,38 @@ impl Admission {
         Ok(())
     }
 
-    pub(super) async fn renew(&self, peer: &PeerIdentity, request: Request<Incoming>) -> Response<Body> {
+    pub(super) async fn renew(&self, shown: &Shown, request: Request<Incoming>) -> Response<Body> {
         let renewed = async {
-            let request: RenewRequest = read(request).await?;
-            let certificate = self.sign(peer, &request.hosts, &request.csr)?;
+            let (peer, can_change) = (&shown.peer, request.uri().query() == Some(ANY_AUTHORITY));
+            let (request, authority) = (read::<RenewRequest>(request).await?, self.authority()?);
+            if !can_change && !shown.is_signed_by(authority.certificate()) {
+                return Err(ProblemResponse::conflict(
+                    "the cluster has a new authority, which needs a newer drover on this node",
+                ));
+            }
+            let certificate = sign(&authority, peer, &request.hosts, &request.csr)?;
+            shown.record_next(&self.consensus, &certificate).await?;
             tracing::info!(name = %peer.name, role = %peer.role, id = %peer.id, "certificate renewed");
-            Ok::<_, ProblemResponse>(json(StatusCode::OK, &RenewResponse { certificate }))
+            let (ca, ca_key) =
+                (Some(authority.certificate_pem().to_owned()), (peer.role == Role::Master).then(|| authority.key_pem()));
+            Ok(json(StatusCode::OK, &RenewResponse { certificate, ca, ca_key }))
         };
         renewed.await.unwrap_or_else(Response::from)
     }
 
-    fn sign(&self, peer: &PeerIdentity, hosts: &[String], csr: &str) -> Result<String, ProblemResponse> {
-        self.authority.certify(peer, hosts, csr).map_err(|error| match error {
-            AuthorityError::Certificate(cause) => {
-                tracing::error!(error = &cause as &dyn std::error::Error, "cannot issue a certificate");
-                ProblemResponse::internal("the certificate cannot be issued")
-            }
-            error => ProblemResponse::bad_request("the node cannot have this certificate").because(error.to_string()),
-        })
+    fn authority(&self) -> Result<Authority, ProblemResponse> {
+        present_authority(&self.consensus, &self.credentials).map_err(|why| unavailable(&why))
     }
+}
+
+fn sign(authority: &Authority, peer: &PeerIdentity, hosts: &[String], csr: &str) -> Result<String, ProblemResponse> {
+    authority.certify(peer, hosts, csr).map_err(|error| match error {
+        AuthorityError::Certificate(cause) => {
+            tracing::error!(error = &cause as &dyn std::error::Error, "cannot issue a certificate");
+            ProblemResponse::internal("the certificate cannot be issued")
+        }
+        error => ProblemResponse::bad_request("the node cannot have this certificate").because(error.to_string()),
+    })
 }
 
 /// The response if the use of a token was not committed, or may not have been.

@@ -198,7 +198,7 @@ impl Machine {
     }
 
     pub(crate) async fn token(&self, role: NodeRole, expires_at: Timestamp, uses_left: u32) -> JoinToken {
-        let token = JoinToken::generate(self.credentials().ca_certificate());
+        let token = JoinToken::generate(&self.credentials().ca_certificate());
         let record = TokenRecord { role, expires_at, uses_left };
         let put = Command::PutJoinToken { hash: token.hash(), token: record, at: clock::now() };
         self.consensus().propose(put).await.unwrap();
@@ -289,7 +289,7 @@ async fn a_token_is_valid_for_its_uses_and_its_time() {
     let deleted = "unknown, used up or expired; make a new one with `drover token create`";
     rejected(join_as(&master, &expired, Role::Agent, &at("4")).await, deleted);
     rejected(join_as(&master, &for_agents, Role::Master, &at("5")).await, "other role");
-    let unknown = JoinToken::generate(master.credentials().ca_certificate());
+    let unknown = JoinToken::generate(&master.credentials().ca_certificate());
     rejected(join_as(&master, &unknown, Role::Agent, &at("6")).await, "unknown");
 
     let other = Machine::bootstrap("n1", SETTINGS).await;
@@ -361,9 +361,10 @@ async fn each_path_needs_the_right_certificate() {
     }
     assert_eq!(ask(&without_certificate, "/join/v1").await.0, StatusCode::BAD_REQUEST);
 
-    let renewed = renew(&agent, &as_agent).await.unwrap();
-    assert_eq!(renewed.identity, agent.identity);
-    assert_eq!(ask(&master.client(&renewed), "/agent/v1/session").await.0, StatusCode::OK);
+    let before = agent.certificate();
+    renew(&agent, &as_agent).await.unwrap();
+    assert_ne!(agent.certificate(), before);
+    assert_eq!(ask(&master.client(&agent), "/agent/v1/session").await.0, StatusCode::OK);
 }
 
 /// Many clients lose the response if their request is reset before they have sent all of it, such as curl 7.88.

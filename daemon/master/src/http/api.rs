@@ -18,6 +18,7 @@ use crate::config::MasterConfig;
 use crate::delivery::Deliveries;
 use crate::frameworks::Frameworks;
 use crate::node_upgrades::NodeUpgrades;
+use crate::rotation::Rotations;
 use crate::secret_keys::SecretKeys;
 use crate::volume_transfers::VolumeTransfers;
 use drover_consensus::Consensus;
@@ -46,6 +47,7 @@ pub(crate) struct Api {
     pub(crate) frameworks: Arc<Frameworks>,
     pub(crate) volume_transfers: Arc<VolumeTransfers>,
     pub(crate) backups: Arc<Backups>,
+    pub(crate) rotations: Arc<Rotations>,
     pub(crate) node_upgrades: Arc<NodeUpgrades>,
     pub(crate) launch_queue: watch::Receiver<LaunchQueue>,
     pub(crate) config: Arc<MasterConfig>,
@@ -56,8 +58,7 @@ pub(crate) struct Api {
     pub(crate) closures: Arc<Closures>,
     /// The id of the cluster.
     pub(crate) cluster: uuid::Uuid,
-    /// The certificate of the cluster's certificate authority (CA). Join tokens contain its hash.
-    pub(super) authority: rustls_pki_types::CertificateDer<'static>,
+    pub(super) credentials: Credentials,
     pub(super) planning: PlanningState,
     /// Held while a response is computed that looks at all jobs.
     pub(super) job_query_lock: Arc<Mutex<()>>,
@@ -115,14 +116,20 @@ impl Api {
         let cluster = credentials.identity.cluster;
         let secret_keys = Arc::new(SecretKeys::new(consensus.clone(), credentials.clone(), config.data_dir.clone()));
         let volume_transfers = Arc::new(VolumeTransfers::new(consensus.clone(), Arc::clone(&agents)));
-        let backups = Backups::new(
+        let backups = Arc::new(Backups::new(
             (consensus.clone(), Arc::clone(&agents)),
             (Arc::clone(&secret_keys), Arc::clone(&volume_transfers), Arc::clone(&history)),
             (credentials.clone(), config.data_dir.clone()),
-        );
+        ));
         Self {
             cluster,
-            authority: credentials.ca_certificate().clone(),
+            credentials: credentials.clone(),
+            rotations: Arc::new(Rotations::new(
+                consensus.clone(),
+                credentials.clone(),
+                Arc::clone(&secret_keys),
+                Arc::clone(&backups),
+            )),
             planning: PlanningState::default(),
             job_query_lock: Arc::default(),
             state_digest: Arc::default(),
@@ -153,7 +160,7 @@ impl Api {
             frameworks: Arc::new(Frameworks::new(limits.frameworks)),
             node_upgrades: Arc::new(NodeUpgrades::new(consensus.clone(), Arc::clone(&agents), config.election_timeout)),
             volume_transfers,
-            backups: Arc::new(backups),
+            backups,
             consensus,
             agents,
             launch_queue,

@@ -81,7 +81,7 @@ fn observe_backups(samples: &mut Samples, state: &ClusterState, max: usize) {
     let subjects = subjects.filter(|subject| !state.backup_policy(subject).is_off).map(|subject| {
         let record = state.backups.record_of(&subject);
         let rank = if record.is_some_and(|record| record.failure.is_some()) { Rank::InTrouble } else { Rank::Working };
-        (rank, (subject.to_string(), record.and_then(|record| record.generations.first())))
+        (rank, (subject.to_string(), record.and_then(|record| record.newest())))
     });
     for (name, newest) in choose(samples, "backup", subjects, max) {
         samples.put(&metrics::BACKUP_LAST_SUCCESS, [name.as_str()], newest.map_or(0.0, |newest| seconds(newest.at)));

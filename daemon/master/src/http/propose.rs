@@ -149,6 +149,7 @@ fn is_always_logged(command: &Command) -> bool {
             | Command::RemoveAgent { .. }
             | Command::CordonAgent { .. }
             | Command::ChangeUpgrade { .. }
+            | Command::ChangeKeys { .. }
             | Command::ChangeVolumes { .. }
             | Command::ChangeBackups { .. }
             | Command::ChangeCertificates { .. }

@@ -6,6 +6,7 @@ use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use crate::metrics;
+use crate::node_certificates::present_authority;
 use drover_api::drover::{self as api, ApiVersion, Token, TokenRequest, Tokens, UnusedToken, ValidationError};
 use drover_core::model::join_token::{JoinToken, NodeRole};
 use drover_core::model::time::Millis;
@@ -50,7 +51,8 @@ pub(super) async fn create(api: &Arc<Api>, caller: &Caller, body: &[u8]) -> Resu
         let remedy = "drover token list   # and revoke some, or raise [master.limits] tokens";
         return Err(ProblemResponse::limit(StatusCode::FORBIDDEN, error).remedy(remedy));
     }
-    let token = drover_pki::JoinToken::generate(&api.authority);
+    let authority = present_authority(&api.consensus, &api.credentials).map_err(ProblemResponse::no_leader)?;
+    let token = drover_pki::JoinToken::generate(authority.certificate());
     let record = JoinToken { role, expires_at, uses_left: request.uses };
     api.propose(caller, Command::PutJoinToken { hash: token.hash(), token: record, at }).await?;
     Ok(Token { api_version: ApiVersion, token: token.to_string(), expires_at: expires_at.into() })

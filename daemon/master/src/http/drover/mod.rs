@@ -24,6 +24,7 @@ mod rebalance;
 mod repairs;
 mod roles;
 mod rollouts;
+mod rotation;
 mod router;
 mod runs;
 mod schedule;

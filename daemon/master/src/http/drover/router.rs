@@ -3,8 +3,8 @@
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
     agent_details, apply, backups, certificates, closures, drains, files, graph, history, images, join_tokens, logs,
-    network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, runs, schedule, secrets,
-    services, state, upgrades, views, volumes, why, why_framework,
+    network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, rotation, runs, schedule,
+    secrets, services, state, upgrades, views, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -191,6 +191,10 @@ async fn respond(
         Drover::OfferClosures => ok::<r::OfferClosures>(&closures::offer(api, &body).await?),
         Drover::RemoveMaster => ok::<r::RemoveMaster>(&remove_master(api, caller, id).await?),
         Drover::RaiseVersion => ok::<r::RaiseVersion>(&raise_version(api, caller, &body).await?),
+        Drover::ShowRotation => ok::<r::ShowRotation>(&run_blocking(api, views::rotation::status).await),
+        Drover::RotateKeys => ok::<r::RotateKeys>(&rotation::rotate(api, caller, &body).await?),
+        Drover::RemoveCompromised => ok::<r::RemoveCompromised>(&rotation::remove_compromised(api, caller, id).await?),
+        Drover::TakeRecoveryKey => ok::<r::TakeRecoveryKey>(&rotation::take_recovery_key(api, caller, &body).await?),
         Drover::WhyApp => ok::<r::WhyApp>(&why::app(api, &app_id(id), &parameters).await?),
         Drover::WhyJob => ok::<r::WhyJob>(&why::job(api, id, &parameters).await?),
         Drover::WhyTask => ok::<r::WhyTask>(&why::task(api, id, &parameters).await?),
@@ -274,6 +278,7 @@ pub(in crate::http) fn decide_on(
         Drover::StartUpgrade => upgrades::plan(state, body, String::new(), now).map(|_| Vec::new()),
         Drover::CancelUpgrade => upgrades::plan_cancellation(state, body, now).map(|command| vec![command]),
         Drover::SetDestination => backups::destination::read_request(body).map(|_| Vec::new()),
+        Drover::RotateKeys => rotation::read_request(body).map(|_| Vec::new()),
         Drover::RestoreBackup => parse(body).and_then(|request| backups::restore::pairs(state, &request)).map(|_| Vec::new()),
         Drover::OfferClosures => closures::read_offer(body).map(|_| Vec::new()),
         Drover::PullImage => images::read_request(body).map(|_| Vec::new()),
@@ -293,6 +298,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ListTargets | Drover::ListMasters | Drover::ShowState | Drover::Snapshot | Drover::RemoveNode
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
         | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove | Drover::AdoptVolume
+        | Drover::ShowRotation | Drover::RemoveCompromised | Drover::TakeRecoveryKey
         | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups | Drover::ListClosures | Drover::UploadClosures
         | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate

@@ -30,10 +30,16 @@ pub(in crate::http::drover) async fn set(api: &Api, caller: &Caller, body: &[u8]
     ProposeError::require(state.version, Feature::Backups)?;
     reject_rehearsal(&state)?;
     let (before, address) = (state.backups.destination.as_deref(), access.shown());
-    let present = before.filter(|before| before.address == address).and_then(|_| api.backups.vault(&state).ok());
-    let known = given.or(present.map(|vault| vault.key));
+    let present = api.backups.vault(&state).ok();
+    let known = match (given, &present) {
+        // A machine may still declare a key that has been stolen since.
+        (Some(key), Some(vault)) if vault.with_former(key.id()).is_some() => Some(vault.key.clone()),
+        (None, Some(vault)) if vault.access.shown() == address => Some(vault.key.clone()),
+        (given, _) => given,
+    };
+    let former = present.map(|vault| vault.former).unwrap_or_default();
     let is_new = known.is_none();
-    let vault = Vault { access, key: known.unwrap_or_else(|| unsaved_key.get_or_init(RecoveryKey::generate).clone()) };
+    let vault = Vault { access, key: known.unwrap_or_else(|| unsaved_key.get_or_init(RecoveryKey::generate).clone()), former };
 
     let has_backups = test(api, &state, &vault).await?;
     let before = before.filter(|before| before.key_id == vault.key.id());

@@ -1,6 +1,8 @@
 //! `POST /backups/restore`: finds the backups from the nodes that are to get them, and only then stops the instances, all together.
 
 use super::{check_grant, started, unknown};
+use crate::backups::Vault;
+use crate::backups::listing::Listing;
 use crate::backups::operation::{Kind, Operation};
 use crate::backups::steps::{Remote, Replaced};
 use crate::clock;
@@ -8,9 +10,10 @@ use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::drover::volumes::{self, node_for_restore};
 use crate::http::problem::{ProblemResponse, parse};
-use drover_api::drover::{BackupOperations, RestoreRequest};
+use drover_api::drover::{BackupOperations, RestoreRequest, Time};
 use drover_api::restic::{self, Backup};
-use drover_core::model::backup::BackupSubject;
+use drover_core::model::agent::Agent;
+use drover_core::model::backup::{BackupSubject, Generation};
 use drover_core::model::one_off::OneOffKind;
 use drover_core::model::volume::VolumeOwner;
 use drover_core::state::{ClusterState, Command};
@@ -39,10 +42,9 @@ pub(in crate::http::drover) async fn start(
     for (source, target) in pairs {
         let BackupSubject::Instance { owner, instance } = &target else { continue };
         let cannot = |why: String| ProblemResponse::conflict(format!("{target} cannot be restored")).because(why);
-        let bytes = state.backups.record_of(&source).and_then(|record| record.generations.first()).map_or(0, |last| last.bytes);
+        let bytes = state.backups.record_of(&source).and_then(|record| record.newest()).map_or(0, |last| last.bytes);
         let node = node_for_restore(&state, owner, *instance, request.node.as_deref(), bytes)?.clone();
-        let remote = Remote::new(&api.agents, &node, vault.repository_of(&source)).map_err(cannot)?;
-        let listing = remote.open_and_list().await.map_err(|why| match bytes {
+        let (remote, listing) = open(api, &state, &vault, &node, &source, request.at).await.map_err(|why| match bytes {
             0 => cannot(format!("the masters know no backup of {source}, and {why}")).remedy("drover backups list"),
             _ => cannot(why),
         })?;
@@ -91,6 +93,31 @@ pub(in crate::http::drover) async fn start(
     Ok(response)
 }
 
+/// The repository with the newest backup up to a time: that of the present recovery key, or else that of a former one.
+async fn open(
+    api: &Api,
+    state: &ClusterState,
+    vault: &Vault,
+    node: &Agent,
+    source: &BackupSubject,
+    at: Option<Time>,
+) -> Result<(Remote, Listing), String> {
+    let list = async |vault: &Vault| {
+        let remote = Remote::new(&api.agents, node, vault.repository_of(source))?;
+        remote.open_and_list().await.map(|listing| (remote, listing))
+    };
+    let has_one = |generations: &[Generation]| generations.iter().any(|generation| restic::is_up_to(*generation, at));
+    let record = state.backups.record_of(source).filter(|record| !has_one(&record.generations));
+    let earlier = record.and_then(|record| record.earlier.iter().find(|(_, generations)| has_one(generations)));
+    // The masters may be older than the first backup with the present key.
+    let present = list(vault).await;
+    let is_found = present.as_ref().is_ok_and(|(_, listing)| listing.newest(at).is_some());
+    match earlier.filter(|_| !is_found).and_then(|(id, _)| vault.with_former(id)) {
+        Some(former) => list(&former).await,
+        None => present,
+    }
+}
+
 /// The instances whose backups are read, each with the one that gets the data.
 pub(in crate::http::drover) fn pairs(
     state: &ClusterState,
@@ -101,7 +128,7 @@ pub(in crate::http::drover) fn pairs(
             .remedy("drover cluster init --restore REPOSITORY --key-file FILE   # on a new machine"));
     }
     let recorded =
-        state.backups.records.values().filter(|record| !record.generations.is_empty()).map(|record| record.subject.clone());
+        state.backups.records.values().filter(|record| record.newest().is_some()).map(|record| record.subject.clone());
     let mut sources =
         recorded.chain(state.instances_to_back_up()).filter(|one| one.is_named(name)).sorted().dedup().collect_vec();
     // A job that has changed its group has left backups with its name behind.

@@ -39,12 +39,13 @@ pub(in crate::http::drover) fn list(api: &Api, parameters: &[(String, String)]) 
     let operations =
         api.backups.operations().iter().filter(|one| is_wanted(&one.subject)).map(|one| one.to_api()).collect_vec();
     let (_, state) = api.consensus.copy();
+    let suffix = api.backups.vault(&state).map(|vault| vault.key.suffix()).unwrap_or_default();
     Backups {
         api_version: ApiVersion,
         destination: destination_of(&state),
         backups: rows(api, &state, clock::now())
             .filter(|row| is_wanted(&row.subject))
-            .map(|row| row.to_api(&state))
+            .map(|row| row.to_api(&state, &suffix))
             .collect_vec(),
         operations,
     }
@@ -104,8 +105,7 @@ fn rows<'a>(api: &Api, state: &'a ClusterState, now: Timestamp) -> impl Iterator
     let running: BTreeSet<BackupSubject> = running.map(|one| one.subject.clone()).collect();
     let mut present: BTreeSet<BackupSubject> = state.instances_to_back_up().collect();
     present.extend(state.backups.destination.is_some().then_some(BackupSubject::Masters));
-    let kept =
-        state.backups.records.values().filter(|record| !record.generations.is_empty() && !present.contains(&record.subject));
+    let kept = state.backups.records.values().filter(|record| record.newest().is_some() && !present.contains(&record.subject));
     let kept = kept.map(|record| Row {
         subject: record.subject.clone(),
         record: Some(record),
@@ -140,7 +140,7 @@ impl<'a> Row<'a> {
     }
 
     fn newest_at(&self) -> Option<Timestamp> {
-        Some(self.record?.generations.first()?.at)
+        Some(self.record?.newest()?.at)
     }
 
     fn error(&self) -> Option<&str> {
@@ -149,7 +149,7 @@ impl<'a> Row<'a> {
             .map(|failure| failure.why.as_str())
     }
 
-    fn to_api(&self, state: &ClusterState) -> BackupSet {
+    fn to_api(&self, state: &ClusterState, suffix: &str) -> BackupSet {
         let (owner, volumes) = (self.subject.owner(), state.volumes_to_back_up(&self.subject));
         let is_app = matches!(owner, Some(VolumeOwner::App(_)));
         BackupSet {
@@ -157,18 +157,12 @@ impl<'a> Row<'a> {
             app: owner.filter(|_| is_app).map(ToString::to_string),
             job: owner.filter(|_| !is_app).map(ToString::to_string),
             state: self.state,
-            repository: repository_name(&self.subject),
+            repository: repository_name(&self.subject) + suffix,
             node: volumes.first().map(|volume| volume.host.clone()),
             is_node_lost: volumes
                 .iter()
                 .any(|volume| !state.agents.get(&volume.agent).is_some_and(|agent| agent.tasks_count_as_running())),
-            generations: self
-                .record
-                .iter()
-                .flat_map(|record| &record.generations)
-                .copied()
-                .map(generation_to_api)
-                .collect_vec(),
+            generations: self.record.iter().flat_map(|record| record.all()).copied().map(generation_to_api).collect_vec(),
             next_at: self.due_at.map(Into::into),
             checked_at: self.record.and_then(|record| record.checked_at).map(Into::into),
             error: self.error().map(str::to_owned),

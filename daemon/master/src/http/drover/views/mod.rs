@@ -23,6 +23,7 @@ pub(super) mod problem_list;
 mod problems;
 mod progress;
 mod roles;
+pub(super) mod rotation;
 mod routing_errors;
 mod status;
 mod tasks;

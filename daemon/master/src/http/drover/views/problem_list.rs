@@ -42,6 +42,7 @@ kinds! {
     AppDegraded "app_degraded" IfItLasts,
     AppRecovering "app_recovering" Never,
     AppNotServed "app_not_served" IfItLasts,
+    RecoveryKeyUnsaved "recovery_key_unsaved" IfItLasts,
     BackupFailed "backup_failed" IfItLasts,
     BackupLate "backup_late" Immediately,
     BackupDisturbed "backup_disturbed" Immediately,
@@ -63,6 +64,8 @@ kinds! {
     JobLate "job_late" Never,
     GrantMissing "grant_missing" IfItLasts,
     KeyMissing "key_missing" IfItLasts,
+    RotationPending "rotation_pending" IfItLasts,
+    SecretsExposed "secrets_exposed" IfItLasts,
     NotifierFailing "notifier_failing" IfItLasts,
     NetworkBroken "network_broken" IfItLasts,
 }

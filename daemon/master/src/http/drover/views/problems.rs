@@ -4,7 +4,7 @@ use super::app_states::{AppRow, AppStates};
 use super::job_states::JobStates;
 use super::problem_list::{Kind, Problems};
 use super::{backups, certificates, grants, job_warnings, key_warnings, masters, network, notifier_warnings};
-use super::{operator_warnings, usage_warnings, volume_warnings, warnings};
+use super::{operator_warnings, rotation, usage_warnings, volume_warnings, warnings};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::task_index::TaskIndex;
@@ -65,6 +65,7 @@ pub(super) fn add_of_leader(api: &Api, state: &ClusterState, now: Timestamp, pro
     network::add(state, &api.config.network, problems);
     backups::add_problems(api, state, now, problems);
     certificates::add(api, state, now, problems);
+    rotation::add_problems(api, state, problems);
     problems.add(Kind::KeyMissing, key_warnings::of_masters(api), Some);
     problems.add(Kind::NotifierFailing, notifier_warnings::of_notifiers(api), Some);
 }

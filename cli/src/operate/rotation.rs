@@ -1,0 +1,149 @@
+//! `drover cluster rotate`, and `drover nodes remove --compromised`.
+
+use crate::context::CommandContext;
+use crate::exit::{Exit, Failure};
+use crate::follow::{detachable, poll};
+use crate::retry::retry;
+use crate::setup::cluster_secrets::read_authority;
+use crate::text;
+use drover_api::drover::{Exposed, PendingKey, RecoveryKeyRequest, RotationRequest, RotationStatus};
+use drover_api::routes;
+use serde_json::json;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The default of `--timeout`.
+const TIMEOUT: Duration = Duration::from_secs(600);
+
+const FOLLOW: &str = "drover cluster rotate --follow";
+
+/// Arguments of `drover cluster rotate`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct RotateArgs {
+    /// A new file `authority` of `drover cluster secrets`; the cluster then accepts the tokens that were made with it
+    #[arg(long, value_name = "FILE")]
+    authority_file: Option<PathBuf>,
+    /// Also replace the recovery key, and print the new one. Backups start again in new repositories
+    #[arg(long)]
+    recovery_key: bool,
+    /// Also if machines have not connected since the upgrade of the cluster. These must join again
+    #[arg(long)]
+    force: bool,
+    /// Start nothing: show what remains of the last rotation
+    #[arg(long, conflicts_with_all = ["authority_file", "recovery_key", "force", "follow"])]
+    status: bool,
+    /// Start nothing: wait for the last rotation, and print its recovery key if nobody has got that
+    #[arg(long, conflicts_with_all = ["authority_file", "recovery_key", "force"])]
+    follow: bool,
+    /// Exit with 124 after this time; the rotation continues [default: 10min]
+    #[arg(long, value_name = "SPAN", value_parser = text::parse_span)]
+    timeout: Option<Duration>,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    yes: bool,
+}
+
+/// `drover cluster rotate`.
+pub(crate) async fn rotate(context: &CommandContext, args: RotateArgs) -> Result<Exit, Failure> {
+    if args.status {
+        return show(context, &context.client.read(routes::ShowRotation::at()).await?, None).map(|()| Exit::Ok);
+    }
+    if !args.follow {
+        let read = async || args.authority_file.as_deref().map(read_authority).transpose();
+        let authority = retry(&context.screen, Some(Duration::ZERO), read).await?.map(|key| key.to_text());
+        context.confirm(
+            "This replaces the keys of the cluster. All join tokens become invalid, and clients need a new ca.pem",
+            args.yes,
+        )?;
+        let request = RotationRequest { authority, recovery_key: args.recovery_key, force: args.force };
+        context.client.send(routes::RotateKeys::at(), &request).await?;
+    }
+    follow(context, args.timeout.unwrap_or(TIMEOUT)).await
+}
+
+/// `drover nodes remove --compromised`.
+pub(crate) async fn remove_compromised(context: &CommandContext, name: &str, yes: bool) -> Result<Exit, Failure> {
+    context.confirm(
+        &format!("This removes {name} permanently, as a node and as a master, and replaces the keys of the cluster"),
+        yes,
+    )?;
+    context.client.call(routes::RemoveCompromised::at(name)).await?;
+    context.screen.notice(&format!("{name} is removed"));
+    follow(context, TIMEOUT).await
+}
+
+/// Waits for all but the machines that are away.
+async fn follow(context: &CommandContext, timeout: Duration) -> Result<Exit, Failure> {
+    let (screen, started, mut printed) = (&context.screen, Instant::now(), String::new());
+    let awaited = |status: &RotationStatus| status.pending.iter().find(|pending| !pending.is_away).map(line);
+    let waiting = poll(screen, POLL_INTERVAL, async || {
+        let is_late = started.elapsed() >= timeout;
+        let status = match context.client.read(routes::ShowRotation::at()).await {
+            Err(failure) if is_late && failure.is_transient() => return Err(unfinished(&failure.error)),
+            status => status?,
+        };
+        let Some(first) = awaited(&status).filter(|_| !is_late) else { return Ok(Some(status)) };
+        if std::mem::replace(&mut printed, first) != printed {
+            screen.notice(&format!("waiting for {printed}"));
+        }
+        Ok(None)
+    });
+    let status = detachable(screen, &format!("it continues in the cluster: {FOLLOW}"), waiting).await?;
+    let take = async |saved| context.client.send(routes::TakeRecoveryKey::at(), &RecoveryKeyRequest { saved }).await?.decode();
+    let unsaved = if status.has_unsaved_key { Some(take(None).await?) } else { None };
+    show(context, &status, unsaved.as_ref().and_then(|unsaved| unsaved.key.as_deref()))?;
+    // Only after it has been written.
+    if let Some(unsaved) = unsaved {
+        take(Some(unsaved.id)).await?;
+    }
+    awaited(&status).map_or(Ok(Exit::Ok), |first| Err(unfinished(&first)))
+}
+
+fn unfinished(why: &str) -> Failure {
+    Failure::new(Exit::TimedOut, "the rotation is not complete yet, and continues").because(why).remedy(FOLLOW)
+}
+
+fn show(context: &CommandContext, status: &RotationStatus, recovery_key: Option<&str>) -> Result<(), Failure> {
+    let mut lines = match status.rotated_at {
+        None => vec!["The keys have never been replaced.".to_owned()],
+        Some(at) => vec![
+            format!("The keys were replaced {}. Earlier join tokens are invalid.", text::relative(at, context.screen.now())),
+            "Give clients the new /var/lib/droverd/master/pki/ca.pem. If you save snapshots, save one now, and their key."
+                .to_owned(),
+        ],
+    };
+    lines.extend(status.pending.iter().map(|pending| format!("  pending: {}", line(pending))));
+    if let Some(Exposed { machines, secrets, tokens, backups }) = &status.exposed {
+        lines.push(format!("\nReplace what {} could read:", machines.join(", ")));
+        lines.extend(
+            secrets.iter().map(|name| format!("  secret {name}: change it where it is checked, and drover secrets set {name}")),
+        );
+        lines.extend(
+            tokens
+                .iter()
+                .map(|name| format!("  token {name}, if it was used while that was compromised: drover access revoke {name}")),
+        );
+        lines.extend(
+            backups
+                .iter()
+                .map(|to| format!("  the credentials of {to}, unless they are newer: drover backups init with new ones")),
+        );
+        lines.push(
+            "  passwords in `env`, in `files`, in notifiers, in volumes and in the machine's own configuration".to_owned(),
+        );
+    }
+    let mut value = json!(status);
+    if let Some(key) = recovery_key {
+        value["recoveryKey"] = key.into();
+        lines.push(format!("\nThis is the new recovery key. It is never shown again: keep it outside the cluster.\n{key}"));
+    } else if status.has_unsaved_key {
+        lines.push(format!("\nNobody has saved the new recovery key: {FOLLOW}"));
+    }
+    context.screen.object(&value, recovery_key.unwrap_or_default(), || lines.join("\n") + "\n")
+}
+
+fn line(PendingKey { kind, name, reason, .. }: &PendingKey) -> String {
+    format!("{kind} {name}: {reason}")
+}

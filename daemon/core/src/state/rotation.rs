@@ -1,0 +1,127 @@
+//! The command about the [rotation](crate::model::rotation) of keys, and what remains to do after one.
+
+use super::byte_counts::bytes_of_secret;
+use super::index::ByTime;
+use super::{ClusterState, EventSink, Rejection};
+use crate::model::agent::Agent;
+use crate::model::event::EventKind;
+use crate::model::ids::{AgentId, SecretKeyId, SecretName};
+use crate::model::rotation::{Exposure, KeyChange, Pins};
+use crate::model::secret::{SealedValue, SecretRef};
+use crate::model::time::Timestamp;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+impl ClusterState {
+    /// The values of secrets that are sealed with a former key.
+    pub fn values_to_reseal(&self) -> impl Iterator<Item = (SecretRef, &SealedValue)> {
+        self.secrets.iter().flat_map(move |(name, record)| {
+            let former = record.values.iter().filter(move |(_, value)| self.has_former_key(value));
+            former.map(|(version, value)| (SecretRef { name: name.clone(), version: *version }, value))
+        })
+    }
+
+    /// Whether a value is sealed with another key than new ones are.
+    pub fn has_former_key(&self, value: &SealedValue) -> bool {
+        self.secret_key.as_ref() != Some(&value.key)
+    }
+
+    /// The keys of everything that is sealed, and that for new values.
+    pub fn keys_in_use(&self) -> BTreeSet<&SecretKeyId> {
+        let of_hosts = self.certificates.hosts.values().flat_map(|record| {
+            record.issued.iter().map(|issued| &issued.key).chain(record.order.iter().map(|order| &order.key))
+        });
+        let values = (self.secrets.values().flat_map(|record| record.values.values()).chain(of_hosts))
+            .chain(self.certificates.account.iter().map(|account| &account.key))
+            .chain(self.backups.destination.iter().map(|destination| &destination.settings))
+            .chain(self.rotation.authority.iter().map(|authority| &authority.key));
+        values.map(|value| &value.key).chain(&self.secret_key).collect()
+    }
+
+    /// The secrets that still have a value which a compromised machine could read.
+    pub fn exposed_secrets(&self) -> impl Iterator<Item = &SecretName> {
+        let exposed = self.rotation.exposure.iter().flat_map(|exposure| &exposure.secrets);
+        exposed.filter(|(name, at)| self.secrets.get(*name).is_some_and(|now| now.changed_at == **at)).map(|(name, _)| name)
+    }
+
+    /// All agents with this name. A machine that was installed again has several.
+    pub fn agents_named(&self, machine: &str) -> impl Iterator<Item = &Agent> + use<'_> {
+        self.index.by_host.get(&machine.to_ascii_lowercase()).into_iter().flatten().filter_map(|id| self.agents.get(id))
+    }
+
+    pub(super) fn change_keys(&mut self, change: &KeyChange, events: &mut EventSink) -> Result<(), Rejection> {
+        let (number, stale) = (self.rotation.number(), |what: &str| Err(Rejection::Stale(what.to_owned())));
+        match change {
+            KeyChange::PinKey { authority, .. } if *authority != number => return stale("the authority"),
+            KeyChange::PinKey { node, pin, .. } => self.pin(node, pin),
+            KeyChange::RenewKey { node, present, next } => {
+                if !self.rotation.has_pin(node, present) {
+                    return stale(&format!("the key of node {node}"));
+                }
+                self.rotation.pins.get_mut(node).expect("it has a pin").keys = vec![present.clone(), next.clone()];
+            }
+            KeyChange::ExposeMachine { machine, was_master } => self.expose(machine, *was_master, events.at),
+            KeyChange::ReplaceKeys { authority, destination, masters, exposed } => {
+                if authority.predecessors.len() != number as usize + 1 || *exposed != self.rotation.exposed() {
+                    return stale("the authority");
+                }
+                for node in self.rotation.pins.clone().keys() {
+                    if !masters.contains(node) && !self.agents.contains_key(&AgentId::new(node.as_str())) {
+                        self.rotation.pins.remove(node);
+                    }
+                }
+                destination.iter().for_each(|destination| self.rotate_destination(destination));
+                self.tokens.clear();
+                self.index.tokens = ByTime::default();
+                self.secret_key = Some(authority.key.key.clone());
+                (self.rotation.authority, self.rotation.is_due) = (Some(Arc::new(authority.clone())), false);
+            }
+            KeyChange::ResealSecrets { values } if values.iter().any(|(_, value)| self.has_former_key(value)) => {
+                return stale("the key of the secrets");
+            }
+            KeyChange::ResealSecrets { values } => values.iter().for_each(|(secret, value)| self.reseal(secret, value)),
+            KeyChange::ConfirmKey { id } if self.backups.destination.as_ref().is_none_or(|now| now.key_id != *id) => {
+                return stale("the recovery key");
+            }
+            KeyChange::ConfirmKey { .. } => self.rotation.has_unsaved_key = false,
+        }
+        if matches!(change, KeyChange::ExposeMachine { .. } | KeyChange::ReplaceKeys { .. } | KeyChange::ConfirmKey { .. }) {
+            events.push(EventKind::CertificateChanged { host: None, message: change.to_string() });
+        }
+        Ok(())
+    }
+
+    fn pin(&mut self, node: &str, pin: &str) {
+        let is_current = self.rotation.is_current(node);
+        if self.is_revoked(node) || (is_current && self.rotation.has_pin(node, pin)) {
+            return;
+        }
+        // This key may be from a connection that is older than a renewal.
+        let newest = self.rotation.pins.get(node).filter(|_| is_current).and_then(|pins| pins.keys.last().cloned());
+        let keys = newest.into_iter().chain([pin.to_owned()]).collect();
+        self.rotation.pins.insert(node.to_owned(), Pins { authority: self.rotation.number(), keys });
+    }
+
+    fn expose(&mut self, machine: &str, was_master: bool, at: Timestamp) {
+        // Its tasks have usually been replaced by now, and the state does not say what has run there.
+        let of_apps = self.apps.values().map(|record| &record.app.options);
+        let of_jobs = self.jobs.values().map(|entry| &*entry.job.options);
+        let options = of_apps.chain(of_jobs).chain(self.tasks.values().map(|task| &*task.spec.options));
+        let named = options.flat_map(|options| options.secrets()).map(|secret| &secret.name);
+        let named: BTreeSet<_> = named.chain(self.exposed_secrets()).collect();
+        let readable = self.secrets.iter().filter(|(name, _)| was_master || named.contains(name));
+        let secrets = readable.map(|(name, record)| (name.clone(), record.changed_at)).collect();
+        let earlier = self.rotation.exposure.iter().flat_map(|exposure| &exposure.machines).cloned();
+        let exposure = Exposure { machines: earlier.chain([machine.to_owned()]).collect(), at, secrets };
+        (self.rotation.exposure, self.rotation.is_due) = (Some(Arc::new(exposure)), true);
+    }
+
+    /// A value that already has the present key may be that of another secret with this name.
+    fn reseal(&mut self, secret: &SecretRef, value: &SealedValue) {
+        let stored = self.secrets.get_mut(&secret.name).and_then(|record| record.values.get_mut(&secret.version));
+        if let Some(stored) = stored.filter(|stored| stored.key != value.key) {
+            self.index.byte_counts.change_secrets(bytes_of_secret(stored), bytes_of_secret(value));
+            stored.clone_from(value);
+        }
+    }
+}
