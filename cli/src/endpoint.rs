@@ -43,6 +43,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_PROBES: u32 = 3;
 /// A connection for calls closes if the master's machine acknowledges nothing for this time. Keepalive alone does not notice a loss of
 /// power while a request is unacknowledged. A master that is only slow still acknowledges.
+#[cfg(target_os = "linux")]
 const CALL_LOST_AFTER: Duration = Duration::from_secs(8);
 /// Time without data before the first probe of such a connection, and between two probes.
 const CALL_PROBE_INTERVAL: Duration = Duration::from_secs(2);
@@ -177,13 +178,14 @@ fn tcp_connector(purpose: Purpose) -> HttpConnector {
     connector.enforce_http(false);
     connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
     connector.set_nodelay(true);
-    let (idle, interval, lost_after) = match purpose {
-        Purpose::Calls => (CALL_PROBE_INTERVAL, CALL_PROBE_INTERVAL, Some(CALL_LOST_AFTER)),
-        Purpose::Streams => (KEEPALIVE_IDLE, KEEPALIVE_INTERVAL, None),
+    let (idle, interval) = match purpose {
+        Purpose::Calls => (CALL_PROBE_INTERVAL, CALL_PROBE_INTERVAL),
+        Purpose::Streams => (KEEPALIVE_IDLE, KEEPALIVE_INTERVAL),
     };
     connector.set_keepalive(Some(idle));
     connector.set_keepalive_interval(Some(interval));
-    connector.set_tcp_user_timeout(lost_after);
+    #[cfg(target_os = "linux")]
+    connector.set_tcp_user_timeout((purpose == Purpose::Calls).then_some(CALL_LOST_AFTER));
     connector.set_keepalive_retries(Some(KEEPALIVE_PROBES));
     connector
 }

@@ -97,7 +97,11 @@ struct Moment {
 impl Moment {
     fn now() -> Self {
         let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
-        let since_boot = clock_gettime(ClockId::CLOCK_BOOTTIME).expect("Linux has this clock");
+        let clock = cfg_select! {
+            target_os = "linux" => ClockId::CLOCK_BOOTTIME,
+            _ => ClockId::CLOCK_MONOTONIC,
+        };
+        let since_boot = clock_gettime(clock).expect("the system has this clock");
         let since_boot_ms = since_boot.tv_sec() * 1000 + since_boot.tv_nsec() / 1_000_000;
         Self { at: now(), boot: boot.trim().to_owned(), since_boot_ms }
     }

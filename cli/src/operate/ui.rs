@@ -98,7 +98,8 @@ fn show(context: &CommandContext, args: &UiArgs, url: &str, link: Option<&Sessio
 fn open(url: &str) -> Result<(), Failure> {
     let failure =
         |why: &str| Failure::new(Exit::Failed, "the browser cannot be opened").because(why).remedy("open the link yourself");
-    let runtime_dir = std::env::var_os("XDG_RUNTIME_DIR");
+    let (directory, opener) = if cfg!(target_os = "macos") { ("TMPDIR", "open") } else { ("XDG_RUNTIME_DIR", "xdg-open") };
+    let runtime_dir = std::env::var_os(directory);
     let runtime_dir = runtime_dir.as_deref().map(Path::new).filter(|dir| client::is_own(dir));
     let file = runtime_dir.ok_or_else(|| failure("this user has no desktop session here"))?.join(REDIRECT_FILE);
     // The link of an earlier file has expired.
@@ -109,6 +110,6 @@ fn open(url: &str) -> Result<(), Failure> {
     });
     written.map_err(|error| failure(&format!("{}: {error}", file.display())))?;
     // Some desktops return only when the browser is closed.
-    let started = Command::new("xdg-open").arg(&file).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-    started.map(drop).map_err(|error| failure(&format!("xdg-open: {error}")))
+    let started = Command::new(opener).arg(&file).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+    started.map(drop).map_err(|error| failure(&format!("{opener}: {error}")))
 }

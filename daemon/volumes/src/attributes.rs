@@ -5,29 +5,15 @@ use std::os::fd::BorrowedFd;
 use rustix::fs::{self, AtFlags, FileType, Gid, Mode, Statx, StatxTimestamp, Timespec, Timestamps, Uid, XattrFlags};
 use rustix::io::Errno;
 
+use crate::entry::{Attributes, EXTENDED_BYTES_MAX};
 use crate::error::{Context, Error, Result, shown};
 use crate::tree::{self, path_in};
-
-/// Limit of the extended attributes of one entry together, in bytes.
-pub(crate) const EXTENDED_BYTES_MAX: usize = 512 << 10;
 
 /// Linux' limit of a value, and of the list of names.
 const VALUE_BYTES_MAX: usize = 64 << 10;
 
 /// Extended attributes that belong to the node or its file system. They are neither read nor written.
 const OF_NODE: &[&[u8]] = &[b"security.selinux", b"security.ima", b"security.evm", b"btrfs.", b"trusted.SGI_ACL_"];
-
-#[derive(Debug, Clone)]
-pub(crate) struct Attributes {
-    /// With the kind of file.
-    pub(crate) mode: u32,
-    pub(crate) user: u32,
-    pub(crate) group: u32,
-    pub(crate) accessed: Timespec,
-    pub(crate) modified: Timespec,
-    /// Names and values.
-    pub(crate) extended: Vec<(Vec<u8>, Vec<u8>)>,
-}
 
 /// What has attributes.
 #[derive(Clone, Copy)]

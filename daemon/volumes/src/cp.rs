@@ -11,15 +11,21 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{self, AtFlags, CWD, FileType, Mode, OFlags};
+use rustix::fs::{self, AtFlags, CWD, FileType, Mode, OFlags, RawMode};
 use rustix::io::Errno;
 use tar::{Builder, EntryType, Header};
 
+use crate::entry::DEPTH_MAX;
 use crate::error::{Context, Error, Result, shown};
 use crate::members::{Content, Member, Members, RECORD_BYTES};
-use crate::tree::{self, DEPTH_MAX};
 
 const PIECE_BYTES: usize = 128 << 10;
+
+/// Opens a directory, where possible without the right to list it.
+const ONLY_SEARCH: OFlags = cfg_select! {
+    target_os = "linux" => OFlags::PATH,
+    _ => OFlags::RDONLY,
+};
 
 /// Writes `source` as an archive. If it is a symbolic link, that is followed. Below it links stay links, and sockets, FIFOs and devices
 /// are left out.
@@ -146,8 +152,8 @@ fn create(
     Member { attributes, content, .. }: Member,
     members: &mut Members,
 ) -> Result<Option<OwnedFd>> {
-    let mode = Mode::from_raw_mode(attributes.mode & 0o777);
-    let kind = tree::status(parent, name).ok().as_ref().map(tree::kind);
+    let mode = Mode::from_raw_mode((attributes.mode & 0o777) as RawMode);
+    let kind = fs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW).ok().map(|it| FileType::from_raw_mode(it.st_mode));
     let is_replaced = kind == Some(FileType::Symlink) || (kind.is_some() && matches!(content, Content::SymbolicLink(_)));
     if is_replaced && links == OFlags::NOFOLLOW {
         // It may lead to a volume, or to a larger disk.
@@ -165,7 +171,7 @@ fn create(
                 Err(Errno::EXIST) => {}
                 result => result.cannot("create", path)?,
             }
-            return open(OFlags::PATH | OFlags::DIRECTORY).map(Some).cannot("open the directory", path);
+            return open(ONLY_SEARCH | OFlags::DIRECTORY).map(Some).cannot("open the directory", path);
         }
         Content::File { size, extents } if extents.iter().map(|(_, length)| length).sum::<u64>() == size => {
             let mut file = File::from(open(OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC).cannot("create", path)?);

@@ -9,8 +9,9 @@ use std::os::unix::fs::FileExt;
 use rustix::fs::{self, FileType, OFlags, Timespec};
 use tar::{EntryType, Header};
 
-use crate::attributes::{Attributes, Holder};
+use crate::attributes::Holder;
 use crate::blocks::{BLOCK_BYTES, identity, next_extent};
+use crate::entry::Attributes;
 use crate::error::{Context, Error, Result};
 use crate::members::{EXTENTS_MAX, RECORD_BYTES};
 use crate::progress::Progress;

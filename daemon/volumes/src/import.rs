@@ -14,8 +14,9 @@ use rustix::io::Errno;
 use tar::Header;
 
 use crate::acl;
-use crate::attributes::{Attributes, Holder, is_of_node};
+use crate::attributes::{Holder, is_of_node};
 use crate::blocks::BLOCK_BYTES;
+use crate::entry::Attributes;
 use crate::error::{Context, Error, Result, shown};
 use crate::members::{Content, Member, Members, RECORD_BYTES, is_header, no_archive};
 use crate::partial::Partial;

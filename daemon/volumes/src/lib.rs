@@ -9,29 +9,49 @@
 //!
 //! A volume belongs to an untrusted task, which may change it while it is read. An archive is untrusted too. So no path is ever
 //! resolved through a symbolic link.
+//!
+//! The client uses both ends of `drover cp`, also on macOS. All else needs Linux.
+
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "a copy uses only a part of what an archive has"))]
 
 mod acl;
-mod attributes;
-mod blocks;
 mod cp;
+mod entry;
 mod error;
-mod export;
-mod import;
 mod members;
+
+#[cfg(target_os = "linux")]
+mod attributes;
+#[cfg(target_os = "linux")]
+mod blocks;
+#[cfg(target_os = "linux")]
+mod export;
+#[cfg(target_os = "linux")]
+mod import;
+#[cfg(target_os = "linux")]
 mod partial;
+#[cfg(target_os = "linux")]
 mod progress;
+#[cfg(target_os = "linux")]
 mod receive;
+#[cfg(target_os = "linux")]
 mod send;
+#[cfg(target_os = "linux")]
 mod snapshot;
+#[cfg(target_os = "linux")]
 mod tree;
+#[cfg(target_os = "linux")]
 mod wire;
 
 pub use cp::{pack, unpack, unpack_copy_of};
 pub use error::Error;
-pub use export::export;
-pub use import::{ImportRules, check_start, import, verify};
-pub use partial::check_snapshot_room;
-pub use progress::{Numbers, Progress};
-pub use receive::receive;
-pub use send::send;
-pub use snapshot::{Source, Stage, clean_up_snapshot};
+#[cfg(target_os = "linux")]
+pub use {
+    export::export,
+    import::{ImportRules, check_start, import, verify},
+    partial::check_snapshot_room,
+    progress::{Numbers, Progress},
+    receive::receive,
+    send::send,
+    snapshot::{Source, Stage, clean_up_snapshot},
+};

@@ -5,11 +5,11 @@
 
 use std::io::{BufRead, ErrorKind};
 
-use rustix::fs::{FileType, Timespec, makedev};
+use rustix::fs::{Dev, FileType, Timespec, makedev};
 use tar::{EntryType, GnuExtSparseHeader, GnuSparseHeader, Header};
 
 use crate::acl;
-use crate::attributes::{Attributes, EXTENDED_BYTES_MAX};
+use crate::entry::{Attributes, EXTENDED_BYTES_MAX};
 use crate::error::{Error, Result, shown};
 
 /// The unit of an archive.
@@ -38,7 +38,7 @@ pub(crate) enum Content {
     HardLink(Vec<u8>),
     SymbolicLink(Vec<u8>),
     /// A FIFO, or a device with its number.
-    Special(u64),
+    Special(Dev),
 }
 
 pub(crate) struct Members<'a> {
@@ -229,6 +229,7 @@ impl Extensions {
         self.get(keyword).map_or(of_header, number)
     }
 
+    #[allow(clippy::useless_conversion, reason = "a mode has 16 bits on macOS")]
     fn attributes(&self, header: &Header, kind: FileType) -> Option<Attributes> {
         let id = |keyword, of_header| u32::try_from(self.number(keyword, of_header)?).ok().filter(|id| *id != u32::MAX);
         let of_header = || Some(Timespec { tv_sec: header.mtime().ok()?.cast_signed(), tv_nsec: 0 });
@@ -237,7 +238,7 @@ impl Extensions {
             Some((unescape(keyword.strip_prefix(b"SCHILY.xattr.").filter(|name| !name.is_empty())?), value.clone()))
         });
         Some(Attributes {
-            mode: kind.as_raw_mode() | header.mode().ok()? & 0o7777,
+            mode: u32::from(kind.as_raw_mode()) | header.mode().ok()? & 0o7777,
             user: id(b"uid", header.uid().ok())?,
             group: id(b"gid", header.gid().ok())?,
             accessed: self.get(b"atime").map_or(Some(modified), time)?,

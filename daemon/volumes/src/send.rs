@@ -15,8 +15,9 @@ use std::time::{Duration, Instant};
 use rustix::fs::{self, FileType, OFlags};
 use rustix::io::Errno;
 
-use crate::attributes::{Attributes, Holder};
+use crate::attributes::Holder;
 use crate::blocks::{BLOCK_BYTES, Block, Blocks, identity, stamp};
+use crate::entry::Attributes;
 use crate::error::{Context, Result};
 use crate::progress::Progress;
 use crate::tree::{self, Entry, Step, Unchanged};

@@ -11,13 +11,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use rustix::fs::{self, AtFlags, Dir, FileType, Mode, OFlags, ResolveFlags, Statx, StatxFlags};
 use rustix::io::Errno;
 
+use crate::entry::DEPTH_MAX;
 use crate::error::{Context, Error, Result, shown};
 
 /// Linux' `PATH_MAX`, without the zero byte.
 pub(crate) const PATH_BYTES_MAX: usize = 4095;
-
-/// Each level holds a descriptor and a buffer.
-pub(crate) const DEPTH_MAX: usize = 256;
 
 /// An entry of a tree.
 #[derive(Clone, Copy)]

@@ -17,8 +17,8 @@ use std::io::{BufReader, BufWriter, Read, Write};
 
 use rustix::fs::Timespec;
 
-use crate::attributes::{Attributes, EXTENDED_BYTES_MAX};
 use crate::blocks::{BLOCK_BYTES, Block};
+use crate::entry::{Attributes, EXTENDED_BYTES_MAX};
 use crate::error::{Context, Error, Result};
 use crate::tree::PATH_BYTES_MAX;
 

@@ -183,8 +183,8 @@ fn foreign_file(pki: &Path) -> Option<PathBuf> {
 
 fn free_bytes(data_dir: &Path) -> Option<u64> {
     let existing = data_dir.ancestors().find(|dir| dir.exists())?;
-    let system = nix::sys::statvfs::statvfs(existing).ok()?;
-    Some(system.blocks_available() * system.fragment_size())
+    let system = rustix::fs::statvfs(existing).ok()?;
+    Some(system.f_bavail * system.f_frsize)
 }
 
 /// The masters, as reported by the API. Without a leader, the state of the master that responds.

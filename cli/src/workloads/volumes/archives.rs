@@ -14,7 +14,7 @@ use drover_api::routes;
 use futures_util::stream;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
-use nix::fcntl::{AT_FDCWD, AtFlags, OFlag};
+use nix::fcntl::{AT_FDCWD, AtFlags};
 use nix::unistd::linkat;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IsTerminal, Read, Write};
@@ -251,9 +251,12 @@ impl Output {
         let mut options = OpenOptions::new();
         options.write(true).mode(0o600);
         // NFS and FAT have no such files, and only /proc can give one a name.
-        let unnamed = options.clone().custom_flags(OFlag::O_TMPFILE.bits()).open(drover_files::parent_of(&path));
+        let unnamed: Option<File> = cfg_select! {
+            target_os = "linux" => options.clone().custom_flags(nix::libc::O_TMPFILE).open(drover_files::parent_of(&path)).ok(),
+            _ => None,
+        };
         let (file, is_unnamed) = match unnamed {
-            Ok(file) if path_in_proc(&file).exists() && matches!(partial.try_exists(), Ok(false)) => (file, true),
+            Some(file) if path_in_proc(&file).exists() && matches!(partial.try_exists(), Ok(false)) => (file, true),
             _ => (options.create_new(true).open(&partial)?, false),
         };
         Ok(Self { file, path, partial: Some(partial), is_unnamed })
