@@ -18,15 +18,17 @@ const NUMBERS = ["None", "One", "Two", "Three", "Four", "Five", "Six"];
 const word = (/** @type {number} */ n) => NUMBERS[n] ?? number(n);
 
 const never = { concerns: () => false };
+const useJoinTokens = (/** @type {boolean} */ isAdmin) => useLive(isAdmin ? "/drover/v1/tokens" : null, {}, never);
 
 export default function Settings() {
   const masters = useLive("/drover/v1/masters", {}, { every: 3000, concerns: ({ type }) => type === "master-removed" || type === "version-raised" });
   const isAdmin = myRole() === "admin";
+  const tokens = useJoinTokens(isAdmin);
   return html`<${Loaded} of=${masters}>${(/** @type {Data<typeof masters>} */ data) => html`
     <${Headline} masters=${data.masters} />
     <${Masters} term=${data.term} masters=${data.masters} isAdmin=${isAdmin} reload=${masters.reload} />
-    <${Access} isAdmin=${isAdmin} />
-    <${Join} isAdmin=${isAdmin} leader=${data.masters.find(({ role }) => role === "leader")} />
+    <${Access} isAdmin=${isAdmin} onRevoked=${tokens.reload} />
+    <${Join} isAdmin=${isAdmin} tokens=${tokens} leader=${data.masters.find(({ role }) => role === "leader")} />
     <div class="cols">
       <${Versions} masters=${data.masters} version=${data.version} isAdmin=${isAdmin} reload=${masters.reload} />
       <${Keys} />
@@ -109,14 +111,14 @@ function Field({ id, label, faults, path, note, children }) {
 
 const ROLES = [["viewer", "can see everything"], ["deployer", "can also change apps and groups of jobs below its path; with the path /, all jobs"], ["admin", "can also change nodes, masters and tokens"]];
 
-/** @param {{ isAdmin: boolean }} props */
-function Access({ isAdmin }) {
+/** @param {{ isAdmin: boolean, onRevoked: () => void }} props */
+function Access({ isAdmin, onRevoked }) {
   const access = useLive(isAdmin ? "/drover/v1/access" : null, {}, never);
   const [made, setMade] = useState(/** @type {Api["AccessGrant"] | null} */ (null));
   const [revoked, revoke] = useState(/** @type {string | null} */ (null));
   const note = access.data && access.data.principals.length > 0 && count(access.data.principals.length, "token");
-  const row = (/** @type {Api["AccessPrincipal"]} */ { name, role, path, exec, createdAt, expiresAt }) => html`<tr key=${name}><th scope="row">${name}</th><td>${role}${exec && ", with exec"}</td><td>${path ? html`<code>${path}</code>` : html`<span class="dim">everything</span>`}</td>
-    <td class="dim m">${moment(createdAt)}</td><td class="dim w">${moment(expiresAt)}</td>
+  const row = (/** @type {Api["AccessPrincipal"]} */ { name, role, path, exec, createdAt, createdBy, expiresAt }) => html`<tr key=${name}><th scope="row">${name}</th><td>${role}${exec && ", with exec"}</td><td>${path ? html`<code>${path}</code>` : html`<span class="dim">everything</span>`}</td>
+    <td class="dim m">${moment(createdAt)}${createdBy && ` by ${createdBy}`}</td><td class="dim w">${moment(expiresAt)}</td>
     <td class="n">${who.value && who.value.via === "token" && who.value.name === name ? html`<span class="dim">you</span>` : html`<${Button} kind="quiet" onClick=${() => revoke(name)}>Revoke<span class="vh"> ${name}</span><//>`}</td></tr>`;
   return html`<${Section} id="access" title="Access tokens" note=${note} command="drover access list">
     ${!isAdmin ? html`<${AdminOnly} what="the access tokens" />` : html`
@@ -131,12 +133,25 @@ function Access({ isAdmin }) {
         }} />
           <dl class="facts">${ROLES.map(([role, means]) => html`<dt>${role}</dt><dd>${means}</dd>`)}</dl></div>
       </div>`}
-    ${revoked && html`<${ConfirmDialog} title=${`Revoke the token of ${revoked}?`} confirm="Revoke" danger command=${`drover access revoke ${shell(revoked)}`} onAnswer=${async (/** @type {boolean} */ isYes) => {
-      if (isYes) await request("DELETE", pathTo("/drover/v1/access/{name}", { name: revoked }));
+    ${revoked && html`<${Revoke} name=${revoked} done=${() => {
       revoke(null);
       access.reload();
-    }}><p>Every master rejects the token from then on. This cannot be undone.</p><//>`}
+      onRevoked();
+    }} />`}
   <//>`;
+}
+
+/** @param {{ name: string, done: () => void }} props */
+function Revoke({ name, done }) {
+  const answer = useLive(pathTo("/drover/v1/access/{name}/created", { name }), {}, never);
+  const created = answer.data?.created.filter((token) => !token.isOfEarlierToken) ?? [];
+  const [recursive, setRecursive] = useState(false);
+  return html`<${ConfirmDialog} title=${`Revoke the token of ${name}?`} confirm="Revoke" danger command=${`drover access revoke ${shell(name)}${recursive ? " --recursive" : ""}`} onAnswer=${async (/** @type {boolean} */ isYes) => {
+    if (isYes) await request("DELETE", pathTo("/drover/v1/access/{name}", { name }), { query: { recursive } });
+    done();
+  }}><p>Every master rejects the token from then on. This cannot be undone.</p>
+    ${created.length > 0 && html`<p><label><input type="checkbox" checked=${recursive} onChange=${(/** @type {any} */ event) => setRecursive(event.target.checked)} /> Also revoke what was created with it:</label></p>
+      <ul>${created.map((token) => html`<li>${token.kind === "join" ? "Join" : "Access"} token <code>${token.name}</code> <span class="dim">by ${token.createdBy}</span></li>`)}</ul>`}<//>`;
 }
 
 /** @param {{ take: (grant: Api["AccessGrant"]) => void }} props */
@@ -175,9 +190,8 @@ const LIVES = [[600, "10 minutes", "10min"], [3600, "1 hour", "1h"], [86_400, "1
 
 const NODE_ROLES = /** @type {Record<string, string>} */ ({ agent: "agent", master: "master" });
 
-/** @param {{ isAdmin: boolean, leader?: Api["Master"] }} props */
-function Join({ isAdmin, leader }) {
-  const tokens = useLive(isAdmin ? "/drover/v1/tokens" : null, {}, never);
+/** @param {{ isAdmin: boolean, tokens: ReturnType<typeof useJoinTokens>, leader?: Api["Master"] }} props */
+function Join({ isAdmin, tokens, leader }) {
   const [made, setMade] = useState(/** @type {Api["Token"] & { role: Api["NodeRole"] } | null} */ (null));
   const [revoked, revoke] = useState(/** @type {string | null} */ (null));
   const [role, setRole] = useState(/** @type {Api["NodeRole"]} */ ("agent"));
@@ -203,8 +217,8 @@ function Join({ isAdmin, leader }) {
         <p>Install drover on the new machine, then run there:</p><${Command} command=${`drover nodes join --role ${made.role} --token ${made.token} --master ${leader?.address ?? "MASTER:7071"}`} /><//>`}
       <div class="cols">
         <div class="twothirds"><${Loaded} of=${tokens}>${(/** @type {Data<typeof tokens>} */ data) => (data.tokens.length ? html`<table class="mid">
-          <thead><tr><th scope="col">Token</th><th scope="col">Role</th><th scope="col" class="n">Uses left</th><th scope="col" class="m">Expires</th><th scope="col"><span class="vh">Revoke</span></th></tr></thead>
-          <tbody>${data.tokens.map((token) => html`<tr key=${token.id}><th scope="row"><code>${token.id}</code></th><td>${NODE_ROLES[token.role] ?? token.role}</td><td class="n">${isPermanent(token) ? "any" : number(token.usesLeft)}</td><td class="dim m">${isPermanent(token) ? "never" : moment(token.expiresAt)}</td>
+          <thead><tr><th scope="col">Token</th><th scope="col">Role</th><th scope="col" class="n">Uses left</th><th scope="col" class="m">Expires</th><th scope="col" class="m">Created by</th><th scope="col"><span class="vh">Revoke</span></th></tr></thead>
+          <tbody>${data.tokens.map((token) => html`<tr key=${token.id}><th scope="row"><code>${token.id}</code></th><td>${NODE_ROLES[token.role] ?? token.role}</td><td class="n">${isPermanent(token) ? "any" : number(token.usesLeft)}</td><td class="dim m">${isPermanent(token) ? "never" : moment(token.expiresAt)}</td><td class="dim m">${token.createdBy ?? "–"}</td>
             <td class="n"><${Button} kind="quiet" onClick=${() => revoke(token.id)}>Revoke<span class="vh"> ${token.id}</span><//></td></tr>`)}</tbody></table>`
           : html`<${Empty} title="There are no join tokens"><p class="dim">To add a machine, create a token and use it there.</p><//>`)}<//></div>
         <form class="third new" onSubmit=${(/** @type {Event} */ event) => event.preventDefault()}>

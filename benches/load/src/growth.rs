@@ -142,8 +142,13 @@ fn access(clock: &mut Clock, size: usize) -> anyhow::Result<()> {
     let mut state = ClusterState::at_newest_version();
     let hash = |n: usize| format!("{n:064x}");
     let put = (0..size).map(|n| {
-        let principal =
-            Principal { grant: Grant::Viewer, token_hash: hash(n), created_at: NOW, expires_at: NOW + Millis(1000) };
+        let principal = Principal {
+            grant: Grant::Viewer,
+            token_hash: hash(n),
+            created_at: NOW,
+            expires_at: NOW + Millis(1000),
+            creators: Vec::new(),
+        };
         let name = PrincipalName::parse(&format!("client-{n}"))?;
         Ok(Command::PutPrincipal { name, principal: Box::new(principal), at: NOW })
     });

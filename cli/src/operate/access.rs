@@ -5,7 +5,7 @@ use crate::exit::{Exit, Failure};
 use crate::screen::{KeyValueList, Listing, StatusDot, Table};
 use crate::text;
 use clap::ValueEnum;
-use drover_api::drover::{AccessPrincipal, AccessRequest, AccessRole};
+use drover_api::drover::{AccessPrincipal, AccessRequest, AccessRole, CreatedToken, TokenKind};
 use drover_api::routes;
 
 #[derive(Debug, clap::Subcommand)]
@@ -52,13 +52,23 @@ Examples:
     #[command(
         visible_alias = "rm",
         after_help = "\
+Names the API tokens and join tokens that were created with it, directly or not. They stay valid without --recursive.
+With --recursive, NAME can also be a token that was revoked earlier, or the user of a master's socket, such as anna@n1.
+
 Examples:
   drover access revoke ci
+  drover access revoke anna --recursive
   drover access list -o name | xargs -r -n1 drover access revoke     all of them"
     )]
     Revoke {
         /// The complete name in the token
         name: String,
+        /// Also revoke the tokens that were created with it
+        #[arg(short = 'R', long)]
+        recursive: bool,
+        /// Do not ask before those are revoked
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Show your name, role and path, as the masters see you
     #[command(after_help = "\
@@ -96,11 +106,7 @@ pub(crate) async fn run(context: &CommandContext, command: AccessCommand) -> Res
             create(context, AccessRequest { name, role: role.into(), path, resource_roles, exec, expires_in: expires }).await
         }
         AccessCommand::List => list(context).await,
-        AccessCommand::Revoke { name } => {
-            context.client.call(routes::RevokeAccess::at(&name)).await?;
-            context.screen.notice(&format!("the token of {name} is revoked"));
-            Ok(Exit::Ok)
-        }
+        AccessCommand::Revoke { name, recursive, yes } => revoke(context, &name, recursive, yes).await,
         AccessCommand::Whoami => whoami(context).await,
     }
 }
@@ -125,7 +131,7 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     let list = reply.decode()?;
     let screen = &context.screen;
     let now = screen.now();
-    let mut table = Table::new(&["NAME", "ROLE", "PATH", "CREATED", "EXPIRES", "RESOURCE ROLES"]);
+    let mut table = Table::new(&["NAME", "ROLE", "PATH", "CREATED", "EXPIRES", "RESOURCE ROLES", "CREATED BY"]);
     for principal in &list.principals {
         let is_over = principal.expires_at.millis() <= now.as_millisecond();
         table.row(
@@ -137,6 +143,7 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
                 text::relative(principal.created_at, now),
                 text::relative(principal.expires_at, now),
                 principal.resource_roles.join(","),
+                principal.created_by.clone().unwrap_or_default(),
             ],
         );
     }
@@ -149,6 +156,38 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
         empty: "No tokens: the API is only available on the masters' sockets.",
     })?;
     Ok(Exit::Ok)
+}
+
+async fn revoke(context: &CommandContext, name: &str, recursive: bool, yes: bool) -> Result<Exit, Failure> {
+    let mut target = routes::RevokeAccess::at(name);
+    if recursive {
+        // A leader of an earlier release lacks this route, and would ignore the parameter.
+        let reply = context.client.find(routes::ListCreatedTokens::at(name)).await?.ok_or_else(|| {
+            Failure::new(Exit::Unavailable, "the release of the masters records no creators; nothing was changed")
+                .remedy(format!("drover access revoke {name}"))
+        })?;
+        let all: Vec<_> = reply.decode()?.created.iter().filter(|token| !token.is_of_earlier_token).map(described).collect();
+        context.confirm(&format!("With {name}, this revokes {}", all.join(", ")), yes || all.is_empty())?;
+        target = target.with("recursive", true);
+    }
+    let reply = context.client.call(target).await?;
+    let (created, screen) = (reply.decode()?.created, &context.screen);
+    screen.notice(&format!("the token of {name} is revoked"));
+    for token in &created {
+        screen.notice(&match (token.is_of_earlier_token, recursive) {
+            (true, _) => format!("{} stays valid; it stems from an earlier token of {name}", described(token)),
+            (false, false) => format!("{} stays valid", described(token)),
+            (false, true) => format!("{} is revoked", described(token)),
+        });
+    }
+    if created.iter().any(|token| token.is_of_earlier_token || !recursive) {
+        screen.notice(&format!("to revoke what stays: drover access revoke {name} --recursive"));
+    }
+    Ok(Exit::Ok)
+}
+
+fn described(CreatedToken { kind, name, created_by, .. }: &CreatedToken) -> String {
+    format!("{} token {name} (created by {created_by})", if *kind == TokenKind::Join { "join" } else { "API" })
 }
 
 async fn whoami(context: &CommandContext) -> Result<Exit, Failure> {

@@ -95,13 +95,16 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     let reply = context.client.call(routes::ListTokens::at()).await?;
     let Tokens { tokens, .. } = reply.decode()?;
     let now = context.screen.now();
-    let mut table = Table::new(&["ID", "ROLE", "USES", "EXPIRES"]);
-    for token @ UnusedToken { id, role, uses_left, expires_at } in &tokens {
+    let mut table = Table::new(&["ID", "ROLE", "USES", "EXPIRES", "CREATED BY"]);
+    for token @ UnusedToken { id, role, uses_left, expires_at, created_by } in &tokens {
         let (uses, expires) = match token.is_permanent() {
             true => ("any".to_owned(), "never".to_owned()),
             false => (uses_left.to_string(), text::relative(*expires_at, now)),
         };
-        table.row(Some(StatusDot::Good), vec![id.clone(), label(*role).to_owned(), uses, expires]);
+        table.row(
+            Some(StatusDot::Good),
+            vec![id.clone(), label(*role).to_owned(), uses, expires, created_by.clone().unwrap_or_default()],
+        );
     }
     let names = tokens.iter().map(|token| token.id.clone()).collect();
     let empty = "No valid join tokens. Create one: drover token create";

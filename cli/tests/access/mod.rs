@@ -159,8 +159,16 @@ fn a_token_is_made_shown_once_and_revoked() {
     server.on("GET /drover/v1/access", [ok(json!({"apiVersion": "drover/v1", "principals": [principal]}))]);
     let listed = run(&server, &["access", "list", "--no-legend"]);
     assert!(listed.out.starts_with("● ci  deployer  /shop  "), "{listed:?}");
-    server.on("DELETE /drover/v1/access/ci", [Answer::json(200, json!(null))]);
-    run(&server, &["access", "revoke", "ci"]).expect(0, &["the token of ci is revoked"]);
+    let created = json!([{"kind": "join", "name": "3f9a", "createdBy": "ci", "isOfEarlierToken": false}]);
+    let answer = ok(json!({"apiVersion": "drover/v1", "principals": [], "created": created}));
+    server.on("DELETE /drover/v1/access/ci", [answer.clone()]);
+    run(&server, &["access", "revoke", "ci"])
+        .expect(0, &["the token of ci is revoked", "join token 3f9a (created by ci) stays valid"]);
+    run(&server, &["access", "revoke", "ci", "-Ry"]).expect(69, &["records no creators"]);
+    server.on("GET /drover/v1/access/ci/created", [answer]);
+    run(&server, &["access", "revoke", "ci", "-R"]).expect(2, &["this revokes join token 3f9a", "--yes"]);
+    run(&server, &["access", "revoke", "ci", "-Ry"]).expect(0, &["(created by ci) is revoked"]);
+    assert_eq!(server.asked_of("DELETE /drover/v1/access/ci?recursive=true").len(), 1);
     let me = json!({"apiVersion": "drover/v1", "name": "ci", "role": "deployer", "path": "/shop", "via": "token"});
     server.on("GET /drover/v1/whoami", [ok(me)]);
     let shown = run(&server, &["access", "whoami"]).out;

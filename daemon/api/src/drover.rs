@@ -59,7 +59,9 @@ mod volume;
 mod warning;
 mod why;
 
-pub use access::{AccessGrant, AccessList, AccessPrincipal, AccessRequest, AccessRole, WhoAmI};
+pub use access::{
+    AccessGrant, AccessList, AccessPrincipal, AccessRequest, AccessRole, CreatedToken, CreatedTokens, TokenKind, WhoAmI,
+};
 pub use app::{
     AppCells, AppDetail, AppItem, AppState, Apps, Instance, Replacement, Rollout, RolloutStep, StepAction, StepApp, StepState,
 };

@@ -516,8 +516,12 @@ table! {
         ListAccess GET "/drover/v1/access" ReadCluster, () () => d::AccessList;
         /// Creates a principal and its token.
         GrantAccess POST "/drover/v1/access" WriteCluster, () d::AccessRequest => d::AccessGrant { statuses: &[201] };
+        /// The valid tokens that were created with a name, directly or not. The name need not have a token any more.
+        ListCreatedTokens GET "/drover/v1/access/{name}/created" ReadCluster, (name) () => d::CreatedTokens;
         /// Removes a principal.
-        RevokeAccess DELETE "/drover/v1/access/{name}" WriteCluster, (name) () => d::AccessList;
+        RevokeAccess DELETE "/drover/v1/access/{name}" WriteCluster, (name) () => d::AccessList { query: &[
+            one("recursive", Flag, "Also revokes what was created with its token; if it has none, with all its former ones."),
+        ] };
     }
 
     /// Marathon's API. An id is everything before a reserved last segment, so the order of the rows matters.

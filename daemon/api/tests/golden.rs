@@ -37,7 +37,7 @@ bodies! {
     JobHistory RecordedChanges
     Secrets SecretValue GenerateRequest SecretChange
     Notifiers NotifierDetail NotifierTest Notification
-    TokenRequest Token Tokens AccessList AccessRequest AccessGrant WhoAmI SignIn SignedIn LinkRequest SessionLink LinkUse LinkToken
+    TokenRequest Token Tokens AccessList CreatedTokens AccessRequest AccessGrant WhoAmI SignIn SignedIn LinkRequest SessionLink LinkUse LinkToken
     LogItem LogPosition Event Problem Frameworks Offers Roles RolesRequest FrameworkWhy
 }
 

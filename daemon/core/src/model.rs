@@ -11,6 +11,7 @@ pub mod clock;
 pub(crate) mod command_line;
 pub mod constraint;
 pub mod container;
+pub mod creators;
 pub mod deployment;
 pub mod device;
 pub mod download;

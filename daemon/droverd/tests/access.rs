@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
+#[path = "access/creators.rs"]
+mod creators;
 #[path = "access/exec.rs"]
 mod exec;
 #[path = "access/log.rs"]
@@ -274,6 +276,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /drover/v1/session/links/redeem", "vdra"),
     ("GET /drover/v1/access", "   a"),
     ("POST /drover/v1/access", "   a"),
+    ("GET /drover/v1/access/*/created", "   a"),
     ("DELETE /drover/v1/access/*", "   a"),
 ];
 

@@ -216,7 +216,8 @@ mod tests {
     fn expired_and_revoked_join_tokens_do_not_count() {
         let (now, mut state) = (Timestamp(1000), ClusterState::at_newest_version());
         for (hash, expires_at) in [("usable", 1001), ("expired", 1000), ("revoked", 0)] {
-            let token = JoinToken { role: NodeRole::Agent, expires_at: Timestamp(expires_at), uses_left: 1 };
+            let token =
+                JoinToken { role: NodeRole::Agent, expires_at: Timestamp(expires_at), uses_left: 1, creators: Vec::new() };
             let command = Command::PutJoinToken { hash: hash.into(), token, at: Timestamp(0) };
             assert_eq!(state.apply(&command).result, Ok(()));
         }

@@ -72,7 +72,7 @@ with subtest("the first machine is installed again, and the same command joins t
     n1.succeed("drover cluster wait --nodes 3 --timeout 3min")
     assert elsewhere.items() <= invocations(wait_running("/web", 3)).items()
     (listed,) = n1.succeed("drover token list --no-legend").splitlines()
-    assert listed.split()[-3:] == ["master", "any", "never"], listed
+    assert listed.split()[2:5] == ["master", "any", "never"], listed
     n1.succeed("drover nodes remove n1 --yes")
     wait_whole()
 

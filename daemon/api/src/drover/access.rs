@@ -38,6 +38,9 @@ pub struct AccessPrincipal {
     pub created_at: Time,
     /// When the token expires.
     pub expires_at: Time,
+    /// The caller that has created the token. Recorded from cluster version 13.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_by: Option<String>,
 }
 
 /// Response of `GET /access`.
@@ -49,6 +52,46 @@ pub struct AccessList {
     pub api_version: ApiVersion,
     /// Principals by name.
     pub principals: Vec<AccessPrincipal>,
+    /// After a revocation: the tokens that were created with the name, and were valid until then.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub created: Vec<CreatedToken>,
+}
+
+/// Response of `GET /access/{name}/created`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct CreatedTokens {
+    /// Always `drover/v1`.
+    pub api_version: ApiVersion,
+    /// API tokens by name, then join tokens.
+    pub created: Vec<CreatedToken>,
+}
+
+/// A token that was created with another one, directly or through further tokens.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct CreatedToken {
+    /// What it is for.
+    pub kind: TokenKind,
+    /// The name of an API token, or the id of a join token.
+    pub name: String,
+    /// Its direct creator.
+    pub created_by: String,
+    /// Whether it stems from an earlier token with the name, and not from the current one. A recursive revocation leaves it.
+    pub is_of_earlier_token: bool,
+}
+
+/// What a token is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub enum TokenKind {
+    /// Clients use the API with it.
+    Api,
+    /// Machines join with it.
+    Join,
 }
 
 /// Request for an API token.

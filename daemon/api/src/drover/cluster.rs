@@ -617,6 +617,9 @@ pub struct UnusedToken {
     pub uses_left: u32,
     /// When the token expires.
     pub expires_at: Time,
+    /// The caller that has created the token. Recorded from cluster version 13.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_by: Option<String>,
 }
 
 impl UnusedToken {

@@ -24,6 +24,8 @@ pub enum Feature {
     ParentCycles,
     /// API tokens, and who has requested a command.
     Principals,
+    /// API tokens and join tokens record their creators.
+    TokenCreators,
     /// Removed nodes, whose certificates are rejected, and the recovery of a cluster.
     Revocations,
     /// Agents announce that they stop.
@@ -215,6 +217,7 @@ impl Feature {
             Frameworks | PredictedPlans => 7,
             Quotas | Drains | Reservations | Executors | FirstGeneration => 8,
             TaskGroups | ResourceRoles => 9,
+            TokenCreators => 13,
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ImageArchives => 12,

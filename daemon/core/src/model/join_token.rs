@@ -1,5 +1,6 @@
 //! Join tokens, with which a new machine requests a certificate. Only the hash of a token's secret is stored.
 
+use crate::model::creators::Creator;
 use crate::model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -14,7 +15,7 @@ pub enum NodeRole {
 }
 
 /// A token that has not been used up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinToken {
     /// The role that a node can join in.
     pub role: NodeRole,
@@ -22,6 +23,9 @@ pub struct JoinToken {
     pub expires_at: Timestamp,
     /// How many more nodes can join with it.
     pub uses_left: u32,
+    /// Its creators, the direct one last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub creators: Vec<Creator>,
 }
 
 impl JoinToken {
@@ -33,6 +37,11 @@ impl JoinToken {
 
     /// A token that does not expire, for more nodes than will ever join.
     pub fn permanent(role: NodeRole) -> Self {
-        Self { role, expires_at: Self::NEVER, uses_left: u32::MAX }
+        Self { role, expires_at: Self::NEVER, uses_left: u32::MAX, creators: Vec::new() }
+    }
+
+    /// What remains of it after its revocation.
+    pub fn revoked(&self) -> Self {
+        Self { expires_at: Self::REVOKED, creators: Vec::new(), ..*self }
     }
 }

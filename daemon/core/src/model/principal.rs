@@ -1,5 +1,6 @@
 //! Principals: the holders of API tokens. [`crate::requests::access`] decides what their grants allow.
 
+use crate::model::creators::Creator;
 use crate::model::ids::{GroupId, Role};
 use crate::model::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -39,6 +40,9 @@ pub struct Principal {
     pub created_at: Timestamp,
     /// When its token expires.
     pub expires_at: Timestamp,
+    /// Its creators, the direct one last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub creators: Vec<Creator>,
 }
 
 impl Grant {

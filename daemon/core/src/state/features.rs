@@ -141,7 +141,9 @@ impl Command {
                 used.add(Feature::Principals);
                 used.add_if(principal.grant.resource_roles().next().is_some(), Feature::ResourceRoles);
                 used.add_if(principal.grant.has_exec(), Feature::Exec);
+                used.add_if(!principal.creators.is_empty(), Feature::TokenCreators);
             }
+            Self::PutJoinToken { token, .. } => used.add_if(!token.creators.is_empty(), Feature::TokenCreators),
             Self::RecordExec { .. } => used.add(Feature::Exec),
             Self::RemovePrincipal { .. } => used.add(Feature::Principals),
             Self::PutSecret { .. } | Self::RemoveSecret { .. } => used.add(Feature::Secrets),
@@ -165,7 +167,6 @@ impl Command {
             | Self::RetryRun { .. }
             | Self::FinishRun { .. }
             | Self::MarkJobSuccess { .. }
-            | Self::PutJoinToken { .. }
             | Self::UseJoinToken { .. } => {}
         }
     }

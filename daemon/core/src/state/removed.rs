@@ -94,11 +94,11 @@ mod tests {
 
     #[test]
     fn a_recovered_cluster_rejects_older_join_tokens() {
-        let token = JoinToken { role: NodeRole::Agent, expires_at: Timestamp(10), uses_left: 1 };
+        let token = JoinToken { role: NodeRole::Agent, expires_at: Timestamp(10), uses_left: 1, creators: Vec::new() };
         for version in [3, 4] {
             let mut state = ClusterState { version: ClusterVersion(version), ..ClusterState::default() };
             for command in [
-                Command::PutJoinToken { hash: "a".into(), token, at: Timestamp(1) },
+                Command::PutJoinToken { hash: "a".into(), token: token.clone(), at: Timestamp(1) },
                 Command::RecoverCluster { lost: vec!["7".into()], at: Timestamp(2) },
             ] {
                 state.apply(&command).result.unwrap();

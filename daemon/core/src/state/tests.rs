@@ -9,13 +9,14 @@ use crate::model::time::Timestamp;
 #[test]
 fn only_expired_entries_are_removed() {
     let put_token = |hash: &str, expires_at, at| {
-        let token = JoinToken { role: NodeRole::Agent, expires_at: Timestamp(expires_at), uses_left: 1 };
+        let token = JoinToken { role: NodeRole::Agent, expires_at: Timestamp(expires_at), uses_left: 1, creators: Vec::new() };
         Command::PutJoinToken { hash: hash.into(), token, at: Timestamp(at) }
     };
     let use_token = |hash: &str, at| Command::UseJoinToken { hash: hash.into(), role: NodeRole::Agent, at: Timestamp(at) };
     let put_principal = |name: &str, expires_at, at| {
         let (created_at, expires_at) = (Timestamp(at), Timestamp(expires_at));
-        let principal = Principal { grant: Grant::Viewer, token_hash: format!("of {name}"), created_at, expires_at };
+        let principal =
+            Principal { grant: Grant::Viewer, token_hash: format!("of {name}"), created_at, expires_at, creators: Vec::new() };
         Command::PutPrincipal { name: PrincipalName::parse(name).unwrap(), principal: Box::new(principal), at: created_at }
     };
     let remove_principal =
@@ -62,8 +63,9 @@ fn a_leader_whose_clock_is_years_ahead_does_not_remove_everything() {
     let name = |text: &str| PrincipalName::parse(text).unwrap();
     for (n, at) in [(0, 0), (1, far)].into_iter().chain((2..3000).map(|n| (n, far))) {
         let (created_at, expires_at) = (Timestamp(at), Timestamp(at + 10));
-        let token = JoinToken { role: NodeRole::Agent, expires_at, uses_left: 1 };
-        let principal = Principal { grant: Grant::Viewer, token_hash: n.to_string(), created_at, expires_at };
+        let token = JoinToken { role: NodeRole::Agent, expires_at, uses_left: 1, creators: Vec::new() };
+        let principal =
+            Principal { grant: Grant::Viewer, token_hash: n.to_string(), created_at, expires_at, creators: Vec::new() };
         for command in [
             Command::PutJoinToken { hash: n.to_string(), token, at: created_at },
             Command::PutPrincipal { name: name(&n.to_string()), principal: Box::new(principal), at: created_at },
@@ -76,8 +78,13 @@ fn a_leader_whose_clock_is_years_ahead_does_not_remove_everything() {
         assert_eq!(state.check_join_token("0", NodeRole::Agent, Timestamp(1)).is_ok(), is_kept, "{n}");
         assert_eq!((state.principal_of_token("0", Timestamp(1)).is_some(), state.is_revoked("0")), (is_kept, is_kept), "{n}");
     }
-    let again =
-        Principal { grant: Grant::Viewer, token_hash: "new".into(), created_at: Timestamp(0), expires_at: Timestamp(far * 3) };
+    let again = Principal {
+        grant: Grant::Viewer,
+        token_hash: "new".into(),
+        created_at: Timestamp(0),
+        expires_at: Timestamp(far * 3),
+        creators: Vec::new(),
+    };
     let again = Command::PutPrincipal { name: name("1"), principal: Box::new(again), at: Timestamp(far + 10) };
     assert_eq!(state.apply(&again).result, Ok(()), "the name of an expired principal is free");
     assert!(state.principal_of_token("1", Timestamp(far)).is_none());

@@ -28,7 +28,7 @@ impl ClusterState {
         {
             self.tokens.remove(&expired);
         }
-        if let Some(before) = self.tokens.insert(hash.to_owned(), *token) {
+        if let Some(before) = self.tokens.insert(hash.to_owned(), token.clone()) {
             self.index.tokens.remove(&(before.expires_at, hash.to_owned()));
         }
         self.index.tokens.insert((token.expires_at, hash.to_owned()));

@@ -199,7 +199,7 @@ impl Machine {
 
     pub(crate) async fn token(&self, role: NodeRole, expires_at: Timestamp, uses_left: u32) -> JoinToken {
         let token = JoinToken::generate(&self.credentials().ca_certificate());
-        let record = TokenRecord { role, expires_at, uses_left };
+        let record = TokenRecord { role, expires_at, uses_left, creators: Vec::new() };
         let put = Command::PutJoinToken { hash: token.hash(), token: record, at: clock::now() };
         self.consensus().propose(put).await.unwrap();
         token

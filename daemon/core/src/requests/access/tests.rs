@@ -152,7 +152,8 @@ fn a_deployer_with_resource_roles_writes_nothing_of_other_roles() {
 fn resource_roles_need_cluster_version_9() {
     for (grant, since) in [(deployer("/"), 3), (deployer_with_roles("/", &["eng"]), 9)] {
         let (name, at) = (PrincipalName::parse("ci").unwrap(), Timestamp(0));
-        let principal = Box::new(Principal { grant, token_hash: String::new(), created_at: at, expires_at: at });
+        let principal =
+            Box::new(Principal { grant, token_hash: String::new(), created_at: at, expires_at: at, creators: Vec::new() });
         assert_eq!(Command::PutPrincipal { name, principal, at }.since(), since);
     }
 }
@@ -167,6 +168,7 @@ fn a_token_is_valid_until_it_expires_or_is_revoked() {
             token_hash: hash.into(),
             created_at: Timestamp(at),
             expires_at: Timestamp(at + 10),
+            creators: Vec::new(),
         };
         Command::PutPrincipal { name: name(text), principal: Box::new(principal), at: Timestamp(at) }
     };

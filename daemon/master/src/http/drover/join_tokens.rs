@@ -1,9 +1,11 @@
 //! `/drover/v1/tokens`: join tokens, which admit new nodes and masters. The response to the creation of a token contains the token; the state
 //! contains only its hash.
 
+use super::creators;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
+use crate::http::decision::Decision;
 use crate::http::problem::{ProblemResponse, parse};
 use crate::metrics;
 use crate::node_certificates::present_authority;
@@ -30,6 +32,7 @@ pub(super) fn list(state: &ClusterState) -> Tokens {
         },
         uses_left: token.uses_left,
         expires_at: token.expires_at.into(),
+        created_by: creators::direct(&token.creators),
     };
     let mut tokens: Vec<UnusedToken> = unused.map(to_api).collect_vec();
     tokens.sort_by_key(|token| token.expires_at.millis());
@@ -53,8 +56,12 @@ pub(super) async fn create(api: &Arc<Api>, caller: &Caller, body: &[u8]) -> Resu
     }
     let authority = present_authority(&api.consensus, &api.credentials).map_err(ProblemResponse::no_leader)?;
     let token = drover_pki::JoinToken::generate(authority.certificate());
-    let record = JoinToken { role, expires_at, uses_left: request.uses };
-    api.propose(caller, Command::PutJoinToken { hash: token.hash(), token: record, at }).await?;
+    let decide = |state: &ClusterState| -> Result<_, ProblemResponse> {
+        let record =
+            JoinToken { role, expires_at, uses_left: request.uses, creators: creators::of_new_token(state, caller, at)? };
+        Ok(Decision::Propose { commands: vec![Command::PutJoinToken { hash: token.hash(), token: record, at }], response: () })
+    };
+    api.decide_exclusively(caller, decide).await?;
     Ok(Token { api_version: ApiVersion, token: token.to_string(), expires_at: expires_at.into() })
 }
 
@@ -63,12 +70,11 @@ pub(super) async fn revoke(api: &Arc<Api>, caller: &Caller, id: &str) -> Result<
     let at = clock::now();
     let find = |state: &ClusterState| {
         let mut unused = state.tokens.iter().filter(|(hash, token)| hash.starts_with(id) && token.expires_at > at);
-        unused.next().filter(|_| id.len() >= ID_LENGTH).map(|(hash, token)| (hash.clone(), *token))
+        unused.next().filter(|_| id.len() >= ID_LENGTH).map(|(hash, token)| (hash.clone(), token.revoked()))
     };
     let (hash, token) = api.read(find).ok_or_else(|| {
         ProblemResponse::not_found(format!("join token {id} that could still be used")).remedy("drover token list")
     })?;
-    let token = JoinToken { expires_at: JoinToken::REVOKED, ..token };
     api.propose(caller, Command::PutJoinToken { hash, token, at }).await?;
     Ok(api.read(list))
 }

@@ -5,6 +5,7 @@ mod apply;
 mod backups;
 mod certificates;
 mod closures;
+mod creators;
 mod drains;
 mod files;
 mod graph;

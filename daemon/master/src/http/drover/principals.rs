@@ -1,13 +1,16 @@
 //! `/drover/v1/access`: principals, which have API tokens. The response to the creation of a principal contains the token; the state contains only
 //! its hash.
 
-use super::time_span;
+use super::{creators, time_span};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::{Caller, grant_for, role_of};
+use crate::http::decision::Decision;
 use crate::http::problem::{ProblemResponse, parse};
 use crate::metrics;
-use drover_api::drover::{AccessGrant, AccessList, AccessPrincipal, AccessRequest, AccessRole, ApiVersion, ValidationError};
+use drover_api::drover::{
+    AccessGrant, AccessList, AccessPrincipal, AccessRequest, AccessRole, ApiVersion, CreatedTokens, ValidationError,
+};
 use drover_consensus::ProposeError;
 use drover_core::model::ids::{GroupId, PrincipalName, Role};
 use drover_core::model::principal::{Grant, Principal};
@@ -32,7 +35,12 @@ const RESOURCE_ROLE_BYTES_MAX: usize = 255;
 
 pub(super) fn list(state: &ClusterState) -> AccessList {
     let principals = state.principals.iter().map(|(name, principal)| to_api(name, principal)).collect_vec();
-    AccessList { api_version: ApiVersion, principals }
+    AccessList { api_version: ApiVersion, principals, created: Vec::new() }
+}
+
+pub(super) fn created(state: &ClusterState, name: &str) -> CreatedTokens {
+    let created = creators::created_with(state, name, clock::now()).into_iter().map(|(token, _)| token).collect_vec();
+    CreatedTokens { api_version: ApiVersion, created }
 }
 
 fn to_api(name: &PrincipalName, principal: &Principal) -> AccessPrincipal {
@@ -44,6 +52,7 @@ fn to_api(name: &PrincipalName, principal: &Principal) -> AccessPrincipal {
         exec: principal.grant.has_exec(),
         created_at: principal.created_at.into(),
         expires_at: principal.expires_at.into(),
+        created_by: creators::direct(&principal.creators),
     }
 }
 
@@ -60,25 +69,44 @@ pub(super) async fn create(api: &Arc<Api>, caller: &Caller, body: &[u8]) -> Resu
     }
     let token = drover_pki::api_token();
     let token_hash = drover_pki::sha256_hex(token.as_bytes());
-    let principal = Principal { grant, token_hash, created_at: at, expires_at: at + lifetime };
-    let response = AccessGrant { api_version: ApiVersion, principal: to_api(&name, &principal), token };
-    let replace = format!("drover access revoke {name}   # or another name");
-    let put = Command::PutPrincipal { name, principal: Box::new(principal), at };
-    api.propose(caller, put).await.map_err(|error| match error {
-        error @ ProposeError::Rejected(Rejection::Exists(_)) => ProblemResponse::from(error).remedy(replace),
-        error => error.into(),
-    })?;
-    Ok(response)
+    let decide = |state: &ClusterState| {
+        if state.principals.get(&name).is_some_and(|current| current.expires_at > at) {
+            let exists = ProposeError::Rejected(Rejection::Exists(format!("principal {name}")));
+            return Err(ProblemResponse::from(exists).remedy(format!("drover access revoke {name}   # or another name")));
+        }
+        let (grant, token_hash, creators) = (grant.clone(), token_hash.clone(), creators::of_new_token(state, caller, at)?);
+        let principal = Box::new(Principal { grant, token_hash, created_at: at, expires_at: at + lifetime, creators });
+        let response = to_api(&name, &principal);
+        Ok(Decision::Propose { commands: vec![Command::PutPrincipal { name: name.clone(), principal, at }], response })
+    };
+    Ok(AccessGrant { api_version: ApiVersion, principal: api.decide_exclusively(caller, decide).await?, token })
 }
 
-pub(super) async fn revoke(api: &Arc<Api>, caller: &Caller, name: &str) -> Result<AccessList, ProblemResponse> {
-    let unknown = || ProblemResponse::not_found(format!("principal {name}")).remedy("drover access list");
-    let name = PrincipalName::parse(name).map_err(|_| unknown())?;
-    if !api.read(|state| state.principals.contains_key(&name)) {
-        return Err(unknown());
-    }
-    api.propose(caller, Command::RemovePrincipal { name, at: clock::now() }).await?;
-    Ok(api.read(list))
+pub(super) async fn revoke(
+    api: &Arc<Api>,
+    caller: &Caller,
+    name: &str,
+    is_recursive: bool,
+) -> Result<AccessList, ProblemResponse> {
+    let decide = |state: &ClusterState| {
+        let at = clock::now();
+        let own = PrincipalName::parse(name).ok().filter(|name| state.principals.contains_key(name));
+        let mut commands = Vec::from_iter(own.map(|name| Command::RemovePrincipal { name, at }));
+        let mut created = Vec::new();
+        for (token, revocation) in creators::created_with(state, name, at) {
+            commands.extend((is_recursive && !token.is_of_earlier_token).then_some(revocation));
+            created.push(token);
+        }
+        if commands.is_empty() {
+            return Err(ProblemResponse::not_found(format!("principal {name}")).remedy(match created.is_empty() {
+                true => "drover access list".to_owned(),
+                false => format!("drover access revoke {name} --recursive   # the tokens that it has created"),
+            }));
+        }
+        Ok(Decision::Propose { commands: state.atomic(commands), response: created })
+    };
+    let created = api.decide_exclusively(caller, decide).await?;
+    Ok(AccessList { created, ..api.read(list) })
 }
 
 /// Decodes and checks the request for a new principal: its name, its grant and the lifetime of its token.

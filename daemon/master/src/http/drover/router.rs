@@ -211,7 +211,10 @@ async fn respond(
         Drover::RedeemLink => ok::<r::RedeemLink>(&session::redeem_link(api, &parse(&body)?)?),
         Drover::ListAccess => ok::<r::ListAccess>(&api.read(principals::list)),
         Drover::GrantAccess => ok::<r::GrantAccess>(&principals::create(api, caller, &body).await?),
-        Drover::RevokeAccess => ok::<r::RevokeAccess>(&principals::revoke(api, caller, id).await?),
+        Drover::ListCreatedTokens => ok::<r::ListCreatedTokens>(&api.read(|state| principals::created(state, id))),
+        Drover::RevokeAccess => {
+            ok::<r::RevokeAccess>(&principals::revoke(api, caller, id, volumes::flag(&parameters, "recursive")?).await?)
+        }
     }
 }
 
@@ -304,7 +307,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier
         | Drover::WhyApp | Drover::WhyJob | Drover::WhyTask | Drover::WhyFramework | Drover::ListTokens | Drover::RevokeToken
-        | Drover::WhoAmI | Drover::CreateLink | Drover::RedeemLink | Drover::ListAccess | Drover::RevokeAccess => Err(ProblemResponse::not_found(head.uri.path())),
+        | Drover::WhoAmI | Drover::CreateLink | Drover::RedeemLink | Drover::ListAccess | Drover::ListCreatedTokens | Drover::RevokeAccess => Err(ProblemResponse::not_found(head.uri.path())),
     };
     match result {
         Ok(commands) => (StatusCode::OK, Vec::new(), commands),

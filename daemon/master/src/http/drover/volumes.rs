@@ -241,7 +241,7 @@ fn failure(what: String, error: &TransferError) -> ProblemResponse {
 }
 
 /// A value that is misspelt must not count as `false`: a dry run would change something.
-fn flag(parameters: &Parameters, name: &str) -> Result<bool, ProblemResponse> {
+pub(super) fn flag(parameters: &Parameters, name: &str) -> Result<bool, ProblemResponse> {
     match parameters.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str()) {
         None | Some("false" | "0") => Ok(false),
         Some("true" | "1" | "") => Ok(true),
