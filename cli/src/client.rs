@@ -31,9 +31,12 @@ const RESPONSE_BYTES_MAX: usize = 256 << 20;
 pub(crate) const IF_NEW: &str = "new";
 
 /// Options that select the masters and the credentials.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 #[command(next_help_heading = "Everywhere")]
 pub(crate) struct Access {
+    /// A cluster from `drover context list`, or local [default: that of `drover context use`]
+    #[arg(long, global = true, env = "DROVER_CONTEXT", value_name = "NAME")]
+    pub(crate) context: Option<String>,
     /// API addresses of masters, tried in order: unix:/PATH, https://HOST:PORT, HOST:PORT
     ///
     /// [default: the socket of a master on this machine, unix:/run/droverd/api.sock; with a token http://127.0.0.1:7070]

@@ -9,9 +9,16 @@ use crate::screen::Screen;
 pub(crate) struct CommandContext {
     pub(crate) client: Client,
     pub(crate) screen: Screen,
+    /// The name from `drover context` that the client uses.
+    pub(crate) cluster: Option<String>,
 }
 
 impl CommandContext {
+    /// Names the cluster on standard error.
+    pub(crate) fn name_cluster(&self) {
+        self.cluster.iter().for_each(|name| self.screen.notice(&format!("context {name}")));
+    }
+
     /// Asks for confirmation. Without a terminal the user has to set `--yes`.
     pub(crate) fn confirm(&self, what: &str, yes: bool) -> Result<(), Failure> {
         if yes {
@@ -23,7 +30,8 @@ impl CommandContext {
                 .remedy("run the command again with --yes")
                 .code(own_code::UNCONFIRMED));
         }
-        self.screen.message(&format!("{what}. Continue? [y/N] "));
+        let place = self.cluster.as_ref().map(|name| format!(" in context {name}")).unwrap_or_default();
+        self.screen.message(&format!("{what}. Continue{place}? [y/N] "));
         let mut answer = String::new();
         match std::io::stdin().read_line(&mut answer) {
             Ok(_) if matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") => Ok(()),

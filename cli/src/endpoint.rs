@@ -233,7 +233,10 @@ pub(crate) fn tls(authorities: Option<&Path>) -> Result<ClientConfig, Failure> {
                 Failure::new(Exit::Usage, format!("{} contains no CA certificate", path.display()))
                     .remedy("drover --ca FILE …   # in PEM, -----BEGIN CERTIFICATE-----")
             };
-            let certificates = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+            let bytes = std::fs::read(path).map_err(|error| unusable().caused_by(&error))?;
+            // The comments between certificates may have any encoding.
+            let text = drover_api::encoding::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes));
+            let certificates = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();
             let certificates = certificates.map_err(|error| unusable().caused_by(&error))?;
             if certificates.is_empty() {
                 return Err(unusable());

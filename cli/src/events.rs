@@ -152,7 +152,7 @@ impl EventPrinter<'_> {
         if self.since.is_none() && self.app.is_none() && self.job.is_none() {
             return Ok(());
         }
-        let CommandContext { client, screen } = self.context;
+        let CommandContext { client, screen, .. } = self.context;
         let (mut changes, mut before) = (Vec::new(), None);
         loop {
             let target = routes::ListChanges::at().with("limit", HISTORY_LIMIT_MAX).with_all("before", before.take());

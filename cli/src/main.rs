@@ -7,6 +7,7 @@
 
 mod client;
 mod context;
+mod contexts;
 mod definitions;
 mod endpoint;
 mod events;
@@ -26,9 +27,10 @@ mod wait;
 mod warning;
 mod workloads;
 
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use client::Client;
 use context::CommandContext;
+use contexts::Reach;
 use exit::{Exit, Failure};
 use screen::{Color, ColorChoice, Format, Screen};
 use std::process::ExitCode;
@@ -166,6 +168,9 @@ enum Command {
     /// API tokens for clients on other machines
     #[command(subcommand)]
     Access(operate::access::AccessCommand),
+    /// Contexts: names for the clusters that you use from this machine
+    #[command(subcommand, visible_alias = "contexts")]
+    Context(contexts::ContextCommand),
     /// Print a link that opens the web interface and signs you in
     Ui(operate::ui::UiArgs),
     /// Create, back up, restore or upgrade a cluster
@@ -184,29 +189,35 @@ enum Command {
 }
 
 impl Command {
-    /// Whether it sends requests to a master. The others ignore `DROVER_ADDR` and `DROVER_API_TOKEN_FILE`, so they work before the token file
-    /// exists.
-    fn needs_masters(&self) -> bool {
-        !matches!(
-            self,
-            Self::Cluster(operate::cluster::ClusterCommand::Init(_) | operate::cluster::ClusterCommand::Secrets { .. })
-                | Self::Nodes(operate::nodes::NodesCommand::Join(_))
-                | Self::Validate(_)
-                | Self::Convert(_)
-                | Self::Schema
-                | Self::ExitCodes
-                | Self::Completion(_)
-                | Self::ManPages(_)
-        )
+    fn reach(&self) -> Reach {
+        use operate::cluster::ClusterCommand::{AcceptCopy, Init, Recover, Secrets, Snapshot};
+        match self {
+            Self::Cluster(Init(_)) | Self::Nodes(operate::nodes::NodesCommand::Join(_)) => {
+                Reach::Machine { asks_masters: false }
+            }
+            Self::Cluster(Recover { .. } | AcceptCopy { .. } | Snapshot(_)) | Self::Doctor(_) => {
+                Reach::Machine { asks_masters: true }
+            }
+            Self::Cluster(Secrets { .. })
+            | Self::Context(_)
+            | Self::Validate(_)
+            | Self::Convert(_)
+            | Self::Schema
+            | Self::ExitCodes
+            | Self::Completion(_)
+            | Self::ManPages(_) => Reach::Files,
+            _ => Reach::Cluster,
+        }
     }
 }
 
 fn main() -> ExitCode {
-    let cli = Cli::try_parse().unwrap_or_else(|error| other_systems::with_equivalent_command(error).exit());
+    let parsed = Cli::command().try_get_matches().and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
+    let (cli, matches) = parsed.unwrap_or_else(|error| other_systems::with_equivalent_command(error).exit());
     let screen = Screen::new(cli.options.output, cli.options.color, !cli.options.no_legend);
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the kernel provides epoll and timers");
-    let result = runtime.block_on(run(cli, screen.clone()));
+    let result = runtime.block_on(run(cli, &matches, screen.clone()));
     // Without waiting for the lookup of a name that has timed out.
     runtime.shutdown_background();
     match result {
@@ -218,13 +229,12 @@ fn main() -> ExitCode {
     }
 }
 
-async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
+async fn run(cli: Cli, matches: &ArgMatches, screen: Screen) -> Result<Exit, Failure> {
     if screen.format == Format::Dot && !matches!(cli.command, Some(Command::Jobs(workloads::jobs::JobsCommand::Graph { .. }))) {
         return Err(Failure::new(Exit::Usage, "-o dot is only for graphs").remedy("drover jobs graph -o dot"));
     }
-    let nowhere = client::Access::default();
-    let access = if cli.command.as_ref().is_none_or(Command::needs_masters) { &cli.options.access } else { &nowhere };
-    let context = CommandContext { client: Client::new(access)?, screen };
+    let access = contexts::choose(&cli.options.access, matches, cli.command.as_ref().map_or(Reach::Cluster, Command::reach))?;
+    let context = CommandContext { client: Client::new(&access)?, screen, cluster: access.context };
     let context = &context;
     match cli.command {
         None => status::overview(context).await,
@@ -262,6 +272,7 @@ async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
         Some(Command::Masters(command)) => operate::masters::run(context, command).await,
         Some(Command::Token(command)) => operate::token::run(context, command).await,
         Some(Command::Access(command)) => operate::access::run(context, command).await,
+        Some(Command::Context(command)) => contexts::run(&context.screen, command, &cli.options.access, matches),
         Some(Command::Ui(args)) => operate::ui::run(context, &args).await,
         Some(Command::Cluster(command)) => operate::cluster::run(context, command).await,
         Some(Command::Doctor(args)) => setup::doctor::run(context, &args).await,

@@ -4,6 +4,7 @@
 
 mod access;
 mod compose;
+mod contexts;
 mod copying;
 mod crontab;
 mod draining;

@@ -87,6 +87,7 @@ pub(crate) struct ApplyOptions {
 
 /// `drover apply -f …`.
 pub(crate) async fn run(context: &CommandContext, args: ApplyArgs) -> Result<Exit, Failure> {
+    context.name_cluster();
     let (documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
     let asks = context.screen.interactive
         && !args.yes

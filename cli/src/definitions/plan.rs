@@ -38,6 +38,7 @@ pub(crate) struct PlanArgs {
 
 /// `drover plan -f …`.
 pub(crate) async fn run(context: &CommandContext, args: PlanArgs) -> Result<Exit, Failure> {
+    context.name_cluster();
     let shown = async {
         let (documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
         let plan = request(context, &documents, errors, args.force, &args.owner.clone().or_of(&documents)).await?;

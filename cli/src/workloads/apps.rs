@@ -201,6 +201,7 @@ pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Resul
             show(context, &id).await.map(|_| Exit::Ok)
         }
         AppsCommand::Deploy { file, options, wait } => {
+            context.name_cluster();
             let (documents, errors) = documents::read(&file, false, false);
             documents.print_notices(&context.screen);
             if let Some((job, _)) = documents.jobs.first() {

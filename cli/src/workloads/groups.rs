@@ -124,6 +124,7 @@ pub(crate) async fn run(context: &CommandContext, command: GroupsCommand) -> Res
         GroupsCommand::List => list(context).await,
         GroupsCommand::Show { group, version } => show(context, &path_of(&group)?, version.as_deref()).await,
         GroupsCommand::Deploy { file, options } => {
+            context.name_cluster();
             let body = read_file(&file)?;
             let versions = context.client.find(routes::GetGroupVersions::at(&path_of(text_of(&body, "id"))?)).await?;
             let versions = versions.map(|reply| reply.decode()).transpose()?.unwrap_or_default();
