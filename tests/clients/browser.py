@@ -87,6 +87,8 @@ def main() -> None:
                 page.set_rollout("/shop/web")
             with step("a terminal runs a shell in a task, and explains why it cannot"):
                 page.use_terminal("/shop/web")
+            with step("a token is revoked with those that it has created"):
+                page.revoke("anna")
             with step("HTML in logs and definitions is displayed as text"):
                 page.read_hostile()
             with step("every screen is accessible"), cluster.subscribe("render") as framework:
@@ -202,6 +204,20 @@ class Page:
         page.keyboard.press("Enter")
         expect(page.get_by_role("heading", level=1)).to_contain_text("up")
         assert self.cluster.token not in str(page.context.storage_state()), "the browser has stored the token"
+
+    def revoke(self, name: str) -> None:
+        other = Cluster(self.cluster.address, self.cluster.ask("POST", "/drover/v1/access", {"name": name, "role": "admin"})["token"])
+        other.ask("POST", "/drover/v1/access", {"name": "left-behind", "role": "viewer"})
+        other.ask("POST", "/drover/v1/tokens", {"role": "master", "ttlSeconds": 600, "uses": 1})
+        page = self.open("settings")
+        rows = page.get_by_role("row").filter(has_text=name)
+        expect(rows).to_have_count(3)
+        page.get_by_role("button", name=f"Revoke {name}").click()
+        dialog = page.get_by_role("dialog")
+        expect(dialog).to_contain_text("left-behind")
+        dialog.get_by_label("Also revoke").check()
+        dialog.get_by_role("button", name="Revoke", exact=True).click()
+        expect(rows).to_have_count(0)
 
     def deploy(self, app: str) -> None:
         page = self.open("new")
