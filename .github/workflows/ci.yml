@@ -40,6 +40,14 @@ jobs:
       # Not in ./check, whose result must not change while the code stays the same.
       - run: tests/tools cargo-deny check advisories
 
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup default 1.95
+      - run: cargo check --locked --package drover
+
   package:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
