@@ -172,7 +172,10 @@ async fn revoke(context: &CommandContext, name: &str, recursive: bool, yes: bool
     }
     let reply = context.client.call(target).await?;
     let (created, screen) = (reply.decode()?.created, &context.screen);
-    screen.notice(&format!("the token of {name} is revoked"));
+    screen.notice(&match name.split_once('@') {
+        Some((user, master)) => format!("{user} has no token; the accounts of {master} decide who can use its socket"),
+        None => format!("the token of {name} is revoked"),
+    });
     for token in &created {
         screen.notice(&match (token.is_of_earlier_token, recursive) {
             (true, _) => format!("{} stays valid; it stems from an earlier token of {name}", described(token)),
