@@ -16,7 +16,8 @@ in
     edge = {
       enable = lib.mkEnableOption ''
         the edge role: an HAProxy on this machine that forwards traffic from outside to the apps of the whole cluster. The
-        routes and labels of the apps configure it. The edge role needs the agent role'';
+        routes and labels of the apps configure it. The edge role needs the agent role. Unless the machine is a master, an
+        administrator admits it once with `drover proxy admit`'';
 
       package = lib.mkPackageOption pkgs "haproxy" { };
 

@@ -805,8 +805,17 @@ def lost_visits(visits):
     return [visit for visit in visits if visit["status"] != 200]
 
 
-def make_edges(machines):
+def admit_edges(machines) -> None:
+    """Lets these agents be edges. Clusters before version 13 admit all."""
+    if ask("GET", "/drover/v1/masters")["version"] >= 13:
+        for machine in machines:
+            leader().succeed(f"drover proxy admit {machine.name}")
+
+
+def make_edges(machines, admit: bool = True):
     """Makes these agents edges: HAProxy on them forwards requests to the apps."""
+    if admit:
+        admit_edges(machines)
     for machine in machines:
         machine.succeed("cp /etc/drover/drover.toml /run/no-edge.toml && printf '\\n[edge]\\n' >> /etc/drover/drover.toml")
         machine.succeed("systemctl restart droverd-agent.service")

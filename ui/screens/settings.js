@@ -33,7 +33,7 @@ export default function Settings() {
       <${Versions} masters=${data.masters} version=${data.version} isAdmin=${isAdmin} reload=${masters.reload} />
       <${Keys} />
     </div>
-    <${Edges} />`}<//>`;
+    <${Edges} isAdmin=${isAdmin} />`}<//>`;
 }
 
 /** @param {{ masters: Api["Master"][] }} props */
@@ -265,18 +265,30 @@ const Keys = () => html`<${Section} class="half" id="keys-of-page" title="Keyboa
   <dl class="facts more">${KEYS.map(({ keys, does }) => html`<dt>${keys.split(" ").map((key) => html`<kbd>${key}</kbd> `)}</dt><dd>${does}</dd>`)}</dl>
 <//>`;
 
-/** Nodes whose HAProxy serves apps. */
-function Edges() {
+/** Nodes whose HAProxy serves apps. @param {{ isAdmin: boolean }} props */
+function Edges({ isAdmin }) {
+  const [asked, ask] = useState(/** @type {{ id: string, host: string, admits: boolean } | null} */ (null));
+  const action = (/** @type {string} */ id, /** @type {string} */ host, /** @type {boolean} */ admits) => isAdmin
+    && html`<td class="n"><${Button} kind="quiet" onClick=${() => ask({ id, host, admits })}>${admits ? "Admit" : "Withdraw"}<span class="vh"> ${host}</span><//></td>`;
+  const waiting = (/** @type {[string, string]} */ [id, host]) => html`<tr key=${id}><th scope="row"><${Linked} text=${host} subject=${{ kind: "node", name: host }} /></th>
+    <td><${State} mark="bad">not admitted<//></td><td class="m">–</td><td>all</td>${action(id, host, true)}</tr>`;
   const edges = useLive("/drover/v1/edges", {}, { concerns: ({ type }) => type === "node-changed" || type === "app-changed" });
   const row = (/** @type {Api["Edge"]} */ { id, host, address, isCurrent, isDown, error, faults = {} }) => {
     const [mark, does] = isDown ? ["bad", "HAProxy is not running"] : error ? ["bad", "cannot apply changes"] : isCurrent ? ["ok", "up to date"] : ["busy", "applying changes"];
     const refused = Object.entries(faults);
     return html`<tr key=${id}><th scope="row"><${Linked} text=${host} subject=${{ kind: "node", name: host }} /></th><td><${State} mark=${mark}>${does}<//></td><td class="m">${address ?? "–"}</td>
-      <td>${refused.length ? html`<ul>${refused.map(([app, all]) => html`<li><${Linked} text=${app} subject=${{ kind: "app", name: app }} /> <span class="dim">${all.map(({ path, why, remedy }) => `${path}: ${why}: ${remedy}`).join("; ")}</span></li>`)}</ul>` : html`<span class="dim">none</span>`}</td></tr>`;
+      <td>${refused.length ? html`<ul>${refused.map(([app, all]) => html`<li><${Linked} text=${app} subject=${{ kind: "app", name: app }} /> <span class="dim">${all.map(({ path, why, remedy }) => `${path}: ${why}: ${remedy}`).join("; ")}</span></li>`)}</ul>` : html`<span class="dim">none</span>`}</td>${action(id, host, false)}</tr>`;
   };
   return html`<${Section} id="edges" title="Edges" note="nodes whose HAProxy serves apps" command="drover proxy show">
-    <${Loaded} of=${edges}>${(/** @type {Data<typeof edges>} */ data) => (data.edges.length ? html`<table>
-      <thead><tr><th scope="col">Node</th><th scope="col">State</th><th scope="col" class="m">Address</th><th scope="col">Apps not served as requested</th></tr></thead><tbody>${data.edges.map(row)}</tbody></table>`
+    <${Loaded} of=${edges}>${(/** @type {Data<typeof edges>} */ data) => (data.edges.length || data.waiting ? html`<table>
+      <thead><tr><th scope="col">Node</th><th scope="col">State</th><th scope="col" class="m">Address</th><th scope="col">Apps not served as requested</th>${isAdmin && html`<th scope="col"><span class="vh">Admission</span></th>`}</tr></thead>
+      <tbody>${data.edges.map(row)}${Object.entries(data.waiting ?? {}).map(waiting)}</tbody></table>`
       : html`<${Empty} title="No node is an edge"><p class="dim">Clients can only connect to the ports of instances. To make a node an edge, install HAProxy there and add the table <code>[edge]</code> to <code>/etc/drover/drover.toml</code>.</p><//>`)}<//>
+    ${asked && html`<${ConfirmDialog} title=${asked.admits ? `Admit ${asked.host} as an edge?` : `Withdraw the admission of ${asked.host}?`} confirm=${asked.admits ? "Admit" : "Withdraw"} danger=${!asked.admits}
+      command=${`drover proxy ${asked.admits ? "admit" : "withdraw"} ${shell(asked.host)}`} onAnswer=${async (/** @type {boolean} */ isYes) => {
+      if (isYes) await (asked.admits ? request("POST", pathTo("/drover/v1/edges/{id}/admit", { id: asked.id })) : request("POST", pathTo("/drover/v1/edges/{id}/withdraw", { id: asked.id })));
+      ask(null);
+      edges.reload();
+    }}><p>${asked.admits ? "It gets the routes and labels of all apps, and the keys of all certificates." : "It stops serving apps immediately."}</p><//>`}
   <//>`;
 }

@@ -4,9 +4,10 @@ use crate::client::own_code;
 use crate::context::CommandContext;
 use crate::endpoint::{RequestBody, Stream};
 use crate::exit::{Exit, Failure};
+use crate::names::exact_node;
 use crate::screen::{Listing, StatusDot, Table};
 use crate::text;
-use drover_api::drover::{CertificateItem, CertificateState, Edge};
+use drover_api::drover::{CertificateItem, CertificateState, Edge, NodeState};
 use drover_api::routes;
 use http_body_util::BodyExt;
 use hyper::Request;
@@ -36,6 +37,24 @@ Examples:
   drover proxy show -o json"
     )]
     Show,
+    /// Let a node be an edge, which gets all routes, labels and keys of certificates
+    #[command(after_help = "\
+Examples:
+  drover proxy admit n4
+  drover proxy admit n4 -o json")]
+    Admit {
+        /// Its name or id
+        node: String,
+    },
+    /// Withdraw the admission of an edge, which then serves no app
+    #[command(after_help = "\
+Examples:
+  drover proxy withdraw n4
+  drover proxy withdraw n4 -o json")]
+    Withdraw {
+        /// Its name or id
+        node: String,
+    },
     /// List the certificates of routed host names, with their expiry and the last error
     #[command(after_help = "\
 Examples:
@@ -68,6 +87,8 @@ Examples:
 pub(crate) async fn run(context: &CommandContext, command: ProxyCommand) -> Result<Exit, Failure> {
     match command {
         ProxyCommand::Show => show(context).await,
+        ProxyCommand::Admit { node } => admit(context, &node, true).await,
+        ProxyCommand::Withdraw { node } => admit(context, &node, false).await,
         ProxyCommand::Certificates { retry } => certificates(context, retry).await,
         ProxyCommand::Backends { statistics } => backends(context, statistics).await,
         ProxyCommand::Config => {
@@ -105,6 +126,11 @@ async fn show(context: &CommandContext) -> Result<Exit, Failure> {
     })?;
     if !context.screen.is_for_programs() {
         context.screen.print(&errors(&list.edges))?;
+        for (id, host) in &list.waiting {
+            context
+                .screen
+                .print(&format!("\n{host} is not admitted as an edge, and serves no app\n  drover proxy admit {id}\n"))?;
+        }
         // The masters of the first release lack this route.
         if let Ok(reply) = context.client.call(routes::ListCertificates::at()).await {
             let certificates = reply.decode()?.certificates;
@@ -112,6 +138,17 @@ async fn show(context: &CommandContext) -> Result<Exit, Failure> {
             context.screen.print(&problems.filter_map(explanation).collect::<String>())?;
         }
     }
+    Ok(Exit::Ok)
+}
+
+async fn admit(context: &CommandContext, name: &str, is_admitted: bool) -> Result<Exit, Failure> {
+    let all = context.client.read(routes::ListNodes::at()).await?;
+    let node = exact_node(&all.nodes, name, |node| node.state == NodeState::Up)?;
+    let (reply, done) = match is_admitted {
+        true => (context.client.call(routes::AdmitEdge::at(&node.id)).await?, "is admitted as an edge"),
+        false => (context.client.call(routes::WithdrawEdge::at(&node.id)).await?, "is no longer admitted as an edge"),
+    };
+    context.screen.object(&reply.json, &node.name, || format!("{} {done}\n", node.name))?;
     Ok(Exit::Ok)
 }
 

@@ -380,6 +380,10 @@ table! {
         ] };
         /// The edges.
         ListEdges GET "/drover/v1/edges" Read, () () => d::EdgeList;
+        /// Lets a node be an edge, which gets all routes, labels and keys of certificates.
+        AdmitEdge POST "/drover/v1/edges/{id}/admit" WriteCluster, (id) () => d::EdgeList;
+        /// Withdraws that admission. The node stops serving apps.
+        WithdrawEdge POST "/drover/v1/edges/{id}/withdraw" WriteCluster, (id) () => d::EdgeList;
         /// The certificates of routed host names.
         ListCertificates GET "/drover/v1/certificates" Read, () () => d::Certificates;
         /// Ends the pause after a failed order, unless the authority has asked for it.

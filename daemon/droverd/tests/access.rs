@@ -221,6 +221,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/network", "vdra"),
     ("GET /drover/v1/network/test", "vdra"),
     ("GET /drover/v1/edges", "vdra"),
+    ("POST /drover/v1/edges/*/admit", "   a"),
+    ("POST /drover/v1/edges/*/withdraw", "   a"),
     ("GET /drover/v1/certificates", "vdra"),
     ("POST /drover/v1/certificates/*/retry", "   a"),
     ("GET /drover/v1/discovery/prometheus", "vdra"),

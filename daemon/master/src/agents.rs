@@ -318,7 +318,7 @@ impl Agents {
     /// connect soon.
     pub(crate) fn add_reconnecting_edges(&self, state: &ClusterState) {
         let now = clock::time_and_monotonic().monotonic;
-        let edges = state.agents.values().filter(|agent| agent.info.is_edge && agent.tasks_count_as_running());
+        let edges = state.admitted_edges().filter(|agent| agent.tasks_count_as_running());
         self.update_edges(|all| edges.for_each(|edge| all.add_reconnecting(&edge.info.id, now)));
     }
 

@@ -51,6 +51,7 @@ impl CommandLog {
             }
             Command::MarkAgentUnreachable { agent, .. }
             | Command::MarkAgentAbsent { agent, .. }
+            | Command::AdmitEdge { agent, .. }
             | Command::CordonAgent { agent, .. }
             | Command::AssignSubnet { agent, .. }
             | Command::RemoveAgent { agent, .. } => {
@@ -206,6 +207,8 @@ fn describe(command: &Command) -> String {
             format!("agent {agent} was stopped: its tasks count as running for {} s", absence.0 / 1000)
         }
         Command::MarkAgentAbsent { agent, absence: None, .. } => format!("agent {agent} shuts down with its tasks"),
+        Command::AdmitEdge { agent, is_admitted: true, .. } => format!("agent {agent} is admitted as an edge"),
+        Command::AdmitEdge { agent, is_admitted: false, .. } => format!("agent {agent} may not be an edge"),
         Command::CordonAgent { agent, cordon: None, .. } => format!("agent {agent} can be used again"),
         Command::CordonAgent { agent, cordon: Some(cordon), .. } => match cordon.drain {
             Some(drain) => format!("agent {agent} is drained until {}", drain.deadline),

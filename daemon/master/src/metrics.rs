@@ -144,6 +144,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::RecoverCluster { .. } => "recover-cluster",
         Command::SetRoleWeight { .. } => "set-role-weight",
         Command::SetQuotas { .. } => "set-quotas",
+        Command::AdmitEdge { .. } => "admit-edge",
         Command::CordonAgent { .. } => "cordon-agent",
         Command::ChangeReservation { .. } => "change-reservation",
         Command::SetNetwork { .. } => "set-network",

@@ -226,18 +226,23 @@ pub fn ensure_agent(data_dir: &Path) -> Result<Identity, Error> {
         None => {
             let mut peers = master.peers.clone();
             peers.extend(master.advertise.clone().filter(|own| !master.peers.contains(own)));
-            add_agent(data_dir, &master.name, &credentials.load_authority()?, peers)
+            let id = crate::own_agent::with_master(Uuid::new_v4(), master.master_id().unwrap_or_default());
+            add_agent_as(id, data_dir, &master.name, &credentials.load_authority()?, peers)
         }
     }
 }
 
 /// Creates an identity as an agent, with the key of the cluster's authority. `peers` are the addresses of masters.
 pub fn add_agent(data_dir: &Path, name: &str, authority: &Authority, peers: Vec<String>) -> Result<Identity, Error> {
+    add_agent_as(Uuid::new_v4(), data_dir, name, authority, peers)
+}
+
+fn add_agent_as(id: Uuid, data_dir: &Path, name: &str, authority: &Authority, peers: Vec<String>) -> Result<Identity, Error> {
     let agent = Identity {
         format: Identity::FORMAT,
         cluster: authority.cluster(),
         role: Role::Agent,
-        id: Uuid::new_v4().to_string(),
+        id: id.to_string(),
         name: name.to_owned(),
         advertise: None,
         peers,

@@ -36,6 +36,7 @@ pub mod client;
 pub mod batch;
 
 pub mod join;
+pub mod own_agent;
 
 pub mod backup;
 

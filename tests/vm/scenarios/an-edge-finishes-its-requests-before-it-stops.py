@@ -97,6 +97,7 @@ def switch(package):
 
 bring_up_cluster()
 if edge.lab.is_nixos:
+    admit_edges([edge])
     switch("pkgs.haproxy")
 else:
     make_edges([edge])

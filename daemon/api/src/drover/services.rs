@@ -51,6 +51,9 @@ pub struct EdgeList {
     pub api_version: ApiVersion,
     /// Edges by id.
     pub edges: Vec<Edge>,
+    /// The nodes that are configured as edges but not admitted: their host names by id.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub waiting: BTreeMap<String, String>,
 }
 
 /// An edge and its last report.

@@ -110,8 +110,8 @@ impl<'a> Planner<'a> {
     /// `settings` are those of the leader.
     pub fn new(state: &'a ClusterState, settings: Option<&'a AcmeSettings>, edges: &'a Edges, now: Timestamp) -> Self {
         let mut working = Vec::new();
-        for (id, agent) in state.agents.iter().filter(|(_, agent)| agent.info.is_edge && agent.is_up()) {
-            let report = edges.reports().find(|(edge, ..)| *edge == id).map(|(_, report, _)| report);
+        for agent in state.admitted_edges().filter(|agent| agent.is_up()) {
+            let report = edges.reports().find(|(edge, ..)| **edge == agent.info.id).map(|(_, report, _)| report);
             if report.is_none_or(|report| !report.is_down && report.error.is_none()) {
                 working.push((agent.info.host.as_str(), report.and_then(|report| report.certificates.as_ref())));
             }

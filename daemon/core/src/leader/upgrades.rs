@@ -175,7 +175,7 @@ impl<'a> Decider<'a> {
     /// The nodes that start now, or else the first one with the reason why it does not.
     fn next_wave(&self) -> Vec<(&'a UpgradedNode, Next)> {
         let Self { state, upgrade, observed, .. } = *self;
-        let mut edges_left = state.agents.values().filter(|agent| agent.info.is_edge && agent.is_up()).count();
+        let mut edges_left = state.admitted_edges().filter(|agent| agent.is_up()).count();
         let (mut wave, mut data, mut has_master) = (Vec::new(), BTreeSet::new(), false);
         let (queue, unhealthy_app) = (queue(upgrade, &observed.voters), self.unhealthy_app());
         for node in queue {
@@ -193,13 +193,13 @@ impl<'a> Decider<'a> {
                 None => {}
             }
             let (voter, own_data) = (voter_of(&observed.voters, node), apps_with_data(state, &node.agent));
-            let is_last_edge = agent.info.is_edge && edges_left == 1;
+            let is_last_edge = state.is_admitted_edge(&agent.info.id) && edges_left == 1;
             let needs_own_wave = voter.is_some_and(|voter| has_master || voter.is_leader);
             if !is_first && (needs_own_wave || is_last_edge || !own_data.is_disjoint(&data)) {
                 continue;
             }
             has_master |= voter.is_some();
-            edges_left -= usize::from(agent.info.is_edge);
+            edges_left -= usize::from(state.is_admitted_edge(&agent.info.id));
             data.extend(own_data);
             wave.push((node, Next::Go(UpgradeStep::Draining, None)));
             if wave.len() >= upgrade.settings.parallel as usize || voter.is_some_and(|voter| voter.is_leader) {

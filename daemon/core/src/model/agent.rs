@@ -46,7 +46,8 @@ pub struct AgentInfo {
     /// Whether it supports health checks; earlier releases do not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_checks: bool,
-    /// Whether it is an edge, which routes traffic to the [services](crate::decide::services).
+    /// Whether it is configured as an edge, which routes traffic to the [services](crate::decide::services). That grants nothing
+    /// without [`Agent::may_be_edge`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_edge: bool,
     /// Whether it can fetch paths of the Nix store. `None`: an earlier release, which accepts all tasks.
@@ -198,6 +199,9 @@ pub struct Agent {
     /// Its subnet of the cluster network, once it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub addresses: Option<Arc<Addresses>>,
+    /// Whether it may be an edge. `None`: it was never admitted, and no administrator has ruled that out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub may_be_edge: Option<bool>,
 }
 
 /// An operator has requested that nothing is launched on an agent (Mesos: deactivated).

@@ -172,6 +172,8 @@ pub enum Feature {
     Terminals,
     /// Certificates from an ACME authority.
     Certificates,
+    /// Only admitted nodes are edges.
+    EdgeAdmission,
     /// A status that its agent has sent before it was marked unreachable does not make the task reachable.
     LateStatuses,
     /// A job remembers the id of a run before its creation, also when that run has left its history.
@@ -225,6 +227,7 @@ impl Feature {
             NodeUpgrades | StatusChecks | Terminals => 12,
             WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
+            EdgeAdmission => 13,
             Resizes | Restarts | Rollouts | OneOffs => 12,
             Sidecars | LateStatuses | RunNumbers | DroppedUsers => 12,
             Problems | OwnerLists | UncountedReboots => 13,

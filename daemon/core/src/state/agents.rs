@@ -88,6 +88,7 @@ impl ClusterState {
             cordon: None,
             reservations: BTreeMap::new(),
             addresses: None,
+            may_be_edge: None,
         });
         agent.info = Arc::new(info.clone());
         agent.reachability = Reachability::Up;

@@ -64,6 +64,8 @@ pub enum Command {
     SetRoleWeight { role: Role, weight_milli: u64, at: Timestamp },
     /// Sets or removes the quotas of roles, all or none.
     SetQuotas { quotas: BTreeMap<Role, Option<Quota>>, at: Timestamp },
+    /// Admits a node as an edge, or withdraws that.
+    AdmitEdge { agent: AgentId, is_admitted: bool, at: Timestamp },
     /// Nothing is launched on an agent any more, and its tasks may be moved away. `None`: it can be used again.
     CordonAgent { agent: AgentId, cordon: Option<Box<Cordon>>, at: Timestamp },
     /// Starts, advances or cancels the upgrade of nodes.
@@ -299,6 +301,7 @@ impl Command {
             | Self::RecoverCluster { at, .. }
             | Self::SetRoleWeight { at, .. }
             | Self::SetQuotas { at, .. }
+            | Self::AdmitEdge { at, .. }
             | Self::CordonAgent { at, .. }
             | Self::ChangeUpgrade { at, .. }
             | Self::ChangeReservation { at, .. }

@@ -46,6 +46,7 @@ impl Command {
                 used.add(Feature::Quotas);
                 used.add_if(quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()), Feature::CustomResources);
             }
+            Self::AdmitEdge { .. } => used.add(Feature::EdgeAdmission),
             Self::CordonAgent { .. } | Self::KillDrained { .. } => used.add(Feature::Drains),
             Self::ChangeUpgrade { .. } => used.add(Feature::NodeUpgrades),
             Self::ChangeReservation { changes, .. } => {

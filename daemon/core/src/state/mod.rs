@@ -16,6 +16,7 @@ mod consumption;
 mod content_counts;
 mod contents;
 mod data_nodes;
+mod edges;
 mod every_node;
 mod features;
 mod frameworks;
@@ -435,6 +436,7 @@ impl ClusterState {
                 Ok(())
             }
             Command::SetQuotas { quotas, at: _ } => self.set_quotas(quotas),
+            Command::AdmitEdge { agent, is_admitted, at: _ } => self.admit_edge(agent, *is_admitted, events),
             Command::CordonAgent { agent, cordon, at: _ } => self.cordon_agent(agent, cordon.as_deref(), events),
             Command::ChangeReservation { agent, changes, by, at: _ } => {
                 self.change_reservations(agent, changes, by.as_ref(), events)
@@ -525,6 +527,9 @@ impl ClusterState {
         if !self.has(Feature::Quotas) && to.has(Feature::Quotas) {
             self.record_roles_of_tasks();
             self.remove_unset_roles();
+        }
+        if !self.has(Feature::EdgeAdmission) && to.has(Feature::EdgeAdmission) {
+            self.admit_existing_edges();
         }
         self.version = to;
         events.push(EventKind::VersionRaised(to.0));

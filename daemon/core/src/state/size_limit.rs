@@ -97,6 +97,7 @@ impl ClusterState {
             | Command::RecoverCluster { .. }
             | Command::SetRoleWeight { .. }
             | Command::SetQuotas { .. }
+            | Command::AdmitEdge { .. }
             | Command::CordonAgent { .. }
             | Command::ChangeUpgrade { .. }
             | Command::ChangeKeys { .. }

@@ -16,12 +16,7 @@ const SHOWN_MAX: usize = 5;
 pub(super) async fn diagnose(host: &str, state: &ClusterState) -> String {
     let found = tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((host, 80))).await;
     let found = found.into_iter().flatten().flatten().map(|socket| socket.ip()).collect::<BTreeSet<_>>();
-    let edges = state
-        .agents
-        .values()
-        .filter(|agent| agent.info.is_edge)
-        .filter_map(|agent| agent.info.address)
-        .collect::<BTreeSet<_>>();
+    let edges = state.admitted_edges().filter_map(|agent| agent.info.address).collect::<BTreeSet<_>>();
     explain(host, &found, &edges)
 }
 

@@ -58,10 +58,10 @@ impl Acme {
         self.index.lock().expect("nothing panics while it holds this").update(state)
     }
 
-    /// The chain and the key of a name, as PEM. `None` unless `agent` is an edge.
+    /// The chain and the key of a name, as PEM. `None` unless `agent` is an admitted edge.
     pub(crate) fn for_edge(&self, agent: &AgentId, host: &str) -> Option<String> {
         let (_, state) = self.consensus.copy();
-        state.agents.get(agent).filter(|agent| agent.info.is_edge)?;
+        state.is_admitted_edge(agent).then_some(())?;
         let issued = state.certificates.hosts.get(host).filter(|record| record.is_used)?.issued.as_ref()?;
         let key = self.open(host, &issued.key).ok()?;
         Some(format!("{}\n{}", issued.chain.trim_end(), String::from_utf8_lossy(&key)))

@@ -23,6 +23,7 @@ use drover_core::model::time::Millis;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::batch::{LineProgress, Lines, TooLong, interruptible, write_line};
 use drover_pki::client::{self, Body};
+use drover_pki::own_agent::is_agent_of;
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
 use itertools::Itertools;
@@ -72,6 +73,7 @@ impl Agents {
             to_agent,
             logic: session::Session::new(agent.clone(), self.heartbeat, clock::time_and_monotonic()),
             protocol: Protocols::ours().oldest,
+            claims_edge: false,
             services: ServiceFeed::None,
             unsent_services: VecDeque::new(),
             service_permits: Arc::new(Semaphore::new(SERVICES_QUEUED_MAX)),
@@ -145,6 +147,8 @@ struct Session {
     logic: session::Session,
     /// The protocol version of this session.
     protocol: u32,
+    /// Whether the agent is configured as an edge.
+    claims_edge: bool,
     services: ServiceFeed,
     /// Messages with services that were not sent yet. There may be more than the channel can hold.
     unsent_services: VecDeque<EncodedServices>,
@@ -326,8 +330,49 @@ impl Session {
         ServiceFeed::Subscription(self.agents.service_publisher.subscribe(|| self.agents.follow_services(&self.consensus)))
     }
 
+    fn is_edge(&self) -> bool {
+        let is_admitted =
+            |state: &ClusterState| state.agents.get(self.logic.agent()).is_some_and(|it| state.admits_as_edge(it));
+        self.claims_edge && self.consensus.read(is_admitted)
+    }
+
+    fn edge_feed(&self) -> ServiceFeed {
+        ServiceFeed::Edge(Box::new(self.agents.follow_services(&self.consensus).for_edge()))
+    }
+
+    /// Changes the feed if the node's admission as an edge has changed. Each feed starts with all services, so a former edge drops
+    /// its routes and keys.
+    fn follow_admission(&mut self) {
+        self.services = match (&self.services, self.is_edge()) {
+            (ServiceFeed::Subscription(_), true) => self.edge_feed(),
+            (ServiceFeed::Edge(_), false) => {
+                self.agents.update_edges(|edges| _ = edges.remove(self.logic.agent(), self.number));
+                self.subscribe()
+            }
+            _ => return,
+        };
+        (self.unconfirmed, self.services_entry) = (None, None);
+    }
+
+    /// Admits an edge on the machine of a master, which has all keys anyway. That master may become a member later than its agent
+    /// connects, so every message is an occasion.
+    async fn admit_edge_of_master(&self) {
+        let agent = self.logic.agent();
+        let is_undecided = |state: &ClusterState| {
+            state.agents.get(agent).is_some_and(|it| it.may_be_edge.is_none() && !state.admits_as_edge(it))
+        };
+        if self.claims_edge
+            && self.consensus.read(is_undecided)
+            && self.consensus.members().iter().any(|master| is_agent_of(agent.as_str(), master.id))
+        {
+            info!("admitting an edge, because its machine is a master");
+            self.propose(vec![Command::AdmitEdge { agent: agent.clone(), is_admitted: true, at: clock::now() }]).await;
+        }
+    }
+
     /// Queues a new subnet, and sends the messages that need not wait any longer.
     fn send_what_is_due(&mut self) -> Result<(), CloseReason> {
+        self.follow_admission();
         if matches!(self.services, ServiceFeed::Deferred) && self.subnet.is_some() {
             self.services = self.subscribe();
         }
@@ -467,8 +512,8 @@ impl Session {
                 directories,
                 ..
             } => {
-                (gets_services, can_reply, listed) = (follows_services, answers_queries, directories);
-                self.confirms_services = confirms_services;
+                (gets_services, can_reply, listed) = (follows_services || info.is_edge, answers_queries, directories);
+                (self.confirms_services, self.claims_edge) = (confirms_services, info.is_edge);
                 self.protocol = self.negotiate(Protocols::of_hello(protocol, oldest))?;
                 self.check_is_only_machine(&info.boot_id).await?;
                 SessionInput::Hello(info)
@@ -502,7 +547,6 @@ impl Session {
             }
         };
         let is_hello = matches!(message, SessionInput::Hello(_));
-        let is_edge = matches!(&message, SessionInput::Hello(info) if info.is_edge);
         let effect = self.with_state(|logic, state| logic.handle(message, state, clock::time_and_monotonic()))?;
         if is_hello {
             let now = clock::time_and_monotonic().monotonic;
@@ -537,9 +581,10 @@ impl Session {
                 return Err(session::SessionError::NotLeader.into());
             }
         }
+        self.admit_edge_of_master().await;
         if let ServiceFeed::None = self.services {
-            self.services = match (is_edge, gets_services) {
-                (true, _) => ServiceFeed::Edge(Box::new(self.agents.follow_services(&self.consensus).for_edge())),
+            self.services = match (is_hello && self.is_edge(), gets_services) {
+                (true, _) => self.edge_feed(),
                 (false, true) => self.subscribe(),
                 (false, false) if is_hello => ServiceFeed::Deferred,
                 (false, false) => ServiceFeed::None,

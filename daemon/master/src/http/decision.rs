@@ -219,6 +219,7 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::ChangeRepair { .. } => true,
         Command::Atomic(_) | Command::By { .. } => command.members().iter().any(needs_committed_state),
         Command::AdmitAgent { .. }
+        | Command::AdmitEdge { .. }
         | Command::MarkAgentUnreachable { .. }
         | Command::MarkAgentAbsent { .. }
         | Command::RemoveAgent { .. }
@@ -292,6 +293,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::RecoverCluster { .. }
         | Command::SetRoleWeight { .. }
         | Command::SetQuotas { .. }
+        | Command::AdmitEdge { .. }
         | Command::CordonAgent { .. }
         | Command::ChangeUpgrade { .. }
         | Command::ChangeKeys { .. }

@@ -147,6 +147,7 @@ fn is_always_logged(command: &Command) -> bool {
             | Command::ChangeGroups { .. }
             | Command::SetOwners { .. }
             | Command::RemoveAgent { .. }
+            | Command::AdmitEdge { .. }
             | Command::CordonAgent { .. }
             | Command::ChangeUpgrade { .. }
             | Command::ChangeKeys { .. }

@@ -23,6 +23,7 @@ fn agent(host: &str, rack: Option<&str>) -> Agent {
         generation: 0,
         admitted_at: Timestamp(0),
         cordon: None,
+        may_be_edge: None,
         reservations: BTreeMap::new(),
         addresses: None,
     }

@@ -261,7 +261,7 @@ impl ChangedObjects {
 /// Returns a node's entry, if the node has reported an address. An unreachable node keeps its name but does not count
 /// as an edge.
 fn node_of(state: &ClusterState, agent: &Agent, is_down: bool) -> Option<ServiceNode> {
-    let is_edge = agent.info.is_edge && agent.tasks_count_as_running();
+    let is_edge = agent.info.is_edge && state.admits_as_edge(agent) && agent.tasks_count_as_running();
     let (name, peer) = (agent.info.host.clone(), peer_of(state, agent));
     Some(ServiceNode { name, address: agent.info.address?, is_edge, is_down: is_edge && is_down, peer })
 }

@@ -35,6 +35,7 @@ impl Cluster {
     fn new() -> Self {
         let mut sim = Sim::with_webhook(&["a1", "b1"]);
         for edge in ["a1", "b1"].map(AgentId::new) {
+            assert_eq!(sim.apply(Command::AdmitEdge { agent: edge.clone(), is_admitted: true, at: sim.now }).result, Ok(()));
             let info = AgentInfo { is_edge: true, ..sim.state.agents[&edge].info.as_ref().clone() };
             assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
             sim.edges.sent(&edge, 1, 1, 1);

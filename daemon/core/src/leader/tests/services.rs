@@ -173,6 +173,7 @@ fn an_only_port_keeps_its_visitors_when_it_gets_another_number() {
 fn an_edge_whose_haproxy_is_down_is_known_as_such() {
     let mut sim = Sim::new(&["a1", "b1"]);
     let edge = AgentId::new("a1");
+    assert_eq!(sim.apply(Command::AdmitEdge { agent: edge.clone(), is_admitted: true, at: sim.now }).result, Ok(()));
     let info = AgentInfo { is_edge: true, ..sim.state.agents[&edge].info.as_ref().clone() };
     assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
     let mut tracker = Tracker::new(&sim.state, sim.now);
@@ -508,6 +509,8 @@ proptest! {
                     let mut info = sim.state.agents[&agent].info.as_ref().clone();
                     info.address = Some([10, 9, 9, number as u8].into());
                     info.is_edge = number % 2 == 1;
+                    let admit = Command::AdmitEdge { agent: info.id.clone(), is_admitted: number % 3 != 0, at: sim.now };
+                    prop_assert_eq!(sim.apply(admit).result, Ok(()));
                     prop_assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
                 }
                 6 => sim.pass(u64::from(number) * 7000),
@@ -526,7 +529,7 @@ proptest! {
             for (id, node) in edge.copy.nodes.iter() {
                 let agent = &sim.state.agents[id];
                 prop_assert_eq!((&node.name, Some(node.address)), (&agent.info.host, agent.info.address));
-                prop_assert_eq!(node.is_edge, agent.info.is_edge && !sim.cut.contains(id));
+                prop_assert_eq!(node.is_edge, sim.state.is_admitted_edge(id) && !sim.cut.contains(id));
             }
 
             let instances: BTreeMap<_, _> = edge.copy.apps.values().flat_map(|service| &service.instances).collect();

@@ -318,7 +318,10 @@ fn no_master_starts_while_another_is_down() {
 #[test]
 fn a_wave_leaves_an_edge_out() {
     let mut fleet = Fleet::new(&["w1", "w2", "w3"]);
-    ["w1", "w2"].iter().for_each(|host| fleet.admit(host, |info| info.is_edge = true));
+    for host in ["w1", "w2"] {
+        fleet.admit(host, |info| info.is_edge = true);
+        fleet.sim.apply(Command::AdmitEdge { agent: AgentId::new(host), is_admitted: true, at: fleet.sim.now }).result.unwrap();
+    }
     fleet.start(UpgradeSettings { parallel: 3, ..SETTINGS });
     fleet.tick(false);
     assert_eq!(fleet.steps(), ["draining", "pending", "draining"]);

@@ -78,7 +78,7 @@ fn uncounted(state: &ClusterState, app: &App) -> Option<String> {
             app.id
         ));
     }
-    let old = state.agents.values().find(|agent| agent.info.is_edge && !agent.info.can(Ability::RequestCounts))?;
+    let old = state.admitted_edges().find(|agent| !agent.info.can(Ability::RequestCounts))?;
     Some(format!("{}: the edge {} counts no requests for {}", app.id, old.info.host, Ability::RequestCounts))
 }
 

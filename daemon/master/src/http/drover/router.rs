@@ -147,6 +147,8 @@ async fn respond(
         }
         Drover::TestNetwork => ok::<r::TestNetwork>(&network_test::run(api, &parameters).await?),
         Drover::ListEdges => ok::<r::ListEdges>(&services::edges(api)),
+        Drover::AdmitEdge => ok::<r::AdmitEdge>(&services::admit_edge(api, caller, id, true).await?),
+        Drover::WithdrawEdge => ok::<r::WithdrawEdge>(&services::admit_edge(api, caller, id, false).await?),
         Drover::ListCertificates => ok::<r::ListCertificates>(&run_blocking(api, views::certificates).await),
         Drover::RetryCertificate => {
             certificates::retry(api, caller, id).await?;
@@ -298,6 +300,7 @@ pub(in crate::http) fn decide_on(
         Drover::ShowStatus | Drover::ListApps | Drover::ShowApp | Drover::ListNodes | Drover::ListTasks | Drover::ShowTask
         | Drover::ShowUsage | Drover::StopTask | Drover::ListJobs | Drover::ShowJob | Drover::ListFrameworks
         | Drover::RemoveFramework | Drover::ListOffers | Drover::ListRoles | Drover::ListServices | Drover::ListEdges
+        | Drover::AdmitEdge | Drover::WithdrawEdge
         | Drover::ListTargets | Drover::ListMasters | Drover::ShowState | Drover::Snapshot | Drover::RemoveNode
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
         | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove | Drover::AdoptVolume

@@ -1,7 +1,9 @@
 //! Where apps can be reached: for users, for Prometheus, and for load balancers other than drover's edges.
 
+use super::drains::find;
 use crate::clock;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::dialect::Dialect;
 use crate::http::problem::ProblemResponse;
 use crate::http::response::json;
@@ -11,6 +13,7 @@ use drover_api::drover::{
 };
 use drover_core::decide::services::{EdgeReport, Tracker};
 use drover_core::model::ids::AgentId;
+use drover_core::state::Command;
 use drover_pki::batch::{batched, write_line};
 use drover_pki::client::Body;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -85,7 +88,7 @@ pub(super) fn edges(api: &Api) -> EdgeList {
     let connected = api.agents.edges();
     let edges = api.read(|state| {
         let edge = |(id, report, is_current): (&AgentId, &EdgeReport, bool)| {
-            let info = &state.agents.get(id)?.info;
+            let info = &state.agents.get(id).filter(|agent| state.admits_as_edge(agent))?.info;
             Some(Edge {
                 id: id.clone(),
                 host: info.host.clone(),
@@ -98,7 +101,15 @@ pub(super) fn edges(api: &Api) -> EdgeList {
         };
         connected.reports().filter_map(edge).collect_vec()
     });
-    EdgeList { api_version: ApiVersion, edges }
+    let waiting = api.read(|state| state.waiting_edges().map(|it| (it.info.id.to_string(), it.info.host.clone())).collect());
+    EdgeList { api_version: ApiVersion, edges, waiting }
+}
+
+/// `POST /edges/{id}/admit` and `/withdraw`.
+pub(super) async fn admit_edge(api: &Api, caller: &Caller, id: &str, is_admitted: bool) -> Result<EdgeList, ProblemResponse> {
+    let agent = api.read(|state| find(state, id).map(|agent| agent.info.id.clone()))?;
+    api.propose(caller, Command::AdmitEdge { agent, is_admitted, at: clock::now() }).await?;
+    Ok(edges(api))
 }
 
 /// `GET /discovery/prometheus`: targets for Prometheus' `http_sd_configs`.

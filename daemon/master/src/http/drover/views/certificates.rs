@@ -28,7 +28,7 @@ pub(crate) fn certificate_warnings(api: &Api, app: &AppId) -> Vec<Warning> {
 }
 
 pub(super) fn add(api: &Api, state: &ClusterState, now: Timestamp, problems: &mut Problems) {
-    if state.certificates.hosts.is_empty() && !state.agents.values().any(|agent| agent.info.is_edge) {
+    if state.certificates.hosts.is_empty() && state.admitted_edges().next().is_none() {
         return;
     }
     for item in items(api, None).iter().filter(|item| item.state.is_problem()).sorted_by_key(|item| item.not_after) {

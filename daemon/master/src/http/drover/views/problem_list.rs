@@ -39,6 +39,7 @@ kinds! {
     StateFull "state_full" Immediately,
     MasterLost "master_lost" IfItLasts,
     EdgeBroken "edge_broken" IfItLasts,
+    EdgeNotAdmitted "edge_not_admitted" IfItLasts,
     AppDegraded "app_degraded" IfItLasts,
     AppRecovering "app_recovering" Never,
     AppNotServed "app_not_served" IfItLasts,

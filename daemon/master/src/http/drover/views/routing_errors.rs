@@ -37,7 +37,7 @@ fn no_edge_for(rule: &Rule, edges: &[(&AgentId, &EdgeReport)], host: &dyn Fn(&Ag
     };
     if edges.is_empty() {
         let means = if rule.is_route() { "routes" } else { "labels" };
-        let remedy = "make a node an edge, see docs/guide/traffic.md";
+        let remedy = "make a node an edge and admit it, see docs/guide/traffic.md";
         return Some(error(format!("the cluster has no edge, so its {means} lead no visitors here"), remedy.to_owned()));
     }
     let serves = |groups: &Option<BTreeSet<String>>| groups.as_ref().is_none_or(|groups| !groups.is_disjoint(&rule.groups));

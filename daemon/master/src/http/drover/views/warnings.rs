@@ -106,7 +106,7 @@ pub(super) fn add_cluster(state: &ClusterState, problems: &mut Problems) {
 pub(super) fn add_edges(state: &ClusterState, edges: &Edges, problems: &mut Problems) {
     let reports = edges.reports().map(|(id, report, _)| (id, report)).collect_vec();
     let has_reported = |edge: &&Agent| reports.iter().any(|(id, report)| **id == edge.info.id && report.revision > 0);
-    let missing = state.agents.values().filter(|agent| agent.info.is_edge && !has_reported(agent)).collect_vec();
+    let missing = state.admitted_edges().filter(|agent| !has_reported(agent)).collect_vec();
     for edge in &missing {
         problems.keep_open(Kind::EdgeBroken, Some(edge.info.host.as_str()));
         if edge.is_up() || reports.is_empty() {
@@ -123,6 +123,16 @@ pub(super) fn add_edges(state: &ClusterState, edges: &Edges, problems: &mut Prob
     }
     problems.add(Kind::AppNotServed, apps.into_iter().filter_map(|id| state.apps.get(id)).collect_vec(), |record| {
         routing_warning(&record.app.id, &routing_errors(state, &record.app, &reports))
+    });
+    problems.add(Kind::EdgeNotAdmitted, state.waiting_edges().filter(|agent| agent.is_up()).collect_vec(), |agent| {
+        let host = &agent.info.host;
+        Some(Warning {
+            next: Some(
+                "It serves no app. Admit it if it may have the keys of all certificates, or delete its [edge].".to_owned(),
+            ),
+            remedy: Some(format!("drover proxy admit {}", shlex::try_quote(host).ok()?)),
+            ..warning(SubjectKind::Node, host, Severity::Warning, format!("edge {host} is not admitted"))
+        })
     });
     let affected = edges.reports().filter(|(_, report, _)| report.error.is_some() || report.is_down);
     problems.add(Kind::EdgeBroken, affected.collect_vec(), |(id, report, _)| {
