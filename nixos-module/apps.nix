@@ -315,7 +315,7 @@ let
       host = lib.mkOption {
         type = types.nonEmptyStr;
         example = "shop.example.org";
-        description = "Host name of the requests.";
+        description = "Host name of the requests, or a wildcard for one label: `*.example.org`.";
       };
       path = mkMember (types.strMatching "/.*") {
         example = "/api";

@@ -1,5 +1,10 @@
 # The cluster network, and the certificates of routed host names. `machine.nix` has the programs, the links and the rules of the firewall.
-{ config, lib, ... }:
+{
+  config,
+  lib,
+  pkgs,
+  ...
+}:
 let
   inherit (lib) types;
 
@@ -13,6 +18,27 @@ let
       inherit description;
     };
 
+  dnsZone = types.submodule {
+    options = {
+      provider = lib.mkOption {
+        type = types.nonEmptyStr;
+        example = "hetzner";
+        description = "Code of the DNS provider, from `lego dnshelp`.";
+      };
+      environment_file = mkSetting types.externalPath ''
+        File with the provider's variables, as `NAME=VALUE`. The user `drover` must be able to read it on every master.
+      '';
+      resolvers = mkSetting (types.listOf types.nonEmptyStr) "Name servers that lego asks. If `null`, they are those of the machine.";
+      program = lib.mkOption {
+        type = types.path;
+        default = lib.getExe pkgs.lego;
+        defaultText = lib.literalExpression "lib.getExe pkgs.lego";
+        description = "The program lego, of version 4 or 5.";
+      };
+      arguments = mkSetting (types.listOf types.nonEmptyStr) "Further options of lego.";
+    };
+  };
+
   acme = types.submodule {
     options = {
       contact = lib.mkOption {
@@ -22,6 +48,9 @@ let
       };
       directory = mkSetting types.nonEmptyStr "URL of the authority's directory. If `null`, it is that of Let's Encrypt.";
       trust = mkSetting types.path "PEM file with the certificates by which the masters trust a private authority.";
+      dns = mkSetting (types.attrsOf dnsZone) ''
+        Zones such as `"example.org"`, whose names get their challenge in the DNS. Wildcards and private names need that.
+      '';
     };
   };
 in

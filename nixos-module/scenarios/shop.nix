@@ -15,6 +15,10 @@
     edge.enable = true;
     edge.openFirewall = true;
     settings.master.acme.contact = "ops@example.org";
+    settings.master.acme.dns."example.org" = {
+      provider = "hetzner";
+      environment_file = "/run/secrets/dns";
+    };
     secrets."shop/db-password".generate = true;
     secrets."ops/chat-url".file = "/run/secrets/chat-url";
 

@@ -230,7 +230,7 @@ fn mount() -> Value {
 #[rustfmt::skip]
 fn route() -> Value {
     let route = object([
-        ("host", text(), "A host name, such as shop.example.org."),
+        ("host", text(), "A host name, such as shop.example.org, or a wildcard for one label: *.example.org."),
         ("path", text(), "It includes the paths below it. Default: /."),
         ("port", json!({ "type": ["integer", "string"] }), "The port on which the program listens, or the name of a declared one. Default: the first."),
         ("portIndex", whole(), "In place of port: the index of a declared port."),

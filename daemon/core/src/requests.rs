@@ -7,6 +7,7 @@ pub mod definition_change;
 pub mod dry_run;
 pub mod graph_layout;
 pub mod group_change;
+mod host_consent;
 pub mod job_change;
 pub mod notifier_change;
 pub mod repair_plan;

@@ -9,6 +9,7 @@
 //! If an ECDSA and an RSA certificate only differ in the last step, both are listed, and HAProxy takes one that the client supports.
 
 use drover_core::model::certificate::Validity;
+use drover_core::model::route::wildcard_of;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The file with the preferred default certificate.
@@ -112,11 +113,6 @@ fn choose<'a>(sorted: &[&'a Certificate], supplied: &Coverage<'_>) -> BTreeMap<&
     chosen
         .retain(|name, _| valid.contains(name) || wildcard_of(name).is_none_or(|wildcard| !valid.contains(wildcard.as_str())));
     chosen
-}
-
-/// The wildcard that matches a host name.
-fn wildcard_of(name: &str) -> Option<String> {
-    name.split_once('.').filter(|(first, _)| *first != "*").map(|(_, domain)| format!("*.{domain}"))
 }
 
 #[cfg(test)]

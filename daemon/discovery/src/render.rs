@@ -16,6 +16,7 @@ use crate::files::digest_of;
 use drover_core::decide::services::labels::{Claim, Labels, Mode, Origin, Rule};
 use drover_core::decide::services::{InstanceState, RoutingError, ServicePort, Services, Target};
 use drover_core::model::ids::AppId;
+use drover_core::model::route::{is_wildcard, wildcard_of};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt::Display;
 use std::net::SocketAddr;
@@ -138,6 +139,8 @@ type RoutingErrors = BTreeMap<AppId, Vec<RoutingError>>;
 struct SharedRouting {
     /// Path of the map from host names with paths to backends.
     map: String,
+    /// See [`wildcard_rules`].
+    wildcards: Vec<String>,
     /// See [`client_timeouts`].
     timeouts: Vec<String>,
     /// The rule that responds to the cluster's ACME challenges.
@@ -168,13 +171,14 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
         body.statistics(address);
     }
     let map = add_file(&mut files, config, "hosts", "map", hosts);
+    let wildcards = wildcard_rules(&entries, &map, &mut files, config);
     let timeouts = client_timeouts(&entries, &mut files, config);
     let challenges = match config.http_port.iter().all(is_free) {
         true => Challenges::new(services, config, &node.certificates),
         false => Challenges::default(),
     };
     let response = challenges.rule(|hosts| add_file(&mut files, config, "challenges", "list", hosts));
-    let routing = SharedRouting { map, timeouts, response };
+    let routing = SharedRouting { map, wildcards, timeouts, response };
     if let Some(port) = config.http_port.filter(is_free) {
         body.shared_frontend("http", port, config, "", &routing);
     }
@@ -519,6 +523,26 @@ fn claim_hosts(entries: &mut [Entry<'_>], errors: &mut RoutingErrors) -> String 
     holders.iter().map(|(host, (_, backend))| format!("{host} {backend}\n")).collect()
 }
 
+/// The lines that set `txn.wildcard`, and look it up in `map`. A name that an app has is left out with all its paths, because they
+/// share cookies.
+fn wildcard_rules(entries: &[Entry<'_>], map: &str, files: &mut BTreeMap<String, String>, config: &EdgeConfig) -> Vec<String> {
+    let hosts = || entries.iter().flat_map(|entry| entry.rules()).flat_map(|rule| &rule.hosts);
+    let wildcards: BTreeSet<&String> = hosts().filter(|host| is_wildcard(host)).collect();
+    if wildcards.is_empty() {
+        return Vec::new();
+    }
+    let exact: BTreeSet<&String> = hosts().filter(|host| wildcard_of(host).is_some_and(|it| wildcards.contains(&it))).collect();
+    let exact = add_file(files, config, "hosts", "list", exact.iter().map(|host| format!("{host}\n")).collect());
+    vec![
+        "http-request set-var(txn.domain) var(txn.host),field(2,.,0)".to_owned(),
+        format!(
+            "http-request set-var(txn.wildcard) str(*.),concat(,txn.domain) \
+             if !{{ var(txn.host) -m str -f {exact} }} !{{ var(txn.host) -m beg . }} !{{ var(txn.host) -m sub / }}"
+        ),
+        format!("http-request set-var(txn.backend) var(txn.wildcard),concat(,txn.path,{END_OF_PATH}),map_beg({map})"),
+    ]
+}
+
 /// The lines with which the ports for host names allow clients the timeouts of their apps, if these are longer than the default.
 fn client_timeouts(entries: &[Entry<'_>], files: &mut BTreeMap<String, String>, config: &EdgeConfig) -> Vec<String> {
     let with_hosts = entries.iter().filter(|entry| !entry.hosts.is_empty());
@@ -632,7 +656,7 @@ impl Text {
 
     /// Adds a frontend for host names and paths.
     fn shared_frontend(&mut self, name: &str, port: u16, config: &EdgeConfig, options: &str, routing: &SharedRouting) {
-        let SharedRouting { map, timeouts, response } = routing;
+        let SharedRouting { map, wildcards, timeouts, response } = routing;
         self.section(format_args!("\nfrontend {name}_{port}"));
         self.line("mode http");
         self.binds(port, config, options, Mode::Http);
@@ -643,6 +667,7 @@ impl Text {
         self.line(format_args!(
             "http-request set-var(txn.backend) var(txn.host),concat(,txn.path,{END_OF_PATH}),map_beg({map})"
         ));
+        self.lines(wildcards);
         // ACME validates host names over plain HTTP.
         let challenges = config.acme_challenges.filter(|_| name == "http");
         if challenges.is_some() {

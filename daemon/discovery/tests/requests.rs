@@ -301,6 +301,32 @@ fn a_route_matches_whole_segments_and_a_label_any_prefix() {
 }
 
 #[test]
+fn a_wildcard_matches_one_label_of_names_that_no_app_has() {
+    let apps: [App<'_>; 2] = [
+        ("/all", &[("PLAIN", "*.all.example/"), ("ROUTE", "*.all.example/safe"), ("ROUTE", "*.bare.example/")]),
+        ("/own", &[("PLAIN", "own.all.example/in"), ("BACKEND_NETWORK_ALLOWED_ACL", "192.0.2.1")]),
+    ];
+    let edge = Edge::start(&apps, |config, node| {
+        node.certificates.push(certificate(&config.directory, "all.pem", &["*.all.example"], true));
+    });
+    for (target, status) in [
+        ("a.all.example/", "200"),
+        ("B.All.example.:80/x", "200"),
+        ("a.all.example/safe", "301"),
+        ("a.bare.example/", "200"),
+        ("own.all.example/in", "403"),
+        ("own.all.example/", "404"),
+        ("all.example/", "404"),
+        (".all.example/", "404"),
+        ("a.b.all.example/", "404"),
+        ("a.all.example.org/", "404"),
+        ("example/", "404"),
+    ] {
+        assert_eq!(&get(edge.http, target, "").0[9..12], status, "{target}");
+    }
+}
+
+#[test]
 fn a_route_redirects_once_all_edges_can_have_its_certificate() {
     let routes = ["web.example/", "none.example/", "new.example/", "a.all.example/", "old.example/"].map(|at| ("ROUTE", at));
     let edge = Edge::start(&[("/web", &[&routes[..], &[("PLAIN", "web.example/plain")]].concat())], |config, node| {

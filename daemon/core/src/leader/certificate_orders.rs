@@ -10,12 +10,13 @@
 use crate::decide::services::certified_hosts;
 use crate::leader::edges::Edges;
 use crate::model::certificate::{
-    AcmeAccount, AcmeSettings, CertificateChange, CertificateReport, HOSTS_MAX, HostRecord, ORDER_BURST, ORDER_PACE, Validity,
-    refusal,
+    AcmeAccount, AcmeSettings, CertificateChange, CertificateReport, DnsZone, HOSTS_MAX, HostRecord, ORDER_BURST, ORDER_PACE,
+    Validity, refusal,
 };
 use crate::model::feature::Feature;
 use crate::model::ids::AppId;
 use crate::model::notice::{Cause, Notice, Subject};
+use crate::model::route::is_wildcard;
 use crate::model::table::Table;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppRecord, ClusterState};
@@ -86,6 +87,18 @@ pub struct Planner<'a> {
     /// The host name and the report of each edge that is not known to be broken.
     edges: Vec<(&'a str, Option<&'a CertificateReport>)>,
     now: Timestamp,
+}
+
+impl Work {
+    /// Whether it must wait for `other`. The orders of a zone take turns: a wildcard and its domain have the same TXT record, and
+    /// some providers replace the whole zone.
+    pub fn waits_for(&self, other: &Self, settings: Option<&AcmeSettings>) -> bool {
+        let zone = |work: &Self| match work {
+            Self::Order(host) => Some(settings?.zone_of(host)?.0),
+            Self::Account | Self::Advice(_) => None,
+        };
+        self == other || (zone(self).is_some() && zone(self) == zone(other))
+    }
 }
 
 impl HostIndex {
@@ -184,11 +197,19 @@ impl<'a> Planner<'a> {
         is_usable.then_some(account)
     }
 
+    /// The zone of a name, if its challenge is in the DNS.
+    pub fn zone_of(&self, host: &str) -> Option<&'a DnsZone> {
+        self.settings.filter(|_| self.state.has(Feature::Wildcards))?.zone_of(host).map(|(_, zone)| zone)
+    }
+
     /// Why no order is ever placed for a name.
     pub fn obstacle(&self, host: &str) -> Option<Wait> {
         match self.settings {
             None => Some(Wait::NotConfigured),
             Some(_) if !self.state.has(Feature::Certificates) => Some(Wait::Version),
+            Some(_) if is_wildcard(host) && self.zone_of(host).is_none() => {
+                Some(Wait::Refused("a wildcard needs its zone in [master.acme.dns] of the leader"))
+            }
             Some(settings) => refusal(host, &settings.directory).map(Wait::Refused),
         }
     }
@@ -207,6 +228,12 @@ impl<'a> Planner<'a> {
     pub fn wait_of(&self, host: &str, record: &HostRecord) -> Option<Wait> {
         let is_ready = |(_, report): &(&str, Option<&CertificateReport>)| {
             report.is_some_and(|report| {
+                if self.zone_of(host).is_some() {
+                    // The edge has no part in the challenge, but may be about to report the name as supplied.
+                    let has_file =
+                        report.file_of(host).is_some_and(|file| (file.not_before..file.not_after).contains(&self.now));
+                    return !has_file || report.supplied.contains_key(host);
+                }
                 report.thumbprint.as_deref() == self.state.certificates.thumbprint()
                     && (record.issued.is_some() || report.awaited.contains(host))
             })

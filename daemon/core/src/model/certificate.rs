@@ -4,6 +4,7 @@
 
 use crate::model::ids::SecretKeyId;
 use crate::model::notice::Notice;
+use crate::model::route::without_wildcard;
 use crate::model::secret::SealedValue;
 use crate::model::table::Table;
 use crate::model::time::{Millis, Timestamp, clock_was_set_back};
@@ -46,6 +47,23 @@ pub struct AcmeSettings {
     pub directory: String,
     /// The path of a file with further certificates by which its server is trusted.
     pub trust: Option<String>,
+    /// The zones whose names get their challenge in the DNS.
+    pub dns: BTreeMap<String, DnsZone>,
+}
+
+/// `[master.acme.dns."ZONE"]`: how the program lego writes to a zone.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DnsZone {
+    /// lego's code of the provider.
+    pub provider: String,
+    /// The path of a file with the variables of that provider.
+    pub environment_file: Option<String>,
+    /// The name servers that lego asks. If empty, those of the machine.
+    pub resolvers: Vec<String>,
+    /// The name or the path of lego.
+    pub program: String,
+    /// Further options of lego.
+    pub arguments: Vec<String>,
 }
 
 /// Why an attempt has failed.
@@ -142,7 +160,7 @@ pub struct Issued {
 pub struct AcmeOrder {
     /// The key of the new certificate, as PEM.
     pub key: SealedValue,
-    /// Its URL, once the authority has accepted it.
+    /// Its URL, once the authority has accepted it; or [`AcmeOrder::BY_LEGO`].
     pub url: Option<String>,
 }
 
@@ -223,6 +241,18 @@ pub enum CertificateChange {
         /// Notices for the notifiers of its apps.
         notices: Vec<Notice>,
     },
+}
+
+impl AcmeSettings {
+    /// The longest zone that contains a host name, with its name.
+    pub fn zone_of(&self, host: &str) -> Option<(&String, &DnsZone)> {
+        self.dns.iter().filter(|(zone, _)| is_in(host, zone)).max_by_key(|(zone, _)| zone.len())
+    }
+}
+
+impl AcmeOrder {
+    /// In place of the URL of an order that lego places. No leader can continue it, but it counts towards the pace.
+    pub const BY_LEGO: &str = "lego";
 }
 
 impl Certificates {
@@ -346,25 +376,27 @@ impl fmt::Display for CertificateChange {
     }
 }
 
-/// Why the authority with this directory cannot issue a certificate for a host name.
+/// Why the authority with this directory cannot issue a certificate for a host name or a wildcard, by any challenge.
 pub fn refusal(host: &str, directory: &str) -> Option<&'static str> {
     const RESERVED: &str = "internal local test invalid example arpa onion lan home corp example.com example.net example.org";
-    let is_below = |domain: &str| host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
+    let host = without_wildcard(host);
     let is_letter = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     let is_label =
         |label: &str| (1..=63).contains(&label.len()) && label.bytes().all(is_letter) && label.trim_matches('-') == label;
     let last = host.rsplit('.').next().unwrap_or_default();
-    if host.contains('*') {
-        Some("a wildcard needs a challenge in the DNS")
-    } else if host.contains(':') || last.bytes().all(|byte| byte.is_ascii_digit()) {
+    if host.contains(':') || last.bytes().all(|byte| byte.is_ascii_digit()) {
         Some("it is an address")
     } else if host.len() > 253 || !host.split('.').all(is_label) {
         Some("a name in a certificate only has letters, digits and inner hyphens")
     } else if last == host || last == "localhost" {
         Some("it has no domain")
-    } else if directory.contains(".api.letsencrypt.org") && RESERVED.split(' ').any(is_below) {
+    } else if directory.contains(".api.letsencrypt.org") && RESERVED.split(' ').any(|domain| is_in(host, domain)) {
         Some("Let's Encrypt does not serve its domain, which is private or reserved")
     } else {
         None
     }
+}
+
+fn is_in(host: &str, domain: &str) -> bool {
+    host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }

@@ -174,6 +174,8 @@ pub enum Feature {
     Certificates,
     /// Only admitted nodes are edges.
     EdgeAdmission,
+    /// Routes for wildcards, and orders with a challenge in the DNS.
+    Wildcards,
     /// A status that its agent has sent before it was marked unreachable does not make the task reachable.
     LateStatuses,
     /// A job remembers the id of a run before its creation, also when that run has left its history.
@@ -227,7 +229,7 @@ impl Feature {
             NodeUpgrades | StatusChecks | Terminals => 12,
             WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
-            EdgeAdmission => 13,
+            EdgeAdmission | Wildcards => 13,
             Resizes | Restarts | Rollouts | OneOffs => 12,
             Sidecars | LateStatuses | RunNumbers | DroppedUsers => 12,
             Problems | OwnerLists | UncountedReboots => 13,

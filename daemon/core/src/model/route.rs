@@ -13,7 +13,7 @@ pub const PATH_BYTES_MAX: usize = 1000;
 /// Requests for a host name and a path go to a port of the app.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
-    /// The host name, as [`host`] returns it.
+    /// The host name or the wildcard, as [`host`] returns it.
     pub host: String,
     /// The path, as [`path`] returns it. It matches whole segments: `/api` matches `/api` and `/api/x`, but not `/apis`.
     pub path: String,
@@ -48,7 +48,7 @@ impl Route {
     }
 }
 
-/// Returns a host name in lower case.
+/// Returns a host name in lower case. It may be a wildcard: `*.example.org` stands for the names with one more label.
 ///
 /// # Errors
 /// Why it is invalid, and the remedy.
@@ -59,16 +59,32 @@ pub fn host(text: &str) -> Result<String, (String, &'static str)> {
     if text.len() > 253 {
         return Err(("is longer than 253 bytes".to_owned(), "use a shorter host name"));
     }
-    if text.starts_with("*.") {
-        return Err((format!("{text:?} stands for many names"), "list each host name"));
+    let name = without_wildcard(text);
+    if name.contains('*') {
+        return Err((format!("{text:?} is not a host name"), "use * only as the whole first label, as in *.example.org"));
     }
     if !text.is_ascii() {
         return Err((format!("{text:?} is not a host name"), "write it in Punycode, with xn--"));
     }
-    if !text.split('.').all(is_label) {
+    if !name.split('.').all(is_label) {
         return Err((format!("{text:?} is not a host name"), "use a name such as web.example.org, without port and path"));
     }
     Ok(text.to_ascii_lowercase())
+}
+
+/// Whether a host name is a wildcard.
+pub fn is_wildcard(host: &str) -> bool {
+    host.starts_with("*.")
+}
+
+/// The domain of a wildcard, or the host name itself.
+pub fn without_wildcard(host: &str) -> &str {
+    host.strip_prefix("*.").unwrap_or(host)
+}
+
+/// The wildcard that matches a host name.
+pub fn wildcard_of(host: &str) -> Option<String> {
+    host.split_once('.').filter(|(first, _)| *first != "*").map(|(_, domain)| format!("*.{domain}"))
 }
 
 /// Returns the path of a route, which only ends with `/` if it is `/`.
@@ -100,7 +116,22 @@ mod tests {
     #[test]
     fn hosts_and_paths_have_one_form() {
         assert_eq!(host("Shop.Example.org").unwrap(), "shop.example.org");
-        for text in ["", "a..b", "a.org.", "*.a.org", "a.org:80", "https://a.org", "a b", "bü.de", &"a.".repeat(127)] {
+        assert_eq!(host("*.Example.org").unwrap(), "*.example.org");
+        for text in [
+            "",
+            "a..b",
+            "a.org.",
+            "*",
+            "*.",
+            "*.*.org",
+            "a*.org",
+            "a.*.org",
+            "a.org:80",
+            "https://a.org",
+            "a b",
+            "bü.de",
+            &"a.".repeat(127),
+        ] {
             assert!(host(text).is_err(), "{text}");
         }
         for (text, expect) in [("/", "/"), ("/api/", "/api"), ("/A/v1.2", "/A/v1.2")] {

@@ -14,6 +14,8 @@
 //! A deployer writes the secrets at or below its path. A task can print its secrets, so whoever decides what it runs must be allowed to
 //! write all of them. Scaling, restarting and starting what exists decide nothing of that.
 //!
+//! A deployer adds a route below the host name of another group only with its consent: see `host_consent`.
+//!
 //! A deployer opens streams into tasks (`exec`, `cp`, `forward`) only if its grant has `exec`, and if it may decide what the task runs.
 //!
 //! Only an administrator decides where masters connect: it writes notifiers, sets or changes the `ping` of a job, and sets the secrets
@@ -32,6 +34,7 @@ use crate::model::task::Workload;
 use crate::model::task_options::TaskOptions;
 use crate::model::volume::{Volume, VolumeOwner};
 use crate::model::volume_change::VolumeChange;
+use crate::requests::host_consent;
 use crate::requests::job_change::parents_of;
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;
@@ -119,6 +122,9 @@ pub enum RequiredGrant {
     /// A path that contains the secret.
     #[error("this takes a path that the secret is in, also to change what an app or a job does with it")]
     SecretPath,
+    /// The consent of the app that has a host name, or a path that contains it.
+    #[error("this takes shared = true in a route of that app, or a path that both apps are in")]
+    Consent,
     /// The path `/`, or any resource role.
     #[error("frameworks take a resource role, or the path /")]
     Frameworks,
@@ -208,11 +214,20 @@ pub fn check_all<'a>(
     if *grant == Grant::Admin {
         return Ok(());
     }
-    let written: BTreeSet<Object<'a>> = commands.into_iter().flat_map(|command| written_objects(command, state)).collect();
+    let commands = commands.into_iter().collect_vec();
+    let written: BTreeSet<Object<'a>> = commands.iter().flat_map(|command| written_objects(command, state)).collect();
     let forbidden = written.into_iter().filter_map(|object| Some((object, check(grant, Verb::Write, object).err()?)));
     let forbidden: Vec<(Object<'_>, RequiredGrant)> = forbidden.collect_vec();
     match forbidden.first() {
-        None => Ok(()),
+        None => {
+            let Grant::Deployer { path, .. } = grant else { return Ok(()) };
+            let objects = Vec::from_iter(host_consent::missing(path, &commands, state));
+            objects.is_empty().then_some(()).ok_or_else(|| Forbidden {
+                grant: grant.clone(),
+                objects,
+                missing: RequiredGrant::Consent,
+            })
+        }
         Some((_, missing)) => Err(Forbidden {
             grant: grant.clone(),
             objects: {

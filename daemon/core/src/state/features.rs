@@ -11,6 +11,7 @@ use crate::model::framework::Launch;
 use crate::model::job::{Job, Trigger};
 use crate::model::resources::CustomResources;
 use crate::model::rollout::RolloutStep;
+use crate::model::route::is_wildcard;
 use crate::model::task::{Reason, Workload};
 use crate::model::volume_change::VolumeChange;
 
@@ -74,6 +75,7 @@ impl Command {
                     used.add_if(!crate::is_default(&app.rollout), Feature::Rollouts);
                     used.add_if(app.rollout.max_errors.is_some(), Feature::ErrorLimits);
                     used.add_if(!app.routes.is_empty(), Feature::Routes);
+                    used.add_if(app.routes.iter().any(|route| is_wildcard(&route.host)), Feature::Wildcards);
                     used.add_if(app.before_deploy.is_some(), Feature::OneOffs);
                     used.add_if(app.every_node, Feature::EveryNode);
                     used.add_if(app.has_stable_address, Feature::AppAddresses);

@@ -7,6 +7,7 @@ use crate::certificate_list::Coverage;
 use crate::config::EdgeConfig;
 use crate::files::digest_of;
 use drover_core::decide::services::labels::{InstanceProtocol, Rule};
+use drover_core::model::route::is_wildcard;
 
 /// Networks whose load balancers are trusted, unless the operator names others.
 const PRIVATE_NETWORKS: [&str; 7] =
@@ -76,7 +77,8 @@ pub(super) fn rules(name: &str, rule: &Rule, config: &EdgeConfig, https: Option<
         // A route is served over plain HTTP until its host name has a certificate.
         let hosts: Vec<&String> = rule.hosts.iter().filter(|host| https.is_some() && certified.get(host).is_some()).collect();
         if !hosts.is_empty() {
-            lines.extend(hosts.iter().map(|host| format!("acl certified var(txn.host) -m str {host}")));
+            let variable = |host| if is_wildcard(host) { "wildcard" } else { "host" };
+            lines.extend(hosts.iter().map(|host| format!("acl certified var(txn.{}) -m str {host}", variable(host))));
             lines.extend(redirect_to_https(config, https).into_iter().map(|line| line + " certified"));
         }
         lines.extend(redirect_to_https(config, None));

@@ -4,10 +4,11 @@ use super::reader::{Reader, boolean, count, duration, milli, text, texts};
 use super::values::{
     absolute, address, fit, host_and_port, meant_as_milliseconds, size_within, span, unless_off, unreachable_address,
 };
-use drover_core::model::certificate::{AcmeSettings, LETS_ENCRYPT};
+use drover_core::model::certificate::{AcmeSettings, DnsZone, LETS_ENCRYPT};
 use drover_core::model::ids::Role;
 use drover_core::model::network::{NODE_PREFIXES, NetworkSettings, Subnet, Transport};
 use drover_core::model::notifier::is_mail_address;
+use drover_core::model::route;
 use drover_core::state::Bounds;
 use drover_master::{Anonymous, ApiAccess, ClosureLimits, Limits, MasterConfig, Protection, Retention};
 use std::convert::identity;
@@ -133,7 +134,7 @@ fn network(reader: &mut Reader<'_>) -> NetworkSettings {
 }
 
 fn acme(reader: &mut Reader<'_>) -> Option<AcmeSettings> {
-    if !reader.has("contact") && (reader.has("directory") || reader.has("trust")) {
+    if !reader.has("contact") && (reader.has("directory") || reader.has("trust") || reader.has("dns")) {
         reader.error("contact", "is required: a mail address for the account with the authority");
     }
     let contact = reader.optional("contact", |value| {
@@ -147,7 +148,25 @@ fn acme(reader: &mut Reader<'_>) -> Option<AcmeSettings> {
         text(value).ok().filter(is_url).ok_or_else(|| "must be a URL that begins with https://".to_owned())
     });
     let trust = reader.optional("trust", absolute);
-    Some(AcmeSettings { contact: contact?, directory, trust })
+    let dns = reader.tables("dns", dns_zone);
+    for zone in dns.keys().filter(|zone| route::is_wildcard(zone) || route::host(zone).as_ref() != Ok(*zone)) {
+        reader.error(&format!("dns.{zone}"), "must be a domain in lower case and without *, such as \"example.org\"");
+    }
+    Some(AcmeSettings { contact: contact?, directory, trust, dns })
+}
+
+fn dns_zone(reader: &mut Reader<'_>) -> DnsZone {
+    if !reader.has("provider") {
+        reader
+            .error("provider", "is required: a code from `lego dnshelp`, in a table such as [master.acme.dns.\"example.org\"]");
+    }
+    DnsZone {
+        provider: reader.value("provider", String::new(), text),
+        environment_file: reader.optional("environment_file", absolute),
+        resolvers: reader.value("resolvers", Vec::new(), texts),
+        program: reader.value("program", "lego".to_owned(), absolute),
+        arguments: reader.value("arguments", Vec::new(), texts),
+    }
 }
 
 fn retention(reader: &mut Reader<'_>, default: Retention) -> Retention {

@@ -88,6 +88,12 @@ fn certificates_need_a_contact_and_an_authority_with_tls() {
         let keys: Vec<&str> = errors.iter().filter_map(|error| error.strip_prefix("master.acme.")?.split(':').next()).collect();
         assert_eq!(keys, ["contact", "directory", "trust"], "{errors:?}");
     }
+    let zones = acme("contact = 'ops@a.org'\ndns.'a.org'.provider = 'outer'\ndns.'in.a.org'.provider = 'inner'").unwrap();
+    let providers = ["a.org", "*.in.a.org", "ba.org"].map(|host| zones.zone_of(host).map(|(_, zone)| zone.provider.as_str()));
+    assert_eq!(providers, [Some("outer"), Some("inner"), None]);
+    let errors = errors_in("[master.acme.dns.'*.a']\nenvironment_file = 'dns.env'");
+    let keys: Vec<&str> = errors.iter().filter_map(|error| error.strip_prefix("master.acme.")?.split(':').next()).collect();
+    assert_eq!(keys, ["contact", "dns.*.a.provider", "dns.*.a.environment_file", "dns.*.a"]);
 }
 
 #[test]

@@ -29,7 +29,7 @@ const RESPONSE_BYTES_MAX: usize = 64 << 10;
 const POLL_PAUSES: [u64; 12] = [250, 500, 1000, 1000, 2000, 2000, 3000, 3000, 5000, 10_000, 15_000, 30_000];
 
 /// The pause after a limit has been reached, if the authority names none.
-const LIMIT_PAUSE: Duration = Duration::from_secs(3600);
+pub(super) const LIMIT_PAUSE: Duration = Duration::from_secs(3600);
 
 /// The longest pause that an authority can ask for. The limits of Let's Encrypt last a week at most.
 const ASKED_PAUSE_MAX: Duration = Duration::from_secs(7 * 86_400);

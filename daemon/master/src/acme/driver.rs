@@ -3,6 +3,7 @@
 
 use super::authority::Authority;
 use super::diagnosis::diagnose;
+use super::lego;
 use crate::agents::Agents;
 use crate::config::MasterConfig;
 use crate::leading::{lead_once, propose_until_decided};
@@ -81,7 +82,9 @@ impl Acme {
             running.retain(|(_, task)| !task.is_finished());
             let (changes, due) = self.decide();
             for work in due {
-                if running.len() < WORK_MAX && running.iter().all(|(other, _)| *other != work) {
+                if running.len() < WORK_MAX
+                    && running.iter().all(|(other, _)| !work.waits_for(other, self.config.acme.as_ref()))
+                {
                     let task = tokio::spawn(Arc::clone(self).carry_out(work.clone()));
                     running.push((work, AbortOnDropHandle::new(task)));
                 }
@@ -155,9 +158,18 @@ impl Acme {
         let sealing_key = self.sealing_key().await?;
         let Some(account) = self.account(settings) else { return Ok(()) };
         let authority = self.authority(settings, &account).await?;
+        let zone =
+            Planner::new(&self.consensus.copy().1, Some(settings), &Edges::default(), clock::now()).zone_of(host).cloned();
         let (sealed, url) = loop {
             let next = match current.clone() {
                 None => AcmeOrder { key: secret_keys::seal(&sealing_key, host, 0, generate_key().as_bytes()), url: None },
+                Some(AcmeOrder { key, url: None }) if zone.is_some() => {
+                    AcmeOrder { key, url: Some(AcmeOrder::BY_LEGO.to_owned()) }
+                }
+                // The leader that has started it had a zone for the name.
+                Some(AcmeOrder { key, url: Some(url) }) if zone.is_none() && url == AcmeOrder::BY_LEGO => {
+                    AcmeOrder { key, url: None }
+                }
                 Some(AcmeOrder { key, url: None }) => {
                     let issued = self.record(host).and_then(|record| record.issued);
                     let advised = issued.filter(|issued| issued.advised_at.is_some() && issued.directory == settings.directory);
@@ -173,7 +185,10 @@ impl Acme {
         };
         let key = String::from_utf8(self.open(host, &sealed)?).unwrap_or_default();
         let request = signing_request(host, &key).ok_or_else(|| Failure::rejected("the key of the order is corrupt"))?;
-        let chain = authority.complete(&url, &request).await?;
+        let chain = match &zone {
+            Some(zone) => lego::order(settings, zone, &self.open(ACCOUNT, &account.key)?, &request).await?,
+            None => authority.complete(&url, &request).await?,
+        };
         let leaf = Leaf::of(&chain).filter(|leaf| chain.len() <= CHAIN_BYTES_MAX && leaf.has_key(&key));
         let leaf = leaf.ok_or_else(|| Failure::rejected("the authority's chain is invalid, too long, or for another key"))?;
         let [not_before, not_after] = [leaf.not_before, leaf.not_after].map(|at| Timestamp(at.saturating_mul(1000)));

@@ -93,7 +93,9 @@ impl From<ProposeError> for ProblemResponse {
                 Self::limit(StatusCode::CONFLICT, refusal.to_string())
             }
             ProposeError::Rejected(refusal @ Rejection::Full(_)) => Self::limit(StatusCode::FORBIDDEN, refusal.to_string()),
-            ProposeError::Forbidden(forbidden) if forbidden.missing == RequiredGrant::Admin => {
+            ProposeError::Forbidden(forbidden)
+                if matches!(forbidden.missing, RequiredGrant::Admin | RequiredGrant::Consent) =>
+            {
                 Self::forbidden(forbidden.to_string()).remedy("ask an administrator to make this change")
             }
             ProposeError::Forbidden(forbidden) => {

@@ -109,7 +109,7 @@ fn routes_lead_to_apps_in_each_network() {
 
 #[test]
 fn errors_of_networks_and_routes_have_their_paths() {
-    let routes = json!([{ "host": "*.a.org", "path": "b", "port": 0 }, { "port": 80, "tls": true }, { "host": "a.org" }]);
+    let routes = json!([{ "host": "a.*.org", "path": "b", "port": 0 }, { "port": 80, "tls": true }, { "host": "a.org" }]);
     for (members, expect) in [
         (json!({ "network": "shop" }), "/network"),
         (json!({ "network": "host", "networks": [{ "mode": "container" }] }), "/network"),

@@ -41,7 +41,8 @@ impl Cluster {
             sim.edges.sent(&edge, 1, 1, 1);
         }
         let (contact, directory) = ("ops@example.org".to_owned(), "https://ca.test/dir".to_owned());
-        let settings = AcmeSettings { contact: contact.clone(), directory: directory.clone(), trust: None };
+        let settings =
+            AcmeSettings { contact: contact.clone(), directory: directory.clone(), trust: None, dns: Default::default() };
         let mut cluster = Self { sim, settings: Some(settings), index: HostIndex::default() };
         assert_eq!(cluster.work(), [], "no name needs an account");
         cluster.route(&[HOST]);
@@ -120,6 +121,19 @@ impl Cluster {
         self.sim.now = self.sim.now + Millis(millis);
         self.work()
     }
+}
+
+#[test]
+fn names_in_a_zone_need_no_response_of_the_edges_and_take_turns() {
+    let mut cluster = Cluster::new();
+    cluster.settings.as_mut().unwrap().dns.insert("hop.test".to_owned(), Default::default());
+    cluster.route(&["*.hop.test", "hop.test", "*.shop.test", HOST]);
+    cluster.report("a1", &[], None);
+    cluster.report("b1", &[], None);
+    assert_eq!(cluster.work(), [order("*.hop.test"), order("hop.test")]);
+    assert!(!cluster.sim.state.certificates.hosts.contains_key("*.shop.test"));
+    let waits = |(one, other)| order(one).waits_for(&order(other), cluster.settings.as_ref());
+    assert_eq!([("*.hop.test", "hop.test"), ("hop.test", HOST), (HOST, "a.test")].map(waits), [true, false, false]);
 }
 
 #[test]
@@ -267,7 +281,7 @@ fn at_most_300_orders_start_in_three_hours() {
 
 #[test]
 fn only_names_that_the_authority_can_serve_are_ordered() {
-    for host in ["*.example.net", "192.0.2.1", "::1", "shop", "a_b.shop.org", "-a.shop.org", "app.localhost", "a..org"] {
+    for host in ["*.net", "192.0.2.1", "::1", "shop", "a_b.shop.org", "-a.shop.org", "app.localhost", "a..org"] {
         assert!(refusal(host, "https://ca.test/dir").is_some(), "{host}");
     }
     for (host, is_public) in [("shop.test", false), ("www.example.org", false), ("myexample.org", true), ("xn--a.dev", true)] {

@@ -1,10 +1,11 @@
 use super::*;
-use crate::model::app::App;
+use crate::model::app::{App, PortDefinition};
 use crate::model::deployment::{Action, ActionKind, Deployment};
 use crate::model::framework::FrameworkInfo;
 use crate::model::ids::{DeploymentId, FrameworkId, PrincipalName, TaskId};
 use crate::model::join_token::NodeRole;
 use crate::model::principal::Principal;
+use crate::model::route::Route;
 use crate::model::task::Program;
 use crate::model::time::Timestamp;
 use crate::state::{AppChange, Rejection};
@@ -110,6 +111,56 @@ fn every_object_of_a_command_is_checked() {
     }
     let forbidden = check_all(&deployer("/shop"), &[change(&["/a"], false)], &state).unwrap_err();
     assert_eq!(forbidden.to_string(), "a deployer of /shop may not write app /a: this takes a path that the app is in");
+}
+
+/// Defines an app from `ID route|shared|label HOST/PATH`.
+fn publish(text: &str) -> Command {
+    let (id, how, at) = text.split(' ').collect_tuple().unwrap();
+    let (host, path) = at.split_at(at.find('/').unwrap());
+    let mut to = App::new(app(id), Program::Shell("true".into()));
+    to.ports = vec![PortDefinition { port: 0, protocol: "tcp".into(), name: None, labels: BTreeMap::new() }];
+    match how {
+        "label" => to.labels.extend([("HAPROXY_0_VHOST".into(), host.into()), ("HAPROXY_0_PATH".into(), path.into())]),
+        _ => to.routes.push(Route { path: path.into(), shared: how == "shared", ..Route::new(host.into()) }),
+    }
+    let changes = vec![AppChange { id: app(id), based_on: None, to: Some(to), ownership: None, notifies_rollback: false }];
+    Command::ChangeApps { changes, deployment: Box::new(deployment(id, &[id])), force: false, at: Timestamp(2) }
+}
+
+#[test]
+fn a_deployer_takes_no_requests_from_another_group_without_consent() {
+    let with_guest = "/shop/web label a.org/, /blog/web label a.org/blog";
+    for (existing, path, new, is_allowed) in [
+        ("/shop/web label a.org/", "/blog", "/blog/web label a.org/pay", false),
+        ("/shop/web label a.org/", "/blog", "/blog/web shared a.org/pay", false),
+        ("/shop/web label a.org/api", "/blog", "/blog/web label a.org/", false),
+        ("/shop/web label a.org/", "/blog", "/blog/web label b.org/pay", true),
+        ("/shop/web label a.org/", "/", "/blog/web label a.org/pay", true),
+        ("/shop/web shared a.org/", "/blog", "/blog/web label a.org/blog", true),
+        ("/shop/web route a.org/", "/shop/api", "/shop/api route a.org/api", true),
+        ("/teams/a/web route a.org/", "/teams/b", "/teams/b/web route a.org/pay", false),
+        ("/web route a.org/", "/blog", "/blog route a.org/pay", false),
+        (with_guest, "/blog", "/blog/web label a.org/blog", true),
+        (with_guest, "/blog", "/blog/feed label a.org/blog/feed", true),
+        (with_guest, "/blog", "/blog/web label a.org/pay", false),
+        (with_guest, "/shop", "/shop/pay label a.org/pay", true),
+        ("/shop/web label a.org/, /blog/web shared a.org/p", "/blog", "/blog/web label a.org/p", false),
+        ("/shop/web route *.a.org/", "/blog", "/blog/web route x.a.org/", false),
+        ("/shop/web shared *.a.org/", "/blog", "/blog/web route x.a.org/", true),
+        ("/shop/web route *.a.org/", "/blog", "/blog/web route a.org/", true),
+        ("/shop/web route x.a.org/", "/blog", "/blog/web route *.a.org/", false),
+        ("/shop/web route *.a.org/, /blog/web route x.a.org/", "/blog", "/blog/api route x.a.org/api", true),
+    ] {
+        let mut state = ClusterState::at_newest_version();
+        existing.split(", ").for_each(|one| state.apply(&publish(one)).result.unwrap());
+        let missing = check_all(&deployer(path), [&publish(new)], &state).err().map(|forbidden| forbidden.missing);
+        assert_eq!(missing, (!is_allowed).then_some(RequiredGrant::Consent), "{new} beside {existing}");
+    }
+}
+
+#[test]
+fn a_wildcard_needs_its_cluster_version() {
+    assert_eq!(["/web route a.org/", "/web route *.a.org/"].map(|text| publish(text).since()), [12, 13]);
 }
 
 #[test]

@@ -39,6 +39,9 @@ pub(super) fn list<T: Ord>(value: &str, read: impl Fn(&str) -> Result<T, ValueEr
 }
 
 pub(super) fn host(value: &str) -> Result<String, ValueError> {
+    if value.contains('*') {
+        return Err(ValueError::new(format!("{value:?} stands for many names"), "list each host name, or use routes"));
+    }
     route::host(value).map_err(|(reason, remedy)| ValueError::new(reason, remedy))
 }
 
