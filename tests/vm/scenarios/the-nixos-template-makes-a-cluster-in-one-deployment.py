@@ -120,6 +120,12 @@ with subtest("the example of the README works"):
     t.assertIn("hello from n", n1.succeed("cd\n" + example.replace("/web", "/example")))
     fetch(wait_running("/example", 3)[0])
 
+with subtest("new secrets replace the authority, with or without a switch; the founder needs them below"):
+    n1.succeed("drover cluster secrets /root/new", "drover cluster rotate --yes --authority-file /root/new/authority")
+    n1.succeed("cat /root/new/authority > /run/secrets/drover/authority")
+    switch(n2)
+    t.assertEqual(invocations(before), invocations(wait_running("/web", 2)))
+
 with subtest("the founder loses its log while the other masters are off: it waits for them, and creates no second cluster"):
     cluster = status()["cluster"]
     for machine in machines:

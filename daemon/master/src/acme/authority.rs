@@ -65,6 +65,11 @@ impl Authority {
         (self.0.id().to_owned(), self.0.key_thumbprint().to_owned())
     }
 
+    /// Closes the account permanently. Its certificates stay valid.
+    pub(super) async fn deactivate(self) -> Result<(), Failure> {
+        self.0.deactivate().await.map_err(failure)
+    }
+
     pub(super) async fn set_contact(&self, contact: &str) -> Result<(), Failure> {
         self.0.update_contacts(&[&format!("mailto:{contact}")]).await.map_err(failure)
     }

@@ -140,10 +140,24 @@ impl Acme {
                 }
             }
         }
+        self.close_former_account(settings).await?;
         let (authority, key) = Authority::register(settings).await?;
         let ((url, thumbprint), key) = (authority.identity(), secret_keys::seal(&sealing_key, ACCOUNT, 0, &key));
         let account = Box::new(AcmeAccount { directory: settings.directory.clone(), contact, url, thumbprint, key });
         self.propose(CertificateChange::SetAccount { before, account }).await;
+        Ok(())
+    }
+
+    /// Closes the account from before a rotation. For weeks, it would get certificates for its names without a challenge.
+    async fn close_former_account(&self, settings: &AcmeSettings) -> Result<(), Failure> {
+        let former = self.consensus.read(|state| state.certificates.account.clone().filter(|old| state.has_former_key(&old.key)));
+        let Some(former) = former.filter(|former| former.directory == settings.directory) else { return Ok(()) };
+        self.keys.look_for(&former.key.key).await;
+        match async { self.authority(settings, &former).await?.deactivate().await }.await {
+            Err(failure) if matches!(failure.kind, FailureKind::Outage(_)) => return Err(failure),
+            Err(failure) => warn!("the former ACME account is not closed, or was already, ignoring: {failure}"),
+            Ok(()) => {}
+        }
         Ok(())
     }
 
