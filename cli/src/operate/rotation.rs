@@ -28,7 +28,7 @@ pub(crate) struct RotateArgs {
     /// Also replace the recovery key, and print the new one. Backups start again in new repositories
     #[arg(long)]
     recovery_key: bool,
-    /// Also if machines have not connected since the upgrade of the cluster. These must join again
+    /// Also if machines have not connected since an upgrade or a recovery of the cluster. These must join again
     #[arg(long)]
     force: bool,
     /// Start nothing: show what remains of the last rotation
@@ -116,28 +116,28 @@ fn show(context: &CommandContext, status: &RotationStatus, recovery_key: Option<
     };
     lines.extend(status.pending.iter().map(|pending| format!("  pending: {}", line(pending))));
     if let Some(Exposed { machines, secrets, tokens, backups }) = &status.exposed {
-        lines.push(format!("\nReplace what {} could read:", machines.join(", ")));
+        lines.push(format!("\nUnless you have already, replace what {} could read:", machines.join(", ")));
         lines.extend(
             secrets.iter().map(|name| format!("  secret {name}: change it where it is checked, and drover secrets set {name}")),
         );
-        lines.extend(
-            tokens
-                .iter()
-                .map(|name| format!("  token {name}, if it was used while that was compromised: drover access revoke {name}")),
-        );
+        lines.extend(tokens.iter().map(|name| {
+            format!("  token {name}, if it was used while that was compromised: drover access revoke {name} --recursive")
+        }));
         lines.extend(
             backups
                 .iter()
                 .map(|to| format!("  the credentials of {to}, unless they are newer: drover backups init with new ones")),
         );
         lines.push(
-            "  passwords in `env`, in `files`, in notifiers, in volumes and in the machine's own configuration".to_owned(),
+            "  passwords in `env`, in `files`, in notifiers, in volumes and in the machine's own configuration, such as those of DNS providers".to_owned(),
         );
     }
     let mut value = json!(status);
     if let Some(key) = recovery_key {
         value["recoveryKey"] = key.into();
-        lines.push(format!("\nThis is the new recovery key. It is never shown again: keep it outside the cluster.\n{key}"));
+        lines.push(format!(
+            "\nThis is the new recovery key. It is never shown again: keep it outside the cluster, with the former one.\n{key}"
+        ));
     } else if status.has_unsaved_key {
         lines.push(format!("\nNobody has saved the new recovery key: {FOLLOW}"));
     }

@@ -402,7 +402,7 @@ impl Driver {
             DriverInput::Leader(FromLeader::Message(message)) => match message {
                 // Handled by the session.
                 MasterMessage::Welcome { .. }
-| MasterMessage::Renew { .. }
+                | MasterMessage::Renew { .. }
                 | MasterMessage::Rejected { .. }
                 | MasterMessage::Ping
                 | MasterMessage::Services { .. }

@@ -437,7 +437,7 @@ impl Session {
         // In its own Tokio task because the reply may take long and the leader expects heartbeats.
         self.renewal.spawn(async move {
             match tokio::time::timeout(RENEWAL_TIMEOUT, renewal).await {
-                Ok(Ok(())) => info!("renewed the node's certificate"),
+                Ok(Ok(())) => info!("the node's certificate is current"),
                 Ok(Err(error)) => warn!("cannot renew the certificate: {}", error_chain(&error)),
                 Err(_) => warn!("cannot renew the certificate: the leader did not reply in time"),
             }

@@ -207,9 +207,11 @@ impl ClusterListener {
             }
         };
         let streams_max = if unauthenticated.is_some() { UNAUTHENTICATED_STREAMS_MAX } else { STREAMS_MAX };
-        let is_agent = peer.as_ref().is_some_and(|peer| peer.shown.peer.role == Role::Agent);
-        let (closing, consensus, watched) = (shutdown.clone(), self.consensus.clone(), peer.clone());
-        let rejected = OptionFuture::from(watched.as_ref().map(|peer| peer.rejected(&consensus)));
+        let is_agent = peer.as_ref().is_some_and(|peer| peer.is_agent());
+        let (closing, listener, watched) = (shutdown.clone(), self.clone(), peer.clone());
+        let rejected = OptionFuture::from(
+            watched.as_ref().map(|peer| peer.rejected(&listener.consensus, &listener.admission.credentials)),
+        );
         let service = service_fn(move |request| {
             let (shared, peer, closing) = (self.clone(), peer.clone(), closing.clone());
             async move { Ok::<_, Infallible>(shared.handle(peer.as_deref(), request, &closing).await) }
@@ -263,11 +265,8 @@ impl ClusterListener {
 
     async fn route(&self, shown: &Shown, request: Request<Incoming>, closing: &CancellationToken) -> Response<Body> {
         let (path, peer) = (request.uri().path(), shown.peer.clone());
-        if [SESSION_PATH, RENEW_PATH, SHOW_PATH].contains(&path)
-            && self.consensus.leadership().borrow().is_me
-            && let Err(error) = shown.record(&self.consensus, &self.admission.credentials).await
-        {
-            tracing::debug!(%error, "the key of {peer} is not recorded yet");
+        if [SESSION_PATH, RENEW_PATH, SHOW_PATH].contains(&path) {
+            shown.record(&self.consensus, &self.admission.credentials).await;
         }
         if path == SHOW_PATH {
             return body::read::<()>(request).await.map_or_else(Response::from, |()| json(StatusCode::OK, &()));

@@ -5,7 +5,7 @@ use drover_consensus::{Consensus, ProposeError};
 use drover_core::model::feature::Feature;
 use drover_core::model::rotation::KeyChange;
 use drover_core::state::{ClusterState, Command};
-use drover_pki::authority::{has_signed, number_of};
+use drover_pki::authority::{has_signed, is_renewal_due, number_of};
 use drover_pki::client::error_chain;
 use drover_pki::trust::{pin_of, pin_of_pem};
 use drover_pki::{Authority, Credentials, PeerIdentity};
@@ -43,24 +43,30 @@ impl Shown {
         state.rotation.has_pin(&self.peer.id, &self.pin)
     }
 
-    /// Whether the state lacks its key, or a certificate of the present authority for its node.
+    /// Whether the state lacks a certificate of the present authority for its node.
     pub(crate) fn is_unrecorded(&self, state: &ClusterState) -> bool {
-        let is_recorded = self.is_pinned(state) && state.rotation.is_current(&self.peer.id);
-        state.has(Feature::Rotations) && !is_recorded && !state.is_revoked(&self.peer.id)
+        state.has(Feature::Rotations) && !state.rotation.is_current(&self.peer.id) && !state.is_revoked(&self.peer.id)
     }
 
     pub(crate) fn is_signed_by(&self, authority: &[u8]) -> bool {
         has_signed(authority, &self.certificate)
     }
 
-    /// Pins its key, if this master's authority has signed it.
-    pub(crate) async fn record(&self, consensus: &Consensus, credentials: &Credentials) -> Result<(), ProposeError> {
-        let own = credentials.ca_certificate();
-        if consensus.read(|state| self.is_unrecorded(state)) && self.is_signed_by(&own) {
+    /// Whether its node may have replaced it because of its age.
+    pub(crate) fn may_be_renewed(&self) -> bool {
+        is_renewal_due(&self.certificate)
+    }
+
+    /// On the leader: pins its key, if it is the first of its node that the present authority has signed.
+    pub(crate) async fn record(&self, consensus: &Consensus, credentials: &Credentials) {
+        let (own, leads) = (credentials.ca_certificate(), consensus.leadership().borrow().is_me);
+        let is_due = |state: &ClusterState| self.is_unrecorded(state) && state.rotation.number() == number_of(&own);
+        if leads && consensus.read(is_due) && self.is_signed_by(&own) {
             let change = KeyChange::PinKey { node: self.peer.id.clone(), pin: self.pin.clone(), authority: number_of(&own) };
-            consensus.propose(command(change)).await?;
+            if let Err(error) = consensus.propose(command(change)).await {
+                tracing::debug!(%error, "the key of {} is not recorded yet", self.peer);
+            }
         }
-        Ok(())
     }
 
     /// Pins the key of the node's next certificate (PEM), before the node gets that. Otherwise a further rotation could lock it out.

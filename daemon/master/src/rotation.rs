@@ -191,14 +191,13 @@ impl Rotations {
 
     /// Never returns.
     async fn follow_authority(&self) {
-        let mut own = self.own();
+        let own = self.own();
         loop {
-            if self.consensus.read(|state| own.is_unrecorded(state)) {
-                if let Err(why) = self.renew_and_show().await {
-                    info!("the certificate of this master is not renewed or not recorded yet: {why}");
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                }
-                own = self.own();
+            if self.consensus.read(|state| own.is_unrecorded(state))
+                && let Err(why) = self.renew_and_show().await
+            {
+                info!("the certificate of this master is not renewed or not recorded yet: {why}");
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
             tokio::time::sleep(INTERVAL).await;
         }
@@ -223,7 +222,8 @@ impl Rotations {
             let renewed = self.sign_own(&state, &next.certificate, &String::from_utf8_lossy(&key)).await;
             renewed.map_err(|error| format!("{error:#}"))?;
         }
-        self.own().record(&self.consensus, &self.credentials).await.map_err(|error| error.to_string())
+        self.own().record(&self.consensus, &self.credentials).await;
+        Ok(())
     }
 
     async fn sign_own(&self, state: &ClusterState, ca: &str, ca_key: &str) -> anyhow::Result<()> {

@@ -2,7 +2,7 @@
 //!
 //! - Before the leader proposes a value, it gives its key to the other masters, and waits until a majority has it on disk.
 //! - A master whose state names a key that it lacks asks the others, until one has it.
-//! - The leader makes a new key only if the state names none, or if every voter has responded that it lacks that one. `apply` accepts only
+//! - Outside a rotation, the leader makes a new key only if the state names none, or if every voter has responded that it lacks that one. `apply` accepts only
 //!   one of two such keys.
 //! - The key of a [rotation](crate::rotation) must not reach a thief of the present authority. So it is only sent to pinned keys, and no
 //!   master gives a key away before its state names it. By then it rejects that authority.
@@ -214,7 +214,7 @@ impl SecretKeys {
 
     /// Gives the keys to all masters that stay when `leaving` is removed. They may have joined only a moment ago.
     pub(crate) async fn spread_before_removal(&self, leaving: &str) {
-        let named = named_keys(&self.consensus.copy().1);
+        let named = keys_to_fetch(&self.consensus.copy().1);
         let request = Exchange { keys: self.texts_of(&named), ..Exchange::default() };
         let staying: Vec<Member> =
             self.others().into_iter().filter(|member| member.name != leaving && !request.keys.is_empty()).collect_vec();
@@ -279,7 +279,7 @@ impl SecretKeys {
 
     /// The names of the masters that respond, and lack a key which this leader has.
     async fn survey(&self) -> Vec<String> {
-        let mut needed = named_keys(&self.consensus.copy().1);
+        let mut needed = keys_to_fetch(&self.consensus.copy().1);
         needed.retain(|id| self.has(id));
         if needed.is_empty() || !self.consensus.leadership().borrow().is_me {
             return Vec::new();
@@ -374,7 +374,7 @@ impl SecretKeys {
     }
 
     fn missing(&self, state: &ClusterState) -> BTreeSet<SecretKeyId> {
-        named_keys(state).into_iter().filter(|id| !self.has(id)).collect()
+        keys_to_fetch(state).into_iter().filter(|id| !self.has(id)).collect()
     }
 
     pub(crate) fn key(&self, id: &SecretKeyId) -> Option<SealingKey> {
@@ -415,7 +415,7 @@ async fn exchange(client: ClusterClient, member: &Member, request: &Exchange) ->
 }
 
 /// The keys of the current values and of new ones. A lost key is not among them once all its values are set again.
-fn named_keys(state: &ClusterState) -> BTreeSet<SecretKeyId> {
+fn keys_to_fetch(state: &ClusterState) -> BTreeSet<SecretKeyId> {
     let of_values = state.secrets.values().filter_map(|record| Some(&record.current()?.key));
     let of_backups = state.backups.destination.iter().map(|destination| &destination.settings.key);
     of_values.chain(of_backups).chain(&state.secret_key).cloned().collect()

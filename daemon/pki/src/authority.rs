@@ -239,6 +239,12 @@ pub fn number_of(certificate: &[u8]) -> u32 {
     read().unwrap_or(0)
 }
 
+/// Whether a certificate (DER) is valid for less than [`RENEW_BELOW`].
+pub fn is_renewal_due(certificate: &[u8]) -> bool {
+    let left = X509Certificate::from_der(certificate).ok().and_then(|(_, parsed)| parsed.validity().time_to_expiration());
+    left.is_none_or(|left| left < RENEW_BELOW)
+}
+
 /// Whether an authority has signed a certificate itself (both DER).
 pub fn has_signed(authority: &[u8], certificate: &[u8]) -> bool {
     match (X509Certificate::from_der(authority), X509Certificate::from_der(certificate)) {

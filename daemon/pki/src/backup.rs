@@ -215,7 +215,11 @@ impl Backup {
         }
         directory::inherit_owner(&dir).map_err(directory::io_error("hand over", &dir))?;
         if was_restored {
-            return Ok(Credentials::load(data_dir, Role::Master)?.with_address(advertise)?.identity);
+            // The other backup may have had another authority.
+            let (own, ca) = (Credentials::load(data_dir, Role::Master)?.with_address(advertise)?, &self.authority);
+            let (certificate, key) = ca.issue(&own.identity.peer(), &own.hosts()).map_err(DirectoryError::from)?;
+            own.replace(&certificate, &key, Some(ca.certificate_pem()), Some(&ca.key_pem()))?;
+            return Ok(own.identity);
         }
         // This must be the last step, because the daemon starts once the identity exists.
         let master = directory::new_master(self.cluster(), name, advertise);

@@ -454,7 +454,7 @@ impl Credentials {
 
     /// Whether the certificate should be renewed.
     pub fn is_renewal_due(&self) -> bool {
-        self.not_after().duration_since(SystemTime::now()).unwrap_or(Duration::ZERO) < authority::RENEW_BELOW
+        authority::is_renewal_due(&self.certificate())
     }
 
     /// Changes the address of this node.
@@ -679,6 +679,23 @@ mod tests {
         let loaded = Credentials::load(data_dir.path(), Role::Master).unwrap();
         assert_ne!(loaded.certificate(), before);
         assert_eq!((loaded.certificate(), loaded.identity), (credentials.certificate(), credentials.identity));
+    }
+
+    #[test]
+    fn a_change_of_the_authority_can_be_interrupted_at_each_file() {
+        for name in [AUTHORITY_KEY, AUTHORITY_CERTIFICATE, NODE_KEY, NODE_CERTIFICATE] {
+            let data_dir = cluster();
+            let load = || Credentials::load(data_dir.path(), Role::Master).unwrap();
+            let next = load().load_authority().unwrap().successor(&AuthorityKey::generate().unwrap()).unwrap();
+            let (certificate, key) = next.issue(&load().identity.peer(), &[]).unwrap();
+            let (obstacle, renewal) = (load().dir().join(format!("{name}.new")), load().dir().join(RENEWAL));
+            std::fs::create_dir(&obstacle).unwrap();
+            load().replace(&certificate, &key, Some(next.certificate_pem()), Some(&next.key_pem())).unwrap();
+            assert!(renewal.exists() && load().load_authority().unwrap().key_pem() == next.key_pem(), "{name}");
+            std::fs::remove_dir(obstacle).unwrap();
+            load().complete_renewal();
+            assert!(!renewal.exists() && load().authority_number() == 1, "{name}");
+        }
     }
 
     #[test]

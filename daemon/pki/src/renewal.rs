@@ -50,7 +50,7 @@ impl Credentials {
         self.write(RENEWAL, &serde_json::to_vec(&files).expect("plain data can be encoded"))?;
         self.certified.send_replace(certified);
         // A master follows its state instead, which also has the pins.
-        if ca_key.is_none() && trust.number > self.trusted_number() {
+        if self.identity.role == crate::Role::Agent && trust.number > self.trusted_number() {
             self.trust.send_replace(Arc::new(trust));
         }
         self.complete_renewal();

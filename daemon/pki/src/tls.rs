@@ -144,18 +144,18 @@ fn read_certificate(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>,
 
 /// Configuration for a node's connections to masters.
 pub fn client_config(credentials: &Credentials, expect: Expect) -> Arc<ClientConfig> {
-    let trust = Trust::Authority(Box::new(credentials.clone()), expect);
+    let trust = Accepts::Authority(Box::new(credentials.clone()), expect);
     finish(client_builder(trust).with_client_cert_resolver(Arc::new(credentials.clone())))
 }
 
 /// Configuration for a joining node, which has no certificate yet: accepts the authority in its token.
 pub fn joining_config(token: &JoinToken) -> Arc<ClientConfig> {
-    finish(client_builder(Trust::Token(token.clone())).with_no_client_auth())
+    finish(client_builder(Accepts::Token(token.clone())).with_no_client_auth())
 }
 
 /// Configuration for a machine without certificate and token: accepts a master of any cluster.
 pub fn unauthenticated_config() -> Arc<ClientConfig> {
-    finish(client_builder(Trust::AnyCluster).with_no_client_auth())
+    finish(client_builder(Accepts::AnyCluster).with_no_client_auth())
 }
 
 fn provider() -> Arc<CryptoProvider> {
@@ -163,7 +163,7 @@ fn provider() -> Arc<CryptoProvider> {
     CryptoProvider::get_default().expect("the provider was just installed").clone()
 }
 
-fn client_builder(trust: Trust) -> rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert> {
+fn client_builder(trust: Accepts) -> rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert> {
     let provider = provider();
     let verifier = MasterVerifier { trust, provider: provider.clone() };
     ClientConfig::builder_with_provider(provider)
@@ -182,7 +182,7 @@ fn finish(mut config: ClientConfig) -> Arc<ClientConfig> {
 }
 
 #[derive(Debug)]
-enum Trust {
+enum Accepts {
     Authority(Box<Credentials>, Expect),
     Token(JoinToken),
     /// Connections with this must not send secrets.
@@ -192,7 +192,7 @@ enum Trust {
 /// Verifies the authority, role and id of a master. Ignores host names.
 #[derive(Debug)]
 struct MasterVerifier {
-    trust: Trust,
+    trust: Accepts,
     provider: Arc<CryptoProvider>,
 }
 
@@ -233,7 +233,7 @@ impl ServerCertVerifier for MasterVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         match &self.trust {
-            Trust::Authority(credentials, expect) => {
+            Accepts::Authority(credentials, expect) => {
                 let (cluster, trust) = (credentials.identity.cluster, credentials.trust.borrow().clone());
                 // Before the signature, whose error would not tell the operator what has happened.
                 if let Some(peer) = PeerIdentity::from_certificate(end_entity).ok().filter(|peer| peer.cluster != cluster) {
@@ -267,9 +267,9 @@ impl ServerCertVerifier for MasterVerifier {
                     Expect::Master(_) | Expect::Pinned(_) | Expect::AnyMaster => Ok(ServerCertVerified::assertion()),
                 }
             }
-            Trust::Token(_) | Trust::AnyCluster => {
+            Accepts::Token(_) | Accepts::AnyCluster => {
                 let is_trusted = |certificate: &&CertificateDer<'_>| match &self.trust {
-                    Trust::Token(token) => token.is_for_ca(certificate),
+                    Accepts::Token(token) => token.is_for_ca(certificate),
                     _ => authority::cluster_of(certificate).is_some(),
                 };
                 let ca_certificate = intermediates

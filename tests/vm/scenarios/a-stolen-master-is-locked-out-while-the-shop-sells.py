@@ -26,7 +26,9 @@ def key_in(text):
 def answers(role):
     """Whether a master responds to the stolen certificate of a role."""
     identity = f"--cert {DATA}/{role}/pki/node.pem --key {DATA}/{role}/pki/node.key"
-    return stolen.execute(f"curl --silent --max-time 20 --insecure --http2 {identity} https://{masters[0].name}:7071/")[0] == 0
+    code, _ = stolen.execute(f"curl --silent --max-time 20 --insecure --http2 {identity} https://{masters[0].name}:7071/")
+    assert code not in (6, 7, 28, 58), f"curl has not sent the certificate: {code}"
+    return code == 0
 
 
 shop = Shop()

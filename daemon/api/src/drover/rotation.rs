@@ -72,7 +72,7 @@ pub struct RotationStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct PendingKey {
-    /// `cluster`, `master`, `node`, `secret` or `certificate`.
+    /// `cluster`, `master`, `node`, `secret`, `backup` or `certificate`.
     pub kind: String,
     /// Its name.
     pub name: String,

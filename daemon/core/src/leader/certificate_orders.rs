@@ -189,11 +189,10 @@ impl<'a> Planner<'a> {
         work
     }
 
-    /// The account, if it is with the leader's authority and its key is not lost.
+    /// The account, if it is with the leader's authority and its key is neither lost nor replaced.
     pub fn account(&self) -> Option<&'a AcmeAccount> {
         let account = self.state.certificates.account.as_deref()?;
-        let is_usable =
-            account.directory == self.settings?.directory && self.state.secret_key.as_ref() == Some(&account.key.key);
+        let is_usable = account.directory == self.settings?.directory && !self.state.has_former_key(&account.key);
         is_usable.then_some(account)
     }
 
@@ -220,7 +219,7 @@ impl<'a> Planner<'a> {
             || record.issued.as_ref().is_none_or(|issued| {
                 issued.renew_at() <= self.now
                     || self.settings.is_some_and(|settings| settings.directory != issued.directory)
-                    || self.state.secret_key.as_ref() != Some(&issued.key.key)
+                    || self.state.has_former_key(&issued.key)
             })
     }
 

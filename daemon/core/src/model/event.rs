@@ -147,7 +147,7 @@ pub enum EventKind {
     },
     /// The ACME account has changed, or the record of a host name.
     CertificateChanged {
-        /// The host name. `None`: the account.
+        /// The host name. `None`: the account, or the cluster's own keys.
         host: Option<String>,
         /// What has changed, as text.
         message: String,

@@ -66,7 +66,8 @@ pub struct Exposure {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the names of the fields explain them; each variant is documented")]
 pub enum KeyChange {
-    /// A node has shown a certificate of this authority. Rejected unless it is the present one.
+    /// A node has shown its first certificate of this authority. Rejected unless that is the present one. A further key needs
+    /// [`Self::RenewKey`], or a thief of the authority could add one.
     PinKey { node: String, pin: String, authority: u32 },
     /// A node that has the key `present` gets a certificate for `next`.
     RenewKey { node: String, present: String, next: String },

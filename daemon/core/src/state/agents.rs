@@ -16,8 +16,12 @@ use std::sync::Arc;
 impl ClusterState {
     /// The reachable agent with this host name, if there is one. As in DNS, the case of letters does not matter.
     pub fn agent_by_host(&self, host: &str) -> Option<&Agent> {
-        let ids = self.index.by_host.get(&host.to_ascii_lowercase()).into_iter().flatten();
-        ids.filter_map(|id| self.agents.get(id)).find(|agent| agent.is_up())
+        self.agents_named(host).find(|agent| agent.is_up())
+    }
+
+    /// All agents with this name. A machine that was installed again has several.
+    pub fn agents_named(&self, machine: &str) -> impl Iterator<Item = &Agent> + use<'_> {
+        self.index.by_host.get(&machine.to_ascii_lowercase()).into_iter().flatten().filter_map(|id| self.agents.get(id))
     }
 
     /// The drain of a task's agent, if the agent is draining and reachable. Whether a task on an unreachable agent still runs is

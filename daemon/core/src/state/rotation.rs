@@ -3,7 +3,6 @@
 use super::byte_counts::bytes_of_secret;
 use super::index::ByTime;
 use super::{ClusterState, EventSink, Rejection};
-use crate::model::agent::Agent;
 use crate::model::event::EventKind;
 use crate::model::ids::{AgentId, SecretKeyId, SecretName};
 use crate::model::rotation::{Exposure, KeyChange, Pins};
@@ -44,16 +43,16 @@ impl ClusterState {
         exposed.filter(|(name, at)| self.secrets.get(*name).is_some_and(|now| now.changed_at == **at)).map(|(name, _)| name)
     }
 
-    /// All agents with this name. A machine that was installed again has several.
-    pub fn agents_named(&self, machine: &str) -> impl Iterator<Item = &Agent> + use<'_> {
-        self.index.by_host.get(&machine.to_ascii_lowercase()).into_iter().flatten().filter_map(|id| self.agents.get(id))
-    }
-
     pub(super) fn change_keys(&mut self, change: &KeyChange, events: &mut EventSink) -> Result<(), Rejection> {
         let (number, stale) = (self.rotation.number(), |what: &str| Err(Rejection::Stale(what.to_owned())));
         match change {
             KeyChange::PinKey { authority, .. } if *authority != number => return stale("the authority"),
-            KeyChange::PinKey { node, pin, .. } => self.pin(node, pin),
+            KeyChange::PinKey { node, .. } if self.is_revoked(node) || self.rotation.is_current(node) => {
+                return stale("its key");
+            }
+            KeyChange::PinKey { node, pin, .. } => {
+                self.rotation.pins.insert(node.clone(), Pins { authority: number, keys: vec![pin.clone()] });
+            }
             KeyChange::RenewKey { node, present, next } => {
                 if !self.rotation.has_pin(node, present) {
                     return stale(&format!("the key of node {node}"));
@@ -91,15 +90,13 @@ impl ClusterState {
         Ok(())
     }
 
-    fn pin(&mut self, node: &str, pin: &str) {
-        let is_current = self.rotation.is_current(node);
-        if self.is_revoked(node) || (is_current && self.rotation.has_pin(node, pin)) {
-            return;
+    /// Nodes may have renewed their certificates since the state that the masters were recovered from.
+    pub(super) fn forget_present_pins(&mut self) {
+        for node in self.rotation.pins.clone().keys() {
+            if self.rotation.is_current(node) {
+                self.rotation.pins.remove(node);
+            }
         }
-        // This key may be from a connection that is older than a renewal.
-        let newest = self.rotation.pins.get(node).filter(|_| is_current).and_then(|pins| pins.keys.last().cloned());
-        let keys = newest.into_iter().chain([pin.to_owned()]).collect();
-        self.rotation.pins.insert(node.to_owned(), Pins { authority: self.rotation.number(), keys });
     }
 
     fn expose(&mut self, machine: &str, was_master: bool, at: Timestamp) {

@@ -3,7 +3,7 @@
 use super::{VALUE, get, key_directory, keys, set, wait_for_voters};
 use crate::support::{Master, eventually};
 use drover_pki::authority::LINKS_MAX;
-use drover_pki::client::{ClusterClient, full};
+use drover_pki::client::{ClientError, ClusterClient, full};
 use drover_pki::join::{JoinOptions, SHOW_PATH, join};
 use drover_pki::sealing::SealingKey;
 use drover_pki::secrets::AuthorityKey;
@@ -75,7 +75,18 @@ async fn a_compromised_leader_gets_no_new_key_and_its_authority_makes_no_valid_c
     forged.replace_certificate(&certificate, &key).unwrap();
     directory::add_agent(dir.path(), "n9", &authority, Vec::new()).unwrap();
     let agent = Credentials::load(dir.path(), Role::Agent).unwrap();
-    let open = client(&forged, &second);
+    // And one that no member has.
+    let (mut invented, _dir) = copy_of(&third);
+    invented.update_identity(|identity| identity.id = "7".to_owned()).unwrap();
+    let (certificate, key) = authority.issue(&invented.identity.peer(), &[]).unwrap();
+    invented.replace_certificate(&certificate, &key).unwrap();
+    post(&client(&credentials(&third), &leader), SHOW_PATH, Value::Null).await.unwrap();
+    for thief in [&forged, &invented] {
+        post(&client(thief, &leader), SHOW_PATH, Value::Null).await.unwrap();
+    }
+    set(&leader, "/shop/db", VALUE).await;
+    let (open, as_nobody) = (client(&forged, &second), client(&invented, &second));
+    assert!(exchange(&as_nobody, json!({})).await.is_some());
     assert!(exchange(&open, json!({})).await.is_some());
     assert!(post(&client(&agent, &second), SHOW_PATH, Value::Null).await.is_some());
 
@@ -84,7 +95,7 @@ async fn a_compromised_leader_gets_no_new_key_and_its_authority_makes_no_valid_c
     let status = finished(&second, 1, false).await;
     assert_eq!(status["exposed"], json!({ "machines": ["m1"], "secrets": ["/shop/db"], "tokens": [] }));
     assert_eq!(keys(&leader), stolen_keys);
-    for client in [open, client(&forged, &second), client(&credentials(&leader), &third), client(&agent, &third)] {
+    for client in [open, as_nobody, client(&forged, &second), client(&credentials(&leader), &third), client(&agent, &third)] {
         assert_eq!(post(&client, SHOW_PATH, Value::Null).await, None);
     }
     // Nor does a successor of its own count.
@@ -92,7 +103,7 @@ async fn a_compromised_leader_gets_no_new_key_and_its_authority_makes_no_valid_c
     let (certificate, key) = successor.issue(&forged.identity.peer(), &[]).unwrap();
     forged.replace(&certificate, &key, Some(successor.certificate_pem()), Some(&successor.key_pem())).unwrap();
     assert_eq!(exchange(&client(&forged, &second), json!({})).await, None);
-    assert!(client(&credentials(&second), &leader).authority().await.is_err(), "it passes as a master");
+    assert!(matches!(client(&credentials(&second), &leader).authority().await, Err(ClientError::Handshake { .. })));
 
     assert_eq!(set(&second, "/shop/db", VALUE).await["change"], "unchanged");
     set(&second, "/shop/db", "another").await;
@@ -110,6 +121,7 @@ async fn a_master_returns_after_several_rotations_and_then_its_former_key_is_voi
         rotate(&first, json!({})).await;
     }
     assert!(exchange(&client(&former, &first), json!({})).await.is_some());
+    assert!(first.administer("POST /drover/v1/rotation", b"").await.text().contains("would lock out m3"));
     // The majority needs it before it has a new certificate.
     second.kill();
     third.restart_after(|_| {}).await;

@@ -44,6 +44,11 @@ pub(super) struct Advice {
     pub(super) holds: Duration,
 }
 
+/// Whether an error says that the account is closed, as that of masters which were restored from before a rotation. It has no type.
+pub(super) fn is_closed_account(error: &str) -> bool {
+    ["unauthorized", "account", "deactivated"].iter().all(|word| error.to_lowercase().contains(word))
+}
+
 impl Authority {
     /// Creates an account, and agrees to the terms of service. Also returns its key, as PKCS #8.
     pub(super) async fn register(settings: &AcmeSettings) -> Result<(Self, Vec<u8>), Failure> {
@@ -170,6 +175,7 @@ fn failure(error: Error) -> Failure {
         Error::Api(problem) => {
             let kind = match type_of(&problem) {
                 "accountDoesNotExist" => FailureKind::NoAccount,
+                kind if is_closed_account(&format!("{kind} {problem}")) => FailureKind::NoAccount,
                 // The previous leader may just have finalised the order.
                 "badNonce" | "orderNotReady" => FailureKind::Outage(None),
                 _ => FailureKind::Rejected,

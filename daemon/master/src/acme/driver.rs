@@ -150,7 +150,8 @@ impl Acme {
 
     /// Closes the account from before a rotation. For weeks, it would get certificates for its names without a challenge.
     async fn close_former_account(&self, settings: &AcmeSettings) -> Result<(), Failure> {
-        let former = self.consensus.read(|state| state.certificates.account.clone().filter(|old| state.has_former_key(&old.key)));
+        let former =
+            self.consensus.read(|state| state.certificates.account.clone().filter(|old| state.has_former_key(&old.key)));
         let Some(former) = former.filter(|former| former.directory == settings.directory) else { return Ok(()) };
         self.keys.look_for(&former.key.key).await;
         match async { self.authority(settings, &former).await?.deactivate().await }.await {

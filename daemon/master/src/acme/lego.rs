@@ -3,7 +3,7 @@
 //! lego gets a signing request, and never the key of the certificate. It uses the cluster's account, because authorities limit new
 //! ones. Its files are in the unit's runtime directory, which is in memory, and only for one order.
 
-use super::authority::LIMIT_PAUSE;
+use super::authority::{LIMIT_PAUSE, is_closed_account};
 use super::provider_variables::{self, Variables};
 use drover_core::model::certificate::{AcmeSettings, DnsZone, Failure, FailureKind};
 use drover_core::model::time::Millis;
@@ -128,7 +128,7 @@ fn failure(provider: &str, status: ExitStatus, output: &str) -> Failure {
         () if reason.contains("acme:error:rateLimited") => {
             (FailureKind::Outage(Some(Millis::from_secs(LIMIT_PAUSE.as_secs()))), "")
         }
-        () if reason.contains("acme:error:accountDoesNotExist") => (FailureKind::NoAccount, ""),
+        () if reason.contains("acme:error:accountDoesNotExist") || is_closed_account(&reason) => (FailureKind::NoAccount, ""),
         () if reason.contains("unrecognized DNS provider") => {
             (FailureKind::Rejected, " (correct provider, or name a lego that has it in program)")
         }

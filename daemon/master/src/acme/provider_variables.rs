@@ -1,4 +1,5 @@
 //! The `environment_file` of a DNS zone. It is read for each order, so new credentials need no restart. No error shows a value.
+//! Unlike in the client's files of variables, `$` is literal, as in systemd's.
 
 use drover_api::encoding::decode;
 use itertools::Itertools;

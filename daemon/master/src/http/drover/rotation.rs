@@ -1,6 +1,6 @@
 //! `/drover/v1/rotation`. [`crate::rotation`] does the work.
 
-use super::views::rotation::status;
+use super::views::rotation::{is_locked_out, status};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
@@ -13,6 +13,7 @@ use drover_core::model::feature::Feature;
 use drover_core::model::ids::AgentId;
 use drover_core::model::rotation::KeyChange;
 use drover_core::state::Command;
+use drover_pki::own_agent::is_agent_of;
 use drover_pki::secrets::{AuthorityKey, Secret};
 use hyper::StatusCode;
 use itertools::Itertools;
@@ -25,12 +26,12 @@ const PINS_TIMEOUT: Duration = Duration::from_secs(8);
 pub(super) async fn rotate(api: &Arc<Api>, caller: &Caller, body: &[u8]) -> Result<RotationStatus, ProblemResponse> {
     let (request, given) = read_request(body)?;
     ProposeError::require(api.read(|state| state.version), Feature::Rotations)?;
-    let unpinned = unpinned(api, "").await;
-    if !unpinned.is_empty() && !request.force {
-        return Err(ProblemResponse::conflict(format!("a rotation would lock out {}", unpinned.iter().take(20).join(", ")))
-            .because("they have not connected since the cluster got its version, so their keys are not recorded")
+    let left_behind = left_behind(api, "").await;
+    if !left_behind.is_empty() && !request.force {
+        return Err(ProblemResponse::conflict(format!("a rotation would lock out {}", left_behind.iter().take(20).join(", ")))
+            .because("they have not connected since an upgrade or a recovery of the cluster, or have missed five rotations")
             .remedy(
-                "start or restart drover there, or remove them; after the same command with --force they must join again",
+                "start or upgrade drover there, or remove them; after the same command with --force they must join again",
             ));
     }
     let tokens = given.iter().flat_map(permanent_tokens).collect();
@@ -62,28 +63,32 @@ pub(super) async fn remove_compromised(api: &Api, caller: &Caller, name: &str) -
     ProposeError::require(api.read(|state| state.version), Feature::Rotations)?;
     let name = api.read(|state| state.agents.get(&AgentId::new(name)).map_or(name, |agent| &agent.info.host).to_owned());
     // The status names those that stay without a pin. They must not keep a thief in.
-    unpinned(api, &name).await;
+    left_behind(api, &name).await;
     let member = api.consensus.members().into_iter().find(|member| member.name.eq_ignore_ascii_case(&name));
     let name = member.map_or(name, |member| member.name);
     let master = match api.consensus.check_removal(&name) {
-        Ok((id, _)) => Some(id.to_string()),
+        Ok((id, _)) => Some(id),
         Err(MembershipError::Unknown(_)) => None,
         Err(error) => {
             let error = format!("master {name} cannot be removed: {error}");
             return Err(ProblemResponse::new(StatusCode::CONFLICT, code::MAJORITY, error).remedy("drover masters list"));
         }
     };
-    let agents = api.read(|state| state.agents_named(&name).map(|agent| agent.info.id.clone()).collect_vec());
+    let (_, state) = api.consensus.copy();
+    let of_master = state.agents.keys().filter(|agent| master.is_some_and(|id| is_agent_of(agent.as_str(), id)));
+    let agents = state.agents_named(&name).map(|agent| &agent.info.id).chain(of_master).unique().cloned().collect_vec();
     if master.is_some() {
         api.secret_keys.spread_before_removal(&name).await;
     } else if agents.is_empty() {
         return Err(ProblemResponse::not_found(format!("node or master {name}"))
             .remedy("drover nodes list   # or, if it is removed already: drover cluster rotate --recovery-key"));
     }
+    // Its master may have been removed as lost, and the state does not have the names of those.
+    let was_master = master.is_some() || state.removed.keys().any(|id| id.parse::<u64>().is_ok());
     let at = clock::now();
-    let mut commands = vec![command(KeyChange::ExposeMachine { machine: name.clone(), was_master: master.is_some() })];
+    let mut commands = vec![command(KeyChange::ExposeMachine { machine: name.clone(), was_master })];
     commands.extend(agents.into_iter().map(|agent| Command::RemoveAgent { agent, at }));
-    commands.extend(master.map(|id| Command::RevokeNode { id, master: Some(name), at }));
+    commands.extend(master.map(|id| Command::RevokeNode { id: id.to_string(), master: Some(name), at }));
     api.propose(caller, Command::Atomic(commands)).await?;
     Ok(status(api))
 }
@@ -103,14 +108,15 @@ pub(super) async fn take_recovery_key(api: &Api, caller: &Caller, body: &[u8]) -
     Ok(UnsavedKey { api_version: ApiVersion, id: key.id().to_owned(), key: Some(key.to_text()) })
 }
 
-/// The machines, other than `except`, that still have no pin after [`PINS_TIMEOUT`].
-async fn unpinned(api: &Api, except: &str) -> Vec<String> {
+/// The machines, other than `except`, that a rotation would still lock out after [`PINS_TIMEOUT`].
+async fn left_behind(api: &Api, except: &str) -> Vec<String> {
     let (deadline, mut applied) = (tokio::time::Instant::now() + PINS_TIMEOUT, api.consensus.applied());
     loop {
         let (_, state) = api.consensus.copy();
         let masters = api.consensus.members().into_iter().map(|member| (member.id.to_string(), member.name));
         let agents = state.agents.iter().map(|(id, agent)| (id.to_string(), agent.info.host.clone()));
-        let lacking = masters.chain(agents).filter(|(id, name)| name != except && !state.rotation.pins.contains_key(id));
+        let lacking =
+            masters.chain(agents).filter(|(id, name)| name != except && is_locked_out(&state, id, state.rotation.number() + 1));
         let names = lacking.map(|(_, name)| name).sorted().dedup().collect_vec();
         if names.is_empty() || deadline <= tokio::time::Instant::now() {
             return names;

@@ -112,10 +112,15 @@ async fn open(
     // The masters may be older than the first backup with the present key.
     let present = list(vault).await;
     let is_found = present.as_ref().is_ok_and(|(_, listing)| listing.newest(at).is_some());
-    match earlier.filter(|_| !is_found).and_then(|(id, _)| vault.with_former(id)) {
-        Some(former) => list(&former).await,
-        None => present,
-    }
+    let former = earlier.filter(|_| !is_found).and_then(|(id, known)| Some((vault.with_former(id)?, known)));
+    let Some((former, known)) = former else { return present };
+    let (remote, mut listing) = list(&former).await?;
+    // A thief of that key could add others.
+    listing.backups.retain(|backup| backup.generation.is_some_and(|generation| known.contains(&generation)));
+    let unread =
+        present.err().map(|why| format!("it has a former recovery key, and none with the present key can be read: {why}"));
+    listing.warning = listing.warning.or(unread);
+    Ok((remote, listing))
 }
 
 /// The instances whose backups are read, each with the one that gets the data.

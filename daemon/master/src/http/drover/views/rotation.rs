@@ -6,7 +6,9 @@ use crate::clock;
 use crate::http::api::Api;
 use drover_api::drover::{ApiVersion, Exposed, PendingKey, RotationStatus, Severity, SubjectKind, Warning};
 use drover_core::model::ability::Ability;
+use drover_core::model::backup::{BackupSubject, MASTERS};
 use drover_core::state::ClusterState;
+use drover_pki::authority::LINKS_MAX;
 use itertools::Itertools;
 
 const SHOW: &str = "drover cluster rotate --follow";
@@ -59,6 +61,11 @@ pub(super) fn add_problems(api: &Api, state: &ClusterState, problems: &mut Probl
     }
 }
 
+/// Whether a machine cannot connect to masters that have the authority with this number.
+pub(in crate::http::drover) fn is_locked_out(state: &ClusterState, id: &str, number: u32) -> bool {
+    state.rotation.pins.get(id).is_none_or(|pins| number.saturating_sub(pins.authority) as usize > LINKS_MAX)
+}
+
 fn pending(api: &Api, state: &ClusterState) -> Vec<PendingKey> {
     let row = |kind: &str, name: &str, reason: &str, is_away| PendingKey {
         kind: kind.to_owned(),
@@ -73,14 +80,13 @@ fn pending(api: &Api, state: &ClusterState) -> Vec<PendingKey> {
             api.rotations.obstacle().as_deref().unwrap_or("the leader replaces it"),
             false,
         )];
-    } else if state.rotation.authority.is_none() {
-        return Vec::new();
     }
+    let Some(authority) = &state.rotation.authority else { return Vec::new() };
     let machine = |kind, id: &str, name: &str, is_up: bool, can_renew: bool| {
         let reason = match () {
             () if state.rotation.is_current(id) => return None,
-            () if !is_up && !state.rotation.pins.contains_key(id) => {
-                "its key is not recorded: remove it, and let it join again"
+            () if !is_up && is_locked_out(state, id, state.rotation.number()) => {
+                "it is locked out: remove it, and let it join again"
             }
             () if !is_up => "it is away, and gets its certificate when it returns",
             () if !can_renew => "it needs a newer drover, and keeps working until then",
@@ -104,5 +110,11 @@ fn pending(api: &Api, state: &ClusterState) -> Vec<PendingKey> {
         let setback = record.setback.as_ref().or(state.certificates.setback.as_ref());
         is_former.then(|| row("certificate", host, setback.map_or("a new one is ordered", |setback| &setback.message), false))
     });
-    masters.chain(nodes).chain(secrets).chain(certificates).collect()
+    let record = state.backups.record_of(&BackupSubject::Masters);
+    let is_unsaved = record.and_then(|record| record.saved_at) < Some(authority.at);
+    let backup = (is_unsaved && state.backups.destination.is_some() && !state.backups.is_rehearsal).then(|| {
+        let failure = record.and_then(|record| record.failure.as_ref());
+        row("backup", MASTERS, failure.map_or("none has the new keys yet", |failure| &failure.why), false)
+    });
+    masters.chain(nodes).chain(secrets).chain(backup).chain(certificates).collect()
 }
