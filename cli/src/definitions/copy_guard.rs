@@ -1,10 +1,11 @@
 //! Rejects the plan of files with variables if it takes from another copy of them, as staging would from production. The masters
-//! themselves give a host name to only one app.
+//! themselves guard host names.
 
 use crate::client::own_code;
-use crate::definitions::documents::{Documents, VaryingNames};
+use crate::definitions::documents::{Documents, Varying};
 use crate::exit::{Exit, Failure};
-use drover_api::drover::{ChangeKind, Plan, PlannedChange, SubjectKind};
+use drover_api::drover::{ChangeKind, FieldChange, Plan, PlannedChange, SubjectKind};
+use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// `force`: the user has confirmed it.
@@ -20,37 +21,71 @@ pub(crate) fn check(documents: &Documents, plan: &Plan, force: bool) -> Result<(
     Err(Failure { because, ..failure })
 }
 
-fn losses(names: &VaryingNames, changes: &[PlannedChange]) -> Vec<String> {
-    let ends_of = |change: &PlannedChange| names.get(change.name.trim_matches('/'));
-    let varying = || changes.iter().filter_map(|change| Some((change, ends_of(change)?)));
+fn losses(Varying { names, shared, naming }: &Varying, changes: &[PlannedChange]) -> Vec<String> {
+    let varying = || changes.iter().filter_map(|change| Some((change, names.get(&change.name)?)));
     let is_new_copy = varying().next().is_some() && varying().all(|(change, _)| change.change == ChangeKind::Create);
-    let patterns: BTreeSet<_> = varying().map(|(change, ends)| (change.kind == SubjectKind::App, ends)).collect();
+    let patterns: BTreeSet<_> = varying().map(|(change, pattern)| (change.kind == SubjectKind::App, pattern)).collect();
+    let kept = changes.iter().filter(|change| change.change != ChangeKind::Remove);
+    let own_groups: BTreeSet<&str> = kept.map(|change| group_of(&change.name)).collect();
     let loss = |PlannedChange { kind, name, change, fields, .. }: &PlannedChange| {
         let (is_app, bare) = (*kind == SubjectKind::App, name.trim_matches('/'));
-        let is_copy =
-            || patterns.iter().any(|(app, (start, end))| *app == is_app && bare.starts_with(start) && bare.ends_with(end));
+        let alike = || patterns.iter().filter(|(app, it)| *app == is_app && bare.starts_with(&it.start)).map(|(_, it)| it);
+        let is_copy = || alike().any(|it| bare.ends_with(&it.end));
+        let is_in_other_group = || {
+            let is_below = |stem| bare.strip_prefix(stem).is_some_and(|rest| rest.starts_with('/'));
+            bare.contains('/')
+                && !own_groups.contains(group_of(name))
+                && alike().next().is_some()
+                && !alike().any(|it| is_below(&it.stem))
+        };
         let group = fields.iter().find(|field| field.path == "/group").and_then(|field| field.before.as_ref()?.as_str());
         match (change, group) {
-            (ChangeKind::Remove, _) if is_new_copy || is_copy() => Some(format!("{name} would be removed")),
+            (ChangeKind::Remove, _) if is_new_copy || is_copy() || is_in_other_group() => {
+                Some(format!("{name} would be removed"))
+            }
             (ChangeKind::Update, Some(group)) => Some(format!("{group} would lose its job {name}")),
             (ChangeKind::Update, _) if is_new_copy => Some(format!("{name} exists, and would be changed for a new copy")),
+            (ChangeKind::Update, _) => {
+                let mut used = shared.get(name)?.iter().filter_map(|variable| naming.get_key_value(variable));
+                let (variable, value) = used.find(|(_, value)| fields.iter().any(|field| gains(field, value)))?;
+                Some(format!("{name} has this name in every copy, and would be changed for {variable}={value}"))
+            }
             _ => None,
         }
     };
     changes.iter().filter_map(loss).collect()
 }
 
+/// Whether a field that exists has `text` more often afterwards.
+fn gains(field: &FieldChange, text: &str) -> bool {
+    let count = |value: &Option<Value>| Some(value.as_ref()?.to_string().matches(text).count());
+    !text.is_empty() && field.before.is_some() && count(&field.after) > count(&field.before)
+}
+
+fn group_of(id: &str) -> &str {
+    id.rsplit_once('/').map_or("", |(group, _)| group)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     #[test]
     fn a_copy_changes_only_what_is_its_own() {
-        let names = [("staging/db".to_owned(), (String::new(), "/db".to_owned()))].into();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = r#"vars = { env = "staging", tag = "2" }
+            apps = [{ id = "/${var.env}/db", env.name = "${var.tag}" }]
+            jobs = [{ name = "dump", cmd = "dump ${var.env}" }, { name = "backup", cmd = "backup:${var.tag} ${var.env}" }]"#;
+        std::fs::write(&file, text).unwrap();
+        let varying = crate::definitions::documents::read(&[file.path().to_owned()], false, false).0.varying.unwrap();
         let change = |(name, change): (&str, &str)| {
-            let fields =
-                if name == "moved" { json!([{"path": "/group", "before": "/shop", "after": "/staging"}]) } else { json!([]) };
+            let (path, before, after) = match name {
+                "moved" => ("/group", "/shop", "/staging"),
+                "dump" => ("/command", "dump shop", "dump staging"),
+                _ => ("/command", "backup:1 staging", "backup:2 staging"),
+            };
+            let fields = json!([{"path": path, "before": before, "after": after}]);
             json!({"kind": if name.starts_with('/') { "app" } else { "job" }, "name": name, "change": change, "fields": fields, "effect": []})
         };
         for (own, other, is_loss) in [
@@ -59,12 +94,15 @@ mod tests {
             ("create", ("/shop/web", "remove"), true),
             ("update", ("backup", "update"), false),
             ("update", ("moved", "update"), true),
+            ("none", ("dump", "update"), true),
             ("none", ("/staging/cache", "remove"), false),
+            ("none", ("/staging/old/cache", "remove"), false),
             ("none", ("/shop/db", "remove"), true),
+            ("none", ("/staging2/cache", "remove"), true),
         ] {
             let changes: Vec<PlannedChange> =
                 serde_json::from_value(Value::from_iter([("/staging/db", own), other].map(change))).unwrap();
-            assert_eq!(losses(&names, &changes).len(), usize::from(is_loss), "{own}, {other:?}");
+            assert_eq!(losses(&varying, &changes).len(), usize::from(is_loss), "{own}, {other:?}");
         }
     }
 }

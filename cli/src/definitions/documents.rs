@@ -10,6 +10,7 @@ mod tests;
 mod texts;
 mod units;
 mod variables;
+mod varying;
 mod yaml;
 
 use crate::client::own_code;
@@ -25,8 +26,9 @@ use skipped::{Skipped, entries_of, is_hidden};
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+pub(crate) use variables::VariableArgs;
 use variables::Variables;
-pub(crate) use variables::{VariableArgs, VaryingNames};
+pub(crate) use varying::Varying;
 
 /// Keys that show, next to an `id` or a `name`, that a YAML file in a directory is meant for drover.
 const OWN_KEYS: [&str; 7] = ["cmd", "args", "container", "instances", "command", "schedule", "parents"];
@@ -55,7 +57,7 @@ pub(crate) struct Documents {
     /// The Compose project, whose apps are among the others.
     pub(crate) project: Option<Project>,
     /// `None`: no file has variables.
-    pub(crate) varying: Option<VaryingNames>,
+    pub(crate) varying: Option<Varying>,
     /// The file of each, by `app /id`, `job NAME` and `notifier NAME`.
     sources: BTreeMap<String, String>,
     /// Entries of directories that were not read.
@@ -114,13 +116,14 @@ impl Documents {
     }
 }
 
-/// Reads files, the JSON, TOML and YAML files in directories, and standard input for `-`. Returns the valid definitions, and all errors. No
-/// definitions at all is an error unless `may_be_empty`.
+/// [`read_with`], without options.
+#[cfg(test)]
 pub(crate) fn read(paths: &[PathBuf], recursive: bool, may_be_empty: bool) -> (Documents, Vec<String>) {
     read_with(paths, recursive, may_be_empty, &ComposeArgs::default(), &VariableArgs::default())
 }
 
-/// The same, with options for Compose files and variables.
+/// Reads files, the JSON, TOML and YAML files in directories, and standard input for `-`. Returns the valid definitions, and all errors. No
+/// definitions at all is an error unless `may_be_empty`.
 pub(crate) fn read_with(
     paths: &[PathBuf],
     recursive: bool,
@@ -142,7 +145,7 @@ pub(crate) fn read_with(
     reader.project(compose);
     let Reader { mut found, mut errors, variables, has_unparsed, .. } = reader;
     errors.extend(variables.undeclared().filter(|_| !has_unparsed));
-    found.varying = variables.names;
+    found.varying = variables.varying;
     if errors.len() > ERRORS_MAX {
         errors.truncate(ERRORS_MAX);
         errors.push(format!("there are more than {ERRORS_MAX} errors"));

@@ -59,6 +59,8 @@ Examples:
         options: ApplyOptions,
         #[command(flatten)]
         wait: WaitArgs,
+        #[command(flatten)]
+        variables: documents::VariableArgs,
     },
     /// Change the number of instances
     #[command(after_help = "\
@@ -200,9 +202,9 @@ pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Resul
             let id = names::app(context, &app).await?;
             show(context, &id).await.map(|_| Exit::Ok)
         }
-        AppsCommand::Deploy { file, options, wait } => {
+        AppsCommand::Deploy { file, options, wait, variables } => {
             context.name_cluster();
-            let (documents, errors) = documents::read(&file, false, false);
+            let (documents, errors) = documents::read_with(&file, false, false, &Default::default(), &variables);
             documents.print_notices(&context.screen);
             if let Some((job, _)) = documents.jobs.first() {
                 return Err(Failure::new(Exit::Usage, format!("{job} is a job, not an app")).remedy("drover apply -f FILE"));

@@ -2,7 +2,9 @@
 
 use super::texts::TEXTS;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 use std::path::Path;
 use toml::de::{DeTable, DeValue};
 
@@ -45,13 +47,18 @@ impl Format {
         self.parse_as(text, false)
     }
 
-    /// `is_text`: in TOML and YAML, all values stay as they are written.
+    /// `is_text`: all values stay as they are written.
     pub(super) fn parse_as(self, text: &str, is_text: bool) -> Result<Vec<Value>, String> {
         // Otherwise the carriage returns in a command of several lines would reach the shell.
         let text = text.replace("\r\n", "\n");
         match self {
             Self::Json => match serde_json::from_str(&text) {
-                Ok(UniqueKeys(value)) => Ok(vec![value]),
+                Ok(UniqueKeys(mut value)) => {
+                    if is_text || value.get("vars").is_some() {
+                        keep_numbers_of_variables(&mut value, &text, is_text);
+                    }
+                    Ok(vec![value])
+                }
                 Err(error) => {
                     let line = text.lines().nth(error.line().saturating_sub(1)).unwrap_or_default();
                     let is_comment = matches!(line.as_bytes().get(error.column().saturating_sub(1)), Some(b'/' | b'#'));
@@ -63,6 +70,18 @@ impl Format {
                 Ok((!table.is_empty()).then(|| from_toml(DeValue::Table(table), "", &text, is_text)).into_iter().collect())
             }
             Self::Yaml => super::yaml::parse(&text, is_text),
+        }
+    }
+}
+
+/// Replaces the numbers in `vars` by what is `written`: the tag 1.10 is not 1.1.
+fn keep_numbers_of_variables(value: &mut Value, written: &str, is_text: bool) {
+    if value.is_number() {
+        *value = written.into();
+    }
+    for (key, raw) in serde_json::from_str::<BTreeMap<String, &RawValue>>(written).unwrap_or_default() {
+        if is_text || key == "vars" {
+            keep_numbers_of_variables(&mut value[key], raw.get(), true);
         }
     }
 }

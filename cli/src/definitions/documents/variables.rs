@@ -3,6 +3,7 @@
 
 use super::format::Format;
 use super::texts::TEXTS;
+use super::varying::{Pattern, Varying};
 use drover_api::references::{Piece, pieces};
 use drover_api::{SECRET_OPENING, encoding, schema};
 use serde_json::Value;
@@ -15,6 +16,9 @@ const OPENING: &str = "{var.";
 
 /// Most bytes that are inserted into all files together.
 const INSERTED_BYTES_MAX: usize = 64 << 20;
+
+/// More than any valid id or name has.
+const NAME_CHARS_MAX: usize = 1024;
 
 /// Stands for a `$` of a value, until it is known what follows it. No value contains it.
 const DOLLAR: &str = "\0";
@@ -34,9 +38,6 @@ fn read_pair(text: &str) -> Result<(String, String), &'static str> {
     text.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned())).ok_or("it must be NAME=VALUE")
 }
 
-/// The ids and names that contain variables, without outer slashes. Each has the fixed texts with which it begins and ends.
-pub(crate) type VaryingNames = BTreeMap<String, (String, String)>;
-
 /// The variables of all files of a command.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Variables {
@@ -45,7 +46,7 @@ pub(super) struct Variables {
     declared: BTreeSet<String>,
     inserted_bytes: usize,
     /// `None`: no file has `vars`.
-    pub(super) names: Option<VaryingNames>,
+    pub(super) varying: Option<Varying>,
 }
 
 impl Variables {
@@ -90,8 +91,13 @@ impl Variables {
                 self.declared.insert(name.clone());
             }
         }
-        let mut file =
-            File { values, errors, inserted_bytes: &mut self.inserted_bytes, names: self.names.get_or_insert_default() };
+        let mut file = File {
+            values,
+            errors,
+            inserted_bytes: &mut self.inserted_bytes,
+            varying: self.varying.get_or_insert_default(),
+            used: None,
+        };
         documents.iter_mut().for_each(|document| file.replace(document, &mut String::new(), "", false));
         Some(file.errors)
     }
@@ -165,12 +171,22 @@ struct File<'a> {
     values: BTreeMap<&'a str, Option<String>>,
     errors: Vec<String>,
     inserted_bytes: &'a mut usize,
-    names: &'a mut VaryingNames,
+    varying: &'a mut Varying,
+    /// In a definition: the variables that it has used so far.
+    used: Option<BTreeSet<String>>,
 }
 
 impl File<'_> {
     /// `member`: the name of `value`, or of its list. `is_text`: it is in a member that has only texts.
     fn replace(&mut self, value: &mut Value, path: &mut String, member: &str, is_text: bool) {
+        if self.used.is_none()
+            && let Some(key) = ["id", "name"].into_iter().find(|key| value[key].is_string())
+        {
+            let written = value[key].as_str().unwrap_or_default().to_owned();
+            self.used = Some(BTreeSet::new());
+            self.replace(value, path, member, is_text);
+            return self.record_definition(key == "id", &written, value[key].as_str().unwrap_or_default());
+        }
         let mut descend = |this: &mut Self, value: &mut Value, step: &str, member: &str| {
             let length = path.len();
             path.extend(["/", step]);
@@ -184,13 +200,54 @@ impl File<'_> {
             Value::Array(items) => {
                 items.iter_mut().enumerate().for_each(|(at, item)| descend(self, item, &at.to_string(), member))
             }
+            // The keys of these are the user's: a label may be called `template`.
+            Value::Object(members) if ["env", "labels"].contains(&member) => {
+                members.iter_mut().for_each(|(key, item)| descend(self, item, key, ""))
+            }
             Value::Object(members) => members.iter_mut().for_each(|(key, item)| descend(self, item, key, key)),
+            Value::String(text) if let Some(name) = self.misspelt(text) => {
+                self.errors.push(format!("{:.200}: has ${{vars.{name}}}; write ${{var.{name}}}", path.trim_start_matches('/')));
+            }
             Value::String(text) if text.contains(OPENING) => match self.expand(text, member, is_text) {
                 Ok(new) => *value = new,
                 Err(all) => self.errors.extend(all.iter().map(|why| format!("{:.200}: {why}", path.trim_start_matches('/')))),
             },
             _ => {}
         }
+    }
+
+    /// A variable that is used with the name of its table.
+    fn misspelt(&self, text: &str) -> Option<String> {
+        let mut names = text.split("${vars.").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
+        names.find(|name| self.values.contains_key(name)).map(str::to_owned)
+    }
+
+    /// Records the definition that has just been replaced, whose `name` is `written` so in the file.
+    fn record_definition(&mut self, is_app: bool, written: &str, name: &str) {
+        let key = if is_app { format!("/{}", name.trim_matches('/')) } else { name.to_owned() };
+        let (used, pieces) = (self.used.take().unwrap_or_default(), pieces(written, OPENING).unwrap_or_default());
+        let with_value = |piece: &Piece| match *piece {
+            Piece::Reference(variable) => Some((variable.to_owned(), self.values.get(variable)?.as_deref()?)),
+            Piece::Text(_) => None,
+        };
+        let variables: Vec<_> = pieces.iter().filter_map(with_value).collect();
+        let Some((_, first)) = variables.first() else { return drop(self.varying.shared.insert(key, used)) };
+        // This is what an unset variable of the shell leaves. The id would become that of another app.
+        if let Some((empty, _)) = variables.iter().find(|(_, value)| value.is_empty())
+            && (name.contains("//") || name.ends_with('/'))
+        {
+            self.errors.push(format!("vars/{empty}: is empty, so \"{name:.200}\" lacks a part; give it a value"));
+        }
+        if name.split('/').any(|part| [".", ".."].contains(&part)) {
+            self.errors.push(format!("\"{name:.200}\": an id with variables cannot have the parts . and ..; remove them"));
+        }
+        let fixed = |piece| if let Some(&Piece::Text(text)) = piece { text } else { "" };
+        let (start, end) = (fixed(pieces.first()).trim_start_matches('/'), fixed(pieces.last()).trim_end_matches('/'));
+        let stem = format!("{start}{first:.NAME_CHARS_MAX$}").trim_matches('/').to_owned();
+        self.varying.names.insert(key, Pattern { start: start.to_owned(), stem, end: end.to_owned() });
+        self.varying
+            .naming
+            .extend(variables.into_iter().map(|(variable, value)| (variable, format!("{value:.NAME_CHARS_MAX$}"))));
     }
 
     fn expand(&mut self, text: &str, member: &str, is_text: bool) -> Result<Value, Vec<String>> {
@@ -208,6 +265,7 @@ impl File<'_> {
                     }
                     Some(Some(value)) => {
                         *self.inserted_bytes += value.len();
+                        self.used.iter_mut().for_each(|used| _ = used.insert(name.to_owned()));
                         new.push_str(&value.replace('$', if is_template { DOLLAR } else { "$" }));
                     }
                 },
@@ -215,12 +273,6 @@ impl File<'_> {
         }
         if !errors.is_empty() {
             return Err(errors);
-        }
-        if ["id", "name"].contains(&member) {
-            let fixed = |piece| if let Some(&Piece::Text(text)) = piece { text } else { "" };
-            let ends =
-                (fixed(pieces.first()).trim_start_matches('/').into(), fixed(pieces.last()).trim_end_matches('/').into());
-            self.names.insert(new.trim_matches('/').to_owned(), ends);
         }
         Ok(match serde_json::from_str(&new) {
             _ if is_template => keep_dollars_as_text(&new).into(),

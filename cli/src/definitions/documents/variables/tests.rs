@@ -40,10 +40,10 @@ fn the_field_decides_whether_a_value_is_a_number() {
 fn a_value_stays_text_whatever_it_contains() {
     let file = r#"vars.v = ""
         id = "/a"
-        env = { A = "${var.v}", B = { template = "${var.v}${secret.a} ${var.v}{secret.b}" } }"#;
+        env = { template = "${var.v}", B = { template = "${var.v}${secret.a} ${var.v}{secret.b}" } }"#;
     for value in ["\"\n[x]\n", "${var.v}", "${secret.other}", "$${secret.other}", "$", "$$", "a=b", "null", "é\\"] {
         let env = &app(file, &[&format!("v={value}")])["env"];
-        assert_eq!(env["A"], value);
+        assert_eq!(env["template"], value);
         let shown = |piece| match piece {
             Piece::Text(text) => text.to_owned(),
             Piece::Reference(name) => format!("<{name}>"),
@@ -90,16 +90,30 @@ fn all_errors_of_variables_come_together() {
 fn files_of_values_are_read_as_people_save_them() {
     let file = ("a.yaml", &b"vars: {tag: 007, host: a}\n---\nid: /a\ncmd: ${var.tag} ${var.host}\n"[..]);
     assert_eq!(read(&[file], &[]).0.apps["/a"]["cmd"], "007 a");
+    let json = read(&[("a.json", br#"{"vars": {"tag": 1.10}, "id": "/a", "cmd": "${var.tag}", "cpus": 1.10}"#)], &[]).0;
+    assert_eq!(json.apps["/a"], json!({"id": "/a", "cmd": "1.10", "cpus": 1.1}));
     let utf16: Vec<u8> = "\u{feff}tag = 1.10\r\nhost = 'é'\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     for values in [
         ("v.toml", "\u{feff}# staging\r\n[vars]\r\ntag = 1.10\r\nhost = \"é\"".as_bytes()),
         ("V.TOML", &utf16),
         ("v.yml", "---\ntag: 1.10\nhost: é\n".as_bytes()),
-        ("staging", r#"{"tag": "1.10", "host": "é"}"#.as_bytes()),
+        ("staging", r#"{"tag": 1.10, "host": "é"}"#.as_bytes()),
     ] {
         let (documents, errors) = read(&[file, ("first.toml", b"host = 'b'"), values], &[]);
         assert_eq!((&documents.apps["/a"]["cmd"], errors.len()), (&json!("1.10 é"), 0), "{}", values.0);
     }
+}
+
+#[test]
+fn a_misspelt_reference_and_an_empty_part_of_an_id_are_errors() {
+    let file =
+        b"vars.env = 'a'\napps = [{ id = '/${var.env}/web', cmd = '${vars.other} ${vars.env}' }, { id = '/b${var.env}/web' }]";
+    let expect = [
+        "a.toml: apps/0/cmd: has ${vars.env}; write ${var.env}",
+        "a.toml: vars/env: is empty, so \"//web\" lacks a part; give it a value",
+    ];
+    assert_eq!(read(&[("a.toml", file)], &["env="]).1, expect);
+    assert!(read(&[("a.toml", file)], &["env=x/../shop"]).1[1].contains("cannot have the parts"));
 }
 
 #[test]
