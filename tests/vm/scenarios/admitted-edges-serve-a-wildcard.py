@@ -167,6 +167,15 @@ with subtest("with the right ones, it is renewed with a new key"):
     for edge in edges:
         wait_served(edge.name, f"d.{ZONE}")
 
+with subtest("a name that an administrator gives to that group leaves the wildcard, and its token can change it"):
+    deploy(site(ZONE, "/blog/web", 0, labels={}, routes=[{"host": f"blog.{ZONE}", "path": "/old", "https": False}]))
+    moved = site(ZONE, "/blog/web", 0, labels={}, routes=[{"host": f"blog.{ZONE}", "path": "/new", "https": False}])
+    write_file(master, "/root/blog.json", json.dumps(moved))
+    master.succeed("drover --addr 127.0.0.1:7070 --api-token-file /root/token apply -f /root/blog.json --force")
+    for target, status in [(f"blog.{ZONE}/new", 503), (f"blog.{ZONE}/", 404), (f"a.b.{ZONE}/", 404), (f"a.{ZONE}/", 301)]:
+        curl = f"curl --silent --output /dev/null --write-out '%{{http_code}}' --connect-to ::{second.name}: http://{target}"
+        authority.wait_until_succeeds(f"{curl} | grep {status}", timeout=SOON)
+
 with subtest("an edge without its admission loses its routes and keys, also on a master"):
     for edge in edges:
         master.succeed(f"drover proxy withdraw {edge.name}")

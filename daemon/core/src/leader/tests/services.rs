@@ -509,7 +509,7 @@ proptest! {
                     let mut info = sim.state.agents[&agent].info.as_ref().clone();
                     info.address = Some([10, 9, 9, number as u8].into());
                     info.is_edge = number % 2 == 1;
-                    let admit = Command::AdmitEdge { agent: info.id.clone(), is_admitted: number % 3 != 0, at: sim.now };
+                    let admit = Command::AdmitEdge { agent: info.id.clone(), is_admitted: number % 3 > 0, at: sim.now };
                     prop_assert_eq!(sim.apply(admit).result, Ok(()));
                     prop_assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
                 }

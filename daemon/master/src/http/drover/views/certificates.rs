@@ -125,7 +125,7 @@ fn item(state: &ClusterState, planner: &Planner<'_>, host: &str, is_full: bool, 
     let remedy = match &wait {
         Some(Wait::Version) => Some("drover cluster raise-version".to_owned()),
         Some(Wait::NoEdge | Wait::Edge(_)) => Some("drover proxy show".to_owned()),
-        _ => setback.map(|_| format!("drover proxy certificates --retry {host}")),
+        _ => setback.map(|_| format!("drover proxy certificates --retry {}", shlex::try_quote(host).unwrap_or_default())),
     };
     CertificateItem {
         host: host.to_owned(),
