@@ -122,7 +122,7 @@ class Client:
 
 def deploy_database(nodes: cluster.Cluster) -> None:
     """Each call makes a new version."""
-    [database] = [app for app in tomllib.loads((SHOP / "shop.toml").read_text())["apps"] if app["id"] == "/shop/db"]
+    [database] = [app for app in tomllib.loads((SHOP / "tutorial.toml").read_text())["apps"] if app["id"] == "/shop/db"]
     env = {**database["env"], "DEPLOYED_AT": str(time.time())}
     apply(nodes, {**database, "image": f"{nodes.story.REGISTRY}/postgres", "env": env, "notify": []})
 

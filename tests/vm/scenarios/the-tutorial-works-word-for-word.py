@@ -109,7 +109,7 @@ with section("A cluster"):
     assert max(offered) <= 2, offered
 
 with section("The shop"):
-    n1.fail("grep -E 'cpus|delaySeconds' /root/shop/shop.toml")
+    n1.fail("grep -E 'cpus|delaySeconds' /root/shop/tutorial.toml")
     for node in masters:
         n4.wait_until_succeeds(f"curl --silent --fail --header 'Host: shop.example.org' {node.name}", timeout=SOON)
     internet.start_visitors()
