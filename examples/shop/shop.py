@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
-"""The web app of shop.toml. It needs only Python's standard library, so that it runs in a public image.
+"""The web app of the shop. It needs only Python's standard library, so that it runs in a public image.
 
 shop migrate    applies /etc/shop.sql, and records the attempt in the table `migrations`
 shop serve      GET / greets, POST /orders stores an order and returns its number, GET /health is for the health check
+shop invoices   prints the number of orders
+
+$DATABASE is the URL of the database. If it has no password, that is in /run/secrets/db.
 """
 
 import base64
@@ -17,12 +20,13 @@ import struct
 import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import unquote_to_bytes, urlsplit
 
 
 def query(sql: str) -> str:
     """Runs statements as one transaction, and returns the first column of the last row. A real app would use a driver for PostgreSQL."""
     url = urlsplit(os.environ["DATABASE"])
+    password = unquote_to_bytes(url.password) if url.password else Path("/run/secrets/db").read_bytes()
     with socket.create_connection((url.hostname, url.port or 5432), timeout=10) as connection, connection.makefile("rb") as replies:
 
         def send(kind: bytes, body: bytes) -> None:
@@ -44,7 +48,7 @@ def query(sql: str) -> str:
         receive(b"R")
         hello = f"n=,r={secrets.token_hex(16)}"
         send(b"p", b"SCRAM-SHA-256\0" + struct.pack("!I", len(hello) + 3) + f"n,,{hello}".encode())
-        send(b"p", scram_response(hello, receive(b"R")[b"R"][4:].decode()))
+        send(b"p", scram_response(password, hello, receive(b"R")[b"R"][4:].decode()))
         receive(b"Z")
         send(b"Q", f"{sql}\0".encode())
         row = receive(b"Z").get(b"D", b"")
@@ -52,10 +56,10 @@ def query(sql: str) -> str:
         return row[6 : 6 + int.from_bytes(row[2:6])].decode()
 
 
-def scram_response(hello: str, challenge: str) -> bytes:
+def scram_response(password: bytes, hello: str, challenge: str) -> bytes:
     """Proves that the app has the password (RFC 5802)."""
     fields = dict(field.split("=", 1) for field in challenge.split(","))
-    salted = hashlib.pbkdf2_hmac("sha256", Path("/run/secrets/db").read_bytes(), base64.b64decode(fields["s"]), int(fields["i"]))
+    salted = hashlib.pbkdf2_hmac("sha256", password, base64.b64decode(fields["s"]), int(fields["i"]))
     key = hmac.digest(salted, b"Client Key", "sha256")
     response = f"c=biws,r={fields['r']}"
     signature = hmac.digest(hashlib.sha256(key).digest(), f"{hello},{challenge},{response}".encode(), "sha256")
@@ -67,6 +71,10 @@ def migrate() -> None:
     attempt = query("INSERT INTO migrations DEFAULT VALUES RETURNING id")
     query(f"{Path('/etc/shop.sql').read_text()}; UPDATE migrations SET result = 'applied' WHERE id = {attempt}")
     print("the schema is up to date")
+
+
+def invoices() -> None:
+    print(query("SELECT count(*) FROM orders"), "orders")
 
 
 def serve() -> None:
@@ -101,7 +109,7 @@ def serve() -> None:
 
 
 if __name__ == "__main__":
-    commands = {"migrate": migrate, "serve": serve}
+    commands = {"migrate": migrate, "serve": serve, "invoices": invoices}
     if len(sys.argv) != 2 or sys.argv[1] not in commands:
         sys.exit(__doc__)
     try:

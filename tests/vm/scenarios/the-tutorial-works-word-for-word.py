@@ -6,7 +6,6 @@ while the database is down. Every confirmed order is in the database, and each v
 machine, another one has all orders up to the backup."""
 
 import contextlib
-import os
 
 from lab import host
 from lab.host import LabError
@@ -20,10 +19,7 @@ for node in masters:
     node.give_disk(STORE, 1024)
     node.share_disk("/mnt/backups", n4)
 start_all()
-# An agent offers the CPUs on which it may run.
-two_cpus = " ".join(map(str, sorted(os.sched_getaffinity(0))[:2]))
-for node in masters:
-    write_file(node, "/etc/systemd/system/droverd-agent.service.d/cpus.conf", f"[Service]\nCPUAffinity={two_cpus}\n")
+offer_two_cpus(masters)
 internet = Internet(n4, masters, MAKE_POSTGRES_IMAGE)
 n1.copy_from_host(str(host.REPO / "examples/shop"), "/root/shop")
 reader = Reader(masters)

@@ -1,1 +1,1 @@
-"""What the scenario of docs/guide/tutorial.md needs besides the cluster."""
+"""What the scenarios of the tutorial and of the examples need besides the cluster."""

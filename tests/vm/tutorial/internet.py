@@ -1,15 +1,17 @@
-"""One machine plays the internet for the others: Docker Hub, a chat, and the visitors of the shop. The others find it through /etc/hosts
-and trust its certificate, so that neither drover's configuration nor the example differs from a reader's."""
+"""One machine plays the internet for the others: registries, a chat, an ACME authority, and the visitors of the shop. The others find it
+through /etc/hosts and trust its certificate, so that neither drover's configuration nor the example differs from a reader's."""
 
 import json
 import shlex
 from pathlib import Path
 from typing import Any
 
+from lab.host import REPO
 from lab.lab import NETWORK
 from lab.machine import Machine
 
 HUB, CHAT, SHOP = "registry-1.docker.io", "chat.example.org", "shop.example.org"
+REGISTRY, AUTHORITY = "registry.example.org", "acme.example.org"
 # The registry has port 443 of the machine's own address.
 CHAT_ADDRESS = f"{NETWORK}.100"
 
@@ -17,7 +19,7 @@ MAKE_CERTIFICATES = f"""
 cd /root && new="openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc"
 $new -subj /CN=authority -keyout authority.key -out authority.pem
 $new -subj /CN=internet -keyout key.pem -out certificate.pem -CA authority.pem -CAkey authority.key \\
-    -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:{HUB},DNS:{CHAT}
+    -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:{HUB},DNS:{CHAT},DNS:{REGISTRY},DNS:{AUTHORITY}
 """
 
 # As in the official image, it starts as root, creates a database with the name of the user, and asks only other machines for the password.
@@ -45,23 +47,43 @@ umoci repack --image oci:python python
 umoci config --image oci:python --config.cmd python3 --config.env PATH=/usr/local/bin:/usr/bin
 """
 
+# What examples/shop/Containerfile does.
+MAKE_SHOP_IMAGE = """
+cd /root && install -D shop/shop.py layer/usr/local/bin/shop && install -D -m 644 shop/schema.sql layer/etc/shop.sql
+tar -C layer -cf layer.tar . && umoci raw add-layer --image oci:python --tag shop layer.tar
+umoci config --image oci:shop --config.cmd shop --config.cmd serve
+"""
+
+PEBBLE = {
+    "listenAddress": "0.0.0.0:14000",
+    "managementListenAddress": "0.0.0.0:15000",
+    "certificate": "/root/certificate.pem",
+    "privateKey": "/root/key.pem",
+    "httpPort": 80,
+    "tlsPort": 443,
+    "certificateValidityPeriod": 90 * 86400,
+}
+# The masters' table for it.
+ACME = f'[master.acme]\ncontact = "ops@example.org"\ndirectory = "https://{AUTHORITY}:14000/dir"\n'
+
 
 class Internet:
-    def __init__(self, machine: Machine, nodes: list[Machine], make_postgres_image: str) -> None:
-        """`make_postgres_image`: the script of story.py."""
+    def __init__(self, machine: Machine, nodes: list[Machine], make_postgres_image: str | None) -> None:
+        """`make_postgres_image`: the script of story.py. Without it, there is no registry."""
         self._machine = machine
-        self._edges = " ".join(node.address for node in nodes)
+        self._nodes = nodes
         machine.copy_from_host(str(Path(__file__).parent), "/root/programs")
         machine.succeed(MAKE_CERTIFICATES, f"ip address add {CHAT_ADDRESS}/24 dev host0")
         authority = machine.succeed("cat /root/authority.pem")
-        hosts = f"{machine.address} {HUB}\n{CHAT_ADDRESS} {CHAT}\n"
+        hosts = f"{machine.address} {HUB} {AUTHORITY}\n{CHAT_ADDRESS} {CHAT}\n"
         for each in [machine, *nodes]:
             append(each, "/etc/ssl/certs/ca-certificates.crt", authority)
             append(each, "/etc/hosts", hosts)
             # Nobody plays Debian's mirrors.
             each.succeed("rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*")
         machine.succeed(f"touch /root/messages && systemd-run --working-directory=/root python3 programs/chat.py {CHAT_ADDRESS}")
-        self._start_registry(make_postgres_image)
+        if make_postgres_image:
+            self._start_registry(make_postgres_image)
 
     def _start_registry(self, make_postgres_image: str) -> None:
         machine = self._machine
@@ -74,12 +96,32 @@ class Internet:
         for image, tag in [("postgres", "17"), ("python", "3-slim")]:
             machine.succeed(f"skopeo copy --quiet oci:/root/oci:{image} docker://{HUB}/library/{image}:{tag}")
 
+    def point(self, host: str, target: Machine) -> None:
+        """Sets a DNS record, on the machines that run."""
+        for each in [self._machine, *self._nodes]:
+            if each.is_up():
+                # Not `sed -i`: sandboxes may have mounted this file.
+                each.succeed(f"others=$(grep -v ' {host}$' /etc/hosts) && printf '%s\\n' \"$others\" '{target.address} {host}' > /etc/hosts")
+
+    def push_shop(self, *tags: str) -> None:
+        self.point(REGISTRY, self._machine)
+        self._machine.copy_from_host(str(REPO / "examples/shop"), "/root/shop")
+        self._machine.succeed(MAKE_SHOP_IMAGE, *(f"skopeo copy --quiet oci:/root/oci:shop docker://{REGISTRY}/shop:{tag}" for tag in tags))
+
+    def start_authority(self) -> None:
+        """Starts Pebble. All machines trust what it issues."""
+        append(self._machine, "/root/pebble.json", json.dumps({"pebble": PEBBLE}))
+        self._machine.succeed("systemd-run --unit=pebble --setenv=PEBBLE_VA_NOSLEEP=1 pebble -strict -config /root/pebble.json")
+        root = self._machine.wait_until_succeeds(f"curl --silent --fail https://{AUTHORITY}:15000/roots/0", timeout=120)
+        for each in [self._machine, *self._nodes]:
+            append(each, "/etc/ssl/certs/ca-certificates.crt", root)
+
     def messages(self) -> list[str]:
         """The texts that the chat has received."""
         return [message["text"] for message in self._records("messages")]
 
-    def start_visitors(self) -> None:
-        program = f"python3 programs/visitors.py {SHOP} {self._edges}"
+    def start_visitors(self, scheme: str = "http", edges: list[Machine] | None = None) -> None:
+        program = f"python3 programs/visitors.py {scheme} {SHOP} {' '.join(edge.address for edge in edges or self._nodes)}"
         self._machine.succeed(f"touch /root/visits && systemd-run --unit=visitors --working-directory=/root {program}")
 
     def stop_visitors(self) -> None:

@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from lab.host import REPO
 from lab.machine import Machine
 
 # A line, with its here-document if it has one.
@@ -42,6 +43,12 @@ def sections(page: str) -> Iterator[tuple[str, list[Step]]]:
                 assert kind == "text" and steps and steps[-1].shown is None, f"a block that nothing runs: {text}"
                 steps[-1].shown = text
         yield section.partition("\n")[0], steps
+
+
+def blocks(page: str, heading: str) -> list[str]:
+    """The blocks of any kind between a heading of a page in docs/guide and the next one, for a scenario that runs them as scripts."""
+    section = (REPO / "docs/guide" / page).read_text().split(f"# {heading}\n")[1].partition("\n##")[0]
+    return [text for _, text in BLOCK.findall(section)]
 
 
 class Reader:

@@ -1,4 +1,4 @@
-"""`visitors.py HOST ADDRESS…` reads the shop's page and places orders continuously, and appends each request to the file `visits`.
+"""`visitors.py http|https HOST ADDRESS…` reads the shop's page and places orders continuously, and appends each request to the file `visits`.
 
 Like a browser, a visitor tries the next address of the name if it gets no connection. It never repeats a request that it has sent.
 """
@@ -8,12 +8,14 @@ import json
 import random
 import signal
 import socket
+import ssl
 import sys
 import threading
 import time
 
-HOST = sys.argv[1]
-ADDRESSES = sys.argv[2:]
+TLS = ssl.create_default_context() if sys.argv[1] == "https" else None
+HOST = sys.argv[2]
+ADDRESSES = sys.argv[3:]
 stopping = threading.Event()
 lock = threading.Lock()
 
@@ -21,7 +23,7 @@ lock = threading.Lock()
 def connect() -> socket.socket:
     for address in random.sample(ADDRESSES, len(ADDRESSES)):
         try:
-            return socket.create_connection((address, 80), timeout=1)
+            return socket.create_connection((address, 443 if TLS else 80), timeout=1)
         except OSError:
             continue
     raise OSError("no address accepts a connection")
@@ -35,6 +37,8 @@ def visit(method: str, path: str) -> None:
             connection.sock = connect()
             connection.sock.settimeout(40)
             edge = connection.sock.getpeername()[0]
+            if TLS:
+                connection.sock = TLS.wrap_socket(connection.sock, server_hostname=HOST)
             connection.request(method, path)
             response = connection.getresponse()
             status, said = response.status, response.read().decode(errors="replace").strip()
