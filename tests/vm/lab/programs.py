@@ -9,7 +9,7 @@ from . import host
 from .host import CACHE, LabError
 
 # Program -> its package in Debian.
-FROM_DEBIAN = {"restic": "restic", "rclone": "rclone", "lego": "lego", "mkfs.xfs": "xfsprogs"}
+FROM_DEBIAN = {"restic": "restic", "rclone": "rclone", "lego": "lego", "mkfs.xfs": "xfsprogs", "mkpasswd": "whois"}
 # Program -> its package in conda-forge. Both are linked statically.
 FROM_CONDA_FORGE = {"newest/restic": "restic==0.18.1", "weed": "seaweedfs==4.18"}
 

@@ -46,8 +46,13 @@ CRON_PACKAGES = ("cron",)
 # An app for every node.
 EXPORTER_PACKAGES = ("prometheus-node-exporter",)
 
-# Images of Debian with these packages. Those of `patroni` are the ones that examples/postgres-ha names.
-LAYERS = {"rabbitmq": ["rabbitmq-server", "python3-pika"], "patroni": ["postgresql", "patroni", "python3-etcd", "etcd-server"]}
+# Images of Debian with these packages. Those of `patroni` are the ones that examples/postgres-ha names, and those of `tools` are in
+# examples/recipes/Containerfile.
+LAYERS = {
+    "rabbitmq": ["rabbitmq-server", "python3-pika"],
+    "patroni": ["postgresql", "patroni", "python3-etcd", "etcd-server"],
+    "tools": ["prometheus", "rsyslog", "rsyslog-relp"],
+}
 
 # Every node would unpack these: the compiler of PostgreSQL's largest queries, and its empty database.
 NOT_IN_LAYERS = ["./dev/*", "libLLVM*", "libz3*", "llvmjit*", "./var/lib/postgresql/*"]
