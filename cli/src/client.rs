@@ -77,6 +77,8 @@ struct Master {
     streams: Connections,
     /// Whether its last response did not come in time. It is then tried after the others.
     is_unresponsive: AtomicBool,
+    /// Whether it must not get the token.
+    is_avoided: AtomicBool,
 }
 
 impl Client {
@@ -107,7 +109,7 @@ impl Client {
         let tls = tls(access.ca.as_deref())?;
         let master = |endpoint| {
             let [calls, streams] = [Purpose::Calls, Purpose::Streams].map(|purpose| Connections::new(&endpoint, &tls, purpose));
-            Master { endpoint, calls, streams, is_unresponsive: AtomicBool::new(false) }
+            Master { endpoint, calls, streams, is_unresponsive: AtomicBool::new(false), is_avoided: AtomicBool::new(false) }
         };
         let masters = endpoints.into_iter().map(master).collect();
         Ok(Self {
@@ -123,6 +125,20 @@ impl Client {
     /// Whether the user has set the addresses of the masters.
     pub(crate) fn has_custom_addresses(&self) -> bool {
         self.has_custom_addresses
+    }
+
+    /// Sends no more requests to the addresses with a machine's name. Fails if there are no others.
+    pub(crate) fn avoid(&self, machine: &str) -> Result<(), Failure> {
+        let is_named = |master: &Master| {
+            let address = master.endpoint.to_string().to_lowercase();
+            address.split_once(&format!("://{}", machine.to_lowercase())).is_some_and(|(_, rest)| rest.starts_with([':', '.']))
+        };
+        if self.masters.iter().all(is_named) {
+            return Err(Failure::new(Exit::Usage, format!("this request would go to {machine} itself"))
+                .remedy("run the command on another master, or with its --addr"));
+        }
+        self.masters.iter().for_each(|master| master.is_avoided.store(is_named(master), Ordering::Relaxed));
+        Ok(())
     }
 
     /// The token that is sent with each request.
@@ -156,6 +172,7 @@ impl Client {
             Endpoint::Web(_) => self.preferred.load(Ordering::Relaxed),
         };
         let mut order: Vec<usize> = (0..self.masters.len()).map(|offset| (first + offset) % self.masters.len()).collect();
+        order.retain(|at| !self.masters[*at].is_avoided.load(Ordering::Relaxed));
         order.sort_by_key(|at| self.masters[*at].is_unresponsive.load(Ordering::Relaxed));
         let mut failures = Vec::new();
         for (position, at) in order.iter().copied().enumerate() {

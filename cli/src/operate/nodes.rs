@@ -133,6 +133,7 @@ pub(crate) async fn run(context: &CommandContext, command: NodesCommand) -> Resu
         NodesCommand::Resume { nodes } => change(context, &nodes, routes::ResumeNode::at, "can run tasks again").await,
         NodesCommand::Upgrade(args) => upgrade::run(context, args).await,
         NodesCommand::Remove { node: name, compromised: true, yes, .. } => {
+            context.client.avoid(&name)?;
             let all = context.client.read(routes::ListNodes::at()).await?;
             for node in all.nodes.iter().filter(|node| node.id == name || node.name.eq_ignore_ascii_case(&name)) {
                 warn_of_data(context, node).await?;
@@ -198,7 +199,7 @@ async fn warn_of_data(context: &CommandContext, node: &Node) -> Result<(), Failu
     let there = volumes::of(context, "node", &node.id).await?;
     if !there.is_empty() {
         let warning = format!(
-            "this loses the volumes {}. Move them first; otherwise their instances wait for `drover volumes import --replace`",
+            "this loses the volumes {}. Move them first; otherwise their instances wait for `drover volumes import --replace` or `drover backups restore`",
             volumes::view::listed(&there)
         );
         crate::warning::warn(&context.screen, &[warning]);

@@ -116,12 +116,18 @@ fn show(context: &CommandContext, status: &RotationStatus, recovery_key: Option<
     };
     lines.extend(status.pending.iter().map(|pending| format!("  pending: {}", line(pending))));
     if let Some(Exposed { machines, secrets, tokens, backups }) = &status.exposed {
-        lines.push(format!("\nUnless you have already, replace what {} could read:", machines.join(", ")));
+        let machines = machines.join(", ");
+        lines.push(format!(
+            "\nRemoved as compromised: {machines}. Unless you have already, take such a machine out of the DNS and of"
+        ));
+        lines.push(
+            "the addresses of clients (drover context add --replace), give those the new ca.pem, and then replace:".to_owned(),
+        );
         lines.extend(
             secrets.iter().map(|name| format!("  secret {name}: change it where it is checked, and drover secrets set {name}")),
         );
         lines.extend(tokens.iter().map(|name| {
-            format!("  token {name}, if it was used while that was compromised: drover access revoke {name} --recursive")
+            format!("  token {name}, if it was used meanwhile: create another on a master's socket, and drover access revoke {name} --recursive")
         }));
         lines.extend(
             backups

@@ -16,7 +16,7 @@ use crate::prepare::transfers::{Running, TransferJob, TransferWork, Transfers, f
 use archives::Archives;
 use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, TransferProgress, TransferReport};
 use drover_api::exec::{Frame, Open};
-use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, tags_of_mark, unread_snapshots};
+use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, is_missing, tags_of_mark, unread_snapshots};
 use drover_core::model::backup::Generation;
 use drover_core::model::ids::VolumeId;
 use drover_core::model::time::{Millis, Timestamp};
@@ -117,8 +117,7 @@ impl Step<'_> {
                     // No version of restic has to say that a repository is missing. `init` does not touch one that exists.
                     Err(why) if started.elapsed() < OPEN_TIMEOUT => {
                         let created = self.restic.run(&["init", "--quiet"], OPEN_TIMEOUT).await;
-                        let is_missing = ["does not exist", "no such file"].iter().any(|words| why.contains(words));
-                        created.map_err(|other| if is_missing { other } else { why })
+                        created.map_err(|other| if is_missing(&why) { other } else { why })
                     }
                     result => result,
                 }

@@ -149,6 +149,11 @@ pub fn unread_snapshots(errors: &str) -> Option<String> {
     lacks_some.then(|| "restic could not read some snapshots, so backups may be missing from the list".to_owned())
 }
 
+/// Whether restic's error says that a repository does not exist.
+pub fn is_missing(error: &str) -> bool {
+    ["does not exist", "no such file"].iter().any(|words| error.contains(words))
+}
+
 /// The newest complete one of such a list, up to the second of `at`.
 pub fn newest(backups: &[Backup], at: Option<crate::drover::Time>) -> Option<(&Backup, Generation)> {
     let mut complete = backups.iter().filter_map(|backup| Some((backup, backup.generation?)));

@@ -28,7 +28,9 @@ pub(crate) fn command(change: KeyChange) -> Command {
 pub(crate) fn present_authority(consensus: &Consensus, credentials: &Credentials) -> Result<Authority, String> {
     let authority = credentials.load_authority().map_err(|error| error_chain(&error))?;
     match number_of(authority.certificate()) < consensus.read(|state| state.rotation.number()) {
-        true => Err(format!("master {} has not stored the new authority yet", credentials.identity.name)),
+        true => {
+            Err(format!("a rotation is in progress: master {} has not stored the new authority yet", credentials.identity.name))
+        }
         false => Ok(authority),
     }
 }

@@ -55,6 +55,7 @@ shop.check()
 
 with subtest("one command replaces all keys, and lists what is left"):
     before, certificate = invocations(running("/shop/db") + running("/shop/web")), served_key(agents[0])
+    t.assertIn("itself", masters[0].fail(f"drover --addr https://{stolen.name} nodes remove {stolen.name} --compromised --yes 2>&1"))
     said = shop.run(f"drover nodes remove {stolen.name} --compromised --yes")
     for line in ("secret /shop/db-password", "token ci", "the credentials of /mnt/backups"):
         t.assertIn(line, said)
@@ -78,7 +79,6 @@ with subtest("its disk is refused as a master, as an agent and as a peer"):
     t.assertEqual(shop.invocations(), before)
 
 with subtest("later backups are closed to it"):
-    backups("create")
     assert opens(former_repository, former_key)
     for name in ("/shop/db", "@masters"):
         repository = backup_set(name)["repository"]

@@ -57,6 +57,8 @@ pub fn due_at(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> 
     let created_at = record.and_then(|record| record.replaced_at).map_or(created_at, |at| at.max(created_at));
     Some(match saved_at.filter(|at| *at >= created_at) {
         Some(saved_at) => slot_after(policy, saved_at),
+        // The recovery key is new, and the volume is not.
+        None if created_at < since && record.is_some_and(|record| !record.earlier.is_empty()) => since,
         None => slot_after(policy, created_at).min(created_at + FIRST_AFTER).max(since),
     })
 }

@@ -58,8 +58,8 @@ pub struct Exposure {
     pub machines: Vec<String>,
     /// When the last was removed.
     pub at: Timestamp,
-    /// The secrets, each with the time at which it got the value that they could read.
-    pub secrets: BTreeMap<SecretName, Timestamp>,
+    /// The secrets, each with the versions whose values they could read.
+    pub secrets: BTreeMap<SecretName, BTreeSet<u64>>,
 }
 
 /// The content of [`Command::ChangeKeys`](crate::state::Command::ChangeKeys).
@@ -73,6 +73,8 @@ pub enum KeyChange {
     RenewKey { node: String, present: String, next: String },
     /// Records what a machine could read, and makes a rotation due. Its removal follows in the same list.
     ExposeMachine { machine: String, was_master: bool },
+    /// A rollback has given this version a value that such a machine could read.
+    ExposeSecret { secret: SecretRef },
     /// Replaces the authority, and removes all join tokens. The key that seals its key becomes that of the secrets. Only agents and
     /// `masters` keep their pins. Rejected unless it is the next, and the number of compromised machines is still `exposed`.
     ReplaceKeys { authority: Successor, destination: Option<Destination>, masters: BTreeSet<String>, exposed: usize },
@@ -98,6 +100,14 @@ impl Rotation {
         self.pins.get(node).is_some_and(|pins| pins.authority == self.number())
     }
 
+    /// Whether a compromised machine could read the value of a secret's version.
+    pub fn is_exposed(&self, name: &SecretName, version: u64) -> bool {
+        self.exposure
+            .as_ref()
+            .and_then(|exposure| exposure.secrets.get(name))
+            .is_some_and(|versions| versions.contains(&version))
+    }
+
     /// Whether this is one of a node's keys.
     pub fn has_pin(&self, node: &str, pin: &str) -> bool {
         self.pins.get(node).is_some_and(|pins| pins.keys.iter().any(|key| key == pin))
@@ -111,6 +121,7 @@ impl fmt::Display for KeyChange {
             Self::PinKey { node, .. } => write!(f, "the key of node {node} is recorded"),
             Self::RenewKey { node, .. } => write!(f, "node {node} gets a new certificate"),
             Self::ExposeMachine { machine, .. } => write!(f, "{machine} is compromised, so the cluster needs new keys"),
+            Self::ExposeSecret { secret } => write!(f, "the secret {} has an exposed value again", secret.name),
             Self::ReplaceKeys { .. } => f.write_str("the cluster has a new authority, and a new key for its secrets"),
             Self::ResealSecrets { values } => write!(f, "{} values of secrets have the new key", values.len()),
             Self::ConfirmKey { id } => write!(f, "the recovery key {id} has been shown"),

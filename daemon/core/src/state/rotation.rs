@@ -5,7 +5,7 @@ use super::index::ByTime;
 use super::{ClusterState, EventSink, Rejection};
 use crate::model::event::EventKind;
 use crate::model::ids::{AgentId, SecretKeyId, SecretName};
-use crate::model::rotation::{Exposure, KeyChange, Pins};
+use crate::model::rotation::{KeyChange, Pins};
 use crate::model::secret::{SealedValue, SecretRef};
 use crate::model::time::Timestamp;
 use std::collections::BTreeSet;
@@ -39,8 +39,8 @@ impl ClusterState {
 
     /// The secrets that still have a value which a compromised machine could read.
     pub fn exposed_secrets(&self) -> impl Iterator<Item = &SecretName> {
-        let exposed = self.rotation.exposure.iter().flat_map(|exposure| &exposure.secrets);
-        exposed.filter(|(name, at)| self.secrets.get(*name).is_some_and(|now| now.changed_at == **at)).map(|(name, _)| name)
+        let names = self.rotation.exposure.iter().flat_map(|exposure| exposure.secrets.keys());
+        names.filter(|name| self.secrets.get(*name).is_some_and(|now| self.rotation.is_exposed(name, now.version)))
     }
 
     pub(super) fn change_keys(&mut self, change: &KeyChange, events: &mut EventSink) -> Result<(), Rejection> {
@@ -60,6 +60,12 @@ impl ClusterState {
                 self.rotation.pins.get_mut(node).expect("it has a pin").keys = vec![present.clone(), next.clone()];
             }
             KeyChange::ExposeMachine { machine, was_master } => self.expose(machine, *was_master, events.at),
+            KeyChange::ExposeSecret { secret } => {
+                let exposure = self.rotation.exposure.as_mut().map(Arc::make_mut);
+                if let Some(versions) = exposure.and_then(|exposure| exposure.secrets.get_mut(&secret.name)) {
+                    versions.insert(secret.version);
+                }
+            }
             KeyChange::ReplaceKeys { authority, destination, masters, exposed } => {
                 if authority.predecessors.len() != number as usize + 1 || *exposed != self.rotation.exposed() {
                     return stale("the authority");
@@ -104,13 +110,12 @@ impl ClusterState {
         let of_apps = self.apps.values().map(|record| &record.app.options);
         let of_jobs = self.jobs.values().map(|entry| &*entry.job.options);
         let options = of_apps.chain(of_jobs).chain(self.tasks.values().map(|task| &*task.spec.options));
-        let named = options.flat_map(|options| options.secrets()).map(|secret| &secret.name);
-        let named: BTreeSet<_> = named.chain(self.exposed_secrets()).collect();
+        let named: BTreeSet<_> = options.flat_map(|options| options.secrets()).map(|secret| &secret.name).collect();
         let readable = self.secrets.iter().filter(|(name, _)| was_master || named.contains(name));
-        let secrets = readable.map(|(name, record)| (name.clone(), record.changed_at)).collect();
-        let earlier = self.rotation.exposure.iter().flat_map(|exposure| &exposure.machines).cloned();
-        let exposure = Exposure { machines: earlier.chain([machine.to_owned()]).collect(), at, secrets };
-        (self.rotation.exposure, self.rotation.is_due) = (Some(Arc::new(exposure)), true);
+        let exposure = Arc::make_mut(self.rotation.exposure.get_or_insert_default());
+        exposure.secrets.extend(readable.map(|(name, record)| (name.clone(), record.values.keys().copied().collect())));
+        exposure.machines.push(machine.to_owned());
+        (exposure.at, self.rotation.is_due) = (at, true);
     }
 
     /// A value that already has the present key may be that of another secret with this name.

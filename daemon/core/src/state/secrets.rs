@@ -129,6 +129,9 @@ impl ClusterState {
         }
         let removed = self.secrets.remove(name).ok_or_else(|| Rejection::NotFound(format!("secret {name}")))?;
         self.index.byte_counts.change_secrets(removed.values.values().map(bytes_of_secret).sum(), 0);
+        if let Some(exposure) = &mut self.rotation.exposure {
+            std::sync::Arc::make_mut(exposure).secrets.remove(name);
+        }
         events.push(EventKind::SecretChanged { name: name.clone(), version: None });
         Ok(())
     }

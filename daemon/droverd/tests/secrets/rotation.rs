@@ -108,6 +108,10 @@ async fn a_compromised_leader_gets_no_new_key_and_its_authority_makes_no_valid_c
     assert_eq!(set(&second, "/shop/db", VALUE).await["change"], "unchanged");
     set(&second, "/shop/db", "another").await;
     assert_eq!(finished(&second, 1, false).await["exposed"]["secrets"], json!([]));
+    for (version, exposed) in [(1, json!(["/shop/db"])), (2, json!([]))] {
+        second.administer("PUT /drover/v1/secrets/shop/db", json!({ "version": version }).to_string().as_bytes()).await;
+        assert_eq!(finished(&second, 1, false).await["exposed"]["secrets"], exposed, "after a rollback to {version}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

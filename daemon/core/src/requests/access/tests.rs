@@ -152,7 +152,11 @@ fn a_deployer_takes_no_requests_from_another_group_without_consent() {
         ("/shop/web route *.a.org/, /blog/web route x.a.org/", "/blog", "/blog/api route x.a.org/api", true),
     ] {
         let mut state = ClusterState::at_newest_version();
-        existing.split(", ").for_each(|one| state.apply(&publish(one)).result.unwrap());
+        for one in existing.split(", ") {
+            // They all have the same version.
+            state.definitions_changed_at = Timestamp(0);
+            state.apply(&publish(one)).result.unwrap();
+        }
         let missing = check_all(&deployer(path), [&publish(new)], &state).err().map(|forbidden| forbidden.missing);
         assert_eq!(missing, (!is_allowed).then_some(RequiredGrant::Consent), "{new} beside {existing}");
     }

@@ -284,7 +284,9 @@ fn check_steps(plan: &Plan, before: &Model, after: &Model) {
     let differing = before.0.keys().chain(after.0.keys()).filter(|id| before.0.get(*id) != after.0.get(*id));
     assert_eq!(step_of.keys().copied().collect::<BTreeSet<_>>(), differing.map(String::as_str).collect::<BTreeSet<_>>());
     assert_eq!(step_of.len(), actions.len());
-    for (app, first) in waits(after) {
+    // An app that is scaled to 0 starts nothing, and stops first.
+    let stops = |app: &str| after.0[app].1 == 0 && before.0.get(app).is_some_and(|(_, instances)| *instances > 0);
+    for (app, first) in waits(after).into_iter().filter(|(app, _)| !stops(app)) {
         assert!(step_of.get(app).zip(step_of.get(first)).is_none_or(|(app, first)| first < app), "{}", describe(plan));
     }
 }

@@ -38,6 +38,13 @@ pub(super) fn start(api: &Api, caller: &Caller, work: Work, body: &[u8]) -> Resu
     if work == Work::Backup {
         reject_rehearsal(&state)?;
     }
+    let has_only_earlier = |subject: &&BackupSubject| {
+        state.backups.record_of(subject).is_some_and(|record| record.generations.is_empty() && !record.earlier.is_empty())
+    };
+    if let Some(subject) = subjects.iter().find(has_only_earlier).filter(|_| work == Work::Check) {
+        return Err(ProblemResponse::conflict(format!("{subject} has no backup with the present recovery key"))
+            .remedy(format!("drover backups create {subject}")));
+    }
     let mut operations = Vec::new();
     for subject in subjects {
         // So that their backup lists those of the instances.

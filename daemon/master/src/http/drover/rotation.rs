@@ -80,8 +80,9 @@ pub(super) async fn remove_compromised(api: &Api, caller: &Caller, name: &str) -
     if master.is_some() {
         api.secret_keys.spread_before_removal(&name).await;
     } else if agents.is_empty() {
-        return Err(ProblemResponse::not_found(format!("node or master {name}"))
-            .remedy("drover nodes list   # or, if it is removed already: drover cluster rotate --recovery-key"));
+        return Err(ProblemResponse::not_found(format!("node or master {name}")).remedy(
+            "drover nodes list   # or, if it is removed already: drover cluster rotate --recovery-key, and change all secrets",
+        ));
     }
     // Its master may have been removed as lost, and the state does not have the names of those.
     let was_master = master.is_some() || state.removed.keys().any(|id| id.parse::<u64>().is_ok());

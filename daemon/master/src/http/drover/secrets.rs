@@ -12,6 +12,7 @@ use drover_api::drover::{
 };
 use drover_consensus::ProposeError;
 use drover_core::model::ids::{DeploymentId, GroupId, SecretKeyId, SecretName};
+use drover_core::model::rotation::KeyChange;
 use drover_core::model::secret::{SealedValue, SecretRef};
 use drover_core::requests::secret_change;
 use drover_core::state::{ClusterState, Command};
@@ -142,15 +143,23 @@ pub(super) fn list(api: &Api) -> Secrets {
 
 pub(super) async fn set(api: &Api, caller: &Caller, name: &str, body: &[u8]) -> Result<SecretChange, ProblemResponse> {
     let name = writable_name(api, caller, name)?;
+    let mut is_exposed = false;
     let value = match parse(body) {
         Ok(SecretValue { value: None, base64: None, version: Some(version) }) => {
+            is_exposed = api.read(|state| state.rotation.is_exposed(&name, version));
             kept_value(api, &SecretRef { name: name.clone(), version }).await?
         }
         _ => read_value(body)?,
     };
     let is_kept =
         |state: &ClusterState, current: &SecretRef| api.secret_keys.open(state, current).is_ok_and(|now| now == value);
-    put(api, caller, &name, &value, &is_kept).await
+    let mut change = put(api, caller, &name, &value, &is_kept).await?;
+    if is_exposed {
+        change.warnings.push(format!("a compromised machine could read this value of {name}"));
+        let secret = SecretRef { name, version: change.secret.version };
+        api.consensus.propose(crate::node_certificates::command(KeyChange::ExposeSecret { secret })).await?;
+    }
+    Ok(change)
 }
 
 pub(super) async fn generate(api: &Api, caller: &Caller, name: &str, body: &[u8]) -> Result<SecretChange, ProblemResponse> {

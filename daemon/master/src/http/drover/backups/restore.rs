@@ -117,8 +117,10 @@ async fn open(
     let (remote, mut listing) = list(&former).await?;
     // A thief of that key could add others.
     listing.backups.retain(|backup| backup.generation.is_some_and(|generation| known.contains(&generation)));
-    let unread =
-        present.err().map(|why| format!("it has a former recovery key, and none with the present key can be read: {why}"));
+    let unread = present
+        .err()
+        .filter(|why| !restic::is_missing(why))
+        .map(|why| format!("it has a former recovery key, and none with the present key can be read: {why}"));
     listing.warning = listing.warning.or(unread);
     Ok((remote, listing))
 }

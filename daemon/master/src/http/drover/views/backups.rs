@@ -2,8 +2,8 @@
 
 use super::problem_list::{Kind, Problems, warning};
 use super::words;
-use crate::backups::node_of;
 use crate::backups::operation::{self, generation_to_api};
+use crate::backups::{Vault, node_of};
 use crate::clock;
 use crate::http::api::Api;
 use drover_api::drover::{
@@ -39,13 +39,13 @@ pub(in crate::http::drover) fn list(api: &Api, parameters: &[(String, String)]) 
     let operations =
         api.backups.operations().iter().filter(|one| is_wanted(&one.subject)).map(|one| one.to_api()).collect_vec();
     let (_, state) = api.consensus.copy();
-    let suffix = api.backups.vault(&state).map(|vault| vault.key.suffix()).unwrap_or_default();
+    let vault = api.backups.vault(&state).ok();
     Backups {
         api_version: ApiVersion,
         destination: destination_of(&state),
         backups: rows(api, &state, clock::now())
             .filter(|row| is_wanted(&row.subject))
-            .map(|row| row.to_api(&state, &suffix))
+            .map(|row| row.to_api(&state, vault.as_ref()))
             .collect_vec(),
         operations,
     }
@@ -149,7 +149,11 @@ impl<'a> Row<'a> {
             .map(|failure| failure.why.as_str())
     }
 
-    fn to_api(&self, state: &ClusterState, suffix: &str) -> BackupSet {
+    fn to_api(&self, state: &ClusterState, vault: Option<&Vault>) -> BackupSet {
+        // The repository is that of the newest backup.
+        let earlier = self.record.filter(|record| record.generations.is_empty()).and_then(|record| record.earlier.first());
+        let former = earlier.and_then(|(id, _)| vault?.with_former(id));
+        let suffix = former.as_ref().or(vault).map(|vault| vault.key.suffix()).unwrap_or_default();
         let (owner, volumes) = (self.subject.owner(), state.volumes_to_back_up(&self.subject));
         let is_app = matches!(owner, Some(VolumeOwner::App(_)));
         BackupSet {
@@ -157,7 +161,7 @@ impl<'a> Row<'a> {
             app: owner.filter(|_| is_app).map(ToString::to_string),
             job: owner.filter(|_| !is_app).map(ToString::to_string),
             state: self.state,
-            repository: repository_name(&self.subject) + suffix,
+            repository: repository_name(&self.subject) + &suffix,
             node: volumes.first().map(|volume| volume.host.clone()),
             is_node_lost: volumes
                 .iter()

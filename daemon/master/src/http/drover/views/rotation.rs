@@ -2,11 +2,13 @@
 
 use super::problem_list::{Kind, Problems, warning};
 use super::words;
+use crate::backups::node_of;
 use crate::clock;
 use crate::http::api::Api;
 use drover_api::drover::{ApiVersion, Exposed, PendingKey, RotationStatus, Severity, SubjectKind, Warning};
+use drover_core::decide::backups::due_at;
 use drover_core::model::ability::Ability;
-use drover_core::model::backup::{BackupSubject, MASTERS};
+use drover_core::model::backup::BackupSubject;
 use drover_core::state::ClusterState;
 use drover_pki::authority::LINKS_MAX;
 use itertools::Itertools;
@@ -86,11 +88,11 @@ fn pending(api: &Api, state: &ClusterState) -> Vec<PendingKey> {
         let reason = match () {
             () if state.rotation.is_current(id) => return None,
             () if !is_up && is_locked_out(state, id, state.rotation.number()) => {
-                "it is locked out: remove it, and let it join again"
+                "it is away, and may be refused when it returns: then remove it, and let it join again"
             }
             () if !is_up => "it is away, and gets its certificate when it returns",
             () if !can_renew => "it needs a newer drover, and keeps working until then",
-            () => "it has not shown a new certificate yet; if that lasts, its journal says why",
+            () => "it has not shown a new certificate yet",
         };
         Some(row(kind, name, reason, !is_up || !can_renew))
     };
@@ -110,11 +112,17 @@ fn pending(api: &Api, state: &ClusterState) -> Vec<PendingKey> {
         let setback = record.setback.as_ref().or(state.certificates.setback.as_ref());
         is_former.then(|| row("certificate", host, setback.map_or("a new one is ordered", |setback| &setback.message), false))
     });
-    let record = state.backups.record_of(&BackupSubject::Masters);
-    let is_unsaved = record.and_then(|record| record.saved_at) < Some(authority.at);
-    let backup = (is_unsaved && state.backups.destination.is_some() && !state.backups.is_rehearsal).then(|| {
-        let failure = record.and_then(|record| record.failure.as_ref());
-        row("backup", MASTERS, failure.map_or("none has the new keys yet", |failure| &failure.why), false)
+    let backups = state.instances_to_back_up().chain([BackupSubject::Masters]).filter_map(|subject| {
+        let record = state.backups.record_of(&subject);
+        let lacks_one = match subject {
+            BackupSubject::Masters => record.and_then(|record| record.saved_at) < Some(authority.at),
+            BackupSubject::Instance { .. } => record?.generations.is_empty() && !record?.earlier.is_empty(),
+        };
+        let due_at = lacks_one.then(|| due_at(state, &subject, clock::now()))??;
+        let obstacle = node_of(state, &subject).err();
+        let why = obstacle.as_ref().or(record.and_then(|record| Some(&record.failure.as_ref()?.why)));
+        let is_away = obstacle.is_some() || due_at > clock::now();
+        Some(row("backup", &subject.to_string(), why.map_or("none has the new keys yet", String::as_str), is_away))
     });
-    masters.chain(nodes).chain(secrets).chain(backup).chain(certificates).collect()
+    masters.chain(nodes).chain(secrets).chain(backups).chain(certificates).collect()
 }
