@@ -38,6 +38,7 @@ class Check(unittest.TestCase):
         program(self.root / "tests/lint", "exit 0")
         program(self.root / "tests/tools", "exit 0")
         program(self.root / "packaging/deb", "exit 0")
+        program(self.root / "packaging/release", "exit 0")
 
     def run_check(self, *arguments: str) -> tuple[int, list[str]]:
         done = subprocess.run(

@@ -131,7 +131,7 @@ rec {
           + ''
 
             def start_cluster():
-                """Starts all machines. One creates the cluster, and the others join it. Returns when all have joined, and the apps with a
+                """Starts all machines. One creates the cluster, the others join it, and edges are admitted. Returns when all have joined, and the apps with a
                 system are deployed, which can take minutes."""
                 start_all()
                 write_secrets(${builtins.toJSON values}, [${
@@ -139,6 +139,8 @@ rec {
                 }])
                 give_secrets(${lib.head founders}, [${lib.concatStringsSep ", " identities}])
                 wait_whole()
+                for edge in ask("GET", "/drover/v1/edges").get("waiting", {}):
+                    ask("POST", f"/drover/v1/edges/{edge}/admit")
                 for app in ${builtins.toJSON systems}:
                     eventually(f"{app} is deployed", lambda: not ask("GET", f"/v2/apps{app}")["app"]["deployments"], timeout=900)
 

@@ -236,7 +236,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /drover/v1/nodes/*/drain", "   a"),
     ("GET /drover/v1/rotation", "   a"),
     ("POST /drover/v1/rotation", "   a"),
-    ("POST /drover/v1/rotation/compromised/nothing", "   a"),
+    ("POST /drover/v1/rotation/compromised/x", "   a"),
     ("POST /drover/v1/rotation/recovery-key", "   a"),
     ("GET /drover/v1/upgrade", "   a"),
     ("POST /drover/v1/upgrade", "   a"),
