@@ -18,6 +18,7 @@ mod merge;
 mod mounts;
 mod network;
 mod program;
+mod restart;
 mod service;
 mod services;
 mod together;
