@@ -72,6 +72,16 @@ class Check(unittest.TestCase):
         status, lines = self.run_check("quick")
         self.assertEqual((status, lines[-2], (self.root / "runs").read_text()), (1, "failed: unit, property and simulation tests", "\n"))
 
+    def test_failed_rust_tests_are_named_at_the_end_with_their_panics(self):
+        panic = ["thread 'a::one' (7) panicked at a.rs:1:5:", "assertion `left == right` failed", "  left: 1", " right: 2"]
+        output = ["failures:", "", "---- a::one stdout ----", "    printed", *panic, "stack backtrace:", "   0: unwind", ""]
+        output += ["failures:", "    a::one", "    two", "", "test result: FAILED. 6 passed; 2 failed", ""]
+        (self.root / "output").write_text("\n".join(output))
+        program(self.root / "bin/cargo", 'case "$*" in *--no-run) ;; test*) cat output; seq 100; exit 101;; esac')
+        status, lines = self.run_check("quick")
+        summary = lines[lines.index("== the end of what failed: unit, property and simulation tests") + 31 : lines.index("== what it took")]
+        self.assertEqual((status, summary), (1, [*panic, "failed test: a::one", "failed test: two", ""]))
+
     def test_the_quick_check_needs_no_linter_and_nothing_from_conda_forge(self):
         for path in ("tests/lint", "tests/tools", "tests/compose/run"):
             program(self.root / path, "exit 1")
