@@ -23,7 +23,15 @@ use std::collections::{BTreeMap, BTreeSet};
 struct Holder<'a> {
     app: &'a App,
     host: &'a str,
-    claim: Claim<'a>,
+}
+
+/// What decides the consent of several holders, so that a question does not visit each.
+#[derive(Default)]
+struct Holders<'a> {
+    /// Whether one of them consents to every app of the deployer.
+    has_consent: bool,
+    /// The first of the others in each group. They only consent to the apps of that group.
+    by_group: BTreeMap<GroupId, Holder<'a>>,
 }
 
 /// Describes each host name whose app has not consented to what a deployer of `path` adds. Reads the other apps only if there are
@@ -47,42 +55,53 @@ pub(super) fn missing(path: &GroupId, commands: &[&Command], state: &ClusterStat
         return BTreeSet::new();
     }
     let existing = state.apps.values().map(|record| (&record.app, read(&record.app))).collect_vec();
-    let (mut by_host, mut by_wildcard) = (BTreeMap::<&str, Vec<_>>::new(), BTreeMap::<String, Vec<_>>::new());
+    let (mut by_host, mut by_wildcard) = (BTreeMap::<&str, Holders<'_>>::new(), BTreeMap::<String, Holders<'_>>::new());
+    let mut by_claim = BTreeMap::<Claim<'_>, Holders<'_>>::new();
     for (app, labels) in &existing {
-        for holder in claims(labels).map(|(host, claim)| Holder { app, host, claim }) {
-            by_host.entry(holder.host).or_default().push(holder);
-            wildcard_of(holder.host).into_iter().for_each(|wildcard| by_wildcard.entry(wildcard).or_default().push(holder));
+        for (host, claim) in claims(labels) {
+            let holder = Holder { app, host };
+            by_claim.entry(claim).or_default().add(holder, path);
+            by_host.entry(host).or_default().add(holder, path);
+            wildcard_of(host).into_iter().for_each(|wildcard| by_wildcard.entry(wildcard).or_default().add(holder, path));
         }
     }
-    let objectors = added.into_iter().filter_map(|(id, host, claim)| {
-        let objects = |holder: &&Holder<'_>| !holder.consents(id, path);
-        match (by_host.get(host), wildcard_of(host)) {
-            (Some(holders), _) => {
-                let nearest = holders.iter().max_set_by_key(|holder| holder.matched_bytes(claim));
-                nearest.first().copied().filter(|_| nearest.iter().all(objects))
-            }
-            (None, Some(wildcard)) => by_host.get(wildcard.as_str())?.iter().find(objects),
-            (None, None) => by_wildcard.get(host)?.iter().find(objects),
+    let objectors = added.into_iter().filter_map(|(id, host, claim)| match (by_host.get(host), wildcard_of(host)) {
+        (Some(all), _) => {
+            let nearest = covering(claim).find_map(|claim| by_claim.get(&claim)).unwrap_or(all);
+            nearest.objector(id).filter(|_| !nearest.any_consents(id))
         }
+        (None, Some(wildcard)) => by_host.get(wildcard.as_str())?.objector(id),
+        (None, None) => by_wildcard.get(host)?.objector(id),
     });
     objectors.map(|holder| format!("the host name {} of {}", holder.host, holder.app.id)).collect()
 }
 
-impl Holder<'_> {
-    fn consents(&self, to: &AppId, path: &GroupId) -> bool {
-        is_within(self.app.id.as_str(), path.as_str())
-            || (self.app.id.group() == to.group() && to.group() != GroupId::root())
-            || self.app.routes.iter().any(|route| route.shared && route.host == self.host)
-    }
-
-    /// The length of its path, if that matches all requests of `new`.
-    fn matched_bytes(&self, new: Claim<'_>) -> Option<usize> {
-        match (self.claim, new) {
-            (Claim::Host(_, own), Claim::Host(_, new) | Claim::Exact(_, new)) if new.starts_with(own) => Some(own.len()),
-            (Claim::Exact(_, own), Claim::Exact(_, new)) if new == own => Some(own.len()),
-            _ => None,
+impl<'a> Holders<'a> {
+    fn add(&mut self, holder: Holder<'a>, path: &GroupId) {
+        let Holder { app, host } = holder;
+        if is_within(app.id.as_str(), path.as_str()) || app.routes.iter().any(|route| route.shared && route.host == host) {
+            self.has_consent = true;
+        } else {
+            self.by_group.entry(app.id.group()).or_insert(holder);
         }
     }
+
+    fn any_consents(&self, to: &AppId) -> bool {
+        self.has_consent || (to.group() != GroupId::root() && self.by_group.contains_key(&to.group()))
+    }
+
+    fn objector(&self, to: &AppId) -> Option<Holder<'a>> {
+        self.by_group.iter().find(|(group, _)| **group != to.group() || **group == GroupId::root()).map(|(_, holder)| *holder)
+    }
+}
+
+/// The claims that match all requests of `claim`, the longest first.
+fn covering(claim: Claim<'_>) -> impl Iterator<Item = Claim<'_>> {
+    let (host, path) = match claim {
+        Claim::Host(host, path) | Claim::Exact(host, path) => (host, path),
+        Claim::Port(_) => ("", ""),
+    };
+    std::iter::once(claim).chain((1..=path.len()).rev().filter_map(move |end| Some(Claim::Host(host, path.get(..end)?))))
 }
 
 fn claims(labels: &Labels) -> impl Iterator<Item = (&str, Claim<'_>)> {

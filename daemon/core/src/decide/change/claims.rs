@@ -81,10 +81,13 @@ pub(super) fn errors(apps: &Overlay<'_>) -> BTreeMap<AppId, Vec<RoutingError>> {
 /// The apps that have a host name, and whether they share it with other top-level groups.
 type Users<'a> = BTreeMap<&'a str, Vec<(&'a AppId, bool)>>;
 
-/// Adds an app to those of its host names that `users` has.
+/// Adds an app to those of its host names that `users` has. Two top-level groups that share a name and two that do not are enough:
+/// one of each pair differs from any given group.
 fn add_user<'a>(users: &mut Users<'a>, id: &'a AppId, labels: &Labels) {
     for (rule, host) in hosts(labels) {
-        if let Some(users) = users.get_mut(host) {
+        let Some(users) = users.get_mut(host) else { continue };
+        let mut alike = users.iter().filter(|(_, is_shared)| *is_shared == rule.is_shared);
+        if alike.clone().count() < 2 && alike.all(|(user, _)| Scope::of_app(user).zone() != Scope::of_app(id).zone()) {
             users.push((id, rule.is_shared));
         }
     }
