@@ -109,6 +109,8 @@ let
       instances = null;
       everyNode = null;
       stableAddress = null;
+      restart = null;
+      portVariables = null;
       beforeDeploy = { };
       init = [ ];
       sidecars = [ ];
@@ -362,14 +364,14 @@ let
       id = idOf app.id;
       cmd = if isList app.command then null else app.command;
       args = if isList app.command then app.command else null;
-      inherit (app) instances everyNode stableAddress labels user;
+      inherit (app) instances everyNode stableAddress restart portVariables labels user;
       beforeDeploy = withoutNull app.beforeDeploy;
       init = map (sidecarOf app) app.init;
       sidecars = map (sidecarOf app) app.sidecars;
       scratch = map withoutNull app.scratch;
       rollout = withoutNull app.rollout;
       env = environmentOf app;
-      routes = map withoutNull app.routes;
+      routes = withoutNullBelow app.routes;
       healthChecks = map checkOf app.healthChecks;
       dependencies = dependenciesOf app;
     })

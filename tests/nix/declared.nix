@@ -223,6 +223,14 @@ let
             path = null;
             port = 8000;
             redirect = false;
+            redirects = [
+              {
+                from = "/old/*";
+                to = "/*";
+                permanent = null;
+              }
+            ];
+            responseHeaders.Server = "";
           }
         ];
       };

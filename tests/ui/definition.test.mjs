@@ -48,7 +48,7 @@ const field = (/** @type {string} */ id, app = {}) => PARTS.flatMap(([, , fields
 
 test("a field can parse its own text and keeps everything else", () => {
   const app = {
-    instances: 4, cpus: 0.5, mem: 512, cmd: "exec x", env: { A: "1=2", B: "", KEY: { secret: "/shop/key" } }, volumes: [{ name: "data", path: "/a:b", size: 1024 }, { name: "d", path: "d", of: "/db", readOnly: true }],
+    instances: 4, cpus: 0.5, mem: 512, cmd: "exec x", env: { A: "1=2", B: "", KEY: { secret: "/shop/key" }, URL: { template: `a=\${secret.key|url}` } }, volumes: [{ name: "data", path: "/a:b", size: 1024 }, { name: "d", path: "d", of: "/db", readOnly: true }],
     labels: { team: "shop", HAPROXY_0_VHOST: "a.example,b.example" }, dependencies: ["/db"],
     portDefinitions: [{ port: 10004, protocol: "tcp", name: "http", labels: { VIP: "x" } }, { port: 0, protocol: "udp", name: "53" }, { port: 10005, protocol: "tcp" }],
     healthChecks: [{ protocol: "HTTP", path: "/health", intervalSeconds: 5 }], upgradeStrategy: { minimumHealthCapacity: 0.75, maximumOverCapacity: 0 },
@@ -83,6 +83,14 @@ test("rollout and beforeDeploy disappear with their last part", () => {
   assert.throws(() => field("rollout-canary")?.read("one", app), /must be a number/);
 });
 
+test("a variable with a template has its own field", () => {
+  const template = `db://\${secret.key}`, app = { env: { A: "1", URL: { template } } };
+  assert.deepEqual([field("env")?.fits?.(app), field("env")?.show(app), field("template-env")?.show(app)], [true, "A=1", `URL=${template}`]);
+  assert.deepEqual(field("template-env")?.read(`DB=${template}`, app).env, { A: "1", DB: { template } });
+  assert.throws(() => field("env")?.read("URL=text", app), /with templates, but URL is in both/);
+  assert.equal(field("template-env")?.fits?.({ env: { A: { template: `${template}\n` } } }), false);
+});
+
 test("variables and secrets are edited apart, and no text replaces a secret", () => {
   const app = { env: { A: "1", KEY: { secret: "alias" } }, secrets: { alias: { source: "/shop/key" } } };
   assert.deepEqual([field("env")?.fits?.(app), field("env")?.show(app), field("secret-env")?.show(app)], [true, "A=1", "KEY=/shop/key"]);
@@ -109,6 +117,11 @@ test("an app keeps its ports when it leaves the cluster network, and only there 
 
 test("an image puts a new app on the cluster network, and no other", () => {
   assert.deepEqual([{}, { networks: [{ mode: "host" }] }].map((app) => field("network")?.show(field("image")?.read("shop:1", app))), ["cluster", "host"]);
+});
+
+test("the line of routes cannot drop their options", () => {
+  const fits = (/** @type {object} */ more) => field("routes")?.fits?.({ routes: [{ host: "a.example", ...more }] });
+  assert.deepEqual([fits({ shared: true }), fits({ basicAuth: { users: ["a:b"] } })], [true, false]);
 });
 
 test("invalid input is an error", () => {

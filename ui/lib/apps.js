@@ -20,6 +20,18 @@ export function crumbsOf(id, isGroup) {
   return [["Apps", href("apps")], ...parts.map((part, at) => /** @type {[string, string]} */ ([part, to(at)]))];
 }
 
+/** The options of a route in words, each after a comma. @param {Partial<Api["AppRoute"]>} route */
+function optionsOf({ basicAuth, redirects = [], stripPrefix, requestHeaders, responseHeaders, compress }) {
+  return [
+    basicAuth && "with a password",
+    ...redirects.map(({ from, to }) => `redirects ${from} to ${to}`),
+    stripPrefix && `strips ${stripPrefix}`,
+    requestHeaders && `changes ${list(Object.keys(requestHeaders))} in requests`,
+    responseHeaders && `changes ${list(Object.keys(responseHeaders))} in responses`,
+    compress && "compressed",
+  ].filter(Boolean).map((text) => `, ${text}`).join("");
+}
+
 /** The main facts of a definition: name, value and note. @param {Api["MarathonApp"]} app @returns {[string, string, string?][]} */
 export function factsOf(app) {
   const { id, cmd, args, beforeDeploy, user, container, portDefinitions, unit, routes = [], reachableFrom = [], init = [], sidecars = [] } = app;
@@ -39,8 +51,8 @@ export function factsOf(app) {
       ["Mount", hostPath, `${hostPath?.startsWith("/") ? "on its node" : "a volume"}, ${mode === "RW" ? "writable" : "read-only"} as ${containerPath}`]),
     ["Writes", unit?.ReadWritePaths, "on its node"],
     ["Network", isOnCluster && "cluster", reachableFrom.includes("/") ? "reachable from all tasks" : `reachable from ${list([group, ...reachableFrom])}`],
-    ...routes.map(({ host, path, port, portIndex = 0, https, redirect }) =>
-      ["Route", `${https ? "https" : "http"}://${host}${path}`, `to ${port === undefined ? `$PORT${portIndex}` : `port ${port}`}${https && !redirect ? ", also with HTTP" : ""}`]),
+    ...routes.map(({ host, path, port, portIndex = 0, https, redirect, ...options }) =>
+      ["Route", `${https ? "https" : "http"}://${host}${path}`, `to ${port === undefined ? `$PORT${portIndex}` : `port ${port}`}${https && !redirect ? ", also with HTTP" : ""}${optionsOf(options)}`]),
     ["DNS name", hasName && `${id.split("/").filter(Boolean).reverse().join(".")}.drover.internal`, "with the default [dns] domain"],
   ];
   return /** @type {[string, string, string?][]} */ (facts.filter(([, text]) => text));

@@ -154,13 +154,13 @@ const WRITES = {
 /** `data:/var/lib/db size=10G`, `dumps:/dumps of=backup readOnly`. @type {Field} */
 const VOLUMES = {
   id: "volumes", member: "volumes", label: "Volumes", unit: "one per line", isCode: true, rows: 1,
-  show: (app) => (app.volumes ?? []).map((/** @type {any} */ { name, path, size, of, readOnly }) =>
-    [`${name}:${path}`, size && `size=${size}`, of && `of=${of}`, readOnly && "readOnly"].filter(Boolean).join(" ")).join("\n"),
+  show: (app) => (app.volumes ?? []).map((/** @type {any} */ { name, path, size, of, readOnly, shared, subPath }) =>
+    [`${name}:${path}`, size && `size=${size}`, of && `of=${of}`, subPath && `subPath=${subPath}`, shared && "shared", readOnly && "readOnly"].filter(Boolean).join(" ")).join("\n"),
   read: (text, app) => set(app, "volumes", text.split("\n").filter((line) => line.trim()).map((line) => {
     const [first, ...words] = line.trim().split(/\s+/), [, name, path] = first.match(/^([^:]+):(.+)$/) ?? [];
-    const options = words.map((word) => word.match(/^(size|of)=(.+)$|^readOnly$/));
-    if (!name || options.includes(null)) throw `must be NAME:PATH, and perhaps size=10G, of=OWNER or readOnly, but “${line.slice(0, 40)}” is not`;
-    const members = options.map((option) => (option?.[1] ? [option[1], option[1] === "size" ? Number(option[2]) || option[2] : option[2]] : ["readOnly", true]));
+    const options = words.map((word) => word.match(/^(size|of|subPath)=(.+)$|^(?:readOnly|shared)$/));
+    if (!name || options.includes(null)) throw `must be NAME:PATH, and perhaps size=10G, of=OWNER, subPath=PATH, shared or readOnly, but “${line.slice(0, 40)}” is not`;
+    const members = options.map((option) => (option?.[1] ? [option[1], option[1] === "size" ? Number(option[2]) || option[2] : option[2]] : [option?.[0], true]));
     return { name, path, ...Object.fromEntries(members) };
   })),
   fits: ({ volumes = [] }) => Array.isArray(volumes) && volumes.every((volume) => volume && !/\s/.test(`${volume.path}${volume.size}`)),
@@ -183,38 +183,57 @@ const ARGUMENTS = {
   fits: (app) => (app.args ?? []).every((/** @type {any} */ argument) => argument && !String(argument).includes("\n")),
 };
 
-/** The variables whose values are secrets, or the others. @param {Definition} app @param {boolean} areSecret */
-const variables = (app, areSecret) => Object.entries(app.env ?? {}).filter(([, value]) => (typeof value?.secret === "string") === areSecret);
+/** Each kind of variable has a field. */
+const VARIABLES = {
+  plain: { example: "value", which: "of the environment" },
+  secret: { example: "/path/of/secret", which: "with secrets" },
+  template: { example: "text", which: "with templates" },
+};
+
+/** @param {any} value */
+const kindOf = (value) => (typeof value?.secret === "string" ? "secret" : typeof value?.template === "string" ? "template" : "plain");
+
+/** @param {Definition} app @param {keyof VARIABLES} kind */
+const variables = (app, kind) => Object.entries(app.env ?? {}).filter(([, value]) => kindOf(value) === kind);
 
 /**
- * The app with these lines in place of its secret variables, or of the others.
- * @param {Definition} app @param {boolean} areSecret @param {string} text @param {(value: string, name: string) => any} convert
+ * The app with these lines in place of its variables of one kind.
+ * @param {Definition} app @param {keyof VARIABLES} kind @param {string} text @param {(value: string, name: string) => any} convert
  */
-function setVariables(app, areSecret, text, convert) {
-  const lines = text.split("\n").filter((line) => line.trim()), others = variables(app, !areSecret);
+function setVariables(app, kind, text, convert) {
+  const lines = text.split("\n").filter((line) => line.trim()), others = Object.entries(app.env ?? {}).filter(([, value]) => kindOf(value) !== kind);
   const wrong = lines.find((line) => !/^[^=\s]+=/.test(line));
-  if (wrong) throw `must be NAME=${areSecret ? "/path/of/secret" : "value"}, but “${wrong.slice(0, 40)}” is not`;
+  if (wrong) throw `must be NAME=${VARIABLES[kind].example}, but “${wrong.slice(0, 40)}” is not`;
   const pairs = lines.map((line) => [line.slice(0, line.indexOf("=")), line.slice(line.indexOf("=") + 1)]);
-  const twice = pairs.find(([name]) => others.some(([other]) => other === name));
-  if (twice) throw `must be other variables than those ${areSecret ? "of the environment" : "with secrets"}, but ${twice[0]} is in both`;
+  const twice = others.find(([name]) => pairs.some(([other]) => other === name));
+  if (twice) throw `must be other variables than those ${VARIABLES[kindOf(twice[1])].which}, but ${twice[0]} is in both`;
   return set(app, "env", Object.fromEntries([...others, ...pairs.map(([name, value]) => [name, convert(value, name)])]));
 }
 
 /** @type {Field} */
 const ENVIRONMENT = {
   id: "env", member: "env", label: "Environment", unit: "one per line", isCode: true, rows: 3,
-  show: (app) => variables(app, false).map(([name, value]) => `${name}=${value}`).join("\n"),
-  read: (text, app) => setVariables(app, false, text, (value) => value),
-  fits: (app) => variables(app, false).every(([, value]) => typeof value !== "object" && !String(value).includes("\n")),
+  show: (app) => variables(app, "plain").map(([name, value]) => `${name}=${value}`).join("\n"),
+  read: (text, app) => setVariables(app, "plain", text, (value) => value),
+  fits: (app) => variables(app, "plain").every(([, value]) => typeof value !== "object" && !String(value).includes("\n")),
 };
 
 /** @type {Field} */
 const SECRETS = {
   id: "secret-env", member: "env", label: "Variables with secrets", unit: "one per line", isCode: true, rows: 1,
-  show: (app) => variables(app, true).map(([name, value]) => `${name}=${secretOf(value, app)}`).join("\n"),
+  show: (app) => variables(app, "secret").map(([name, value]) => `${name}=${secretOf(value, app)}`).join("\n"),
   // A variable that keeps its secret also keeps Marathon's name for it.
-  read: (text, app) => setVariables(app, true, text, (path, name) => (app.env?.[name]?.secret && secretOf(app.env[name], app) === path.trim() ? app.env[name] : { secret: path.trim() })),
+  read: (text, app) => setVariables(app, "secret", text, (path, name) => (app.env?.[name]?.secret && secretOf(app.env[name], app) === path.trim() ? app.env[name] : { secret: path.trim() })),
   hint: () => "the name of the secret, never its value: PASSWORD=/shop/db-password",
+};
+
+/** @type {Field} */
+const TEMPLATES = {
+  id: "template-env", member: "env", label: "Variables with templates", unit: "one per line", isCode: true, rows: 1,
+  show: (app) => variables(app, "template").map(([name, { template }]) => `${name}=${template}`).join("\n"),
+  read: (text, app) => setVariables(app, "template", text, (template) => ({ template })),
+  fits: (app) => variables(app, "template").every(([, { template }]) => !template.includes("\n")),
+  hint: () => `text with secrets: DB=postgres://shop:\${secret.password|url}@db`,
 };
 
 /** The same app with `portDefinitions`, if it is on the cluster network and its port mappings say no more than these. @param {Definition} app */
@@ -295,7 +314,8 @@ const ROUTES = {
     });
     return set(app, "routes", routes.length ? routes : undefined);
   },
-  fits: ({ routes = [] }) => Array.isArray(routes) && routes.every((route) => route?.host),
+  // A line has no place for the options, and a changed host name must not lose its password.
+  fits: ({ routes = [] }) => Array.isArray(routes) && routes.every((route) => route?.host && Object.keys(route).every((name) => /^(host|path|port|portIndex|https|redirect|shared)$/.test(name))),
   hint: () => "served by the edges, with HTTPS: shop.example.org/api port=8000",
 };
 
@@ -438,7 +458,7 @@ export const NAME = {
 export const PARTS = [
   ["Size", "changed most often", () => [INSTANCES, numeric("cpus", "CPUs", "0.5", { hint: (_, use) => (use ? `current usage: ${use.cpus}` : "") }), numeric("mem", "Memory", "512", { unit: "MiB", hint: (_, use) => (use?.mem ? `current usage: ${use.mem}` : "") })]],
   ["Limits", "above what is reserved", () => LIMITS],
-  ["Program", "", (app) => [app.args && !app.cmd ? ARGUMENTS : COMMAND, IMAGE, USER, ENVIRONMENT, SECRETS]],
+  ["Program", "", (app) => [app.args && !app.cmd ? ARGUMENTS : COMMAND, IMAGE, USER, ENVIRONMENT, SECRETS, TEMPLATES]],
   ["Data", "", (app) => [VOLUMES, hasImage(app) ? MOUNTS : WRITES, DOWNLOADS]],
   ["Network", "", (app) => [APP_NETWORK, REACHABLE, PORTS, HEALTH, ROUTES, ...(HOSTS.show(app) ? [HOSTS] : [])]],
   ["Placement", "", () => [SPREAD, ONLY, AFTER]],

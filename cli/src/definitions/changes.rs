@@ -10,8 +10,8 @@ use serde_json::Value;
 /// Changed fields of one app that are printed at most.
 const FIELDS_MAX: usize = 8;
 
-/// The members that have variables, in Marathon's and Chronos' spelling.
-const VARIABLES: [&str; 3] = ["env", "environment", "environmentVariables"];
+/// The members that have variables, in Marathon's and Chronos' spelling, and the secrets of routes.
+const VARIABLES: [&str; 5] = ["env", "environment", "environmentVariables", "basicAuth", "requestHeaders"];
 
 /// The lists whose items can have variables.
 const LISTS: [&str; 4] = ["init", "sidecars", "containers", "parameters"];
@@ -79,6 +79,7 @@ fn hide(path: &[&str], value: &mut Value) {
         // The option `env` of `docker run`.
         [.., "parameters", _, "value"] => value.as_str().is_some_and(|text| text.contains('=')),
         // A plan has shortened the list to a text.
+        [.., "routes"] => value.as_str().is_some_and(|text| text.contains("basicAuth") || text.contains("requestHeaders")),
         [.., last] if LISTS.contains(last) && value.is_string() => true,
         _ => path.iter().any(|segment| VARIABLES.contains(segment)),
     };

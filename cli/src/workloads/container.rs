@@ -66,7 +66,10 @@ pub(crate) fn routes(app: &Value) -> String {
             (Value::String(name), _) => format!(" to port {name}"),
             (number, _) => format!(" to port {number}"),
         };
-        format!("{scheme}://{}{}{port}", text(&route["host"]), text(&route["path"]))
+        let options = ["basicAuth", "redirects", "stripPrefix", "requestHeaders", "responseHeaders", "compress"];
+        let options: Vec<&str> = options.into_iter().filter(|name| !route[*name].is_null()).collect();
+        let options = if options.is_empty() { String::new() } else { format!(" ({})", options.join(", ")) };
+        format!("{scheme}://{}{}{port}{options}", text(&route["host"]), text(&route["path"]))
     };
     app["routes"].as_array().into_iter().flatten().map(route).collect::<Vec<_>>().join(", ")
 }
@@ -99,10 +102,10 @@ mod tests {
             json!([{ "containerPort": 80, "protocol": "tcp" }, { "hostPort": 53, "containerPort": 0, "protocol": "udp" }]);
         let app = json!({
             "container": { "portMappings": mappings }, "networks": [{ "mode": "container" }], "reachableFrom": ["/a", "/b"],
-            "routes": [{ "host": "a.org", "path": "/", "https": true, "port": 80 }, { "host": "b.org", "path": "/b", "portIndex": 0 }],
+            "routes": [{ "host": "a.org", "path": "/", "https": true, "port": 80, "basicAuth": { "users": ["a:b"] } }, { "host": "b.org", "path": "/b", "portIndex": 0 }],
         });
         assert_eq!(lines(&app)[1].1, "cluster; 80/tcp, 53 to the same/udp; also reachable from /a, /b");
-        assert_eq!(routes(&app), "https://a.org/ to port 80, http://b.org/b to $PORT0");
+        assert_eq!(routes(&app), "https://a.org/ to port 80 (basicAuth), http://b.org/b to $PORT0");
         for job in [json!({ "network": "cluster" }), json!({ "container": { "network": "USER" } })] {
             assert_eq!(lines(&job)[1].1, "cluster");
         }

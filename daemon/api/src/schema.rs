@@ -229,6 +229,16 @@ fn mount() -> Value {
 
 #[rustfmt::skip]
 fn route() -> Value {
+    let auth = object([
+        ("users", list(text()), "NAME:HASH, as htpasswd -nB NAME prints it."),
+        ("realm", text(), "What the client is asked a password for. Default: Restricted."),
+    ]);
+    let mut redirect = object([
+        ("from", text(), "A whole path. A final * matches any rest."),
+        ("to", text(), "A URL or a path. A final * stands for that rest, with the query."),
+        ("permanent", boolean(), "Whether the status is 308 instead of 307."),
+    ]);
+    redirect["required"] = json!(["from", "to"]);
     let route = object([
         ("host", text(), "A host name, such as shop.example.org, or a wildcard for one label: *.example.org."),
         ("path", text(), "It includes the paths below it. Default: /."),
@@ -237,6 +247,12 @@ fn route() -> Value {
         ("https", boolean(), "Whether the host name gets a certificate. Default: true."),
         ("redirect", boolean(), "Whether HTTP is redirected to HTTPS. Default: as https."),
         ("shared", boolean(), "Whether apps of other top-level groups may use other paths of the host name."),
+        ("basicAuth", required(auth, "users"), "Clients need the password of a user."),
+        ("redirects", list(redirect), "Paths that the edge redirects. The first match wins."),
+        ("stripPrefix", text(), "A prefix such as /api, which is removed from paths before the app receives them."),
+        ("requestHeaders", map(text()), "Headers that replace those of the client. An empty value removes one."),
+        ("responseHeaders", map(text()), "Headers that replace those of the app. An empty value removes one."),
+        ("compress", boolean(), "Whether the edge compresses text with gzip."),
     ]);
     required(route, "host")
 }
@@ -300,6 +316,8 @@ fn volume() -> Value {
         ("size", size(), "Its limit, which also counts as disk for placement: \"10G\", or a number of MiB. Default: none."),
         ("of", word(), "The app or job of the same group whose volume is mounted. The task runs on that node."),
         ("readOnly", boolean(), "Whether the task may only read it. Then it can run beside the task that writes it."),
+        ("shared", boolean(), "Whether all instances, and the apps and jobs that set this too, write one volume together."),
+        ("subPath", text(), "With an image: the file or directory in the volume that is mounted. Default: the whole volume."),
     ]);
     volume["required"] = json!(["name", "path"]);
     volume

@@ -55,6 +55,7 @@ pub mod restarts;
 pub mod rollout;
 pub mod rotation;
 pub mod route;
+pub mod route_options;
 pub mod run_spec;
 pub mod sandbox;
 pub mod schedule;

@@ -17,12 +17,14 @@ use drover_core::decide::services::labels::{Claim, Labels, Mode, Origin, Rule};
 use drover_core::decide::services::{InstanceState, RoutingError, ServicePort, Services, Target};
 use drover_core::model::ids::AppId;
 use drover_core::model::route::{is_wildcard, wildcard_of};
+use options::Options;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 mod http;
+mod options;
 
 /// Longest pause of a client or an instance within a request, in seconds, unless the app has another timeout.
 const TIMEOUT_S: u32 = 30;
@@ -121,6 +123,7 @@ struct Entry<'a> {
     rule: Rule,
     /// Further routes of the app that only differ from `rule` in host name and path.
     similar: Vec<Rule>,
+    options: Options<'a>,
     name: String,
     identity: Option<String>,
     port: Option<u16>,
@@ -194,9 +197,18 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
         }
     }
     let certified = Coverage::of(&node.certificates, |certificate| !certificate.is_new);
+    let mut global = global(config);
+    if entries.iter().any(|entry| entry.options.has_headers()) {
+        global.lines(options::buffer_sizes());
+    }
+    let mut seen = BTreeSet::new();
     let backend = |mut entry: Entry<'_>| {
         entry.rule.hosts.extend(entry.similar.drain(..).flat_map(|rule| rule.hosts));
         let mut text = Text::default();
+        text.section(format_args!("\n# app {} {}", entry.app, entry.rule.origin));
+        if seen.insert(entry.app.clone()) {
+            entry.options.user_lists().for_each(|list| text.section(list));
+        }
         text.entry(&entry, config, https.filter(is_free), &certified);
         let Entry { app, group, rule, name, identity, port, hosts, .. } = entry;
         let identity = if rule.is_route() { Some(format!("{app} {}", hosts.join(" "))) } else { identity };
@@ -210,7 +222,6 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
         body.section("\nfrontend idle");
         body.line(format_args!("bind unix@{} mode 600", config.directory.join("idle.sock").display()));
     }
-    let global = global(config);
     // The id of the app in a comment has no effect on HAProxy.
     let texts = [&global.0, &body.0].into_iter().chain(backends.values().map(|backend| &backend.text));
     let relevant: String = texts.flat_map(|text| text.lines()).filter(|line| !line.starts_with("# app ")).collect();
@@ -271,20 +282,24 @@ impl Configuration {
 }
 
 /// The backend that serves the same port as the backend `name` of an older configuration. If ports were reordered or have got
-/// other service ports, it has another name, and `name` may belong to another port. Routes may also have joined others of their app.
+/// other service ports, it has another name, and `name` may belong to another port. Routes may also have joined others of their app,
+/// or have other options. A backend that lacks a password of its app has no successor.
 pub(crate) fn successor<'a>(
     backends: &'a BTreeMap<String, Backend>,
     name: &str,
     identity: Option<&String>,
 ) -> Option<&'a Backend> {
-    let is_same = |backend: &&Backend| identity.is_none() || backend.identity.as_ref() == identity;
-    let by_name = backends.get(name);
-    let has_its_routes = |backend: &&Backend| {
+    let is_same = |(_, backend): &(&String, &Backend)| identity.is_none() || backend.identity.as_ref() == identity;
+    let by_name = backends.get_key_value(name);
+    let has_its_routes = |(_, backend): &(&String, &Backend)| {
         let both = identity.zip(backend.identity.as_ref()).filter(|_| backend.is_route);
         both.is_some_and(|(old, new)| old.split(' ').all(|word| new.split(' ').any(|other| other == word)))
     };
-    let same = by_name.filter(is_same).or_else(|| identity.and_then(|_| backends.values().find(is_same)));
-    same.or(by_name).or_else(|| backends.values().find(has_its_routes))
+    let has_its_port = |(new, _): &(&String, &Backend)| options::stem(new) == options::stem(name);
+    let same = by_name.filter(is_same).or_else(|| identity.and_then(|_| backends.iter().find(is_same)));
+    let found =
+        same.or(by_name).or_else(|| backends.iter().find(has_its_routes)).or_else(|| backends.iter().find(has_its_port));
+    found.filter(|(new, _)| options::may_succeed(name, new)).map(|(_, backend)| backend)
 }
 
 impl Instances {
@@ -380,13 +395,15 @@ fn entries<'a>(
                     (format!("{}{port}{}", routes_prefix(owner), if rule.redirects_to_https { "" } else { "-plain" }), None)
                 }
             };
+            let options = Options::of(app, &services.apps[app].definition.routes, &rule);
+            let name = if rule.mode == Mode::Http { name + &options.suffix() } else { name };
             let position = *positions.entry(name.clone()).or_insert(entries.len());
             match entries.get_mut(position) {
                 Some(first) if first.app == app && rule.is_route() => first.similar.push(rule),
                 Some(first) => first.group.push((app, rule.target)),
                 None => {
                     let (group, similar, hosts) = Default::default();
-                    entries.push(Entry { app, group, rule, similar, name, identity, port: None, hosts });
+                    entries.push(Entry { app, group, rule, similar, options, name, identity, port: None, hosts });
                 }
             }
         }
@@ -537,7 +554,7 @@ fn wildcard_rules(entries: &[Entry<'_>], map: &str, files: &mut BTreeMap<String,
         "http-request set-var(txn.domain) var(txn.host),field(2,.,0)".to_owned(),
         format!(
             "http-request set-var(txn.wildcard) str(*.),concat(,txn.domain) \
-             if !{{ var(txn.host) -m str -f {exact} }} !{{ var(txn.host) -m beg . }} !{{ var(txn.host) -m sub / }}"
+             if !{{ var(txn.host) -m str -f {exact} }} !{{ var(txn.host) -m beg . }}"
         ),
         format!("http-request set-var(txn.backend) var(txn.wildcard),concat(,txn.path,{END_OF_PATH}),map_beg({map})"),
     ]
@@ -589,7 +606,7 @@ fn global(config: &EdgeConfig) -> Text {
     text
 }
 
-/// Lines of HAProxy's configuration. All values from apps have been validated by [`Labels`].
+/// Lines of HAProxy's configuration. All values from apps have been validated by [`Labels`] or by the API.
 #[derive(Default)]
 struct Text(String);
 
@@ -660,6 +677,8 @@ impl Text {
         self.section(format_args!("\nfrontend {name}_{port}"));
         self.line("mode http");
         self.binds(port, config, options, Mode::Http);
+        // Such a header would choose the route of another path or host name than the app sees, and so avoid its password.
+        self.line("http-request deny deny_status 400 if { req.fhdr(host) -m sub / , }");
         // Uses the header and not the TLS server name, because browsers use one connection for all names of a certificate.
         self.line("http-request set-var(txn.host) req.hdr(host),host_only,lower,rtrim(.)");
         self.lines(response);
@@ -691,7 +710,6 @@ impl Text {
     /// Adds the frontend and backend of an entry. `https` is the TLS port for host names, if it is open.
     fn entry(&mut self, entry: &Entry<'_>, config: &EdgeConfig, https: Option<u16>, certified: &Coverage<'_>) {
         let Entry { rule, name, .. } = entry;
-        self.section(format_args!("\n# app {} {}", entry.app, rule.origin));
         if let Some(auth) = &rule.auth {
             self.section(format_args!("userlist {name}"));
             self.line(format_args!("user {} password {}", auth.user, auth.password));
@@ -724,7 +742,7 @@ impl Text {
                 // A timeout for responses must not close a quiet WebSocket earlier than the default does.
                 let tunnel = rule.timeout.filter(|seconds| *seconds > TUNNEL_TIMEOUT_S);
                 self.lines(tunnel.map(|seconds| format!("timeout tunnel {seconds}s")));
-                self.lines(http::rules(name, rule, config, https, certified));
+                self.lines(http::rules(name, rule, &entry.options, config, https, certified));
             }
             Mode::Tcp => {
                 self.lines(rule.timeout.map(|seconds| format!("timeout tunnel {seconds}s")));
@@ -739,5 +757,48 @@ impl Text {
         }
         let (used, servers) = (ready.len(), server_count(ready.len() + not_ready.len()));
         self.line(format_args!("server-template s {}-{servers} {UNUSED_ADDRESS} disabled", used + 1));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    /// Each route is a path, perhaps followed by `=zip` or by `=` and a user.
+    fn rendered(routes: &str) -> Configuration {
+        let route = |text: &str| {
+            let (path, options) = match text.split_once('=') {
+                None => (text, json!({})),
+                Some((path, "zip")) => (path, json!({"compress": true})),
+                Some((path, user)) => (path, json!({"basicAuth": {"realm": "a", "users": [format!("{user}:x")]}})),
+            };
+            let route = json!({"host": "a.org", "path": path, "https": true, "redirect": true, "options": options});
+            json!({"route": route, "target": {"number": 80}})
+        };
+        let service = json!({
+            "definition": {"ports": [], "routes": Value::from_iter(routes.split(' ').map(route))},
+            "instances": {"one": {"address": "127.0.0.1", "ports": [], "state": "ready"}},
+        });
+        let services = serde_json::from_value(json!({"apps": {"/web": service}})).unwrap();
+        render(&services, &EdgeConfig::default(), &NodeConditions::default())
+    }
+
+    #[test]
+    fn a_loaded_backend_that_lacks_a_password_has_no_instances() {
+        for (loaded, desired, served) in [
+            ("/", "/=ann", ""),
+            ("/", "/ /a=ann", ""),
+            ("/ /a=ann", "/ /a=ann /b=ann", ""),
+            ("/=ann /a /b", "/=ann /a", ""),
+            ("/ /a=ann", "/ /a=bob", "a.org/"),
+            ("/=ann", "/", "a.org/"),
+            ("/", "/=zip", "a.org/"),
+            ("/ /a=ann", "/=zip /b /a=ann", "a.org/ a.org/a? a.org/a/"),
+        ] {
+            let backends = rendered(loaded).with_instances_of(&rendered(desired)).backends.into_values();
+            let hosts = backends.filter(|backend| !backend.instances.ready.is_empty()).flat_map(|backend| backend.hosts);
+            assert_eq!(Vec::from_iter(hosts).join(" "), served, "{loaded} to {desired}");
+        }
     }
 }

@@ -6,6 +6,7 @@ use drover_core::decide::services::{InstanceState, Service, ServiceInstance, Ser
 use drover_core::model::ids::{AppId, TaskId};
 use drover_core::model::route::Route;
 use drover_discovery::{Certificate, EdgeConfig, NodeConditions, render};
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -16,6 +17,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 /// An app with its labels, without `HAPROXY_0_`. `ROUTE` is a route to its port instead, and `PLAIN` one without the redirect.
+/// `OPTIONS` has those of the route before it, as JSON.
 type App<'a> = (&'a str, &'a [(&'a str, &'a str)]);
 
 const WEB: (&str, &str) = ("VHOST", "web.example,www.example");
@@ -33,6 +35,7 @@ fn free_port() -> u16 {
 
 /// Starts an instance and returns its port. It responds with its port, with the path and the headers of the request, each with
 /// `got-` before its name, and with the header `go-to` as `location`. Then it reads the body of the request, and sends `done`.
+/// `/large/TYPE` is 100 kB of that type instead.
 fn instance() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -43,6 +46,12 @@ fn instance() -> u16 {
         let mut lines = vec![format!("instance: {port}"), format!("got-path: {path}")];
         lines.extend(head[1..].iter().map(|line| format!("got-{line}")));
         lines.extend(head.iter().filter_map(|line| Some(format!("location:{}", line.strip_prefix("go-to:")?))));
+        if let Some(kind) = path.strip_prefix("/large/") {
+            let body = "text ".repeat(20_000);
+            let head =
+                format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-type: {kind}\r\ncontent-length: {}", body.len());
+            return stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).ok();
+        }
         let lines = lines.join("\r\n");
         write!(stream, "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 4\r\n{lines}\r\n\r\n").ok()?;
         let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
@@ -111,6 +120,8 @@ impl Edge {
                     let (host, path) = value.split_at(value.find('/').unwrap());
                     let route = Route { path: path.to_owned(), redirect: *name == "ROUTE", ..Route::new(host.to_owned()) };
                     service.definition.routes.push(ServiceRoute { route, target: Target::Declared(0) });
+                } else if *name == "OPTIONS" {
+                    service.definition.routes.last_mut().unwrap().route.options = serde_json::from_str(value).unwrap();
                 } else {
                     service.definition.labels.insert(format!("HAPROXY_0_{name}"), (*value).to_owned());
                 }
@@ -177,11 +188,11 @@ impl Response {
 }
 
 fn exchange(port: u16, request: &str) -> Response {
-    let (mut stream, mut text) = (TcpStream::connect(("127.0.0.1", port)).unwrap(), String::new());
+    let (mut stream, mut bytes) = (TcpStream::connect(("127.0.0.1", port)).unwrap(), Vec::new());
     stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
-    stream.read_to_string(&mut text).unwrap();
-    Response(text)
+    stream.read_to_end(&mut bytes).unwrap();
+    Response(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// `target` is a host with a path. `headers` are separated by `|`.
@@ -510,4 +521,87 @@ fn certificates_are_chosen_in_the_documented_order() {
     }
     let with_default = edge(&[("a.pem", &["a.example"], true), ("default.pem", &["a.example", "b.example"], true)]);
     assert_eq!(["", "a.example", "b.example"].map(|name| shown(&with_default, name)), ["default.pem", "a.pem", "default.pem"]);
+}
+
+/// The password of both is `open`.
+const ANN: &str = "ann:$2y$05$aaaaaaaaaaaaaaaaaaaaaeJtygZhJmLdKN.pUc/sWYByjX95RpUYa";
+const BOB: &str = "bob:$6$abc$132.ZssFECJbteOErdsJBapap5T2lJpxN9gaXW4Gda/OJ7OuODHLLjlk3EFMD.7m0jvKSRJUeUfHQ7dyDrH2A.";
+
+#[test]
+fn every_spelling_of_a_protected_path_needs_its_password() {
+    let [ann, bob] = [ANN, BOB].map(|user| json!({"basicAuth": {"realm": "Ann's #1 $A 5%", "users": [user]}}).to_string());
+    let open = ["web.example/", "web.example/admin/open", "www.example/", "*.all.example/open"].map(|at| ("PLAIN", at));
+    let closed = [("web.example/admin", &ann), ("web.example/bob", &bob), ("*.all.example/", &ann)];
+    let closed = closed.map(|(at, options)| [("PLAIN", at), ("OPTIONS", options.as_str())]).concat();
+    let tls = [("ROUTE", "web.example/tls"), ("OPTIONS", &ann)];
+    let edge = Edge::start(&[("/web", &[&open[..], &closed].concat()), ("/tls", &tls)], |_, _| {});
+    // No password, a wrong one, Ann's and Bob's.
+    let logins =
+        ["", "authorization: Basic YW5uOm5v", "authorization: Basic YW5uOm9wZW4=", "authorization: Basic Ym9iOm9wZW4="];
+    for (host, paths, expect) in [
+        ("web.example", "/ /a%20b /100%25 /a?//../admin /admin/open /admin/open/a", "200 200 200 200"),
+        ("web.example", "/admin /admin/a /admin?a /ADMIN /%61dmin /admin%2fa /admin.php /admin/opens", "401 401 200 401"),
+        ("web.example", "/bob", "401 401 401 200"),
+        (
+            "web.example",
+            r"//admin /./admin /a/%2e%2e/admin /a/..;/admin /\admin /%61dmin/%zz /a%00/../admin",
+            "401 401 401 401",
+        ),
+        ("web.example", "/admin/open/.. /admin/open/%252e%252e/a /bob/../admin", "401 401 401 401"),
+        ("web.example", "/tls", "301 301 301 301"),
+        ("www.example", "/admin //a", "200 200 200 200"),
+        ("a.all.example", "/open /open/a", "200 200 200 200"),
+        ("a.all.example", "/ /open/../a", "401 401 200 401"),
+        ("web.example,www.example", "/admin", "400 400 400 400"),
+    ] {
+        for path in paths.split(' ') {
+            let statuses = logins.map(|login| get(edge.http, &format!("{host}{path}"), login).0[9..12].to_owned());
+            assert_eq!(statuses.join(" "), expect, "{host}{path}");
+        }
+    }
+    assert_eq!(&exchange(edge.http, "GET /admin HTTP/1.0\r\nhost: web.example/a\r\n\r\n").0[9..12], "400");
+    assert_eq!(get(edge.tls, "web.example/tls", "").header("www-authenticate"), "Basic realm=\"Ann's #1 $A 5%\"");
+}
+
+#[test]
+fn a_route_redirects_strips_its_prefix_sets_headers_and_compresses() {
+    let (text, long) = (r#"'self'  "a" \n #1 ${HOME} %[src] 5% if { x } \"#, "a".repeat(4000));
+    let redirects = [("/", "/start#'%20"), ("/old/*", "https://b.example/%20/*"), ("/up/*", "/*"), ("/gone*", "/")];
+    let options = json!({
+        "redirects": redirects.map(|(from, to)| json!({"from": from, "to": to, "permanent": from == "/"})),
+        "stripPrefix": "/api", "compress": true,
+        "requestHeaders": {"X-Text": text, "X-User": "", "X-Word": "if"},
+        "responseHeaders": {"X-Text": text, "Instance": "", "X-Long": long},
+    });
+    let routes = [("PLAIN", "www.example/"), ("PLAIN", "web.example/"), ("OPTIONS", &options.to_string())];
+    let edge = Edge::start(&[("/web", &routes)], |_, _| {});
+    let seen = |target| {
+        let response = get(edge.http, target, "x-user: root|x-text: own");
+        let headers = ["got-path", "got-x-text", "got-x-user", "got-x-word", "x-text"].map(|name| response.header(name));
+        (headers.join("|"), response.header("instance").is_empty())
+    };
+    assert_eq!(seen("web.example/api/api?a"), (format!("/api?a|{text}||if|{text}"), true));
+    assert_eq!(seen("www.example/api"), ("/api|own|root||".to_owned(), false));
+    for (path, expect) in [
+        ("/", "308 /start#'%20"),
+        ("/old/", "307 https://b.example/%20/"),
+        ("/old/a/b?c", "307 https://b.example/%20/a/b?c"),
+        ("/up/", "307 /"),
+        (r"/up//\/b.example", "307 /b.example"),
+        ("/gone/a", "307 /"),
+        ("/older", "200 "),
+    ] {
+        let response = get(edge.http, &format!("web.example{path}"), "");
+        assert_eq!(format!("{} {}", &response.0[9..12], response.header("location")), expect, "{path}");
+    }
+    let gzip = "accept-encoding: gzip";
+    for (kind, headers, encoding) in [("text/html", gzip, "gzip"), ("text/html", "", ""), ("text/event-stream", gzip, "")] {
+        let response = get(edge.http, &format!("web.example/large/{kind}"), headers);
+        assert_eq!(
+            (response.header("content-encoding").as_str(), response.header("x-long").len()),
+            (encoding, long.len()),
+            "{kind}"
+        );
+        assert_eq!(response.0.len() > 100_000, encoding.is_empty(), "{kind}");
+    }
 }

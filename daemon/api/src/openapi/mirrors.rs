@@ -146,6 +146,9 @@ struct DefinedRoute {
     redirect: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     shared: bool,
+    /// Without the users and the headers of requests. A balancer that cannot apply them must not serve the app.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    options: Option<crate::v2::route_options::RouteOptionsView<'static>>,
 }
 
 #[derive(JsonSchema)]

@@ -17,6 +17,7 @@ mod network;
 mod own_defaults;
 pub(crate) mod persistent;
 mod rollout;
+pub(crate) mod route_options;
 mod routes;
 mod secrets;
 mod sidecars;

@@ -1,6 +1,7 @@
 //! The `routes` of an app, in requests and in responses.
 
 use super::error::ValidationErrors;
+use super::route_options::{self, RouteOptionsView};
 use crate::read::JsonField;
 use drover_core::decide::services::route_errors;
 use drover_core::model::app::App;
@@ -37,6 +38,7 @@ fn read_route(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Route {
         https,
         redirect: redirect.unwrap_or(https),
         shared: shared.unwrap_or(default.shared),
+        options: route_options::read(at, errors),
     }
 }
 
@@ -85,6 +87,8 @@ pub(super) struct RouteView<'a> {
     redirect: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     shared: bool,
+    #[serde(flatten)]
+    options: RouteOptionsView<'a>,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -96,13 +100,22 @@ enum PortView<'a> {
 }
 
 impl<'a> RouteView<'a> {
-    pub(super) fn of(Route { host, path, port, https, redirect, shared }: &'a Route) -> Self {
+    pub(super) fn of(Route { host, path, port, https, redirect, shared, options }: &'a Route) -> Self {
         let (port, port_index) = match port {
             None => (None, None),
             Some(RoutePort::Number(number)) => (Some(PortView::Number(*number)), None),
             Some(RoutePort::Name(name)) => (Some(PortView::Name(name)), None),
             Some(RoutePort::Index(index)) => (None, Some(*index)),
         };
-        Self { host, path, port, port_index, https: *https, redirect: *redirect, shared: *shared }
+        Self {
+            host,
+            path,
+            port,
+            port_index,
+            https: *https,
+            redirect: *redirect,
+            shared: *shared,
+            options: RouteOptionsView::of(options),
+        }
     }
 }

@@ -28,10 +28,14 @@ pub enum Ability {
     Resizes,
     /// It [restarts](crate::model::restarts) instances while the masters are away.
     Restarts,
+    /// It leaves out those that have finished. No task needs this: other agents do not restart such apps at all.
+    FinalExits,
     /// It gives tasks the devices that they name.
     Devices,
     /// It makes, mounts and copies the volumes of apps and jobs.
     Volumes,
+    /// It supports `shared` and `subPath` of volumes, and `writable` of files.
+    SharedVolumes,
     /// It saves and restores volumes with restic. No task needs this.
     Backups,
     /// It changes to a new authority. No task needs this.
@@ -58,6 +62,8 @@ pub enum Ability {
     Prefetches,
     /// As an edge, it counts the requests of canaries. No task needs this.
     RequestCounts,
+    /// As an edge, it applies the options of routes. No task needs this.
+    RouteOptions,
     /// It runs the `init` and the `sidecars` of apps, and makes scratch directories.
     Sidecars,
     /// It connects tasks to the [cluster network](crate::model::network).
@@ -94,7 +100,7 @@ macro_rules! named {
     };
 }
 
-named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Backups "backups", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
+named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", Backups "backups", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -129,8 +135,10 @@ impl fmt::Display for Ability {
             Self::ResourceLimits => ("resourceLimits", "them"),
             Self::Resizes => ("changes without a restart", "them"),
             Self::Restarts => ("restarts without masters", "them"),
+            Self::FinalExits => ("restart", "it"),
             Self::Devices => ("devices", "them"),
             Self::Volumes => ("volumes", "them"),
+            Self::SharedVolumes => ("shared, subPath and writable", "them"),
             Self::Rotations => ("rotations", "them"),
             Self::Backups => ("backups", "them"),
             Self::SharedDirectories => ("volumes without an image", "them"),
@@ -144,6 +152,7 @@ impl fmt::Display for Ability {
             Self::OneOffs => ("beforeDeploy", "it"),
             Self::Prefetches => ("pulls before a stop", "them"),
             Self::RequestCounts => ("maxErrors", "it"),
+            Self::RouteOptions => ("options of routes", "them"),
             Self::Sidecars => ("init, sidecars and scratch", "them"),
             Self::Files => ("files", "them"),
             Self::Systems => ("system", "systems"),

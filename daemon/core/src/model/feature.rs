@@ -60,6 +60,8 @@ pub enum Feature {
     Quotas,
     /// Cordons and drains.
     Drains,
+    /// Mesos' maintenance schedule.
+    Maintenance,
     /// Upgrades of nodes in waves.
     NodeUpgrades,
     /// Dynamic reservations and persistent volumes.
@@ -120,6 +122,8 @@ pub enum Feature {
     Devices,
     /// Volumes of apps and jobs.
     Volumes,
+    /// Volumes with several writers, mounts of a part of a volume, and files that are copied into one.
+    SharedVolumes,
     /// Directories of volumes that were replaced, or that agents have found.
     VolumeCopies,
     /// Tasks report the `VOLUME`s of their image that nothing covers.
@@ -176,6 +180,8 @@ pub enum Feature {
     EdgeAdmission,
     /// Routes for wildcards, and orders with a challenge in the DNS.
     Wildcards,
+    /// Passwords, redirects, headers, compression and stripped prefixes of routes.
+    RouteOptions,
     /// A status that its agent has sent before it was marked unreachable does not make the task reachable.
     LateStatuses,
     /// A job remembers the id of a run before its creation, also when that run has left its history.
@@ -204,6 +210,12 @@ pub enum Feature {
     Closures,
     /// `template` in variables and files.
     SecretTemplates,
+    /// `restart = "on-failure"`.
+    FinalExits,
+    /// `portVariables = false`.
+    OmittedVariables,
+    /// Nodes publish ports that they do not offer.
+    PortsOnRequest,
 }
 
 impl Feature {
@@ -224,11 +236,13 @@ impl Feature {
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ImageArchives => 12,
-            VolumeCopies | UnkeptPaths | Backups | Rotations => 13,
+            Maintenance => 13,
+            FinalExits | OmittedVariables | PortsOnRequest => 13,
+            SharedVolumes | VolumeCopies | UnkeptPaths | Backups | Rotations => 13,
             NodeUpgrades | StatusChecks | Terminals => 12,
             WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
-            EdgeAdmission | Wildcards | TokenCreators => 13,
+            EdgeAdmission | Wildcards | RouteOptions | TokenCreators => 13,
             Resizes | Restarts | Rollouts | OneOffs => 12,
             Sidecars | LateStatuses | RunNumbers | DroppedUsers => 12,
             Problems | OwnerLists | UncountedReboots => 13,

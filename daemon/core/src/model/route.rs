@@ -2,6 +2,7 @@
 //!
 //! Hosts and paths become lines of HAProxy's configuration, so they only contain the characters that they need.
 
+use crate::model::route_options::RouteOptions;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of routes of an app.
@@ -27,6 +28,9 @@ pub struct Route {
     /// Whether apps of other top-level groups may use other paths of the host name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub shared: bool,
+    /// What edges do besides forwarding.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub options: RouteOptions,
 }
 
 /// The port of a route.
@@ -44,7 +48,15 @@ pub enum RoutePort {
 impl Route {
     /// The route for all paths of `host`, with the defaults.
     pub fn new(host: String) -> Self {
-        Self { host, path: "/".to_owned(), port: None, https: true, redirect: true, shared: false }
+        Self {
+            host,
+            path: "/".to_owned(),
+            port: None,
+            https: true,
+            redirect: true,
+            shared: false,
+            options: RouteOptions::default(),
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use crate::model::agent::{AgentInfo, UsedPorts};
 use crate::model::feature::{Feature, Newest};
 use crate::model::framework::Launch;
 use crate::model::job::{Job, Trigger};
-use crate::model::resources::CustomResources;
+use crate::model::resources::{CustomResources, Ports};
 use crate::model::rollout::RolloutStep;
 use crate::model::route::is_wildcard;
 use crate::model::task::{Reason, Workload};
@@ -48,6 +48,7 @@ impl Command {
                 used.add_if(quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()), Feature::CustomResources);
             }
             Self::AdmitEdge { .. } => used.add(Feature::EdgeAdmission),
+            Self::CordonAgent { cordon: Some(cordon), .. } if cordon.maintenance.is_some() => used.add(Feature::Maintenance),
             Self::CordonAgent { .. } | Self::KillDrained { .. } => used.add(Feature::Drains),
             Self::ChangeUpgrade { .. } => used.add(Feature::NodeUpgrades),
             Self::ChangeReservation { changes, .. } => {
@@ -76,8 +77,11 @@ impl Command {
                     used.add_if(app.rollout.max_errors.is_some(), Feature::ErrorLimits);
                     used.add_if(!app.routes.is_empty(), Feature::Routes);
                     used.add_if(app.routes.iter().any(|route| is_wildcard(&route.host)), Feature::Wildcards);
+                    used.add_if(app.routes.iter().any(|route| !crate::is_default(&route.options)), Feature::RouteOptions);
                     used.add_if(app.before_deploy.is_some(), Feature::OneOffs);
                     used.add_if(app.every_node, Feature::EveryNode);
+                    used.add_if(app.backoff.is_success_final, Feature::FinalExits);
+                    used.add_if(app.omits_port_variables, Feature::OmittedVariables);
                     used.add_if(app.has_stable_address, Feature::AppAddresses);
                     used.add_if(!crate::is_default(&app.backup), Feature::Backups);
                     used.add_if(app.pod.is_some(), Feature::Pods);
@@ -202,7 +206,8 @@ fn add_launch(Launch { spec, allocation, .. }: &Launch, used: &mut Newest) {
 type Remove = fn(&mut AgentInfo);
 
 /// The parts of what an agent reports that need a feature, the newest first.
-const AGENT_PARTS: [(Feature, Remove); 17] = [
+const AGENT_PARTS: [(Feature, Remove); 18] = [
+    (Feature::PortsOnRequest, |info| info.resources.ports_on_request = Ports::default()),
     (Feature::Systems, |info| info.permissions.iter_mut().for_each(|granted| granted.systems.clear())),
     (Feature::ClusterNetwork, |info| info.network = None),
     (Feature::Devices, |info| info.permissions.iter_mut().for_each(|granted| granted.devices.clear())),

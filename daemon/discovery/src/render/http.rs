@@ -3,6 +3,7 @@
 //! The rules of [`forwarding`] run first. They set `txn.secure` if the client uses TLS, and `txn.forwarded` if a load balancer
 //! has named the client's protocol. `txn.host` is only set on the ports for host names.
 
+use super::options::Options;
 use crate::certificate_list::Coverage;
 use crate::config::EdgeConfig;
 use crate::files::digest_of;
@@ -59,7 +60,14 @@ pub(super) fn forwarding(config: &EdgeConfig) -> Vec<String> {
 
 /// The rules of the backend `name`. `https` is the TLS port for host names, if it is open, and `certified` has the names for which
 /// clients can use it.
-pub(super) fn rules(name: &str, rule: &Rule, config: &EdgeConfig, https: Option<u16>, certified: &Coverage<'_>) -> Vec<String> {
+pub(super) fn rules(
+    name: &str,
+    rule: &Rule,
+    options: &Options<'_>,
+    config: &EdgeConfig,
+    https: Option<u16>,
+    certified: &Coverage<'_>,
+) -> Vec<String> {
     let mut lines = Vec::new();
     match rule.protocol {
         InstanceProtocol::Http => {}
@@ -88,10 +96,11 @@ pub(super) fn rules(name: &str, rule: &Rule, config: &EdgeConfig, https: Option<
     if let Some(auth) = &rule.auth {
         lines.push(format!("http-request auth realm \"{}\" unless {{ http_auth({name}) }}", auth.realm));
     }
+    lines.extend(options.rules(rule));
     if let Some(home) = rule.home.as_ref().filter(|home| *home != "/") {
         lines.push(format!("http-request redirect location {home} code 301 if {{ path / }}"));
     }
-    if let Some(strip) = &rule.strip {
+    if let Some(strip) = options.strip_prefix().or(rule.strip.as_ref()) {
         // In the other order, `/shop/shop` would lose the prefix twice.
         lines.push(format!("http-request set-path / if {{ path {strip} }}"));
         lines.push(format!("http-request set-path %[path,bytes({})] if {{ path_beg {strip}/ }}", strip.len()));

@@ -26,6 +26,11 @@ fn definitions(version: u32) -> Value {
             "env": { "PASSWORD": secret("app") },
             "labels": { "env": "public-label", "parameters": "public-label", "path": "/env/X", "after": "public-label", "check": FAILED_CHECK },
             "portDefinitions": [{ "port": 0 }],
+            "routes": [{
+                "host": "shop.example",
+                "basicAuth": { "users": [format!("ann:$6${MARKER}{version}${}", "a".repeat(86))] },
+                "requestHeaders": { "X-Token": secret("header") },
+            }],
             "container": { "docker": { "image": "registry.invalid/web", "parameters": parameters } },
         }],
         "jobs": [{
@@ -83,7 +88,7 @@ async fn no_route_shows_a_secret_to_a_viewer() {
         }
     }
     for (path, places) in [
-        ("/v2/apps?", "app parameter output"),
+        ("/v2/apps?", "app parameter header output"),
         ("/v2/groups/shop?", "app"),
         ("/v2/events", "app parameter output"),
         ("/v1/scheduler/jobs?", "job parameter output"),

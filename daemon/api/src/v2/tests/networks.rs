@@ -108,6 +108,46 @@ fn routes_lead_to_apps_in_each_network() {
 }
 
 #[test]
+fn options_of_routes_are_returned_as_written_or_rejected() {
+    let route = |options: &Value| {
+        let plain = json!({ "host": "a.org", "path": "/", "port": 80, "https": true, "redirect": true });
+        json!({ "routes": [with(plain, options)] })
+    };
+    let bcrypt = |name: &str, cost: &str| format!("{name}:$2y${cost}${}", "a".repeat(53));
+    let all = route(&json!({
+        "basicAuth": { "realm": "Ann's", "users": [bcrypt("ann", "05"), format!("bob:$6$salt${}", "a".repeat(86))] },
+        "redirects": [{ "from": "/*", "to": "https://b.org/*", "permanent": true }], "stripPrefix": "/a", "compress": true,
+        "requestHeaders": { "X-User": "" }, "responseHeaders": { "X-Policy": "'self' 100%" },
+    }));
+    assert_eq!(crate::secret::reveal(true, || out(&app(&all, None)))["routes"], all["routes"]);
+    let users = |users: &[&str]| json!({ "basicAuth": { "users": users } });
+    let redirect = |from: &str, to: &str| json!({ "redirects": [{ "from": from, "to": to }] });
+    for (options, path) in [
+        (json!({ "basicAuth": {} }), "basicAuth/users"),
+        (json!({ "basicAuth": "" }), "basicAuth"),
+        (users(&["ann:$apr1$salt$aaaaaaaaaaaaaaaaaaaaaa"]), "basicAuth/users(0)"),
+        (users(&["ann:open"]), "basicAuth/users(0)"),
+        (users(&[&bcrypt("ann", "10")]), "basicAuth/users(0)"),
+        (users(&[&bcrypt("a\nb", "05")]), "basicAuth/users(0)"),
+        (users(&[&bcrypt("ann", "05"), &bcrypt("ann", "04")]), "basicAuth/users(1)"),
+        (json!({ "basicAuth": { "users": [bcrypt("ann", "05")], "realm": "a\n" } }), "basicAuth/realm"),
+        (redirect("/a }", "/"), "redirects(0)/from"),
+        (redirect("/a", "/\n"), "redirects(0)/to"),
+        (redirect("/a", "/*"), "redirects(0)/to"),
+        (redirect("/*", "//*"), "redirects(0)/to"),
+        (redirect("/*", "https://b.org*"), "redirects(0)/to"),
+        (json!({ "stripPrefix": "/a b" }), "stripPrefix"),
+        (json!({ "requestHeaders": { "A": "a\r\nB: b" } }), "requestHeaders/A"),
+        (json!({ "requestHeaders": { "A:": "a" } }), "requestHeaders/A:"),
+        (json!({ "requestHeaders": { "Content-Length": "0" } }), "requestHeaders/Content-Length"),
+        (json!({ "responseHeaders": { "A": "a".repeat(4096) } }), "responseHeaders"),
+    ] {
+        let errors = read(&document(&route(&options)), Mode::Apply, None).unwrap_err();
+        assert_eq!(paths(&errors), format!("/routes(0)/{path}"), "{options}");
+    }
+}
+
+#[test]
 fn errors_of_networks_and_routes_have_their_paths() {
     let routes = json!([{ "host": "a.*.org", "path": "b", "port": 0 }, { "port": 80, "tls": true }, { "host": "a.org" }]);
     for (members, expect) in [

@@ -17,7 +17,7 @@ use std::ops::Bound;
 use values::{ValueError, auth, boolean, host, list, path, port, prefix, seconds};
 
 pub use rule::{Claim, InstanceProtocol, Mode, Origin, Rule};
-pub use values::{Auth, network};
+pub use values::{Auth, is_hash, network};
 
 mod rule;
 #[cfg(test)]
@@ -25,6 +25,10 @@ mod tests;
 mod values;
 
 const PREFIX: &str = "HAPROXY_";
+
+/// Edges get this label with an app whose routes have required options. Earlier releases would ignore the options, but serve no app
+/// with an unknown label, and report its name.
+pub(super) const NEEDS_NEWER_EDGE: &str = "HAPROXY_ROUTES_NEED_A_NEWER_EDGE";
 
 /// Maximum number of combinations of host name and path in one app. Each is a line of a map file on every edge.
 const HOSTS_MAX: usize = 1000;
@@ -96,7 +100,7 @@ impl Labels {
                     errors.push(RoutingError::of_label(label, "is not a name", "use up to 63 letters, digits and . _ -"));
                 }
                 None if rest == "DEPLOYMENT_STARTED_AT" => started_at = value,
-                None if OF_SCRIPTS.contains(&rest) => {}
+                None if OF_SCRIPTS.contains(&rest) || label == NEEDS_NEWER_EDGE => {}
                 None => {
                     affects_all_ports = true;
                     errors.push(unknown_label(label));

@@ -1,6 +1,7 @@
 //! Derives the services from the cluster's state, and updates them by examining only what has changed.
 
 use super::earlier_versions::adapt;
+use super::labels::NEEDS_NEWER_EDGE;
 use super::ports::{host_ports, in_present_order};
 use super::routes::target;
 use super::{
@@ -68,7 +69,7 @@ impl Tracker {
 
     /// Derives all services, and adds the host ports that are about to be closed although no service port leads to them any
     /// more: those of a deleted app, and those that a new version has removed. Requests may still be in progress there, and
-    /// edges report when they have finished. Also adds the certificates.
+    /// edges report when they have finished. Also adds the certificates, and the secrets of routes.
     pub fn for_edges(state: &ClusterState, now: Timestamp) -> Self {
         Self { is_for_edges: true, ..Self::default() }.with_all(state, now)
     }
@@ -141,10 +142,15 @@ impl Tracker {
                 add_closing_ports(state, &app, &mut service);
                 if let Some((record, service)) = state.apps.get(&app).zip(service.as_mut()) {
                     adapt(state, record, service);
+                    if record.app.routes.iter().any(|route| route.options.are_required()) {
+                        service.definition.labels.insert(NEEDS_NEWER_EDGE.to_owned(), String::new());
+                    }
                     for task in canary_errors::counted(state, record) {
                         service.instances.entry(task).and_modify(|instance| instance.is_counted = true);
                     }
                 }
+            } else if let Some(service) = &mut service {
+                service.definition.routes.iter_mut().for_each(|served| served.route.options.remove_secrets());
             }
             let service = service.map(Arc::new);
             changes.extend(Service::changes(&app, self.services.apps.get(&app), service.as_ref()));

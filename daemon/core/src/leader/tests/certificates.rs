@@ -63,14 +63,7 @@ impl Cluster {
     }
 
     fn route(&mut self, hosts: &[&str]) {
-        let route = |host: &&str| Route {
-            host: (*host).to_owned(),
-            path: "/".to_owned(),
-            port: None,
-            https: true,
-            redirect: true,
-            shared: false,
-        };
+        let route = |host: &&str| Route::new((*host).to_owned());
         self.sim.put_by_force(|app| app.routes = hosts.iter().map(route).collect());
     }
 

@@ -128,6 +128,27 @@ fn publish(text: &str) -> Command {
 }
 
 #[test]
+fn a_deployer_of_a_group_adds_no_low_port() {
+    for (path, host_port, exists, is_allowed) in [
+        ("/a", 80, false, false),
+        ("/a", 80, true, true),
+        ("/", 80, false, true),
+        ("/a", 1024, false, true),
+        ("/a", 0, false, true),
+    ] {
+        let (mut state, mut command) = (ClusterState::at_newest_version(), publish("/a/web route a.org/"));
+        let Command::ChangeApps { changes, .. } = &mut command else { unreachable!() };
+        let mapping = crate::model::container::PortMapping { host_port, container_port: 80, protocol: "tcp".into() };
+        changes[0].to.as_mut().unwrap().options.network.get_or_insert_default().mappings.push(mapping);
+        if exists {
+            state.apply(&command).result.unwrap();
+        }
+        let missing = check_all(&deployer(path), [&command], &state).err().map(|forbidden| forbidden.missing);
+        assert_eq!(missing, (!is_allowed).then_some(RequiredGrant::LowPort), "{path} {host_port}");
+    }
+}
+
+#[test]
 fn a_deployer_takes_no_requests_from_another_group_without_consent() {
     let with_guest = "/shop/web label a.org/, /blog/web label a.org/blog";
     for (existing, path, new, is_allowed) in [
@@ -160,6 +181,22 @@ fn a_deployer_takes_no_requests_from_another_group_without_consent() {
         let missing = check_all(&deployer(path), [&publish(new)], &state).err().map(|forbidden| forbidden.missing);
         assert_eq!(missing, (!is_allowed).then_some(RequiredGrant::Consent), "{new} beside {existing}");
     }
+}
+
+#[test]
+fn options_of_routes_need_their_cluster_version_and_an_edge_that_has_them() {
+    use crate::decide::services::{Tracker, labels::Labels};
+    let (mut command, mut state) = (publish("/web route a.org/"), ClusterState::at_newest_version());
+    let Command::ChangeApps { changes, .. } = &mut command else { unreachable!() };
+    let auth = crate::model::route_options::BasicAuth { realm: "a".into(), users: vec!["ann:hash".into()] };
+    changes[0].to.as_mut().unwrap().routes[0].options.basic_auth = Some(auth);
+    assert_eq!(command.since(), 13);
+    state.apply(&command).result.unwrap();
+    let [for_edges, for_others] = [Tracker::for_edges(&state, Timestamp(2)), Tracker::new(&state, Timestamp(2))]
+        .map(|tracker| tracker.services().apps["/web"].definition.clone());
+    assert_eq!([&for_edges, &for_others].map(|definition| format!("{definition:?}").contains("ann:hash")), [true, false]);
+    assert!(for_edges.labels.contains_key("HAPROXY_ROUTES_NEED_A_NEWER_EDGE"));
+    assert_eq!(Labels::read(&for_edges).rules.len(), 1);
 }
 
 #[test]

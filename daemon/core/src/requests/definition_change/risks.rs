@@ -39,7 +39,11 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
         }
         warnings.extend(without_port_variable(app));
         warnings.extend(without_state_directory(app));
+        if state.tasks_of_app(id).any(|task| app.is_kept_from_sharing_by(&task.spec)) {
+            warnings.push(format!("{id} stops before the other writers of its volume start, and is down until its own turn"));
+        }
         warnings.extend(uncounted(state, app));
+        warnings.extend(unserved(state, app));
         if let Some(before) = before {
             warnings.extend(
                 [path_dropped(state, before, app), without_instances(before, app), labels_moved(before, app)]
@@ -53,6 +57,7 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
         }
         let paths = WrittenPaths::of_app(app);
         if !paths.is_empty()
+            && !app.shares_volumes()
             && before.is_none_or(|before| WrittenPaths::of_app(before) != paths || before.constraints != app.constraints)
         {
             warnings.extend(writers.warn_about(app, &paths));
@@ -67,6 +72,13 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
         }
     }
     warnings
+}
+
+/// An edge that is too old for the app's routes.
+fn unserved(state: &ClusterState, app: &App) -> Option<String> {
+    app.routes.iter().find(|route| route.options.are_required())?;
+    let old = state.admitted_edges().find(|agent| !agent.info.can(Ability::RouteOptions))?;
+    Some(format!("{}: the edge {} serves no app with {}", app.id, old.info.host, Ability::RouteOptions))
 }
 
 /// Requests that `maxErrors` does not see.
@@ -169,7 +181,12 @@ fn stays_down(state: &ClusterState, app: &App, fits: &mut Fits) -> Option<String
 /// Paths that drover cannot keep for one instance.
 fn unprotected(state: &ClusterState, app: &App) -> Option<String> {
     let (id, paths) = (&app.id, WrittenPaths::of_app(app));
-    let written = app.options.volumes.iter().find(|volume| !volume.is_read_only).filter(|_| app.before_deploy.is_some());
+    let written = app
+        .options
+        .volumes
+        .iter()
+        .find(|volume| !volume.is_read_only && !volume.is_shared)
+        .filter(|_| app.before_deploy.is_some());
     let unwritable = written.map(|volume| {
         format!(
             "{id}: beforeDeploy cannot write the volume {}, which belongs to the instances, and does not have it before the first has \

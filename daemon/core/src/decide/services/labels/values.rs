@@ -113,7 +113,7 @@ pub(super) fn auth(value: &str) -> Result<Auth, ValueError> {
 
 /// Whether a password is hashed by crypt(3) with MD5, SHA-256 or SHA-512 and the default number of rounds. HAProxy computes the
 /// hash for each request and is blocked in the meantime, so more expensive hashes are rejected.
-pub(super) fn is_hash(password: &str) -> bool {
+pub fn is_hash(password: &str) -> bool {
     let mut parts = password.split('$');
     let (before, kind, salt, hash, after) = (parts.next(), parts.next(), parts.next(), parts.next(), parts.next());
     let (salt_max, length) = match kind {
