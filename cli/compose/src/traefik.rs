@@ -1,10 +1,14 @@
-//! The labels of a service. Those of Traefik that route host names become routes.
+//! The labels of a service. Those of Traefik that route host names become routes, with middlewares as their options.
 
 use crate::app::App;
 use crate::field::Field;
 use crate::network::listening;
+use middlewares::Middlewares;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+
+mod middlewares;
+mod redirects;
 
 /// Most routes of an app, and so the most alternatives of a rule.
 const ROUTES_MAX: usize = 100;
@@ -24,13 +28,28 @@ struct Match {
     path: Option<String>,
 }
 
-pub(crate) fn translate(service: &Field<'_>, app: &mut App) {
-    let mut labels = Labels::new();
-    for (name, value) in service.member("labels").members().into_iter().chain(service.at("deploy.labels").members()) {
-        match name.to_ascii_lowercase().strip_prefix("traefik.") {
-            Some(rest) => _ = labels.insert(rest.to_owned(), value),
-            None => app.0["labels"][name] = value.text().unwrap_or_default().into(),
-        }
+/// What the routers for one host name and path do.
+#[derive(Default)]
+struct Route {
+    port: u16,
+    /// Whether a router serves it with TLS, and whether one does without.
+    tls: BTreeSet<bool>,
+    options: Value,
+    /// The highest priority of the routers.
+    priority: i64,
+}
+
+/// The middlewares of all services, because a router can use any of them.
+pub(crate) fn middlewares<'a>(project: &Field<'a>) -> Middlewares<'a> {
+    let mut all = Middlewares::default();
+    project.member("services").members().iter().for_each(|(_, service)| all.add(&labels(service).0));
+    all
+}
+
+pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app: &mut App) {
+    let (labels, others) = labels(service);
+    for (name, value) in others {
+        app.0["labels"][name] = value.text().unwrap_or_default().into();
     }
     if labels.get("enable").and_then(Field::boolean) == Some(false) {
         return;
@@ -41,8 +60,7 @@ pub(crate) fn translate(service: &Field<'_>, app: &mut App) {
             Some((name.strip_prefix("http.services.")?.strip_suffix(".loadbalancer.server.port")?, port))
         })
         .collect();
-    // By host and path: the port, and whether a router serves it with and without TLS.
-    let mut routes: BTreeMap<(String, String), (u16, BTreeSet<bool>)> = BTreeMap::new();
+    let mut routes: BTreeMap<(String, String), Route> = BTreeMap::new();
     let listening = listening(service);
     for (name, label) in &labels {
         match name.split('.').collect::<Vec<_>>()[..] {
@@ -61,14 +79,27 @@ pub(crate) fn translate(service: &Field<'_>, app: &mut App) {
                 let has_tls = option("tls").is_some_and(Field::is_true)
                     || option("tls.certresolver").is_some()
                     || option("entrypoints").and_then(Field::word).is_some_and(|all| all.split(',').any(is_secure));
-                let is_redirected = option("middlewares").is_some();
+                let effects = option("middlewares").map(|list| middlewares.effects(list)).unwrap_or_default();
+                let length = || label.text().and_then(|rule| rule.len().try_into().ok()).unwrap_or_default();
+                let priority = option("priority").and_then(Field::integer).filter(|set| *set != 0).unwrap_or_else(length);
                 for Match { host, path } in matches(label) {
-                    let route = routes.entry((host.unwrap_or_default(), path.unwrap_or_default())).or_default();
-                    if !route.1.is_empty() && route.0 != port {
+                    let (host, path) = (host.unwrap_or_default(), path.unwrap_or_default());
+                    let (options, is_redirected) = effects.of_route(label, &host, &path, has_tls);
+                    let route = routes.entry((host, path)).or_default();
+                    if !route.tls.is_empty() && route.port != port {
                         label.refuse("another router leads the same host name and path to another port");
                     }
-                    route.0 = port;
-                    route.1.insert(has_tls || is_redirected);
+                    route.tls.insert(has_tls || is_redirected);
+                    if route.tls.len() > 1 && route.options != options {
+                        label.report("HTTP and HTTPS have one route, which gets the middlewares of both routers");
+                    }
+                    if !unite(&mut route.options, options) {
+                        label.refuse("another router has the same host name and path; give both the same middlewares");
+                    }
+                    (route.port, route.priority) = (port, route.priority.max(priority));
+                    if routes.len() > ROUTES_MAX {
+                        return label.refuse(format!("a service may have {ROUTES_MAX} host names with paths; split it"));
+                    }
                 }
             }
             ["http", "routers", _, "entrypoints"] => {
@@ -78,27 +109,18 @@ pub(crate) fn translate(service: &Field<'_>, app: &mut App) {
                     label.refuse("every edge serves a route, on its ports 80 and 443; if that is right, name web or websecure");
                 }
             }
-            ["http", "routers", _, "middlewares"] => {
-                let redirects = |name: &str| {
-                    let name = name.trim().split('@').next().unwrap_or_default().to_ascii_lowercase();
-                    labels.contains_key(&format!("http.middlewares.{name}.redirectscheme.scheme"))
-                        || name == "redirect-to-https"
-                };
-                if !label.text().unwrap_or_default().split(',').all(redirects) {
-                    label.refuse(
-                        "only redirectscheme is supported; for passwords, networks and prefixes use the labels HAPROXY_…",
-                    );
-                }
-            }
             ["enable"]
             | ["docker" | "swarm", "network"]
-            | ["http", "routers", _, "service" | "tls"]
+            | ["http", "routers", _, "service" | "tls" | "middlewares"]
             | ["http", "routers", _, "tls", "certresolver"]
-            | ["http", "middlewares", _, "redirectscheme", _]
+            | ["http", "middlewares", _, _, ..]
             | ["http", "services", _, "loadbalancer", "server", "port"] => {}
             ["http", "services", _, "loadbalancer", "server", "scheme"] if label.value == "http" => {}
             ["tcp" | "udp", ..] | ["frontend", ..] | ["http", "services", _, "loadbalancer", "server", _] => {
                 label.refuse("is not supported: a route leads a host name to a port with plain HTTP; publish the port");
+            }
+            [.., last] if last.starts_with("middleware") => {
+                label.refuse("is not supported; list them in traefik.http.routers.NAME.middlewares, separated by commas");
             }
             _ => label.report("has no effect: drover's edges serve the routes"),
         }
@@ -108,14 +130,60 @@ pub(crate) fn translate(service: &Field<'_>, app: &mut App) {
     {
         enable.report("has no effect without a rule such as Host(`shop.example.org`)");
     }
-    for ((host, path), (port, tls)) in routes {
+    check_passwords(&service.member("labels"), &routes);
+    for ((host, path), Route { port, tls, options, .. }) in routes {
         let mut route = App(json!({"host": host, "port": port}));
+        unite(&mut route.0, options);
         route.set("path", Some(path).filter(|path| !path.is_empty()));
         route.set(
             if tls.contains(&true) { "redirect" } else { "https" },
             if tls.contains(&false) { false.into() } else { Value::Null },
         );
         app.push("routes", route.0);
+    }
+}
+
+/// The labels of Traefik, and the others.
+fn labels<'a>(service: &Field<'a>) -> (Labels<'a>, Vec<(&'a str, Field<'a>)>) {
+    let (mut labels, mut others) = (Labels::new(), Vec::new());
+    for (name, value) in service.member("labels").members().into_iter().chain(service.at("deploy.labels").members()) {
+        match name.to_ascii_lowercase().strip_prefix("traefik.") {
+            Some(rest) => _ = labels.insert(rest.to_owned(), value),
+            None => others.push((name, value)),
+        }
+    }
+    (labels, others)
+}
+
+/// Adds the members of `more`, and returns whether none contradicts those that are there.
+fn unite(options: &mut Value, more: Value) -> bool {
+    match more {
+        Value::Null => true,
+        Value::Object(members) => members.into_iter().all(|(name, value)| unite(&mut options[name], value)),
+        _ if options.is_null() => {
+            *options = more;
+            true
+        }
+        _ => *options == more,
+    }
+}
+
+/// Traefik chooses a router by its priority, and edges choose the longest path. That must not open a protected path.
+fn check_passwords(labels: &Field<'_>, routes: &BTreeMap<(String, String), Route>) {
+    for ((host, path), route) in routes {
+        let Some(auth) = route.options.get("basicAuth") else { continue };
+        if route.tls.contains(&false) {
+            labels.report(format!("{host}{path} asks for passwords without TLS; set tls=true for its routers"));
+        }
+        let below = routes.iter().filter(|((other, longer), _)| other == host && longer.starts_with(path));
+        for ((_, longer), other) in below {
+            if other.priority <= route.priority && other.options["basicAuth"] != *auth {
+                labels.refuse(format!(
+                    "{host}{longer} would lose the password of {host}{path}, because the longest path wins; give its router that \
+                     middleware, or a higher priority"
+                ));
+            }
+        }
     }
 }
 

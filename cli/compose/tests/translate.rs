@@ -1,7 +1,7 @@
 //! What projects become. `tests/compose` compares the values with those of Compose itself.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
-use drover_compose::{Finding, Input, Source, Translation, is_compose, translate};
+use drover_compose::{Finding, Input, Source, Stored, Translation, is_compose, keep_volumes, translate};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -47,10 +47,86 @@ fn check(translation: &Translation, service: &str, members: &Value) {
 fn a_service_without_limits_gets_none() {
     let app = json!({
         "id": "/shop/web", "image": "shop", "instances": 1, "network": "cluster", "stableAddress": true, "cpus": 0.1, "mem": 128,
+        "restart": "on-failure", "portVariables": false,
         "resourceLimits": {"mem": "unlimited"},
     });
     let translation = web("");
     assert_eq!((&translation.apps["web"], lines(&translation.reports)), (&app, String::new()));
+}
+
+/// `web` has the router `a` with the middleware `m`, and the labels of `routers`. Another service defines the middlewares.
+fn behind_traefik(routers: &str, middlewares: &str) -> Translation {
+    let labels = |kind: &str, all: &str| {
+        Value::from_iter(all.split_whitespace().map(|label| format!("traefik.http.{kind}.{}", label.replace('$', "$$"))))
+    };
+    let routers = labels("routers", &format!("a.rule=Host(`www.a.org`) a.tls=true a.middlewares=m@docker {routers}"));
+    let web = json!({"image": "shop", "expose": [80], "labels": routers});
+    project(
+        &json!({"services": {"web": web, "z": {"image": "z", "labels": labels("middlewares", middlewares)}}}).to_string(),
+        &[],
+    )
+}
+
+#[test]
+fn middlewares_become_options_of_routes() {
+    let translation = behind_traefik(
+        "b.rule=Host(`www.a.org`) b.middlewares=tls c.rule=Host(`www.a.org`)&&PathPrefix(`/api`) c.tls=true c.middlewares=cut",
+        "tls.redirectscheme.scheme=https cut.stripprefix.prefixes=/other,/api/ m.chain.middlewares=Auth,more \
+         more.chain.middlewares=h,i,zip zip.compress=true Auth.basicAuth.users=a:$1,b:$2 Auth.basicAuth.removeHeader=true \
+         h.headers.customFrameOptionsValue=SAMEORIGIN i.headers.frameDeny=true h.headers.stsSeconds=60 h.headers.stsPreload=true \
+         h.headers.customResponseHeaders.Server= h.headers.customRequestHeaders.X-A=1 i.headers.customRequestHeaders.X-A=2",
+    );
+    let routes = json!([
+        {
+            "host": "www.a.org", "port": 80, "compress": true, "basicAuth": {"users": ["a:$1", "b:$2"]},
+            "requestHeaders": {"authorization": "", "x-a": "2"},
+            "responseHeaders": {"x-frame-options": "SAMEORIGIN", "strict-transport-security": "max-age=60; preload", "server": ""},
+        },
+        {"host": "www.a.org", "path": "/api", "port": 80, "stripPrefix": "/api", "requestHeaders": {"x-forwarded-prefix": "/api"}},
+    ]);
+    check(&translation, "web", &json!({"routes": routes}));
+    for (expression, replacement, expect) in [
+        (r"^https://www\.(.*)", "https://${1}", &[("/*", "https://a.org/*")][..]),
+        (r"^https?:\/\/www.a.org(/.*)?$", "https://b.org$1", &[("/*", "https://b.org/*")]),
+        ("^https://([^/]+)/?$", "https://$1/admin/", &[("/", "https://www.a.org/admin/")]),
+        (
+            "https://(.*)/.well-known/(?:card|cal)dav",
+            "/dav",
+            &[("/.well-known/carddav*", "/dav*"), ("/.well-known/caldav*", "/dav*")],
+        ),
+        ("^https://www.a.org/old/.*", "https://b.org", &[("/old/*", "https://b.org")]),
+        (r"^https?://(?:www\.)?(.+)", "https://www.${1}", &[]),
+    ] {
+        let translation =
+            behind_traefik("", &format!("m.redirectregex.regex={expression} m.redirectregex.replacement={replacement}"));
+        let found = translation.apps["web"]["routes"][0]["redirects"].as_array().into_iter().flatten();
+        let found: Vec<_> = found.map(|one| (one["from"].as_str().unwrap(), one["to"].as_str().unwrap())).collect();
+        assert_eq!((&found[..], lines(&translation.refusals)), (expect, String::new()), "{expression}");
+    }
+}
+
+#[test]
+fn a_middleware_is_never_dropped() {
+    let (auth, two) = ("m.basicauth.users=a:x", "m.basicauth.users=a:x n.basicauth.users=b:x");
+    for (routers, middlewares, refusal) in [
+        ("", "", "no label of the project defines m@docker"),
+        ("b.rule=Host(`b`) b.middlewares=m@file", auth, "defines m@file"),
+        ("b.rule=Host(`b`) b.middlewares[0]=m", auth, "is not supported"),
+        ("b.rule=Host(`b`) b.middlewares=m,n", two, "one basicauth"),
+        ("b.rule=Host(`www.a.org`) b.middlewares=n", two, "the same middlewares"),
+        ("a.priority=99 b.rule=Host(`www.a.org`)&&PathPrefix(`/b`)", auth, "would lose the password"),
+        ("", "m.chain.middlewares=n n.forwardauth.address=http://sso", "forwardauth.address: is not supported"),
+        ("", "m.chain.middlewares=m,m", "contains itself"),
+        ("", "m.basicauth.usersfile=/users", "is a file of Traefik"),
+        ("", "m.headers.allowedhosts=a.org", "is not supported"),
+        ("", "m.redirectregex.regex=^https://a/[0-9]+", "a literal path"),
+        ("", "m.redirectregex.regex=org/(.*) m.redirectregex.replacement=org/$1/x", "at its end"),
+    ] {
+        let refusals = lines(&behind_traefik(routers, middlewares).refusals);
+        assert!(refusals.contains(refusal), "{routers} {middlewares}: {refusals}");
+    }
+    let route = json!({"host": "www.a.org", "port": 80, "redirect": false, "basicAuth": {"users": ["a:x"]}});
+    check(&behind_traefik("b.rule=Host(`www.a.org`)", auth), "web", &json!({"routes": [route]}));
 }
 
 #[test]
@@ -60,7 +136,16 @@ fn keys_are_translated() {
     for (keys, members) in [
         ("mem_limit: 64m, cpus: 0.05", json!({"mem": 64, "cpus": 0.05, "resourceLimits": {"mem": 64, "cpus": 0.05}})),
         ("entrypoint: [''], command: a b", json!({"args": ["b"], "container": entrypoint})),
-        ("ports: ['31000:80'], environment: [HOST=a]", json!({"env": {"HOST": "a", "PORT": "80"}})),
+        ("ports: ['31000:80'], environment: [HOST=a]", json!({"env": {"HOST": "a"}})),
+        ("ports: ['8080:80']", json!({"env": null, "upgradeStrategy": {"minimumHealthCapacity": 0, "maximumOverCapacity": 0}})),
+        ("ports: ['80:80'], scale: 3", json!({"upgradeStrategy": {"minimumHealthCapacity": 0.666, "maximumOverCapacity": 0}})),
+        ("ports: ['80:80'], deploy: {update_config: {order: start-first}}", json!({"upgradeStrategy": null})),
+        ("ports: ['80']", json!({"upgradeStrategy": null})),
+        ("restart: on-failure", json!({"restart": "on-failure"})),
+        ("restart: unless-stopped", json!({"restart": null})),
+        ("restart: always, deploy: {restart_policy: {condition: on-failure}}", json!({"restart": "on-failure"})),
+        ("deploy: {restart_policy: {delay: 1s}}", json!({"restart": null})),
+        ("deploy: {mode: replicated-job}", json!({"restart": null, "beforeDeploy": {"args": []}})),
         ("command: [sh, -c, 'serve $$PORT']", json!({"portDefinitions": []})),
         ("network_mode: host", json!({"network": "host", "portDefinitions": []})),
         ("healthcheck: {test: [NONE]}", json!({"healthChecks": null})),
@@ -81,7 +166,7 @@ fn keys_are_translated() {
         (
             "volumes: ['./conf:/a', './new/db:/b']",
             json!({
-                "files": [{"path": "/a", "source": "conf"}],
+                "files": [{"path": "/a", "source": "conf", "writable": true}],
                 "volumes": [{"name": "dir.conf", "path": "/a"}, {"name": "dir.new-db", "path": "/b"}],
             }),
         ),
@@ -110,7 +195,7 @@ fn no_key_is_dropped_silently() {
     for (keys, key) in [
         ("logging: {driver: syslog}", "logging"),
         ("build: .", "build"),
-        ("restart: on-failure", "restart"),
+        ("restart: 'on-failure:3'", "restart"),
         ("container_name: other", "container_name"),
         ("hostname: other", "hostname"),
         ("command: a && b", "command"),
@@ -144,9 +229,8 @@ fn no_key_is_dropped_silently() {
         ("depends_on: [db]", "depends_on.db: there is no service db"),
         ("depends_on: [web]", "depends_on: waits for itself"),
         ("volumes: ['other:/a']", "volumes[0]: the volume other is not declared"),
-        ("volumes: ['data:/a'], scale: 2", "volumes[0]: a volume has one writer"),
+        ("volumes: ['data:/a', 'data:/b']", "volumes[1]: a task mounts a volume once"),
         ("volumes: ['/var/run/docker.sock:/var/run/docker.sock']", "volumes[0]: drover's nodes have no Docker"),
-        ("labels: [traefik.http.routers.a.middlewares=auth]", "labels.traefik.http.routers.a.middlewares: only redirect"),
         ("labels: ['traefik.http.routers.a.rule=Host(`a`)']", "labels.traefik.http.routers.a.rule: needs a port"),
         (
             "expose: [80], labels: ['traefik.http.routers.a.rule=Host(`a`) && !Path(`/a`)']",
@@ -174,40 +258,63 @@ fn a_migration_runs_before_those_that_wait_for_it() {
 }
 
 #[test]
-fn the_writers_of_a_volume_are_one_instance() {
+fn the_users_of_a_volume_stay_apps_and_share_it() {
     let text = "services:
-      db: {image: db}
-      chown: {image: busybox, restart: 'no', volumes: ['data:/d']}
-      a-worker: {image: shop, command: work, depends_on: [db], volumes: ['data:/in', 'logs:/logs']}
+      chown: {image: busybox, command: chown, restart: 'no', volumes: ['data:/d']}
+      a-worker: {image: shop, command: work, depends_on: [web], volumes: ['data:/in', 'logs:/in/logs', /cache]}
       web: {image: shop, expose: [80], volumes: ['data:/data']}
-      front: {image: nginx, depends_on: [a-worker], environment: [TO=http://web:80]}\nvolumes: {data: , logs: }";
-    let translation = project(text, &[]);
-    assert_eq!(translation.apps.keys().collect::<Vec<_>>(), ["db", "front", "web"]);
-    let volumes = json!([{"name": "data", "path": "/data"}, {"name": "logs", "path": "/mnt/volumes/logs", "readOnly": true}]);
-    check(&translation, "web", &json!({"dependencies": ["db"], "volumes": volumes}));
-    check(&translation, "front", &json!({"dependencies": ["web"]}));
-    let (init, sidecar) = (&translation.apps["web"]["init"][0], &translation.apps["web"]["sidecars"][0]);
-    assert_eq!((&init["image"], &init["volumes"]), (&json!("busybox"), &json!([{"name": "data", "path": "/d"}])));
-    assert_eq!((&sidecar["args"], &sidecar["volumes"][1]), (&json!(["work"]), &json!({"name": "logs", "path": "/logs"})));
+      front: {image: nginx, depends_on: [a-worker], volumes: ['data:/www:ro']}\nvolumes: {data: , logs: }";
+    let mut translation = project(text, &[]);
+    let of = |owner: &str, name: &str, path: &str| json!({"name": name, "path": path, "of": owner, "shared": true});
+    let own = |name: &str, path: &str| json!({"name": name, "path": path, "shared": true});
+    check(&translation, "web", &json!({"volumes": [own("data", "/data")], "sidecars": null}));
+    check(&translation, "chown", &json!({"volumes": [of("web", "data", "/d")], "instances": 0}));
+    let volumes =
+        json!([of("web", "data", "/in"), {"name": "logs", "path": "/in/logs"}, {"name": "dir.cache", "path": "/cache"}]);
+    check(&translation, "a-worker", &json!({"dependencies": ["web"], "volumes": volumes}));
     assert!(lines(&translation.reports).contains("services.front.image: if nginx forwards"));
-    let chosen = project(&text.replace("command: work", "x-drover-main: true").replace("web:80", "a"), &[]);
-    assert_eq!(chosen.apps["a-worker"]["sidecars"][0]["name"], "web");
-    let refusals = lines(&project(&text.replace("web:80", "web:80/a-worker"), &[]).refusals);
-    assert!(refusals.starts_with("services.a-worker: shares a volume with web"), "{refusals}");
-    let waiting = project(&text.replace("image: busybox", "image: busybox, depends_on: [web]"), &[]);
-    assert!(lines(&waiting.refusals).contains("cannot wait for web"));
-    let with_file = project(&text.replace("logs:/logs", "./a:/a:ro"), &[("a", "a")]);
-    assert!(lines(&with_file.reports).contains("services.a-worker: gets the secrets, configs and mounted files"));
+    check(&web("volumes: ['data:/a'], scale: 2"), "web", &json!({"volumes": [own("data", "/a")]}));
+
+    let stored =
+        [("a-worker", "data", false), ("web", "data", true), ("web", "logs", false), ("web", "a-worker.dir.cache", false)];
+    let stored = stored.map(|(app, name, is_orphaned)| Stored { app, name, is_orphaned });
+    let mut apps = translation.apps.iter_mut().map(|(name, app)| (name.as_str(), app)).collect();
+    keep_volumes(&mut apps, &|name| translation.volumes.contains_key(name), &stored);
+    let volumes = [own("data", "/in"), of("web", "logs", "/in/logs"), of("web", "a-worker.dir.cache", "/cache")];
+    check(&translation, "a-worker", &json!({ "volumes": volumes }));
+    let kept = |name: &str| json!({"name": name, "path": format!("/.volumes/{name}"), "shared": true, "readOnly": true});
+    check(
+        &translation,
+        "web",
+        &json!({"volumes": [of("a-worker", "data", "/data"), kept("a-worker.dir.cache"), kept("logs")]}),
+    );
 }
 
 #[test]
-fn a_reader_keeps_the_volume_that_its_init_writes() {
-    let text = "services:
-      build: {image: shop, restart: 'no', volumes: ['data:/out']}
-      web: {image: shop, volumes: ['data:/in:ro']}\nvolumes: {data: }";
-    let translation = project(text, &[]);
-    check(&translation, "web", &json!({"volumes": [{"name": "data", "path": "/in", "readOnly": true}]}));
-    assert_eq!(translation.apps["web"]["init"][0]["volumes"], json!([{"name": "data", "path": "/out"}]));
+fn services_that_share_a_written_path_of_the_node_share_a_volume() {
+    for (a, b, more, is_tied) in [
+        ("/srv/media:/a", "/srv/media:/b:ro", "", true),
+        ("/srv/media/new:/a", "/srv/media:/b:ro", "", true),
+        ("/srv/media:/a:ro", "/srv/media:/b:ro", "", false),
+        ("/srv/media:/a", "/srv/media2:/b", "", false),
+        ("/srv/media:/a", "/srv/media:/b", "labels: [DROVER_SHARED_PATHS=/srv]", false),
+    ] {
+        let text = format!("services: {{a: {{image: a, volumes: ['{a}']}}, b: {{image: b, volumes: ['{b}'], {more}}}}}");
+        let tie =
+            json!([{"name": "at.srv-media", "path": "/.volumes/at.srv-media", "of": "a", "shared": true, "readOnly": true}]);
+        check(&project(&text, &[]), "b", &json!({"volumes": is_tied.then_some(tie)}));
+    }
+}
+
+#[test]
+fn a_writable_mount_starts_with_the_content_beside_the_file() {
+    let volume = json!({"name": "dir.conf-a-ini", "path": "/a", "subPath": "a.ini"});
+    let members = json!({"volumes": [volume], "files": [{"path": "/a", "source": "conf/a.ini", "writable": true}]});
+    check(&web("volumes: ['./conf/a.ini:/a']"), "web", &members);
+    check(&web("volumes: ['./conf/a.ini:/a'], scale: 2"), "web", &json!({"volumes": null}));
+    let large = project("services: {web: {image: a, volumes: ['./data:/a']}}", &[("data/db", &"x".repeat(2 << 20))]);
+    check(&large, "web", &json!({"files": null}));
+    assert!(large.volumes["dir.data"].as_ref().unwrap().ends_with("data"));
 }
 
 #[test]
@@ -217,7 +324,7 @@ fn directories_of_the_project_are_neither_mixed_nor_leaked() {
         let text = format!("services: {{{services}}}\nsecrets: {{key: {{file: keys/key}}}}");
         project(&text, &[("certs/.gitkeep", ""), ("keys/key", "s3cret"), ("app/.env", "A=b")])
     };
-    let volume = json!({"name": "dir.certs", "path": "/in", "of": "a", "readOnly": true});
+    let volume = json!({"name": "dir.certs", "path": "/in", "of": "a", "shared": true, "readOnly": true});
     check(&two("./certs:/out", "./certs:/in:ro"), "b", &json!({ "volumes": [volume] }));
     assert!(lines(&two("./db/data:/a", "./db-data:/b").refusals).contains("would be the same volume"));
     assert!(lines(&two("./keys:/a:ro", "/b").refusals).contains("the file of the secret key"));
