@@ -11,7 +11,7 @@ use drover_core::model::resources::Ports;
 use drover_core::model::route::Route;
 use drover_discovery::{EdgeConfig, LabelPermissions, edge};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -38,18 +38,23 @@ fn free_port() -> u16 {
     loop {
         let port = 21_000 + (u64::from(std::process::id()) * 20 + NEXT.fetch_add(1, Ordering::SeqCst)) % 10_000;
         let port = u16::try_from(port).unwrap();
-        if TcpListener::bind((LOOPBACK, port)).is_ok() {
+        // It must not listen: a child process that another test starts now has a copy of it for a moment.
+        let probe = tokio::net::TcpSocket::new_v4().unwrap();
+        probe.set_reuseaddr(true).unwrap();
+        if probe.bind((LOOPBACK, port).into()).is_ok() {
             return port;
         }
     }
 }
 
+/// Reads only the listening sockets, which the kernel lists first. Each request of a [`Load`] adds a row for a minute, and reading
+/// all of those would block the edge for longer than HAProxy's timeouts on a busy machine.
 fn listened() -> io::Result<BTreeSet<u16>> {
-    let table = std::fs::read_to_string("/proc/net/tcp")?;
-    let rows = table.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let ports =
-        rows.filter(|row| row[3] == "0A").map(|row| u16::from_str_radix(row[1].rsplit(':').next().unwrap(), 16).unwrap());
-    Ok(ports.collect())
+    let port = |line: String| {
+        let row: Vec<&str> = line.split_whitespace().collect();
+        (row[3] == "0A").then(|| u16::from_str_radix(row[1].rsplit(':').next().unwrap(), 16).unwrap())
+    };
+    BufReader::new(std::fs::File::open("/proc/net/tcp")?).lines().skip(1).map_while(|line| line.map(port).transpose()).collect()
 }
 
 /// An instance: answers every request with its name, until it is stopped. Of `/held` it sends the last byte only when told to.
@@ -84,11 +89,12 @@ impl Instance {
                             _ => 200,
                         };
                         let answer = format!("HTTP/1.1 {status} OK\r\ncontent-length: {}\r\n\r\n{name}", name.len() + missing);
-                        if stream.write_all(answer.as_bytes()).is_err() {
-                            return;
-                        }
+                        // Before the response, after which a test may release it.
                         if missing > 0 {
                             holds.lock().unwrap().push(stream.try_clone().unwrap());
+                        }
+                        if stream.write_all(answer.as_bytes()).is_err() {
+                            return;
                         }
                     }
                 });
@@ -236,14 +242,17 @@ impl Edge {
         self.change(|services| drop(instances_of(services, app).remove(&id))).await;
     }
 
-    /// How often HAProxy has been reloaded; `None` while it does not answer.
-    fn reloads(&self) -> Option<u64> {
+    /// HAProxy's list of its processes; `None` while it does not answer.
+    fn processes(&self) -> Option<String> {
         let mut stream = UnixStream::connect(self.directory.path().join(edge::SOCKET)).ok()?;
         stream.write_all(b"show proc\n").ok()?;
         stream.shutdown(std::net::Shutdown::Write).ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        answer.lines().find(|line| line.contains(" master "))?.split_whitespace().nth(2)?.parse().ok()
+        io::read_to_string(stream).ok()
+    }
+
+    /// How often HAProxy has been reloaded; `None` while it does not answer.
+    fn reloads(&self) -> Option<u64> {
+        self.processes()?.lines().find(|line| line.contains(" master "))?.split_whitespace().nth(2)?.parse().ok()
     }
 
     async fn until(&self, what: &str, is_so: impl Fn(&Self) -> bool) {
@@ -321,10 +330,14 @@ async fn no_request_is_lost_while_instances_come_go_and_move() {
         edge.end("/web", task, oldest).await;
     }
     assert_eq!(edge.reloads(), Some(0), "instances need no reload");
+    // The instances take turns, and other clients could get all turns of one.
+    let (asked_before, lost) = load.end();
+    assert_eq!(lost, [""; 0]);
     let names: BTreeSet<String> = (0..8).map(|_| get(web, "web").unwrap().1).collect();
     assert_eq!(names, ["nine".to_owned(), "ten".to_owned()].into());
 
     // New apps do, and nobody notices.
+    let load = Load::start(web);
     for n in 0..3 {
         let new = Instance::start("new");
         let port = if n == 0 { other } else { free_port() };
@@ -349,6 +362,7 @@ async fn no_request_is_lost_while_instances_come_go_and_move() {
     let names = |file: &Path| std::fs::read_to_string(file).unwrap().contains(&format!(" {}\n", last.address));
     edge.until("the file names the last instance", |_| names(&file)).await;
     let (asked, lost) = load.end();
+    let asked = asked_before + asked;
     println!("{asked} requests, {} lost", lost.len());
     assert!(asked > 100 && lost.is_empty(), "{} of {asked} were lost: {:?}", lost.len(), &lost[..lost.len().min(5)]);
 }
@@ -648,6 +662,9 @@ async fn the_requests_of_a_canary_are_counted_across_reloads_and_without_those_o
     let other = free_port();
     edge.change(|services| drop(services.apps.insert(AppId::parse("/other").unwrap(), with(other, &[])))).await;
     edge.until("HAProxy has reloaded", |_| get(other, "other").is_ok()).await;
+    // For a moment both workers accept connections, and the last counts of the old one end with it.
+    edge.until("the old worker has exited", |edge| edge.processes().is_some_and(|list| list.matches(" worker ").count() == 1))
+        .await;
     edge.change(|_| ()).await;
     assert_eq!(status("/close"), 502);
     // HAProxy counts a retry twice if no other server can take it.
