@@ -10,6 +10,7 @@
 use crate::journal_copies::Copies;
 use drover_core::model::ids::TaskId;
 use drover_core::model::sandbox::Manager;
+use drover_core::model::time::Timestamp;
 use drover_core::node::unit::{
     FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK, FIELD_UNIT, JournalResult, is_fetch_unit,
     is_unit_of_a_task, unit_name,
@@ -479,16 +480,21 @@ pub fn unit_result(unit: &str, invocation: Option<&str>, manager: Manager, timeo
 
 /// The last lines that a unit wrote in one invocation, oldest first.
 ///
+/// A line has no invocation id if journald reads it after the unit has ended. Those since `started_at` are included.
+///
 /// # Errors
 /// The journal cannot be opened or read.
-pub fn last_lines(unit: &str, invocation: &str, count: usize) -> io::Result<Vec<String>> {
+pub fn last_lines(unit: &str, invocation: &str, started_at: Option<Timestamp>, count: usize) -> io::Result<Vec<String>> {
     let mut journal = open()?;
     journal.match_add("_SYSTEMD_UNIT", unit)?;
-    journal.match_add("_SYSTEMD_INVOCATION_ID", invocation)?;
     journal.seek_tail()?;
     let mut lines = Vec::new();
     while lines.len() < count && journal.previous()? > 0 {
-        lines.extend(field(&mut journal, "MESSAGE")?);
+        let at_ms = i128::from(journal.timestamp_usec()? / 1000);
+        let is_recent = started_at.is_some_and(|start| at_ms >= i128::from(start.0));
+        if field(&mut journal, "_SYSTEMD_INVOCATION_ID")?.map_or(is_recent, |id| id == invocation) {
+            lines.extend(field(&mut journal, "MESSAGE")?);
+        }
     }
     lines.reverse();
     Ok(lines)

@@ -67,8 +67,9 @@ def kept():
     return {f"/nix/store/{name}" for name in n1.succeed("ls /nix/var/nix/gcroots/drover").split() if name.endswith(".tar.gz")}
 
 
-def fails(name, image, reason):
+def fails(name, image, reason, meanwhile="true"):
     ask("POST", "/v2/apps", {"id": name, "container": {"docker": {"image": image}}, "backoffSeconds": 60})
+    n1.succeed(meanwhile)
     eventually(f"{name}: {reason}", lambda: reason in " ".join(n1.execute(f"drover why {name}")[1].split()), 45)
     ask("DELETE", f"/v2/apps{name}?force=true")
 
@@ -113,3 +114,13 @@ with subtest("a missing archive, one beyond the limits, and a link to a file of 
     t.assertEqual(status, 422)
     t.assertIn("a whole path of the Nix store", str(response))
     t.assertEqual(page(), "first")
+
+with subtest("the reason is found although journald reads it after the unit has ended"):
+    journald = n1.succeed("systemctl show --value --property=MainPID systemd-journald").strip()
+    n1.succeed(f"kill -STOP {journald}")
+    agent_waits = "ss -Hxl src /run/systemd/journal/io.systemd.journal | grep -q 'LISTEN *[1-9]'"
+    fails("/late", link, "the store path is a symbolic link", f"until {agent_waits}; do sleep 0.1; done; kill -CONT {journald}")
+
+with subtest("a store whose directory is missing is named"):
+    t.assertEqual(n1.switch_to(MACHINE, '{ services.drover.settings.agent.images.directory = "/srv/absent"; }')[0], 0)
+    fails("/homeless", first, "finds no /srv/absent, the `directory` of [agent.images]")

@@ -126,7 +126,7 @@ impl Machine {
         let result = read(&self.result)?.unwrap_or_default();
         if let Some((invocation, why)) = failure_in(&result) {
             let invocation = invocation.to_owned();
-            let log = tokio::task::spawn_blocking(move || journal::last_lines(UNIT, &invocation, LOG_LINES_MAX))
+            let log = tokio::task::spawn_blocking(move || journal::last_lines(UNIT, &invocation, None, LOG_LINES_MAX))
                 .await
                 .unwrap_or_else(|panic| Err(panic.into()));
             let log = log.unwrap_or_else(|error| vec![format!("the journal cannot be read: {error}")]);

@@ -240,7 +240,17 @@ impl Images {
         let mut properties = plan.properties.into_iter().chain(self.writer(arguments, files)).collect_vec();
         // For its progress. The directory has the name of the unit, and ends with it.
         properties.push(("RuntimeDirectory".to_owned(), PropertyValue::Texts(vec![plan.unit.clone()])));
-        run(&plan.unit, &properties, None, &systemd, |lines| lines.last().cloned().unwrap_or_default()).await
+        let store = &node.settings.directory;
+        match run(&plan.unit, &properties, None, &systemd, |lines| lines.last().cloned().unwrap_or_default()).await {
+            // Not checked before: the unit may see a directory that is hidden from the agent.
+            FetchOutcome::Failed(why) if !store.starts_with(&self.0.facts.state_root) && !store.exists() => {
+                FetchOutcome::Failed(format!(
+                    "the agent finds no {}, the `directory` of [agent.images]: {why}",
+                    store.display()
+                ))
+            }
+            outcome => outcome,
+        }
     }
 
     /// Gives the unit of a task the stop signal of its image, unless the task has its own.

@@ -344,7 +344,7 @@ async fn failure_reason(unit: ObservedUnit, summarize: fn(&[String]) -> String) 
         if let Err(error) = journald::synchronize(JOURNAL_TIMEOUT) {
             debug!(%error, "the journal may not have all lines of the unit");
         }
-        journal::last_lines(&name, &invocation, LINES_SEARCHED)
+        journal::last_lines(&name, &invocation, unit.main_started_at, LINES_SEARCHED)
     };
     match tokio::task::spawn_blocking(read).await.unwrap_or_else(|panic| Err(panic.into())) {
         Ok(lines) if !lines.is_empty() => summarize(&lines),
