@@ -46,6 +46,13 @@ fn variables_apply_to_the_lines_below_them() {
 }
 
 #[test]
+fn a_number_in_a_name_is_not_given_again() {
+    let text = ["a", "a-3", "a", "a", "a-2"].map(|program| format!("@daily {program}\n")).concat();
+    let file = definitions(&convert("tab", &text, &["--user", "ann"]));
+    assert_eq!(column(&file, "name"), ["n04-a", "n04-a-3", "n04-a-2", "n04-a-4", "n04-a-2-2"]);
+}
+
+#[test]
 fn nothing_runs_that_cron_would_not_run() {
     let outcome = convert("crontabs/ann", "0 0 31 2 * parked\n* * * * * often\n", &[]);
     let file = definitions(&outcome);

@@ -7,7 +7,7 @@ use crate::setup::machine::host_name;
 use drover_api::encoding;
 use nix::unistd::{User, getuid};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
@@ -80,7 +80,8 @@ pub(super) struct Converted {
 struct Machine {
     zone: String,
     node: Option<String>,
-    names: BTreeSet<String>,
+    /// The names in use, each with the last number that has been appended to it.
+    names: BTreeMap<String, usize>,
     users: BTreeSet<String>,
     mail_domains: BTreeSet<String>,
 }
@@ -93,7 +94,7 @@ pub(super) fn convert(args: &CrontabArgs) -> Result<Converted, Failure> {
     let zone = zone.ok_or_else(|| unknown("the time zone of this machine", "--zone Europe/Berlin"))?;
     let node = (!args.any_node).then(|| args.node.clone().map_or_else(host_name, Ok)).transpose();
     let node = node.map_err(|_| unknown("the name of this machine", "--node NAME"))?;
-    let mut machine = Machine { zone, node, names: BTreeSet::new(), users: BTreeSet::new(), mail_domains: BTreeSet::new() };
+    let mut machine = Machine { zone, node, names: BTreeMap::new(), users: BTreeSet::new(), mail_domains: BTreeSet::new() };
     let mut converted = Converted::default();
     for path in &args.files {
         let source = if path == Path::new("-") { "stdin".to_owned() } else { path.display().to_string() };
@@ -232,8 +233,14 @@ impl Machine {
         let host = self.node.as_deref().and_then(|node| node.split('.').next()).unwrap_or("cron");
         let text: String = format!("{host}-{title}").to_ascii_lowercase().chars().take(60).collect();
         let words: Vec<&str> = text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect();
-        let mut names = (1..).map(|n| if n == 1 { words.join("-") } else { format!("{}-{n}", words.join("-")) });
-        names.find(|name| self.names.insert(name.clone())).expect("there are always more numbers")
+        let stem = words.join("-");
+        let (mut name, mut number) = (stem.clone(), self.names.get(&stem).copied().unwrap_or(1));
+        while self.names.contains_key(&name) {
+            number += 1;
+            name = format!("{stem}-{number}");
+        }
+        self.names.extend([(stem, number), (name.clone(), 1)]);
+        name
     }
 
     fn head(&self) -> String {
