@@ -224,6 +224,12 @@ pub fn is_mail_address(text: &str) -> bool {
     text.len() <= 254 && text.split_once('@').is_some_and(is_valid)
 }
 
+/// The address in `Ann <ann@example.org>`, or the whole text if it has no brackets.
+pub fn without_name(contact: &str) -> &str {
+    let contact = contact.trim();
+    contact.strip_suffix('>').and_then(|rest| rest.rsplit_once('<')).map_or(contact, |(_, address)| address)
+}
+
 /// Whether a text is a name in DNS.
 pub fn is_domain(text: &str) -> bool {
     let is_label =

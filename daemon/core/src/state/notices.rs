@@ -9,7 +9,7 @@ use crate::model::ids::{AgentId, JobName, NotifierName};
 use crate::model::job::{Job, Run};
 use crate::model::json::json_bytes;
 use crate::model::notice::{Alarm, Cause, Notice, PROBLEMS_MAX, Queue, Receipt, Subject};
-use crate::model::notifier::{NAMED_MAX, Notifier, is_mail_address};
+use crate::model::notifier::{NAMED_MAX, Notifier, is_mail_address, without_name};
 use crate::model::run_spec;
 use crate::model::time::{Millis, Timestamp};
 use itertools::Itertools;
@@ -229,12 +229,6 @@ impl ClusterState {
         }
         Ok(())
     }
-}
-
-/// The address in `Ann <ann@example.org>`, or the whole text if it has no brackets.
-fn without_name(contact: &str) -> &str {
-    let contact = contact.trim();
-    contact.strip_suffix('>').and_then(|rest| rest.rsplit_once('<')).map_or(contact, |(_, address)| address)
 }
 
 fn notice_of_node(id: &AgentId, host: &str, cause: Cause, since: Timestamp, at: Timestamp) -> Notice {

@@ -1,8 +1,9 @@
-//! Warnings about the policies of the jobs that a request changes.
+//! Warnings about the policies and owners of the jobs that a request changes.
 
 use drover_core::model::ids::JobName;
 use drover_core::model::job::Job;
 use drover_core::model::job_policies::PoolId;
+use drover_core::model::notifier::{is_mail_address, without_name};
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::BTreeMap;
@@ -21,7 +22,18 @@ pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
              to keep it so"
         ))
     });
-    enabled.chain(unequal_limits(state, &changes)).collect_vec()
+    let owners = changes.values().flatten().filter_map(|job| mistyped_owner(job));
+    enabled.chain(owners).chain(unequal_limits(state, &changes)).collect_vec()
+}
+
+/// An owner can be any text, but one with `@` expects mail.
+fn mistyped_owner(job: &Job) -> Option<String> {
+    let part = job.contact.split([',', ';']).find(|part| part.contains('@') && !is_mail_address(without_name(part)))?;
+    Some(format!(
+        "job {}: owner: {:?} is no mail address, and gets no mail; separate addresses by commas",
+        job.name,
+        part.trim()
+    ))
 }
 
 /// A warning for each pool of a changed job whose jobs have different limits.
@@ -56,6 +68,15 @@ mod tests {
     use crate::http::drover::apply::plan_on;
     use crate::http::drover::tests::{NOW, apply, cluster};
     use serde_json::json;
+
+    #[test]
+    fn an_owner_that_only_looks_like_an_address_gets_a_warning() {
+        for (owner, count) in [("a@shop.test; Bo <b@shop.test>, the team", 0), ("a@shop.test b@shop.test", 1)] {
+            let body = json!({"jobs": [{"name": "a", "cmd": "true", "schedule": "@daily", "owner": owner}]}).to_string();
+            let warnings = plan_on(&cluster(&[]), body.as_bytes(), NOW).unwrap().response.warnings;
+            assert_eq!(warnings.iter().filter(|warning| warning.contains("is no mail address")).count(), count, "{owner}");
+        }
+    }
 
     #[test]
     fn unequal_limits_of_a_pool_and_enabling_after_failures_get_warnings() {
