@@ -5,10 +5,14 @@ import os
 import re
 import shlex
 import subprocess
+import tempfile
 import tomllib
 import unittest
 from pathlib import Path
 from typing import Any
+from unittest import mock
+
+from cases import CASES
 
 HERE = Path(__file__).resolve().parent
 DROVER = str(Path(os.environ["DROVER"]).resolve())
@@ -84,7 +88,7 @@ def of_compose(project: dict[str, Any], service: dict[str, Any]) -> dict[str, An
         "image": (take("image"), take("pull_policy", None) == "always"),
         "args": entrypoint[1:] + command,
         "user": take("user", None),
-        "env": ({"PORT": str(ports[0]["target"]), "HOST": "0.0.0.0"} if ports else {}) | env,
+        "env": env,
         "labels": {name: value for name, value in take("labels", {}).items() if not name.startswith("traefik.")},
         "instances": take("scale", deploy.get("replicas", 1)),
         "cpus": (reservations.get("cpus", 0.1), take("cpus", limits.get("cpus"))),
@@ -142,16 +146,28 @@ def of_drover(directory: Path, app: dict[str, Any]) -> dict[str, Any]:
 class Agreement(unittest.TestCase):
     maxDiff = None
 
+    def compare(self, directory: Path, options: str) -> None:
+        # Compose prints a file that can be read again, so its dollars are doubled.
+        project = json.loads(run(directory, "docker-compose", *options.split(), "config", "--format", "json").replace("$$", "$"))
+        apps = {app["id"]: app for app in json.loads(convert(directory, f"{options} -o json"))["apps"]}
+        services = {f"/{project['name']}/{name}".replace("_", "-"): service for name, service in project["services"].items()}
+        self.assertEqual(apps.keys(), services.keys())
+        for name, service in services.items():
+            with self.subTest(options, app=name):
+                self.assertEqual(of_drover(directory, apps[name]), of_compose(project, service))
+
     def test_every_value_is_that_of_compose(self) -> None:
         for directory, options in PROJECTS:
-            # Compose prints a file that can be read again, so its dollars are doubled.
-            project = json.loads(run(directory, "docker-compose", *options.split(), "config", "--format", "json").replace("$$", "$"))
-            apps = {app["id"]: app for app in json.loads(convert(directory, f"{options} -o json"))["apps"]}
-            services = {f"/{project['name']}/{name}".replace("_", "-"): service for name, service in project["services"].items()}
-            self.assertEqual(apps.keys(), services.keys())
-            for name, service in services.items():
-                with self.subTest(options, app=name):
-                    self.assertEqual(of_drover(directory, apps[name]), of_compose(project, service))
+            self.compare(directory, options)
+
+    def test_files_are_found_and_read_as_by_compose(self) -> None:
+        for files, options, variables in CASES:
+            with self.subTest(files=files, variables=variables), tempfile.TemporaryDirectory() as top, mock.patch.dict(ENVIRONMENT, variables):
+                directory = Path(top, "above/shop")
+                (directory / "in").mkdir(parents=True)
+                for name, text in files.items():
+                    (directory / name).write_bytes(text.encode())
+                self.compare(directory, options)
 
     def test_toml_and_nix_have_the_same_values(self) -> None:
         for directory, options in PROJECTS:

@@ -1,6 +1,6 @@
 //! How many instances a service has, with which resources, where they run, and how they are replaced.
 
-use crate::app::App;
+use crate::app::{App, segment};
 use crate::field::{Field, number};
 use serde_json::{Value, json};
 
@@ -21,6 +21,7 @@ pub(crate) fn translate(service: &Field<'_>, app: &mut App) {
     }
     resources(service, app);
     gpus(service, app);
+    service.member("devices").items().iter().for_each(|at| device(at, app));
     placement(&deploy.member("placement"), app);
     updates(&deploy.member("update_config"), instances, app);
     app.set("backoffSeconds", deploy.at("restart_policy.delay").seconds().map(number));
@@ -33,8 +34,11 @@ fn either<'a>(first: Field<'a>, second: Field<'a>) -> Field<'a> {
 
 fn resources(service: &Field<'_>, app: &mut App) {
     let (limits, reservations) = (service.at("deploy.resources.limits"), service.at("deploy.resources.reservations"));
-    let cpus = |at: Field<'_>| at.number().filter(|cpus| *cpus > 0.0);
-    let mebibytes = |at: Field<'_>| at.bytes().filter(|bytes| *bytes > 0.0).map(|bytes| (bytes / 1048576.0).ceil());
+    // Like 0, -1 means that there is no limit.
+    let limited = |at: &Field<'_>| *at.value != -1 && at.value != "-1";
+    let cpus = |at: Field<'_>| Some(at).filter(limited)?.number().filter(|cpus| *cpus > 0.0);
+    let mebibytes =
+        |at: Field<'_>| Some(at).filter(limited)?.bytes().filter(|bytes| *bytes > 0.0).map(|bytes| (bytes / 1048576.0).ceil());
     let reserved = |default: f64, limit: Option<f64>| limit.map_or(default, |limit| limit.min(default));
 
     let limit = cpus(either(limits.member("cpus"), service.member("cpus")));
@@ -48,7 +52,7 @@ fn resources(service: &Field<'_>, app: &mut App) {
 
     // A unit always has a limit; this is the most that the kernel counts.
     let processes = either(limits.member("pids"), service.member("pids_limit")).integer().filter(|count| *count != 0);
-    app.set("unit.TasksMax", processes.map(|count| if count < 0 { 1 << 22 } else { count }.to_string()));
+    app.set("unit.TasksMax", processes.map(|count| if count < 0 { 1 << 22 } else { count.min(1 << 22) }.to_string()));
 }
 
 fn gpus(service: &Field<'_>, app: &mut App) {
@@ -68,6 +72,19 @@ fn gpus(service: &Field<'_>, app: &mut App) {
         u64::from(at.count().unwrap_or_default())
     };
     app.set("gpus", Some(counts.iter().map(count).sum::<u64>()).filter(|count| *count > 0));
+}
+
+/// Nodes grant devices by name, so the path becomes one: `net-tun` for `/dev/net/tun`.
+fn device(at: &Field<'_>, app: &mut App) {
+    let source = at.member("source").text().unwrap_or_default();
+    let is_moved = at.member("target").word().is_some_and(|target| target != source);
+    let is_restricted = at.member("permissions").word().is_some_and(|rights| !rights.contains('r') || !rights.contains('w'));
+    let Some(path) = source.strip_prefix("/dev/").filter(|_| !is_moved && !is_restricted) else {
+        return at.refuse("a task reads and writes a device at its path on the node: write only /dev/NAME, or set gpus");
+    };
+    let name = segment(&path.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"));
+    at.report(format!("only nodes with shared = [{source:?}] in [agent.devices.{name}] run the service"));
+    app.push("devices", name.into());
 }
 
 fn placement(at: &Field<'_>, app: &mut App) {

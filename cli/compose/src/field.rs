@@ -4,8 +4,11 @@
 use crate::findings::Findings;
 use serde_json::Value;
 
-const SECONDS: [(&str, f64); 7] =
-    [("ns", 1e-9), ("us", 1e-6), ("µs", 1e-6), ("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
+/// Both the micro sign and the Greek letter are accepted.
+#[rustfmt::skip]
+const SECONDS: [(&str, f64); 10] = [
+    ("ns", 1e-9), ("us", 1e-6), ("µs", 1e-6), ("μs", 1e-6), ("ms", 1e-3), ("s", 1.0), ("m", 60.0), ("h", 3600.0), ("d", 86400.0), ("w", 604800.0),
+];
 
 #[derive(Debug, Clone)]
 pub(crate) struct Field<'a> {
@@ -107,7 +110,7 @@ impl<'a> Field<'a> {
     pub(crate) fn bytes(&self) -> Option<f64> {
         self.parsed("a size such as 512m or 2gb", |text| {
             let text = text.to_ascii_lowercase();
-            let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+            let (number, unit) = text.split_at(text.trim_end_matches(char::is_alphabetic).len());
             let unit = unit.strip_suffix("ib").or(unit.strip_suffix('b')).unwrap_or(unit);
             let power = ["", "k", "m", "g", "t", "p"].iter().position(|known| *known == unit)?;
             Some((amount(number.trim_end())? * 1024_f64.powi(power as i32)).floor())

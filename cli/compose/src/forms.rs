@@ -19,10 +19,16 @@ pub(crate) fn lengthen(service: &mut Value, base: &Path) {
         match key.as_str() {
             "environment" | "labels" | "sysctls" | "annotations" => to_map(value, &|item| pair(item, &['='])),
             "networks" => to_map(value, &|name| (name.to_owned(), Value::Null)),
-            "depends_on" => to_map(value, &|name| (name.to_owned(), json!({"condition": "service_started"}))),
+            "depends_on" => to_map(value, &|name| (name.to_owned(), json!({"condition": "service_started", "required": true}))),
             "deploy" => value.get_mut("labels").into_iter().for_each(|labels| to_map(labels, &|item| pair(item, &['=']))),
             "extra_hosts" => hosts(value),
-            "dns" | "dns_search" | "tmpfs" => to_list(value),
+            "dns" | "dns_search" | "tmpfs" => {
+                to_list(value);
+                value.as_array_mut().into_iter().for_each(|items| items.retain(|item| item != ""));
+            }
+            "devices" => {
+                each(value, &|text| Some(["source", "target", "permissions"].into_iter().zip(text.splitn(3, ':')).collect()))
+            }
             "env_file" | "label_file" => {
                 to_list(value);
                 each(value, &|path| Some(json!({ "path": path })));
@@ -141,7 +147,8 @@ fn port(text: &str) -> Option<Vec<Value>> {
         let (first, last) = text.split_once('-').unwrap_or((text, text));
         Some(first.parse::<u16>().ok()?..=last.parse().ok()?).filter(|range| !range.is_empty())
     };
-    let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
+    let (ports, protocol) = text.split_once('/').unwrap_or((text, ""));
+    let protocol = if protocol.is_empty() { "tcp" } else { protocol };
     let mut parts = ports.rsplitn(3, ':');
     let (targets, published, address) = (range(parts.next()?)?, parts.next().filter(|port| !port.is_empty()), parts.next());
     let first = match published.map(range) {

@@ -2,13 +2,16 @@
 //! changes nothing. Every key is translated, reported or refused (`keys`).
 //!
 //! ```text
-//! files ─ yaml ─ variables ─ forms ─ merge ─▶ load::Model ─┬─ keys ─▶ findings
-//!                                                          └─ services ─ program, deploy, network, traefik, mounts ─ together ─▶ apps, secrets
+//! find ─ syntax ─ variables ─ forms ─ merge ─▶ load::Model ─┬─ keys ─▶ findings
+//!                                                           └─ services ─ program, deploy, network, traefik, mounts ─ volumes ─▶ apps, secrets
 //! ```
 
+mod aliases;
 mod app;
+mod content;
 mod deploy;
 mod field;
+mod find;
 mod findings;
 mod forms;
 mod input;
@@ -21,17 +24,21 @@ mod program;
 mod restart;
 mod service;
 mod services;
-mod together;
+mod syntax;
 mod traefik;
 mod variables;
+mod volumes;
 mod words;
 pub mod yaml;
 
+pub use find::{Found, find, override_of};
 pub use findings::Finding;
 pub use input::{Input, Source};
 pub use mounts::{Origin, Secret};
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
+pub use volumes::{Stored, keep_volumes};
 
 /// What a project becomes.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -42,6 +49,9 @@ pub struct Translation {
     pub apps: BTreeMap<String, Value>,
     /// The secrets whose values the project has, by their paths.
     pub secrets: BTreeMap<String, Secret>,
+    /// The names of the volumes that belong to the project, and not to one service. Each has the file or directory that must be imported
+    /// before its first use, if definitions cannot carry that.
+    pub volumes: BTreeMap<String, Option<PathBuf>>,
     /// What differs from Compose.
     pub reports: Vec<Finding>,
     /// With any of these the project must not be applied.
@@ -55,7 +65,8 @@ pub struct Translation {
 pub fn read_variables(text: &str, file: &str) -> Result<variables::Variables, Vec<Finding>> {
     let (findings, mut own) = (findings::Findings::default(), variables::Variables::new());
     variables::read_file(text, file, false, &variables::Variables::new(), &mut own, &findings);
-    let mistakes: Vec<Finding> = findings.refusals.take().into_iter().chain(findings.reports.take()).collect();
+    let unset = findings.reports.take().into_iter().filter(|report| report.key.starts_with('$'));
+    let mistakes: Vec<Finding> = findings.refusals.take().into_iter().chain(unset).collect();
     if mistakes.is_empty() { Ok(own) } else { Err(mistakes) }
 }
 
@@ -63,17 +74,18 @@ pub fn read_variables(text: &str, file: &str) -> Result<variables::Variables, Ve
 pub fn is_compose(text: &str) -> bool {
     let is_project = |document: &Value| {
         let has = |key: &&str| document.get(key).is_some();
-        let has_only_sections = || {
-            let mut keys = document.as_object().into_iter().flatten().map(|(key, _)| key.as_str());
-            keys.all(|key| load::SECTIONS.contains(&key) || ["name", "version"].contains(&key))
-        };
         let is_own = ["id", "apps", "jobs", "notifiers"].iter().any(has);
-        !is_own && (["services", "include"].iter().any(has) || (load::SECTIONS.iter().any(has) && has_only_sections()))
+        !is_own && (["services", "include"].iter().any(has) || (load::SECTIONS.iter().any(has) && has_only_sections(document)))
     };
-    match load::parse(text) {
+    match syntax::parse(text, &findings::Findings::default()) {
         Ok(documents) => documents.iter().any(is_project),
         Err(_) => text.lines().any(|line| line.starts_with("services:")),
     }
+}
+
+/// Whether a text can follow a Compose file as its override, although it may have only a name, a version or comments.
+pub fn is_override(text: &str) -> bool {
+    syntax::parse(text, &findings::Findings::default()).is_ok_and(|documents| documents.iter().all(has_only_sections))
 }
 
 /// Reads the further files of a project, and translates it.
@@ -88,11 +100,17 @@ pub fn translate(input: &Input) -> Translation {
     if findings.refusals.borrow().is_empty() {
         let (project, group) = (field::Field::root(&model.value, &findings), format!("/{}", translation.name));
         keys::check(&project, keys::PROJECT);
+        aliases::check(&project);
         let mut mounts = mounts::Mounts::new(project.clone(), &group, input, &model.variables);
         translation.apps = services::translate(&project, &mut mounts);
-        translation.secrets = mounts.secrets;
+        (translation.secrets, translation.volumes) = (mounts.secrets, mounts.volumes);
     }
     translation.reports = findings.reports.take().into_iter().collect();
     translation.refusals = findings.refusals.take().into_iter().collect();
     translation
+}
+
+fn has_only_sections(document: &Value) -> bool {
+    let is_section = |key: &str| load::SECTIONS.contains(&key) || ["name", "version"].contains(&key);
+    document.as_object().is_some_and(|members| members.keys().all(|key| is_section(key)))
 }

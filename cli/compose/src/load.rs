@@ -1,31 +1,29 @@
 //! Makes one model of a project's files, as `docker compose config` does: with variables, `extends`, overrides, `include`, the files of
 //! variables, and profiles.
 
-use crate::field::Field;
+use crate::app::segment;
+use crate::field::{Field, text_of};
 use crate::findings::Findings;
 use crate::forms::{self, OVERRIDE, clean, rebase, to_list};
 use crate::input::{Input, Source};
 use crate::merge::{drop_repeated, merge, untag};
+use crate::syntax::{self, FILE_BYTES_MAX};
 use crate::variables::{self, Interpolation, Variables};
-use crate::yaml::{self, Node};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-
-/// Largest Compose file, file of variables or secret, in bytes.
-pub(crate) const FILE_BYTES_MAX: usize = 1 << 20;
-
-/// Most memory for what the aliases of one file repeat, in bytes.
-const COPIED_BYTES_MAX: usize = 8 << 20;
-
-/// Most bytes that are parsed again because of brackets.
-const REPARSED_BYTES_MAX: usize = 4 << 20;
 
 /// Longest chain of `extends` or `include`.
 const DEPTH_MAX: usize = 16;
 
 /// What reading a file takes from the budget besides its size, so that small ones cannot be read without end.
 const FILE_COST_BYTES: usize = 4096;
+
+/// How the addresses start that Compose takes in place of a path.
+const REMOTE: [&str; 6] = ["oci:", "http:", "https:", "ssh:", "git:", "git@"];
+
+/// The key for the contents of an included service's files of variables. They stay in its list, which an override can extend or replace.
+const READ: &str = "!read";
 
 const SERVICES_MAX: usize = 1000;
 
@@ -41,53 +39,36 @@ pub(crate) struct Model {
 
 pub(crate) fn load(input: &Input, findings: &Findings) -> Model {
     let mut loader = Loader { input, findings, profiles: input.profiles.iter().cloned().collect() };
-    // The files of the command line are relative to the working directory.
-    let env_files: Vec<PathBuf> =
-        input.env_files.iter().map(|path| std::path::absolute(path).unwrap_or(path.clone())).collect();
-    let mut variables = loader.variables(&input.environment, &env_files, Path::new(""));
+    let mut variables = project_variables(input, findings);
     let parsed = |source: &Source| loader.parse(&source.name, &source.text);
     let documents: Vec<Value> = input.files.iter().flat_map(parsed).collect();
     let name = loader.name(&documents, &variables);
     variables.insert("COMPOSE_PROJECT_NAME".to_owned(), name.clone());
-    if let Some(all) = variables.get("COMPOSE_PROFILES").filter(|_| input.profiles.is_empty()) {
+    if input.profiles.is_empty() {
+        let all = variables.get("COMPOSE_PROFILES").map_or("", String::as_str);
         loader.profiles = all.split(',').map(|profile| profile.trim().to_owned()).collect();
     }
     let mut value = loader.project(documents, Path::new(""), &variables, 0);
     if let Some(services) = value.get_mut("services").and_then(Value::as_object_mut) {
         services.retain(|name, service| loader.is_enabled(name, service));
     }
+    for (name, _) in members(&mut value, "services").filter(|(name, _)| segment(name).is_empty()) {
+        findings.refuse(&format!("services.{name}"), "needs a name with letters or digits");
+    }
     Model { name, value, variables }
 }
 
-/// The documents of a text, without the place for anchors, `x-…`.
-pub(crate) fn parse(text: &str) -> Result<Vec<Value>, String> {
-    if text.len() > FILE_BYTES_MAX {
-        return Err(format!("a Compose file may have {} MiB at most", FILE_BYTES_MAX >> 20));
+/// The environment, with the variables of `--env-file`, `$COMPOSE_ENV_FILES` or `.env`.
+pub(crate) fn project_variables(input: &Input, findings: &Findings) -> Variables {
+    let variable = |name: &str| input.environment.get(name).map_or("", String::as_str);
+    let listed = variable("COMPOSE_ENV_FILES").split(',').filter(|path| !path.is_empty() && input.env_files.is_empty());
+    // Both kinds are relative to the working directory.
+    let named = input.env_files.iter().cloned().chain(listed.map(PathBuf::from));
+    let files: Vec<PathBuf> = named.map(|path| std::path::absolute(&path).unwrap_or(path)).collect();
+    if files.is_empty() && ["1", "t", "true"].contains(&variable("COMPOSE_DISABLE_ENV_FILE").to_ascii_lowercase().as_str()) {
+        return input.environment.clone();
     }
-    let nodes = load_yaml(text)?;
-    let document = |mut node| {
-        if let Node::Map(members) = &mut node {
-            members.retain(|key, _| !key.starts_with("x-"));
-        }
-        value_of(node)
-    };
-    Ok(nodes.into_iter().map(document).filter(|value| !value.is_null()).collect())
-}
-
-/// Compose accepts a closing bracket below its key, which YAML forbids. Such a line is indented when the parser stops at it.
-fn load_yaml(text: &str) -> Result<Vec<Node>, String> {
-    let mut lines: Vec<String> = text.split('\n').map(|line| line.strip_suffix('\r').unwrap_or(line).to_owned()).collect();
-    let mut repeats = 0..REPARSED_BYTES_MAX / (text.len() + FILE_COST_BYTES);
-    loop {
-        let error = match yaml::load(&lines.join("\n"), &["reset", "override"], COPIED_BYTES_MAX) {
-            Ok(nodes) => return Ok(nodes),
-            Err(error) => error,
-        };
-        match lines.get_mut(error.line.saturating_sub(1)).filter(|line| line.trim_start().starts_with([']', '}'])) {
-            Some(line) if error.why.contains("indentation") && repeats.next().is_some() => line.insert_str(0, "    "),
-            _ => return Err(error.to_string()),
-        }
-    }
+    Loader { input, findings, profiles: BTreeSet::new() }.variables(&input.environment, &files, Path::new(""))
 }
 
 struct Loader<'a> {
@@ -111,6 +92,10 @@ impl Loader<'_> {
     }
 
     fn read(&self, key: &str, path: &Path) -> Option<String> {
+        if path.iter().filter_map(|part| part.to_str()).any(|part| REMOTE.iter().any(|start| part.starts_with(start))) {
+            self.findings.refuse(key, "drover reads only local files; download it, and name its path");
+            return None;
+        }
         let path = self.findings.spend(key, FILE_COST_BYTES).then(|| self.input.locate(path))?;
         let text = self.input.check_file(&path, FILE_BYTES_MAX).and_then(|()| (self.input.read_text)(&path));
         let text = text.map_err(|error| self.findings.refuse(key, &format!("{}: {error}", path.display()))).ok()?;
@@ -118,7 +103,8 @@ impl Loader<'_> {
     }
 
     fn parse(&self, file: &str, text: &str) -> Vec<Value> {
-        let mut documents = parse(text).map_err(|why| self.findings.refuse(file, &why)).unwrap_or_default();
+        let mut documents =
+            syntax::parse(text, self.findings).map_err(|why| self.findings.refuse(file, &why)).unwrap_or_default();
         let is_map = |document: &Value| document.is_object() && document.get(OVERRIDE).is_none();
         if !documents.iter().all(is_map) {
             self.findings.refuse(file, "must be a map with services");
@@ -162,6 +148,10 @@ impl Loader<'_> {
         let mut project = json!({});
         for mut document in documents {
             Interpolation { layers: &[variables], findings: self.findings }.value(&mut document, "");
+            if let Some(services) = document["services"].get_mut(OVERRIDE) {
+                document["services"] = services.take();
+                project["services"] = json!({});
+            }
             if let Some(services) = document["services"].as_object().filter(|all| !all.keys().any(|key| key.starts_with('!'))) {
                 let own = Document { value: &document, base, variables };
                 let service = |name: &String| (name.clone(), self.service(&own, name, &format!("services.{name}"), 0));
@@ -183,7 +173,7 @@ impl Loader<'_> {
         }
         for (name, service) in members(&mut project, "services").filter(|(name, service)| self.is_enabled(name, service)) {
             drop_repeated(service);
-            self.add_variables(service, &format!("services.{name}"), variables);
+            self.add_variables(service, &format!("services.{name}"), variables, depth > 0);
         }
         project
     }
@@ -214,7 +204,11 @@ impl Loader<'_> {
         let below = match at.member("file").word().map(|file| clean(&document.base.join(file))) {
             None => within(document),
             Some(path) => self.read(&at.path, &path).and_then(|text| {
-                let mut value = self.parse(&path.display().to_string(), &text).into_iter().next()?;
+                let mut documents = self.parse(&path.display().to_string(), &text);
+                if documents.len() != 1 {
+                    at.refuse(format!("{} must have one document; join those that --- separates", path.display()));
+                }
+                let mut value = documents.pop()?;
                 Interpolation { layers: &[document.variables], findings: self.findings }.value(&mut value, "");
                 within(&Document { value: &value, base: path.parent()?, variables: document.variables })
             }),
@@ -243,33 +237,35 @@ impl Loader<'_> {
         let parsed = |path: &PathBuf| Some(self.parse(&path.display().to_string(), &self.read(&at.path, path)?));
         let mut included = self.project(files.iter().filter_map(parsed).flatten().collect(), &base, &variables, depth + 1);
         for (key, value) in included.as_object_mut().into_iter().flatten().filter(|(key, _)| *key != "name") {
-            for (name, item) in value.as_object_mut().into_iter().flatten() {
-                if project[key].get(name).is_some_and(|first| first != item) {
-                    at.refuse(format!("defines {key}.{name}, which another included file defines differently"));
-                }
+            // Two files can include the same third one.
+            if let Some(items) = value.as_object_mut() {
+                items.retain(|name, item| project[key].get(name) != Some(item));
             }
-            if project.get(key).is_none() {
-                project[key] = value.take();
-            } else if let (Some(all), Some(more)) = (project[key].as_object_mut(), value.as_object_mut()) {
-                all.append(more);
-            }
+            merge(&mut project[key], value.take(), "");
         }
     }
 
     /// Moves the contents of `env_file` and `label_file` into their maps, and gives variables without a value that of the project.
-    fn add_variables(&self, service: &mut Value, key: &str, variables: &Variables) {
+    fn add_variables(&self, service: &mut Value, key: &str, variables: &Variables, is_included: bool) {
         for (name, value) in members(service, "environment").filter(|(_, value)| value.is_null()) {
             *value = variables.get(name).filter(|value| self.findings.spend(key, value.len())).cloned().into();
         }
         for (list, map) in [("env_file", "environment"), ("label_file", "labels")] {
             let Some(files) = service.as_object_mut().and_then(|members| members.remove(list)) else { continue };
-            // The files can use the variables of the service.
+            // Files of variables can use the variables of the service.
             let mut outer: Variables = members(service, "environment")
-                .filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())))
+                .filter(|_| list == "env_file")
+                .filter_map(|(name, value)| Some((name.clone(), text_of(value)?)))
                 .collect();
             outer.extend(variables.clone());
             let mut own = Variables::new();
             for file in (Field { value: &files, path: format!("{key}.{list}"), findings: self.findings }).items() {
+                if file.member(READ).is_set() {
+                    own.extend(
+                        file.member(READ).members().iter().filter_map(|(name, at)| Some(((*name).to_owned(), at.text()?))),
+                    );
+                    continue;
+                }
                 refuse_others(&file, &["path", "required", "format"]);
                 let path = PathBuf::from(file.member("path").text().unwrap_or_default());
                 if file.member("required").boolean() != Some(false) || self.input.locate(&path).exists() {
@@ -283,6 +279,10 @@ impl Loader<'_> {
                         self.findings,
                     );
                 }
+            }
+            if is_included {
+                service[list] = json!([{ READ: own }]);
+                continue;
             }
             if service[map].is_null() {
                 service[map] = json!({});
@@ -303,35 +303,4 @@ fn refuse_others(at: &Field<'_>, known: &[&str]) {
     for (_, member) in at.members().iter().filter(|(name, _)| !known.contains(name)) {
         member.refuse(format!("is unknown; there are {}", known.join(", ")));
     }
-}
-
-/// Scalars have the types that Compose gives them, so `0644` is octal and `1.10` is 1.1.
-fn value_of(node: Node) -> Value {
-    match node {
-        Node::Plain(text) => match text.as_str() {
-            "" | "~" | "null" | "Null" | "NULL" => Value::Null,
-            "true" | "True" | "TRUE" => true.into(),
-            "false" | "False" | "FALSE" => false.into(),
-            _ => number_of(&text).unwrap_or(text.into()),
-        },
-        Node::Quoted(text) => text.into(),
-        Node::List(items) => items.into_iter().map(value_of).collect(),
-        Node::Map(members) => members.into_iter().map(|(key, value)| (key, value_of(value))).collect(),
-        Node::Tagged(tag, inner) => [(format!("!{tag}"), value_of(*inner))].into_iter().collect(),
-    }
-}
-
-fn number_of(text: &str) -> Option<Value> {
-    let digits =
-        text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)).then(|| text.replace('_', ""))?;
-    let mut prefixes = [("0x", 16), ("0o", 8), ("0b", 2), ("0", 8), ("", 10)].into_iter();
-    let whole = prefixes.find_map(|(prefix, radix)| {
-        i64::from_str_radix(
-            digits.strip_prefix(prefix).filter(|rest| prefix.is_empty() || !rest.starts_with(['+', '-']))?,
-            radix,
-        )
-        .ok()
-    });
-    // A longer number is a key or an id, which Compose would round.
-    whole.map(Value::from).or_else(|| digits.parse().ok().filter(|number: &f64| number.abs() < 1e15).map(Value::from))
 }

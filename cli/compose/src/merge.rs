@@ -15,7 +15,7 @@ pub(crate) fn merge(base: &mut Value, over: Value, key: &str) {
         (Value::Object(base), Value::Object(over)) if ![base as &_, &over].into_iter().any(has_tag) => {
             for (name, value) in over {
                 match base.get_mut(&name) {
-                    Some(below) if key != "environment" => merge(below, value, &name),
+                    Some(below) if !["environment", "labels"].contains(&key) => merge(below, value, &name),
                     _ => _ = base.insert(name, value),
                 }
             }
@@ -51,9 +51,14 @@ pub(crate) fn drop_repeated(service: &mut Value) {
         for item in std::mem::take(items) {
             let text = |member: &str| text_of(&item[member]);
             let identity = match key.as_str() {
+                "tmpfs" => item.as_str().and_then(|text| text.split(':').next()).unwrap_or_default().to_owned(),
                 _ if !item.is_object() => item.to_string(),
                 "volumes" => text("target").unwrap_or_default().trim_end_matches('/').to_owned(),
-                "secrets" | "configs" => text("target").or(text("source")).unwrap_or_default(),
+                "secrets" | "configs" => {
+                    let target = text("target").or(text("source")).unwrap_or_default();
+                    target.trim_start_matches(if key == "secrets" { "/run/secrets/" } else { "/" }).to_owned()
+                }
+                "devices" => text("target").or(text("source")).unwrap_or_default(),
                 "ports" => format!("{:?}", ["host_ip", "published", "target", "protocol"].map(text)),
                 _ => item.to_string(),
             };

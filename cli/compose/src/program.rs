@@ -10,11 +10,12 @@ const ULIMITS: [&str; 4] = ["core", "memlock", "nofile", "stack"];
 
 /// Compose never stops a container that is slow to start, and drover replaces it after its grace period. So that is at least drover's default.
 const GRACE_SECONDS_MIN: f64 = 300.0;
+const GRACE_SECONDS_MAX: f64 = 86400.0;
 
 pub(crate) fn translate(service: &Field<'_>, app: &mut App) {
     image(service, app);
     command(service, app);
-    app.set("user", service.member("user").word());
+    app.set("user", user(&service.member("user")));
     for (name, value) in service.member("environment").members() {
         value.text().into_iter().for_each(|text| app.0["env"][name] = text.into());
     }
@@ -28,16 +29,22 @@ pub(crate) fn translate(service: &Field<'_>, app: &mut App) {
     app.set("unit.KillSignal", service.member("stop_signal").word().map(|signal| signal_name(&signal)));
     app.set("taskKillGracePeriodSeconds", service.member("stop_grace_period").seconds().map(number));
     rights(service, app);
+    namespaces(service, app);
     ulimits(&service.member("ulimits"), app);
     health_check(&service.member("healthcheck"), app);
 }
 
 fn image(service: &Field<'_>, app: &mut App) {
     let (image, build) = (service.member("image"), service.member("build"));
+    // Compose knows the context, the arguments and the target of the build.
+    let name = words::join(&[service.path.strip_prefix("services.").unwrap_or_default().to_owned()]);
+    let commands = format!("docker compose build {name} && docker compose push {name}");
     match (image.word(), build.is_set()) {
-        (None, true) => build.refuse("drover builds no images: build and push it, and name it in image"),
+        (None, true) => {
+            build.refuse(format!("drover builds no images; add image: REGISTRY/NAME:TAG to the service, and run: {commands}"))
+        }
         (None, false) => image.refuse("is missing"),
-        (Some(_), true) => build.report("has no effect: the nodes pull the image, so build and push it first"),
+        (Some(_), true) => build.report(format!("has no effect: the nodes pull the image, so first run: {commands}")),
         (Some(_), false) => {}
     }
     app.set("image", image.word());
@@ -52,6 +59,16 @@ fn image(service: &Field<'_>, app: &mut App) {
     }
 }
 
+/// Unset variables leave `1000:` or `:`. Docker takes a missing user for root, and a missing group for that of the user.
+fn user(at: &Field<'_>) -> Option<String> {
+    let mut user = at.word()?;
+    if user.starts_with(':') {
+        at.report("has no user before its colon, which means root, as in Docker");
+        user.insert(0, '0');
+    }
+    Some(user.trim_end_matches(':').to_owned())
+}
+
 /// Docker takes a program as the entry point, and its further words as the first arguments.
 fn command(service: &Field<'_>, app: &mut App) {
     let mut args = words_of(&service.member("command")).unwrap_or_default();
@@ -61,6 +78,8 @@ fn command(service: &Field<'_>, app: &mut App) {
             true => service.member("entrypoint").refuse("is empty, so the service needs a command"),
             false => app.parameter("entrypoint", Some(args.remove(0))),
         }
+    } else if args.is_empty() && service.member("command").is_set() {
+        service.member("command").report("is empty, so that of the image is used; set entrypoint to run without it");
     }
     app.set("args", Some(args).filter(|args| !args.is_empty()));
 }
@@ -88,7 +107,15 @@ fn rights(service: &Field<'_>, app: &mut App) {
         service.member("privileged").report("only nodes that list the app in [agent.tasks] privileged run it");
     } else {
         for (key, parameter) in [("cap_drop", "cap-drop"), ("cap_add", "cap-add")] {
-            service.member(key).texts().into_iter().for_each(|capability| app.parameter(parameter, Some(capability)));
+            for at in service.member(key).items() {
+                match at.text() {
+                    // Images of VPNs ask for it in case the kernel lacks their module.
+                    Some(name) if key == "cap_add" && name.to_ascii_uppercase().ends_with("SYS_MODULE") => {
+                        at.report("has no effect: only a privileged service loads kernel modules; load them on the nodes");
+                    }
+                    name => app.parameter(parameter, name),
+                }
+            }
         }
     }
     // No container can gain privileges.
@@ -103,12 +130,31 @@ fn rights(service: &Field<'_>, app: &mut App) {
     }
 }
 
+fn namespaces(service: &Field<'_>, app: &mut App) {
+    for key in ["pid", "ipc", "uts", "cgroup", "userns_mode"] {
+        let at = service.member(key);
+        match (key, at.word().as_deref()) {
+            (_, None | Some("private")) | ("ipc", Some("shareable")) => {}
+            ("pid", Some("host")) if service.member("privileged").is_true() => app.parameter("pid", at.word()),
+            ("pid", Some("host")) => {
+                at.refuse("is not supported without privileged: true; an app without an image sees the node")
+            }
+            ("ipc", Some("host")) => at.refuse("is not supported: remove it, and set shm_size for more shared memory"),
+            _ => at.refuse("is not supported: a container has namespaces of its own; an app without an image sees the node"),
+        }
+    }
+}
+
 fn ulimits(at: &Field<'_>, app: &mut App) {
     let amount =
         |at: &Field<'_>| at.integer().map(|amount| if amount < 0 { "infinity".to_owned() } else { amount.to_string() });
     for (name, limit) in at.members() {
         let value = match limit.value {
-            Value::Object(members) => match (amount(&limit.member("soft")), amount(&limit.member("hard")), members.len()) {
+            Value::Object(members) => match (
+                amount(&limit.member("soft")),
+                amount(&limit.member("hard")),
+                members.keys().filter(|key| !key.starts_with("x-")).count(),
+            ) {
                 (Some(soft), Some(hard), 2) => Some(format!("{soft}:{hard}")),
                 _ => {
                     limit.refuse("must be a number, or have soft and hard");
@@ -141,7 +187,7 @@ fn health_check(at: &Field<'_>, app: &mut App) {
     };
     let seconds = |key, default| at.member(key).seconds().filter(|seconds| *seconds > 0.0).unwrap_or(default);
     let (interval, retries) = (seconds("interval", 30.0), at.member("retries").count().filter(|count| *count > 0).unwrap_or(3));
-    let grace = (seconds("start_period", 0.0) + interval * f64::from(retries)).max(GRACE_SECONDS_MIN);
+    let grace = (seconds("start_period", 0.0) + interval * f64::from(retries)).clamp(GRACE_SECONDS_MIN, GRACE_SECONDS_MAX);
     let check = json!({
         "protocol": "COMMAND",
         "command": {"value": line},

@@ -91,6 +91,7 @@ impl Interpolation<'_> {
 
 /// Adds the lines of a file such as `.env` to `own`. In its values, `outer` takes precedence over earlier lines.
 pub(crate) fn read_file(text: &str, file: &str, is_raw: bool, outer: &Variables, own: &mut Variables, findings: &Findings) {
+    let has_crlf = text.contains("\r\n");
     let text = text.replace(if text.contains('\n') { "\r\n" } else { "\r" }, "\n");
     let (mut rest, mut number) = (text.as_str(), 1);
     while !rest.is_empty() && !findings.is_exhausted() {
@@ -98,17 +99,21 @@ pub(crate) fn read_file(text: &str, file: &str, is_raw: bool, outer: &Variables,
         let (line, next) = rest.split_once('\n').unwrap_or((rest, ""));
         rest = next;
         let statement = line.trim_start();
-        let statement = statement.strip_prefix("export ").unwrap_or(statement);
-        let (name, written) = match statement.split_once(['=', ':']) {
+        let statement = statement.strip_prefix("export").filter(|rest| rest.starts_with([' ', '\t'])).unwrap_or(statement);
+        let (name, written) = match statement.split_once(|letter| letter == '=' || (letter == ':' && !is_raw)) {
             Some((name, written)) => (name.trim(), Some(written)),
             None => (statement.trim(), None),
         };
+        let is_of_name =
+            |letter: char| letter.is_alphanumeric() || "_.-[]".contains(letter) || (is_raw && letter.is_ascii_graphic());
         if statement.is_empty() || statement.starts_with('#') {
-        } else if name.is_empty() || !name.chars().all(|letter| letter.is_alphanumeric() || "_.-[]".contains(letter)) {
+        } else if name.is_empty() || !name.chars().all(is_of_name) {
             findings.refuse(&key, "must be NAME=VALUE, or a comment");
         } else {
             let interpolate = |text: &str| Interpolation { layers: &[outer, own], findings }.text(text, &key);
-            let value = match written.map(str::trim_start) {
+            let value = match written
+                .map(|text| text.trim_start_matches(|letter: char| letter.is_whitespace() && letter <= '\u{a0}'))
+            {
                 None => outer.get(name).cloned(),
                 Some(_) if is_raw => written.map(str::to_owned),
                 // A value in quotes can have several lines.
@@ -117,6 +122,21 @@ pub(crate) fn read_file(text: &str, file: &str, is_raw: bool, outer: &Variables,
                         return findings.refuse(&key, "has a quote that is not closed");
                     };
                     rest = after;
+                    let quoted = start[..start.len() - rest.len()].replace(r"\\", "");
+                    if written.starts_with('"')
+                        && [r"\a", r"\b", r"\f", r"\v", r"\0"].iter().any(|escape| quoted.contains(escape))
+                    {
+                        findings.report(
+                            &key,
+                            r"\a, \b, \f, \v and \0 stay as they are, but Compose replaces them; write \\ for a backslash",
+                        );
+                    }
+                    if has_crlf && quoted.contains('\n') {
+                        findings.report(
+                            &key,
+                            r"the lines of the value end in \n, but Compose keeps \r\n; write \r where one is needed",
+                        );
+                    }
                     Some(if written.starts_with('"') { interpolate(&value) } else { value })
                 }
                 Some(written) => Some(interpolate(written.split(" #").next().unwrap_or_default().trim_end())),

@@ -27,6 +27,8 @@ pub enum Node {
 #[error("line {line}: {why}")]
 pub struct Error {
     pub(crate) line: usize,
+    /// The characters before it in its line, if the text is not YAML.
+    pub(crate) column: usize,
     pub(crate) why: String,
 }
 
@@ -35,14 +37,25 @@ pub struct Error {
 /// # Errors
 /// It is not YAML, or exceeds a limit.
 pub fn load(text: &str, tags: &[&str], copied_bytes_max: usize) -> Result<Vec<Node>, Error> {
+    load_until(text, tags, copied_bytes_max, None)
+}
+
+/// The same, but a block scalar at the end of a text gets no line break that the text lacks.
+pub(crate) fn load_unterminated(text: &str, tags: &[&str], copied_bytes_max: usize) -> Result<Vec<Node>, Error> {
+    let last = text.rsplit('\n').next().filter(|line| !line.trim().is_empty());
+    load_until(text, tags, copied_bytes_max, last.map(|line| (text.lines().count(), line.chars().count())))
+}
+
+fn load_until(text: &str, tags: &[&str], copied_bytes_max: usize, end: Option<(usize, usize)>) -> Result<Vec<Node>, Error> {
     let copies = Copies { used: 0, most: copied_bytes_max };
-    let mut loader = Loader { parser: Parser::new_from_str(text), line: 1, anchors: BTreeMap::new(), tags, copies };
+    let mut loader =
+        Loader { parser: Parser::new_from_str(text), line: 1, column: 0, end, anchors: BTreeMap::new(), tags, copies };
     loader.documents().map_err(|why| {
         // Text from a web page has them, and an editor does not show them.
         let is_pasted = |line: &str| line.contains(":\u{a0}") || line.trim_start_matches([' ', '-']).starts_with('\u{a0}');
         let pasted = text.lines().take(loader.line).position(is_pasted);
         let hint = pasted.map(|index| format!("; line {} has a no-break space in place of a space", index + 1));
-        Error { line: loader.line, why: why + &hint.unwrap_or_default() }
+        Error { line: loader.line, column: loader.column, why: why + &hint.unwrap_or_default() }
     })
 }
 
@@ -50,6 +63,9 @@ struct Loader<'a> {
     parser: Parser<'a, StrInput<'a>>,
     /// The line of the last event.
     line: usize,
+    column: usize,
+    /// The line and column at which the text ends without a line break.
+    end: Option<(usize, usize)>,
     anchors: BTreeMap<usize, Node>,
     /// The tags that may be used.
     tags: &'a [&'a str],
@@ -71,8 +87,15 @@ impl Loader<'_> {
     fn node(&mut self, depth: usize) -> Result<Option<Node>, String> {
         let event = loop {
             let Some(next) = self.parser.next() else { return Ok(None) };
-            self.line = next.as_ref().map_or_else(|error| error.marker().line(), |(_, span)| span.start.line());
-            match next.map_err(|error| format!("this is not YAML: {}", error.info()))?.0 {
+            let start = next.as_ref().map_or_else(|error| *error.marker(), |(_, span)| span.start);
+            (self.line, self.column) = (start.line(), start.col());
+            let (event, span) = next.map_err(|error| format!("this is not YAML: {}", error.info()))?;
+            match event {
+                Event::Scalar(text, style @ (ScalarStyle::Literal | ScalarStyle::Folded), anchor, tag)
+                    if self.end.is_some_and(|end| (span.end.line(), span.end.col()) >= end) =>
+                {
+                    break Event::Scalar(text.trim_end_matches('\n').to_owned().into(), style, anchor, tag);
+                }
                 Event::Nothing | Event::StreamStart | Event::DocumentStart(_) | Event::DocumentEnd => {}
                 event => break event,
             }

@@ -6,7 +6,7 @@ use crate::exit::{Exit, Failure};
 use drover_api::drover::{ApplyRequest, SecretValue, code};
 use drover_api::routes::{Call, Target};
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// The remedy for files that are too large for one request.
@@ -17,7 +17,7 @@ pub(crate) const TOO_LARGE_REMEDY: &str =
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct OwnerArgs {
     /// Owner of the apps and jobs in the files; its other apps and jobs are deleted
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", requires = "named")]
     pub(crate) owner: Option<String>,
     /// Take over apps and jobs of other owners
     #[arg(long, requires = "owner")]
@@ -53,6 +53,21 @@ pub(crate) fn request_of(documents: &Documents, force: bool, owner: &OwnerArgs) 
     }
 }
 
+/// Gives a service of Compose the definition that release 0.1.0 has made of it.
+fn for_version_12(app: &mut Value) {
+    // With a published port drover sets both to those of the node, and many programs would listen there.
+    if let Some(port) = app.pointer("/container/portMappings/0/containerPort").map(Value::to_string) {
+        for (name, value) in [("PORT", port.as_str()), ("HOST", "0.0.0.0")] {
+            if app["env"].is_null() || app["env"].as_object().is_some_and(|env| !env.contains_key(name)) {
+                app["env"][name] = value.into();
+            }
+        }
+    }
+    if let Some(members) = app.as_object_mut() {
+        members.retain(|name, _| !["stableAddress", "portVariables", "restart"].contains(&name.as_str()));
+    }
+}
+
 /// Sends the request to `/apply` or `/plan`. Errors name the file and the app or job.
 pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOwned> + Clone>(
     context: &CommandContext,
@@ -61,18 +76,13 @@ pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOw
     request: &ApplyRequest,
 ) -> Result<C::Response, Failure> {
     let mut result = context.client.send(target.clone(), request).await.and_then(|reply| reply.decode());
-    // A leader of 0.1.0 does not support this field, which every service of Compose has.
-    let names_field = |failure: &Failure| failure.because.iter().any(|line| line.contains("stableAddress"));
+    // Every service of Compose has this field, which needs cluster version 13.
+    let names_field = |failure: &Failure| failure.because.iter().any(|line| line.contains("portVariables"));
     if let Some(project) = documents.project.as_ref().filter(|_| result.as_ref().is_err_and(names_field)) {
         let mut request = request.clone();
         let ids: BTreeSet<_> = project.translation.apps.values().filter_map(|app| app["id"].as_str()).collect();
-        for app in request.apps.iter_mut().filter(|app| app["network"] == "cluster" && app["stableAddress"] == true) {
-            if app["id"].as_str().is_some_and(|id| ids.contains(id))
-                && let Some(members) = app.as_object_mut()
-            {
-                members.remove("stableAddress");
-            }
-        }
+        request.apps.iter_mut().filter(|app| app["id"].as_str().is_some_and(|id| ids.contains(id))).for_each(for_version_12);
+        context.screen.notice("below cluster version 13, services are restarted after every exit, and get PORT and HOST");
         result = context.client.send(target, &request).await.and_then(|reply| reply.decode());
     }
     result.map_err(|mut failure| {

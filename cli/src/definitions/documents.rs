@@ -16,7 +16,7 @@ mod yaml;
 use crate::client::own_code;
 use crate::exit::{Exit, Failure};
 use crate::screen::Screen;
-pub(crate) use compose::{ComposeArgs, Project, USUAL_NAMES, override_of};
+pub(crate) use compose::{ComposeArgs, Project};
 use drover_api::{encoding, members};
 use file_sources::NamedSources;
 pub(crate) use format::Format;
@@ -110,7 +110,16 @@ impl Documents {
                 _ => return None,
             };
             let source = self.sources.get(&what)?;
-            Some(format!("{source}: {what}: {}", rest.trim_start_matches(['/', ':', ' '])))
+            let rest = rest.trim_start_matches(['/', ':', ' ']);
+            // A Compose file has no list of parameters in which a position could be found.
+            let of_parameter = || {
+                self.project.as_ref().filter(|project| project.source == *source)?;
+                let (position, why) = rest.strip_prefix("container/docker/parameters(")?.split_once("): ")?;
+                let parameter =
+                    &self.apps.values().nth(index)?["container"]["docker"]["parameters"][position.parse::<usize>().ok()?];
+                Some(format!("{} {}: {why}", parameter["key"].as_str()?, parameter["value"]))
+            };
+            Some(format!("{source}: {what}: {}", of_parameter().as_deref().unwrap_or(rest)))
         };
         located().unwrap_or_else(|| line.to_owned())
     }
@@ -306,7 +315,7 @@ impl Reader {
 
     /// Translates the Compose files, and reads the result like a file in the directory of the project.
     fn project(&mut self, args: &ComposeArgs) {
-        if let Some(path) = self.compose_files.unread_override() {
+        if let Some(path) = self.compose_files.unread_override(args) {
             self.found.warnings.push(format!("{} is not read; as in Compose, name it too", path.display()));
         }
         let Some(project) = std::mem::take(&mut self.compose_files).translate(args) else {
@@ -456,6 +465,15 @@ impl Reader {
         for member in ["cmd", "command"] {
             if definition[member].as_str().is_some_and(|command| command.contains("\r\n")) {
                 warn(&format!("{member}: has lines that end in \\r\\n; a shell takes the \\r for a part of the last word"));
+            }
+        }
+        for file in definition["files"].as_array().into_iter().flatten() {
+            let first = file["text"].as_str().and_then(|text| text.split('\n').next()).unwrap_or_default();
+            if first.starts_with("\u{feff}#!") || (first.starts_with("#!") && first.ends_with('\r')) {
+                warn(&format!(
+                    "files: {} cannot be executed; save it with \\n in place of \\r\\n, and without a byte order mark",
+                    file["path"]
+                ));
             }
         }
         if kind == Kind::Job && definition["mem"].as_f64() == Some(0.0) {

@@ -8,12 +8,13 @@ use serde_json::Value;
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("named").args(["file", "flake"]).multiple(true))]
 pub(crate) struct SourceArgs {
     /// An output of a flake, such as .#prod, to be built by nix: a file made by drover.lib.appsFile, or a directory of files
     #[arg(value_name = "FLAKE#OUTPUT", value_parser = read_flake)]
     flake: Vec<String>,
-    /// A file, a directory, or - for standard input; may be repeated
-    #[arg(short, long = "file", value_name = "FILE|DIR", required_unless_present = "flake")]
+    /// A file, a directory, or - for standard input; may be repeated [default: the files that docker compose finds]
+    #[arg(short, long = "file", value_name = "FILE|DIR")]
     file: Vec<PathBuf>,
     /// Read directories with their subdirectories
     #[arg(short = 'R', long)]
@@ -30,8 +31,8 @@ impl SourceArgs {
         let built = if self.flake.is_empty() { Vec::new() } else { build(&self.flake).await? };
         // A flake output without definitions is most likely a program's package, named by mistake.
         let may_be_empty = may_be_empty && !built.iter().any(|path| path.is_dir());
-        let paths: Vec<PathBuf> = self.file.iter().cloned().chain(built).collect();
-        let (documents, errors) = documents::read_with(&paths, self.recursive, may_be_empty, &self.compose, &self.variables);
+        let (paths, compose) = self.compose.or_find(self.file.iter().cloned().chain(built).collect(), screen)?;
+        let (documents, errors) = documents::read_with(&paths, self.recursive, may_be_empty, &compose, &self.variables);
         documents.print_notices(screen);
         Ok((documents, errors))
     }

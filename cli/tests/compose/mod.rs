@@ -64,6 +64,18 @@ fn a_compose_file_is_only_read_if_it_is_named() {
 }
 
 #[test]
+fn without_a_file_the_project_is_found_unless_an_owner_is_named() {
+    let (dir, _) = file("compose.yaml", "name: shop\nservices: {web: {image: shop, working_dir: app}}");
+    for (words, part) in
+        [(&["validate"][..], "workdir \"app\": must have"), (&["apply", "--owner", "shop"], "--file <FILE|DIR>")]
+    {
+        let mut command = drover(words);
+        command.current_dir(dir.path());
+        finish(command).expect(2, &[part]);
+    }
+}
+
+#[test]
 fn a_project_does_not_remove_what_other_files_of_its_owner_define() {
     let (_dir, path) = file("compose.yaml", "name: shop\nservices: {web: {image: shop}}");
     for (web, removed, owner, code) in [
@@ -89,7 +101,7 @@ fn a_project_does_not_remove_what_other_files_of_its_owner_define() {
 fn a_renamed_service_does_not_start_without_its_data() {
     let (_dir, path) =
         file("compose.yaml", "name: shop\nservices: {new: {image: db, volumes: ['data:/d']}}\nvolumes: {data: }");
-    // The volume of an app that is stopped or deleted is orphaned.
+    // The volume of an app that is deleted is orphaned.
     for is_orphaned in [false, true] {
         let server = server();
         let volume = json!({

@@ -4,7 +4,8 @@ use super::definition::comment;
 use super::nix;
 use crate::context::CommandContext;
 use crate::definitions::apply_request::{OwnerArgs, request_of};
-use crate::definitions::documents::{self, ComposeArgs, Project, USUAL_NAMES, override_of};
+use crate::definitions::documents::{self, ComposeArgs, Project};
+use crate::definitions::project_volumes::{by_hand, owner_of};
 use crate::exit::{Exit, Failure};
 use drover_api::drover::Time;
 use drover_compose::Origin;
@@ -26,7 +27,7 @@ Examples:
   drover convert compose > shop.toml
   drover convert compose compose.yaml compose.prod.yaml --to nix > shop.nix")]
 pub(crate) struct ConvertArgs {
-    /// A Compose file and its overrides; - is standard input [default: compose.yaml and compose.override.yaml]
+    /// A Compose file and its overrides; - is standard input [default: those that docker compose finds]
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     /// The same, as for drover apply
@@ -48,13 +49,8 @@ enum Target {
 }
 
 pub(super) fn run(context: &CommandContext, args: &ConvertArgs) -> Result<Exit, Failure> {
-    let mut paths = [args.files.as_slice(), args.file.as_slice()].concat();
-    if paths.is_empty() {
-        let missing = || Failure::new(Exit::Usage, "there is no compose.yaml here").remedy("drover convert compose FILE");
-        let usual = USUAL_NAMES.into_iter().map(PathBuf::from).find(|path| path.is_file()).ok_or_else(missing)?;
-        paths.extend([Some(usual.clone()), override_of(&usual)].into_iter().flatten());
-    }
-    let (documents, mut errors) = documents::read_with(&paths, false, true, &args.compose, &documents::VariableArgs::default());
+    let (paths, compose) = args.compose.or_find([args.files.as_slice(), args.file.as_slice()].concat(), &context.screen)?;
+    let (documents, mut errors) = documents::read_with(&paths, false, true, &compose, &documents::VariableArgs::default());
     documents.print_notices(&context.screen);
     let found = request_of(&documents, false, &OwnerArgs::default()).check(Time(jiff::Timestamp::now().as_microsecond()));
     errors.extend(found.iter().map(|error| documents.with_source(&format!("{}: {}", error.path, error.message))));
@@ -87,6 +83,13 @@ fn render(project: &Project, definition: &dyn Fn(&Value) -> String) -> String {
             Origin::File(file) => format!("First: drover secrets set {name} --raw < {}", file.display()),
             Origin::Variable(variable) => format!("First: printf %s \"${variable}\" | drover secrets set {name} --raw"),
         });
+    }
+    for (name, source) in &translation.volumes {
+        if let Some((source, owner)) =
+            source.as_ref().and_then(|source| Some((source, owner_of(translation.apps.values(), name)?)))
+        {
+            text += &comment(&format!("First: {}", by_hand(source, &format!("{owner}:{name}"))));
+        }
     }
     let differences = |belongs: &dyn Fn(&str) -> bool| -> String {
         let reports = translation.reports.iter().filter(|report| belongs(&report.key));

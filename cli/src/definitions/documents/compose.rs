@@ -1,12 +1,11 @@
 //! Compose files among the files of a command. Together they are one project, which `drover-compose` translates.
 
 use super::format::Format;
+use crate::exit::{Exit, Failure};
+use crate::screen::Screen;
 use drover_api::encoding;
-use drover_compose::{Input, Source, Translation};
+use drover_compose::{Found, Input, Source, Translation, override_of};
 use std::path::{Path, PathBuf};
-
-/// The files that `docker compose` looks for, each with its override.
-pub(crate) const USUAL_NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
 
 /// The options of `docker compose` that decide what a project is.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -23,6 +22,8 @@ pub(crate) struct ComposeArgs {
     /// Where relative paths start [default: the directory of the first file]
     #[arg(long, value_name = "DIR", help_heading = "Compose files")]
     project_directory: Option<PathBuf>,
+    #[arg(skip)]
+    found: Option<Found>,
 }
 
 /// The Compose files of a command, in its order.
@@ -43,6 +44,36 @@ pub(crate) struct Project {
 }
 
 impl ComposeArgs {
+    /// The files of a command with the options to read them. If it names none, they are those that `docker compose` would find.
+    pub(crate) fn or_find(&self, named: Vec<PathBuf>, screen: &Screen) -> Result<(Vec<PathBuf>, Self), Failure> {
+        if !named.is_empty() {
+            return Ok((named, self.clone()));
+        }
+        let found = drover_compose::find(&self.input(Vec::new(), None)).map_err(|mistakes| Failure {
+            because: mistakes.iter().map(ToString::to_string).collect(),
+            ..Failure::new(Exit::Usage, "the variables of the Compose project are invalid")
+        })?;
+        if found.files.is_empty() {
+            let failure = Failure::new(Exit::Usage, "no file is named, and there is no compose.yaml here or above");
+            return Err(failure.remedy("run the command again with --file <FILE|DIR>"));
+        }
+        found.files.iter().for_each(|file| screen.notice(&format!("reading {}", file.display())));
+        Ok((found.files.clone(), Self { found: Some(found), ..self.clone() }))
+    }
+
+    fn input(&self, files: Vec<Source>, first: Option<&Path>) -> Input {
+        let of_process = std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        Input {
+            files,
+            directory: self.project_directory.clone().or(first.and_then(Path::parent).map(Path::to_owned)).unwrap_or_default(),
+            name: self.project_name.clone(),
+            profiles: self.profile.clone(),
+            env_files: self.env_file.clone(),
+            environment: self.found.as_ref().map_or_else(|| of_process.collect(), |found| found.environment.clone()),
+            read_text: encoding::read_file,
+        }
+    }
+
     pub(super) fn is_used(&self) -> bool {
         self.project_name.is_some() || self.project_directory.is_some() || !self.profile.is_empty() || !self.env_file.is_empty()
     }
@@ -52,7 +83,7 @@ impl Files {
     /// Keeps a text if it is a Compose file, and returns whether it is.
     pub(super) fn take(&mut self, name: &str, origin: Option<&Path>, format: Format, text: &str) -> bool {
         let can_be = format == Format::Yaml || (format == Format::Json && text.contains("\"services\""));
-        if !can_be || !drover_compose::is_compose(text) {
+        if !can_be || !(drover_compose::is_compose(text) || (!self.sources.is_empty() && drover_compose::is_override(text))) {
             return false;
         }
         if self.sources.is_empty() {
@@ -63,29 +94,18 @@ impl Files {
     }
 
     /// An override that Compose would read without `-f`, and that is not among the files.
-    pub(super) fn unread_override(&self) -> Option<PathBuf> {
-        override_of(self.first.as_ref().filter(|_| self.sources.len() == 1)?)
+    pub(super) fn unread_override(&self, args: &ComposeArgs) -> Option<PathBuf> {
+        override_of(self.first.as_ref().filter(|_| self.sources.len() == 1 && args.found.is_none())?)
     }
 
     pub(super) fn translate(self, args: &ComposeArgs) -> Option<Project> {
         let names: Vec<&str> = self.sources.iter().map(|source| source.name.as_str()).collect();
         let source = (!names.is_empty()).then(|| names.join(", "))?;
-        let beside_first = self.first.as_deref().and_then(Path::parent).map(Path::to_owned);
-        let environment = std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        let input = Input {
-            files: self.sources,
-            directory: args.project_directory.clone().or(beside_first).unwrap_or_default(),
-            name: args.project_name.clone(),
-            profiles: args.profile.clone(),
-            env_files: args.env_file.clone(),
-            environment: environment.collect(),
-            read_text: encoding::read_file,
-        };
-        Some(Project { source, translation: drover_compose::translate(&input), directory: input.directory })
+        let input = args.input(self.sources, self.first.as_deref());
+        let mut translation = drover_compose::translate(&input);
+        translation.reports.extend(args.found.iter().flat_map(|found| found.reports.clone()));
+        translation.reports.sort();
+        translation.reports.dedup();
+        Some(Project { source, translation, directory: input.directory })
     }
-}
-
-/// `compose.override.yaml` beside `compose.yaml`, if it exists.
-pub(crate) fn override_of(file: &Path) -> Option<PathBuf> {
-    ["override.yaml", "override.yml"].into_iter().map(|ending| file.with_extension(ending)).find(|path| path.is_file())
 }

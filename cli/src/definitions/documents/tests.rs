@@ -176,6 +176,9 @@ fn an_error_names_its_cause() {
 fn what_releases_accepted_gets_a_warning_at_most() {
     for (name, text, expect) in [
         ("a.json", r#"{"id": "a", "cmd": "a\r\nb"}"#, Some("app /a: cmd: has lines that end in \\r\\n")),
+        ("a.json", r##"{"id": "a", "files": [{"path": "b", "text": "#!/bin/sh\r\n"}]}"##, Some("\"b\" cannot be executed")),
+        ("a.json", r##"{"id": "a", "files": [{"path": "b", "text": "\ufeff#!/bin/sh\n"}]}"##, Some("cannot be executed")),
+        ("a.json", r##"{"id": "a", "files": [{"path": "b", "text": "# b\r\n"}]}"##, None),
         ("a.json", r#"{"name": "j", "schedule": "x", "mem": 0}"#, Some("job j: mem: 0 means the default")),
         ("a.toml", "[[apps]]\nname = 'j'\nschedule = 'x'", Some("j is a job")),
         ("a.json", r#"{"id": "a", "mem": 4, "mem": 4}"#, None),
