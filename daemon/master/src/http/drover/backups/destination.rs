@@ -70,7 +70,7 @@ pub(in crate::http::drover) fn read_request(body: &[u8]) -> Result<(Access, Opti
     }
 }
 
-/// One node opens or creates the masters' repository, and then all write to it. Returns whether it has a backup.
+/// One node opens or creates the masters' repository, and then all read it and write to it. Returns whether it has a backup.
 async fn test(api: &Api, state: &ClusterState, vault: &Vault) -> Result<bool, ProblemResponse> {
     let failed = |why: String| {
         let problem = ProblemResponse::conflict(format!("{} cannot be used for backups", vault.access.shown()));
@@ -89,9 +89,14 @@ async fn test(api: &Api, state: &ClusterState, vault: &Vault) -> Result<bool, Pr
         remotes.first().ok_or_else(|| failed("nodes make the backups, and none is up that supports them".to_owned()))?;
     first.order(BackupOrder::Open { may_be_empty: true }).await.map_err(failed)?;
     let (listing, tests) =
-        tokio::join!(first.list(), join_all(remotes.iter().map(|remote| remote.order(BackupOrder::Test { writes: true }))));
-    match tests.into_iter().filter_map(Result::err).join("\n") {
-        errors if errors.is_empty() => Ok(listing.map_err(failed)?.backups.iter().any(|backup| backup.generation.is_some())),
-        errors => Err(failed(errors)),
+        tokio::join!(first.list(), join_all(remotes.iter().map(|remote| remote.order(BackupOrder::Test { writes: false }))));
+    let errors = tests.into_iter().filter_map(Result::err).join("\n");
+    if !errors.is_empty() {
+        return Err(failed(errors));
     }
+    // One at a time. Each writes a lock, and restic 0.14 tries for a minute to read one that another has just removed.
+    for remote in &remotes {
+        remote.order(BackupOrder::Test { writes: true }).await.map_err(failed)?;
+    }
+    Ok(listing.map_err(failed)?.backups.iter().any(|backup| backup.generation.is_some()))
 }
