@@ -138,7 +138,7 @@ fn options_of_routes_are_returned_as_written_or_rejected() {
         (redirect("/*", "https://b.org*"), "redirects(0)/to"),
         (json!({ "stripPrefix": "/a b" }), "stripPrefix"),
         (json!({ "requestHeaders": { "A": "a\r\nB: b" } }), "requestHeaders/A"),
-        (json!({ "requestHeaders": { "A:": "a" } }), "requestHeaders/A:"),
+        (json!({ "requestHeaders": { "A@": "a" } }), "requestHeaders/A@"),
         (json!({ "requestHeaders": { "Content-Length": "0" } }), "requestHeaders/Content-Length"),
         (json!({ "responseHeaders": { "A": "a".repeat(4096) } }), "responseHeaders"),
     ] {
