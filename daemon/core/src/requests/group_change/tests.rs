@@ -23,7 +23,7 @@ fn group(path: &str) -> GroupId {
 fn app(path: &str, release: u8, instances: u32) -> App {
     let mut app = App { instances, ..App::new(AppId::parse(path).unwrap(), Program::Shell(release.to_string())) };
     let content = FileContent::Stored(ContentHash::new(release.to_string()));
-    app.options.files = vec![TaskFile { path: "f".into(), content, mode: 0o644, owner: None }];
+    app.options.files = vec![TaskFile { path: "f".into(), content, mode: 0o644, owner: None, is_writable: false }];
     app
 }
 
@@ -284,10 +284,22 @@ fn check_steps(plan: &Plan, before: &Model, after: &Model) {
     let differing = before.0.keys().chain(after.0.keys()).filter(|id| before.0.get(*id) != after.0.get(*id));
     assert_eq!(step_of.keys().copied().collect::<BTreeSet<_>>(), differing.map(String::as_str).collect::<BTreeSet<_>>());
     assert_eq!(step_of.len(), actions.len());
-    // An app that is scaled to 0 starts nothing, and stops first.
-    let stops = |app: &str| after.0[app].1 == 0 && before.0.get(app).is_some_and(|(_, instances)| *instances > 0);
-    for (app, first) in waits(after).into_iter().filter(|(app, _)| !stops(app)) {
-        assert!(step_of.get(app).zip(step_of.get(first)).is_none_or(|(app, first)| first < app), "{}", describe(plan));
+    let assert_order = |first: &str, then: &str| {
+        assert!(step_of.get(first).zip(step_of.get(then)).is_none_or(|(first, then)| first < then), "{}", describe(plan));
+    };
+    // The order is reversed for an app that has dependencies and is deleted or scaled to 0.
+    let stops = |app: &str| after.0.get(app).is_none_or(|(_, instances)| *instances == 0 && before.0[app].1 > 0);
+    let mut stopped = BTreeSet::new();
+    for (app, dependency) in waits(before).into_iter().filter(|(app, _)| stops(app)) {
+        assert_order(app, dependency);
+        stopped.insert(app);
+    }
+    for (app, dependency) in waits(after) {
+        if !stopped.contains(app) {
+            assert_order(dependency, app);
+        } else if !stopped.contains(dependency) {
+            assert_order(app, dependency);
+        }
     }
 }
 
