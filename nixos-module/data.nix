@@ -45,6 +45,13 @@ let
       readOnly = mkMember types.bool {
         description = "Whether the task can only read the volume. With {option}`of`, it can then run at the same time as the owner.";
       };
+      shared = mkMember types.bool {
+        description = "Whether all instances, and the apps and jobs that set this too, write one volume together on one node.";
+      };
+      subPath = mkMember types.nonEmptyStr {
+        example = "uploads";
+        description = "With {option}`image`: the file or directory in the volume that is mounted. If `null`, it is the whole volume.";
+      };
     };
   };
 
@@ -93,6 +100,9 @@ let
         description = "The secret whose value is the content; see {option}`services.drover.secrets`.";
       };
       template = mkTemplate;
+      writable = mkMember types.bool {
+        description = "With {option}`image`: whether it is copied into the volume that contains it, until a task changes that volume.";
+      };
       owner = mkMember (types.strMatching "[^: ]+(:[^: ]+)?") {
         example = "forgejo";
         description = "Only in a system: the user there who owns the file, or `USER:GROUP`. If `null`, it is root.";

@@ -12,6 +12,7 @@ pub(crate) mod local_store;
 pub(crate) mod nix_program;
 pub(crate) mod plan;
 pub(crate) mod project_guard;
+mod project_volumes;
 pub(crate) mod record;
 pub(crate) mod schema;
 pub(crate) mod sources;

@@ -9,7 +9,7 @@ use crate::names::short_task;
 use crate::screen::{Color, StatusDot};
 use crate::text;
 use crate::workloads::{logs, why};
-use drover_api::drover::{Event, EventType, RolloutStatus};
+use drover_api::drover::{Event, EventType, FINAL_EXIT, RolloutStatus};
 use drover_api::routes::{self, Target};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -111,6 +111,9 @@ pub(crate) async fn finish(context: &CommandContext, watch: Watch, change: Chang
                     let dot = screen.out.dot(StatusDot::Bad);
                     format!("{dot} {id}  {up}/{n} running after {after}; `drover why {id}` names the other nodes\n")
                 }
+                0 if deployed.finished.contains(id) => {
+                    format!("{} {id}  finished after {after}\n", screen.out.dot(StatusDot::Off))
+                }
                 0 => format!("{} {id}  stopped after {after}\n", screen.out.dot(StatusDot::Off)),
                 n => format!("{} {id}  {n}/{n} running after {after}\n", screen.out.dot(StatusDot::Good)),
             });
@@ -129,8 +132,10 @@ pub(crate) async fn finish(context: &CommandContext, watch: Watch, change: Chang
 /// How far the deployment of an app is.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct AppProgress {
-    /// Desired number of instances.
+    /// Number of instances that should run.
     pub(crate) wanted: u64,
+    /// Number of those that have finished instead.
+    finished: u64,
     /// Whether it has `everyNode` and no deployment. Nodes that are unreachable or full may then still lack the new version.
     pub(crate) is_on_its_nodes: bool,
     /// Tasks of the current configuration that are up, with their host.
@@ -159,8 +164,10 @@ impl AppProgress {
         let text = |value: &Value, key: &str| value.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
         let configured_at = app.get("versionInfo").map(|info| text(info, "lastConfigChangeAt")).unwrap_or_default();
         let has_checks = app.get("healthChecks").and_then(Value::as_array).is_some_and(|checks| !checks.is_empty());
+        let finished = app["tasksFinished"].as_u64().unwrap_or(0);
         let mut progress = Self {
-            wanted: app.get("instances").and_then(Value::as_u64).unwrap_or(0),
+            wanted: app["instances"].as_u64().unwrap_or(0).saturating_sub(finished),
+            finished,
             is_on_its_nodes: app["everyNode"] == true && app["deployments"].as_array().is_some_and(Vec::is_empty),
             version: text(app, "version"),
             configured_at,
@@ -237,6 +244,8 @@ pub(crate) struct Deployed {
     pub(crate) apps: BTreeMap<String, u64>,
     /// The apps with `everyNode` that are not up on all their nodes, with the number of those on which they are.
     pub(crate) incomplete: BTreeMap<String, u64>,
+    /// The apps with instances that have finished.
+    finished: BTreeSet<String>,
     /// Time from the start of the wait.
     pub(crate) elapsed: Duration,
 }
@@ -280,7 +289,12 @@ impl Watch {
             };
             match updated {
                 Ok(true) => {
-                    return Ok(Deployed { apps: state.wanted, incomplete: state.incomplete, elapsed: self.started.elapsed() });
+                    return Ok(Deployed {
+                        apps: state.wanted,
+                        incomplete: state.incomplete,
+                        finished: state.finished,
+                        elapsed: self.started.elapsed(),
+                    });
                 }
                 Ok(false) => {
                     // Otherwise the command would time out just before the rollout ends.
@@ -351,6 +365,7 @@ struct WaitState<'a> {
     wanted: BTreeMap<String, u64>,
     /// As in [`Deployed`].
     incomplete: BTreeMap<String, u64>,
+    finished: BTreeSet<String>,
     /// Apps that were not up at the last read; all before the first.
     pending: Vec<String>,
     failures: Vec<FailedTask>,
@@ -386,6 +401,7 @@ impl<'a> WaitState<'a> {
             before: BTreeMap::new(),
             wanted: BTreeMap::new(),
             incomplete: BTreeMap::new(),
+            finished: BTreeSet::new(),
             pending: change.apps.clone(),
             failures: Vec::new(),
             outdated: BTreeSet::new(),
@@ -417,7 +433,8 @@ impl<'a> WaitState<'a> {
                     self.last_progress = Instant::now();
                 }
             }
-            // For an app an exit with status 0 is a failure, too. Tasks that drover stopped are "killed".
+            EventType::TaskChanged if event.message == FINAL_EXIT => {}
+            // Any other exit with status 0 is a failure. Tasks that drover stopped are "killed".
             EventType::TaskChanged if matches!(event.state.as_deref(), Some("failed" | "error" | "finished")) => {
                 if let (Some(app), Some(id)) = (event.app.clone(), event.task.clone()) {
                     let node = event.node.as_deref().unwrap_or("?");
@@ -481,6 +498,8 @@ impl<'a> WaitState<'a> {
             let counts =
                 apps.iter().filter_map(|(app, progress)| progress.as_ref().map(|it| (app, it.current.len() as u64, it.wanted)));
             self.incomplete = counts.filter(|(_, up, wanted)| up < wanted).map(|(app, up, _)| (app.clone(), up)).collect();
+            let finished = apps.iter().filter(|(_, progress)| progress.as_ref().is_some_and(|it| it.finished > 0));
+            self.finished = finished.map(|(app, _)| app.clone()).collect();
             return Ok(have_jobs_stopped);
         }
         // No newer change has replaced it. Older versions pass, too.

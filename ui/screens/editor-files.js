@@ -5,7 +5,7 @@ import { html, useState } from "../lib/html.js";
 import { bytes } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 
-/** @typedef {{ path: string, mode?: string, text?: string, secret?: string, template?: string, owner?: string, sha256?: string, base64?: string }} File */
+/** @typedef {{ path: string, mode?: string, text?: string, secret?: string, template?: string, owner?: string, writable?: boolean, sha256?: string, base64?: string }} File */
 
 /**
  * @param {{ files?: File[], stored?: File[], of: { app: string, version: string } | { job: string } | null, isOff: boolean, onChange: (files: File[]) => void }} props
@@ -35,7 +35,7 @@ export function Files({ files: given, stored = [], of, isOff, onChange }) {
     ${file && html`<div class="field full fields">${input("path", "Path", "/etc/shop.ini")}${input("mode", "Mode", (file.secret ?? file.template) === undefined ? "0644" : "0400")}${file.secret !== undefined && input("secret", "Secret", "/shop/key")}</div>`}
     ${file && file.secret === undefined && (typeof text === "string" ? html`<div class="field full code"><label for="file-text">${member === "text" ? "Content" : "Template"}</label>
         <textarea id="file-text" rows=${Math.min(20, text.split("\n").length + 2)} spellcheck=${false} readOnly=${isOff} value=${text}
-          onInput=${(/** @type {any} */ { target }) => change({ path: file.path, mode: file.mode, owner: file.owner, [member]: target.value })} /></div>`
+          onInput=${(/** @type {any} */ { target }) => change({ path: file.path, mode: file.mode, owner: file.owner, writable: file.writable, [member]: target.value })} /></div>`
       : html`<p class="field full dim">${content ? "Its content is not text, and is kept." : answer.problem ? `Its content is kept, but cannot be shown: ${answer.problem.message}` : "Its content is kept."}</p>`)}
     <div class="field full btns">${button("Add file", () => add({ path: "", text: "" }))}${button("Add secret file", () => add({ path: "", secret: "" }))}
       ${file && button("Remove this file", () => onChange(files.filter((_, index) => index !== at)))}</div>`;

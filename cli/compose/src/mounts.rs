@@ -1,13 +1,13 @@
 //! What a service mounts: volumes, files of the project, paths of the node, `tmpfs`, configs and secrets.
 
 use crate::app::App;
+use crate::content::Content;
 use crate::field::Field;
 use crate::forms::clean;
 use crate::input::Input;
 use crate::variables::Variables;
 use serde_json::{Value, json};
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 const SECRET_BYTES_MAX: usize = 64 << 10;
@@ -43,8 +43,7 @@ pub(crate) struct Mount<'a> {
     pub(crate) name: String,
     pub(crate) path: String,
     pub(crate) is_read_only: bool,
-    /// Whether the service writes it, or another one in its instance.
-    pub(crate) is_written: bool,
+    pub(crate) sub_path: Option<String>,
     /// Whether each instance has its own, also in Compose.
     pub(crate) is_anonymous: bool,
     pub(crate) at: Field<'a>,
@@ -58,10 +57,13 @@ pub(crate) struct Mounts<'a> {
     variables: &'a Variables,
     /// The directory of the project, as an absolute path.
     directory: PathBuf,
-    /// The paths that a service binds without `read_only`.
-    written: BTreeSet<PathBuf>,
+    /// The paths of the project that a service binds without `read_only`, by their absolute forms.
+    written: BTreeMap<PathBuf, PathBuf>,
     /// The directory that each volume stands for.
-    directories: RefCell<BTreeMap<String, PathBuf>>,
+    directories: BTreeMap<String, PathBuf>,
+    /// The mounted files of the current service so far.
+    content: Content,
+    pub(crate) volumes: BTreeMap<String, Option<PathBuf>>,
     pub(crate) secrets: BTreeMap<String, Secret>,
 }
 
@@ -70,8 +72,10 @@ impl<'a> Mounts<'a> {
         let directory = std::path::absolute(input.locate(Path::new("."))).map(|path| clean(&path)).unwrap_or_default();
         let all = project.member("services").members().into_iter().flat_map(|(_, service)| service.member("volumes").items());
         let binds = all.filter(|at| at.value["type"] == "bind" && !at.member("read_only").is_true());
-        let written = binds.filter_map(|at| Some(within(&directory, Path::new(&at.member("source").word()?)))).collect();
-        Self { project, group, input, variables, directory, written, directories: RefCell::default(), secrets: BTreeMap::new() }
+        let sources = binds.filter_map(|at| Some(within(&directory, Path::new(&at.member("source").word()?))));
+        let written = sources.filter(|path| path.is_relative()).map(|path| (clean(&directory.join(&path)), path)).collect();
+        let (directories, content, volumes, secrets) = Default::default();
+        Self { project, group, input, variables, directory, written, directories, content, volumes, secrets }
     }
 
     pub(crate) fn translate(&mut self, service: &Field<'a>, app: &mut App) -> Vec<Mount<'a>> {
@@ -83,10 +87,11 @@ impl<'a> Mounts<'a> {
                 }
             }
         }
-        service.member("volumes").items().iter().filter_map(|at| self.mount(at, app)).collect()
+        self.content = Content::default();
+        service.member("volumes").items().iter().filter_map(|at| self.mount(service, at, app)).collect()
     }
 
-    fn mount(&self, at: &Field<'a>, app: &mut App) -> Option<Mount<'a>> {
+    fn mount(&mut self, service: &Field<'_>, at: &Field<'a>, app: &mut App) -> Option<Mount<'a>> {
         let Some(target) = at.member("target").word() else {
             at.refuse("must be [SOURCE:]TARGET[:ro], or have a target");
             return None;
@@ -97,14 +102,17 @@ impl<'a> Mounts<'a> {
             name: name_of(&path),
             path,
             is_read_only,
-            is_written: !is_read_only,
+            sub_path: at.at("volume.subpath").word(),
             is_anonymous: source.is_none(),
             at: at.clone(),
         };
         match (at.member("type").choice(&["volume", "bind", "tmpfs"]), source) {
             (Some("volume"), None) => return Some(mount),
             (Some("volume"), Some(name)) => return self.named(Mount { name, ..mount }, app),
-            (Some("bind"), Some(source)) => return self.bind(Path::new(&source), mount, app),
+            (Some("bind"), Some(source)) => {
+                let may_be_volume = !(is_spread(service, app) && self.input.locate(Path::new(&source)).is_file());
+                return self.bind(Path::new(&source), mount, app, may_be_volume);
+            }
             (Some("tmpfs"), _) => {
                 let size = at.at("tmpfs.size").bytes().map(|size| format!("size={size}"));
                 let mode = mode(&at.at("tmpfs.mode")).map(|mode| format!("mode={mode:o}"));
@@ -116,7 +124,7 @@ impl<'a> Mounts<'a> {
         None
     }
 
-    fn named(&self, mount: Mount<'a>, app: &mut App) -> Option<Mount<'a>> {
+    fn named(&mut self, mount: Mount<'a>, app: &mut App) -> Option<Mount<'a>> {
         let volume = self.project.member("volumes").member(&mount.name);
         let (options, driver) = (volume.member("driver_opts"), volume.member("driver"));
         if self.project.value["volumes"].get(&mount.name).is_none() {
@@ -128,7 +136,11 @@ impl<'a> Mounts<'a> {
         } else if driver.word().is_some_and(|driver| driver != "local") {
             driver.refuse("only local is supported; mount other storage on the nodes, and name its path");
         } else if options.member("o").word().is_some_and(|flags| flags.split(',').any(|flag| flag == "bind")) {
-            return self.bind(Path::new(&options.member("device").text().unwrap_or_default()), mount, app);
+            return self.bind(Path::new(&options.member("device").text().unwrap_or_default()), mount, app, true);
+        } else if options.member("type").value == "tmpfs" {
+            options.report(
+                "has no effect: the volume is on the node's disk, and keeps its content; a mount of the type tmpfs does not",
+            );
         } else if !options.members().is_empty() {
             options.refuse("only o: bind is supported; mount other storage on the nodes, and name its path");
         }
@@ -136,60 +148,67 @@ impl<'a> Mounts<'a> {
     }
 
     /// What is beside the project travels with it. Any other absolute path is one of the node.
-    fn bind(&self, source: &Path, mount: Mount<'a>, app: &mut App) -> Option<Mount<'a>> {
-        let source = within(&self.directory, source);
+    fn bind(&mut self, source: &Path, mount: Mount<'a>, app: &mut App, may_be_volume: bool) -> Option<Mount<'a>> {
+        let source = within(&self.directory, &source.join(mount.sub_path.as_deref().unwrap_or_default()));
         let (at, text) = (&mount.at, source.to_string_lossy());
         if source.is_absolute() {
             path_of_node(&text, &mount, app);
             return None;
         }
-        let place = self.input.locate(&source);
-        let has_files = place.exists() && !place.read_dir().is_ok_and(|mut entries| entries.next().is_none());
-        if has_files {
+        let (place, name) = (self.input.locate(&source), name_of(&text));
+        let exists = place.exists() && !place.read_dir().is_ok_and(|mut entries| entries.next().is_none());
+        let is_written = !mount.is_read_only || self.written.contains_key(&clean(&self.directory.join(&source)));
+        let is_volume = !exists || (is_written && may_be_volume);
+        self.check_nesting(&source, at, !exists && !is_written);
+        let content = self.content.with(&place);
+        self.content = content.unwrap_or(self.content);
+        if content.is_some() || !is_volume {
             self.check_copy(&source, at);
             let source = if source.starts_with("~") { place.to_string_lossy() } else { text.clone() };
-            app.push("files", json!({"path": mount.path, "source": source}));
+            let mut file = App(json!({"path": mount.path, "source": source}));
+            file.set("writable", is_volume.then_some(true));
+            app.push("files", file.0);
         }
-        self.check_nesting(&source, &mount, has_files);
-        let name = name_of(&text);
-        match (has_files, mount.is_read_only) {
-            // It reads what another service writes there.
-            (true, true) if place.is_dir() && self.written.contains(&source) => {}
-            (true, true) => return None,
-            (true, false) if !place.is_dir() => {
-                at.report("tasks get a copy of the file that they cannot change; add :ro if that is right");
-                return None;
+        if !is_volume {
+            if is_written {
+                at.report(
+                    "its tasks can be on different nodes, so they get a copy that nothing changes; add :ro everywhere, or mount its directory",
+                );
             }
-            (true, false) => at.report(format!(
-                "tasks get copies of its files that they cannot change, and new files go to the volume {name}; add :ro if they only \
-                 read it, and move data with drover volumes import"
-            )),
-            (false, _) if !place.exists() && at.at("bind.create_host_path").boolean() == Some(false) => {
+            return None;
+        }
+        match content {
+            _ if !place.exists() && at.at("bind.create_host_path").boolean() == Some(false) => {
                 at.refuse(format!("{text} does not exist"));
             }
-            (false, _) => at.report(format!("{text} is empty or missing, and becomes the volume {name} on the node")),
+            _ if !exists => at.report(format!("{text} is empty or missing, and becomes the volume {name} on the node")),
+            None => at.report(format!("{text} is imported once into the volume {name}; later changes here do not reach it")),
+            Some(_) => at.report(format!(
+                "{text} becomes the volume {name}, which keeps the service on one node. Changes here reach it until a task writes \
+                 it; add :ro if tasks only read it"
+            )),
         }
-        let mut directories = self.directories.borrow_mut();
-        let first = directories.entry(name.clone()).or_insert(source.clone());
+        let first = self.directories.entry(name.clone()).or_insert(source.clone());
         if *first != source {
             at.refuse(format!("{text} and {} would be the same volume, {name}; use a named volume for one", first.display()));
         }
-        Some(Mount { name, ..mount })
+        let sub_path = place.file_name().filter(|_| place.is_file()).map(|name| name.to_string_lossy().into_owned());
+        if exists && content.is_none_or(|content| content.is_incomplete) {
+            self.volumes.insert(name.clone(), Some(place));
+        }
+        Some(Mount { name, sub_path, ..mount })
     }
 
     /// Each written directory is a volume of its own, so a directory above or below it lacks its data.
-    fn check_nesting(&self, source: &Path, mount: &Mount<'_>, has_files: bool) {
-        let place = |path: &Path| clean(&self.directory.join(path));
-        let own = place(source);
-        let is_nested = |other: &&PathBuf| {
-            let (is_volume, other) = (other.is_relative(), place(other));
-            is_volume && other != own && (other.starts_with(&own) || own.starts_with(&other)) && !other.is_file()
-        };
-        let Some(other) = self.written.iter().find(is_nested).filter(|_| !own.is_file()) else { return };
+    fn check_nesting(&self, source: &Path, at: &Field<'_>, stays_empty: bool) {
+        let own = clean(&self.directory.join(source));
+        let above = own.ancestors().filter_map(|path| self.written.get_key_value(path));
+        let below = self.written.range(own.clone()..).take_while(|(other, _)| other.starts_with(&own));
+        let mut nested = above.chain(below).filter(|(other, _)| **other != own && !other.is_file());
+        let Some((_, other)) = nested.next().filter(|_| !own.is_file()) else { return };
         let message =
             format!("lacks what is written to {}, which is another volume; mount exactly that directory", other.display());
-        let stays_empty = !has_files && !self.written.contains(source);
-        if stays_empty { mount.at.refuse(message) } else { mount.at.report(message) }
+        if stays_empty { at.refuse(message) } else { at.report(message) }
     }
 
     /// Files are not encrypted, and whoever may change the app reads them.
@@ -293,6 +312,12 @@ fn path_of_node(source: &str, Mount { at, path, is_read_only, .. }: &Mount<'_>, 
     }
 }
 
+/// Whether the service has several tasks at a time, at least during an update.
+fn is_spread(service: &Field<'_>, app: &App) -> bool {
+    let overlaps = service.at("deploy.update_config.order").value == "start-first" || service.at("x-drover.rollout").is_set();
+    overlaps || app.0["everyNode"] == true || app.0["instances"].as_u64() > Some(1)
+}
+
 fn is_external(declared: &Field<'_>) -> bool {
     declared.member("external").value.is_object() || declared.member("external").is_true()
 }
@@ -304,7 +329,7 @@ fn mode(at: &Field<'_>) -> Option<u32> {
 }
 
 /// The name of the volume for a path. It must never change, or data would be left behind.
-fn name_of(path: &str) -> String {
+pub(crate) fn name_of(path: &str) -> String {
     let words: Vec<&str> =
         path.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').filter(|word| !word.is_empty()).collect();
     let name = format!("dir.{}", words.join("-"));

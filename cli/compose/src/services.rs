@@ -4,15 +4,16 @@
 use crate::app::{App, segment};
 use crate::field::Field;
 use crate::merge::merge;
-use crate::mounts::{Mount, Mounts};
+use crate::mounts::Mounts;
 use crate::restart::{COMPLETED, find_one_offs, run_once};
 use crate::service::{Service, Services, start_order};
-use crate::{deploy, network, program, together, traefik};
+use crate::{deploy, network, program, traefik, volumes};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The apps, by the names of their services.
 pub(crate) fn translate<'a>(project: &Field<'a>, mounts: &mut Mounts<'a>) -> BTreeMap<String, Value> {
+    let middlewares = traefik::middlewares(project);
     let (mut services, mut names) = (Services::new(), BTreeMap::new());
     for (name, at) in project.member("services").members() {
         if let Some(other) = names.insert(segment(name), name) {
@@ -22,7 +23,7 @@ pub(crate) fn translate<'a>(project: &Field<'a>, mounts: &mut Mounts<'a>) -> BTr
         program::translate(&at, &mut app);
         deploy::translate(&at, &mut app);
         network::translate(name, &at, &mut app);
-        traefik::translate(&at, &mut app);
+        traefik::translate(&at, &middlewares, &mut app);
         let (mounts, needs) = (mounts.translate(&at, &mut app), needs(&at, project));
         services.insert(name.to_owned(), Service { at, app, mounts, needs, runs_once: false });
     }
@@ -31,15 +32,11 @@ pub(crate) fn translate<'a>(project: &Field<'a>, mounts: &mut Mounts<'a>) -> BTr
     }
     check_networks(project, &services);
     find_one_offs(&mut services);
-    if has_order(&services, "waits for itself, or for services that wait for each other") {
-        together::merge_writers(&mut services);
-        has_order(
-            &services,
-            "waits for services that share a volume, and so start together, although another must start between them",
-        );
-    }
+    check_order(&services);
     services.values().for_each(check_proxy);
-    assign_volumes(&mut services);
+    for name in volumes::assign(&mut services) {
+        mounts.volumes.entry(name).or_default();
+    }
     services.into_iter().map(|(name, service)| (name, finish(service))).collect()
 }
 
@@ -52,11 +49,7 @@ fn needs(service: &Field<'_>, project: &Field<'_>) -> BTreeMap<String, &'static 
     };
     for link in service.member("links").items() {
         let text = link.text().unwrap_or_default();
-        let (name, alias) = text.split_once(':').unwrap_or((&text, &text));
-        if alias != name {
-            link.refuse(format!("a service has no other name; use {name} in place of {alias}"));
-        }
-        add(name, "service_started", &link);
+        add(text.split(':').next().unwrap_or_default(), "service_started", &link);
     }
     for (name, at) in service.member("depends_on").members() {
         let condition = at.member("condition").choice(&["service_started", "service_healthy", COMPLETED]);
@@ -65,13 +58,11 @@ fn needs(service: &Field<'_>, project: &Field<'_>) -> BTreeMap<String, &'static 
     needs
 }
 
-fn has_order(services: &Services<'_>, otherwise: &str) -> bool {
+fn check_order(services: &Services<'_>) {
     let order: BTreeSet<String> = start_order(services).into_iter().collect();
-    services
-        .iter()
-        .filter(|(name, _)| !order.contains(*name))
-        .for_each(|(_, service)| service.at.member("depends_on").refuse(otherwise));
-    order.len() == services.len()
+    for (_, service) in services.iter().filter(|(name, _)| !order.contains(*name)) {
+        service.at.member("depends_on").refuse("waits for itself, or for services that wait for each other");
+    }
 }
 
 fn check_networks(project: &Field<'_>, services: &Services<'_>) {
@@ -100,44 +91,10 @@ fn check_proxy(service: &Service<'_>) {
     }
 }
 
-/// A volume belongs to the service that writes it. The others mount it from there.
-fn assign_volumes(services: &mut Services<'_>) {
-    let mut owners: BTreeMap<String, String> = BTreeMap::new();
-    for writes in [true, false] {
-        for (name, service) in services.iter().filter(|(_, service)| !service.runs_once) {
-            for mount in service.mounts.iter().filter(|mount| !mount.is_anonymous && mount.is_written == writes) {
-                owners.entry(mount.name.clone()).or_insert(name.clone());
-            }
-        }
-    }
-    for (name, service) in services {
-        let mut seen = BTreeSet::new();
-        for Mount { name: volume, path, is_read_only, is_anonymous, at, .. } in &service.mounts {
-            let owner = owners.get(volume).filter(|owner| !is_anonymous && *owner != name);
-            if !seen.insert(volume) {
-                at.refuse(format!("a task mounts a volume once; use another one than {volume} for this path"));
-            } else if owner.is_none() && service.runs_once {
-                at.report(
-                    "what is written here is lost, because services that run once keep no volume; use a job for a backup",
-                );
-                continue;
-            } else if service.app.0["everyNode"] == true {
-                at.refuse("a global service cannot have volumes; use a path of the nodes");
-            } else if owner.is_none() && !is_anonymous && service.app.0["instances"].as_u64() > Some(1) {
-                at.refuse("a volume has one writer, so replicas cannot share it; x-drover.volumes gives each its own");
-            }
-            let mut entry = App(json!({"name": volume, "path": path}));
-            entry.set("of", owner.map(|owner| segment(owner)));
-            entry.set("readOnly", is_read_only.then_some(true));
-            service.app.push("volumes", entry.0);
-        }
-    }
-}
-
 fn finish(Service { at, mut app, needs, runs_once, .. }: Service<'_>) -> Value {
     needs.keys().for_each(|name| app.push("dependencies", segment(name).into()));
     if runs_once {
-        run_once(&at, &mut app);
+        run_once(&mut app);
     }
     let own = at.member("x-drover");
     if !own.members().is_empty() {

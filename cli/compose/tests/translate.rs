@@ -200,7 +200,6 @@ fn no_key_is_dropped_silently() {
         ("hostname: other", "hostname"),
         ("command: a && b", "command"),
         ("ports: ['127.0.0.1:80:80']", "ports[0]"),
-        ("ports: ['80:80']", "ports"),
         ("volumes: ['./conf/a.ini:/a']", "volumes[0]"),
         ("volumes: ['/srv:/srv']", "volumes[0]"),
         ("volumes: ['data:/a:nocopy']", "volumes[0].volume.nocopy"),
@@ -250,7 +249,7 @@ fn a_migration_runs_before_those_that_wait_for_it() {
       migrate: {image: shop, command: shop migrate, depends_on: [my_db], volumes: ['data:/data:ro']}
       web: {image: shop, depends_on: {migrate: {condition: service_completed_successfully}}}\nvolumes: {data: }";
     let translation = project(text, &[]);
-    let volume = json!({"name": "data", "path": "/data", "of": "my-db", "readOnly": true});
+    let volume = json!({"name": "data", "path": "/data", "of": "my-db", "shared": true, "readOnly": true});
     let migrate =
         json!({"instances": 0, "beforeDeploy": {"args": ["shop", "migrate"]}, "dependencies": ["my-db"], "volumes": [volume]});
     check(&translation, "migrate", &migrate);

@@ -8,6 +8,7 @@ use crate::definitions::copy_guard;
 use crate::definitions::copy_to::{self, CopyArgs};
 use crate::definitions::documents::Documents;
 use crate::definitions::plan;
+use crate::definitions::project_volumes;
 use crate::definitions::record::Attempt;
 use crate::definitions::sources::SourceArgs;
 use crate::exit::{Exit, Failure};
@@ -165,6 +166,7 @@ pub(crate) async fn apply_documents(
     request: &mut Request,
     wait: &WaitArgs,
 ) -> Result<Exit, Failure> {
+    let documents = &*project_volumes::keep(context, documents, &errors).await?;
     if request.options.dry_run || !errors.is_empty() {
         let plan = plan::request(context, documents, errors, request.options.force, &request.owner).await?;
         plan::show(context, &plan, documents)?;
@@ -193,6 +195,7 @@ pub(crate) async fn apply_documents(
     for pull in plan.into_iter().flat_map(|plan| plan.pulls) {
         images::pull_before_change(context, pull, wait.timeout).await?;
     }
+    project_volumes::fill(context, documents).await?;
     request.attempt.as_ref().map_or(Ok(()), Attempt::begin)?;
     let protected = request.owner.protected(documents);
     let (watch, applied) = loop {

@@ -4,6 +4,7 @@ use crate::context::CommandContext;
 use crate::definitions::apply_request::{OwnerArgs, request_of, send};
 use crate::definitions::changes::{field_line, paint, without_variables};
 use crate::definitions::documents::{self, Documents};
+use crate::definitions::project_volumes;
 use crate::definitions::sources::SourceArgs;
 use crate::definitions::{copy_guard, project_guard, spelling};
 use crate::exit::{Exit, Failure};
@@ -41,6 +42,7 @@ pub(crate) async fn run(context: &CommandContext, args: PlanArgs) -> Result<Exit
     context.name_cluster();
     let shown = async {
         let (documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
+        let documents = project_volumes::keep(context, &documents, &errors).await?;
         let plan = request(context, &documents, errors, args.force, &args.owner.clone().or_of(&documents)).await?;
         show(context, &plan, &documents)?;
         let is_same = plan.secrets.is_empty() && plan.changes.iter().all(|change| change.change == ChangeKind::None);

@@ -4,9 +4,9 @@
 use crate::client::own_code;
 use crate::context::CommandContext;
 use crate::definitions::documents::Documents;
+use crate::definitions::project_volumes;
 use crate::exit::{Exit, Failure};
-use drover_api::drover::{ChangeKind, Plan, VolumeState};
-use drover_api::routes;
+use drover_api::drover::{ChangeKind, Plan};
 
 /// `is_owner_implied`: the owner is the name of the project, which is often only that of a directory.
 pub(crate) async fn check(
@@ -36,12 +36,11 @@ pub(crate) async fn check(
     if owned.is_empty() {
         return Ok(());
     }
-    let mut volumes = context.client.read(routes::ListVolumes::at().with("search", group.as_str())).await?.volumes;
-    volumes.retain(|volume| volume.state != VolumeState::Deleting);
+    let volumes = project_volumes::list(context, project).await?;
     let exists = |app: &str, name: &str| volumes.iter().any(|volume| volume.app.as_deref() == Some(app) && volume.name == name);
     let mut because = Vec::new();
     for volume in &volumes {
-        let Some(old) = volume.app.as_deref().filter(|app| app.starts_with(&group)) else { continue };
+        let Some(old) = volume.app.as_deref() else { continue };
         let is_left = !owned.contains(&(old, volume.name.as_str()));
         let heirs = owned.iter().filter(|(app, name)| is_left && *name == volume.name && !exists(app, name));
         because
@@ -51,7 +50,7 @@ pub(crate) async fn check(
         return Ok(());
     }
     Err(failure("a volume would go to another app without its data; nothing was changed", because).remedy(
-        "set x-drover-main: true in the service that has it, copy it first with drover volumes export and drover volumes import, \
+        "keep the service that has it, copy it first with drover volumes export and drover volumes import, \
          or give the empty volume another name",
     ))
 }

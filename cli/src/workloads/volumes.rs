@@ -11,7 +11,7 @@ use moves::MoveArgs;
 use std::time::Duration;
 use tokio::time::Instant;
 
-mod archives;
+pub(crate) mod archives;
 pub(crate) mod moves;
 pub(crate) mod progress;
 pub(crate) mod view;

@@ -30,6 +30,8 @@ pub struct AgentConfig {
     pub attributes: BTreeMap<String, String>,
     /// Resources to offer. Missing amounts default to what the machine has (see `facts`).
     pub resources: ResourceOverrides,
+    /// The configured ports of drover on this machine, which no task gets on request.
+    pub own_ports: Ports,
     /// Parts of `resources` that are reserved for a role.
     pub reserved: BTreeMap<Role, ResourceOverrides>,
     /// The devices that tasks can ask for, by name. `resources` counts them.
@@ -58,6 +60,8 @@ pub struct AgentConfig {
     pub metrics_listen: MetricsListen,
     /// Where programs on this node reach the API of the masters.
     pub api_listen: ApiListen,
+    /// Address of Mesos' agent API, if the node has it.
+    pub mesos_listen: Option<SocketAddr>,
     /// This node's limits.
     pub limits: Limits,
 }
@@ -140,6 +144,7 @@ impl AgentConfig {
             masters,
             attributes: BTreeMap::new(),
             resources: ResourceOverrides::default(),
+            own_ports: Ports::default(),
             reserved: BTreeMap::new(),
             devices: BTreeMap::new(),
             manager: Manager::System,
@@ -155,6 +160,7 @@ impl AgentConfig {
             metrics_listen: MetricsListen::Default(SocketAddr::from(([127, 0, 0, 1], 7072))),
             // The port of the masters, so that clients find the API at the same address on every machine.
             api_listen: ApiListen::Default(SocketAddr::from(([127, 0, 0, 1], 7070))),
+            mesos_listen: None,
             limits: Limits::default(),
         }
     }

@@ -74,7 +74,7 @@ pub use certificates::certificates_directory;
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides};
 pub use drover_core::model::sandbox::Manager;
 pub use inspect::logs::{to_line, to_query};
-pub use listeners::api_listener::API_SOCKET;
+pub use listeners::api_listener::{API_SOCKET, MESOS_SOCKET};
 pub use listeners::executor_listener::EXECUTOR_SOCKET;
 pub use machine::ports::listening_tcp_ports;
 pub use machine::upgrade::UpgradeConfig;
@@ -84,7 +84,7 @@ pub use prepare::downloads::DownloadsConfig;
 pub use prepare::executable::Execution;
 pub use prepare::images::{DIGEST_FILE, IMAGES_FILE, ImagesConfig, NodeImages, PROGRESS_FILE};
 pub use prepare::transfers::{TransferJob, TransferWork};
-pub use prepare::volumes::{TreeEntry, VOLUME_SUFFIXES, VolumeOrder, VolumeUser, walk_tree};
+pub use prepare::volumes::{STARTED_SUFFIX, TreeEntry, VOLUME_SUFFIXES, VolumeOrder, VolumeUser, walk_tree};
 #[doc(hidden)]
 pub use prober::check_tasks;
 pub use services::{Discovery, SERVICES_CONFIRMED};
@@ -95,11 +95,12 @@ pub use simulated::{SimulationTotals, simulate};
 use anyhow::Context;
 use driver::Driver;
 use drover_core::model::ability::Ability;
-use drover_core::model::agent::{AgentInfo, UsedPorts};
+use drover_core::model::agent::AgentInfo;
 use drover_core::model::ids::AgentId;
 use drover_core::model::permissions::Permissions;
 use drover_core::node::unit::{NodeFacts, NodeMemory};
 use drover_pki::client::error_chain;
+use drover_pki::tls::ForwardedApi;
 use drover_pki::{Credentials, Role};
 use drover_systemd::{Systemd, cgroup, runtime};
 use itertools::Itertools;
@@ -117,7 +118,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs an agent until `shutdown`, and sets `ready` after the first reconciliation with systemd. Tasks keep running
 /// when the agent stops, and the leader is informed of that. `discovery` is the edge or DNS server on this node, if
-/// there is one. `api_socket` and `executor_socket` are the sockets with the names [`API_SOCKET`] and [`EXECUTOR_SOCKET`] that
+/// there is one. The sockets are those with the names [`API_SOCKET`], [`MESOS_SOCKET`] and [`EXECUTOR_SOCKET`] that
 /// systemd has kept since the agent last ran. A new value of `permissions` replaces those of `config`.
 ///
 /// # Errors
@@ -126,8 +127,7 @@ pub async fn run(
     config: AgentConfig,
     permissions: watch::Receiver<Permissions>,
     discovery: Option<Discovery>,
-    api_socket: Option<std::net::TcpListener>,
-    executor_socket: Option<std::net::TcpListener>,
+    [api_socket, mesos_socket, executor_socket]: [Option<std::net::TcpListener>; 3],
     ready: watch::Sender<bool>,
     shutdown: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -136,7 +136,9 @@ pub async fn run(
     let id = AgentId::new(credentials.identity.id.clone());
     let ledger = LedgerFile::open(&config.data_dir.join("agent"), &id)?;
     let metrics_socket = listeners::metrics_listener::open(&config.metrics_listen).await?;
-    let api_socket = listeners::api_listener::open(config.api_listen, api_socket).await?;
+    let api_socket = listeners::api_listener::open(ForwardedApi::Masters, config.api_listen, api_socket).await?;
+    let mesos_listen = config.mesos_listen.map_or(ApiListen::Off, ApiListen::At);
+    let mesos_socket = listeners::api_listener::open(ForwardedApi::MesosAgent, mesos_listen, mesos_socket).await?;
     let api = match (&api_socket, config.api_listen) {
         (Some(socket), _) => Some(socket.local_addr()?),
         (None, ApiListen::AtMaster(address)) => Some(address),
@@ -185,19 +187,19 @@ pub async fn run(
     let learned = LearnedMasters::open(&config.data_dir.join("agent"));
     let masters = config.masters.iter().chain(&credentials.identity.peers).cloned().collect_vec();
     let of_edge = nodes.clone().filter(|_| is_edge);
-    let network = network::Network::start(&config.network, id.clone(), &facts, nodes.clone());
+    let network = network::Network::start(&config.network, &resources.ports_on_request, id.clone(), &facts, nodes.clone());
     let address = machine::address::follow(config.address, masters, learned.subscribe(), nodes, stop_helpers.clone()).await;
     let mut info = AgentInfo {
         id,
         host: config.name.clone(),
         boot_id: machine::facts::boot_id().context("cannot read the boot id of the kernel")?,
+        used_ports: machine::ports::PortWatch::first_report(&resources, &ledger.1),
         resources,
         attributes: config.attributes.clone(),
         systemd,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         enforces: facts.enforces.clone(),
         tasks_max: config.limits.tasks,
-        used_ports: UsedPorts::default(),
         permissions: Some(config.permissions.clone()),
         runs_checks: true,
         is_edge,
@@ -232,8 +234,9 @@ pub async fn run(
     let service_copy =
         service_copy.map(|copy| tokio::spawn(copy.run(session.to_leader.clone(), session.leader_address.clone())));
     certificates::start(&config.data_dir, of_edge, session.streams.clone(), stop_helpers.clone());
-    if let Some(listener) = api_socket {
-        tokio::spawn(listeners::api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
+    for (api, socket) in [(ForwardedApi::Masters, api_socket), (ForwardedApi::MesosAgent, mesos_socket)] {
+        let Some(listener) = socket else { continue };
+        tokio::spawn(listeners::api_listener::run(api, listener, session.streams.clone(), stop_helpers.clone()));
     }
     let closures = prepare::closures::Closures { leaders: session.streams.clone(), are_trusted: config.trusts_closures };
     let store = store.map(|store| store.with_closures(closures));

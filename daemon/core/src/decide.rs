@@ -23,5 +23,6 @@ pub mod scaling;
 pub mod service_places;
 pub mod services;
 pub mod settling;
+pub(crate) mod sharers;
 pub mod volume_moves;
 pub mod volume_places;

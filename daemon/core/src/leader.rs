@@ -498,6 +498,11 @@ impl Scheduler {
         let is_system = |id: &&AppId| state.apps.get(*id).is_some_and(|record| record.app.template().system().is_some());
         let systems = changes.apps.iter().filter(is_system).flat_map(|id| state.tasks_of_app(id));
         agents_to_retry.extend(systems.filter(|task| task.is_running()).map(|task| task.agent.clone()));
+        // One decision launches only one of the apps that share a volume.
+        let shares = |id: &AppId| state.apps.get(id).is_some_and(|record| record.app.shares_volumes());
+        if changes.apps.iter().any(shares) {
+            agents_to_retry.extend(changes.agents.iter().cloned());
+        }
         let (edges, entry) = &self.edges;
         let ports = Arc::make_mut(&mut self.released_ports);
         ports.update(state, &changes.agents_with_other_tasks, *entry, now.monotonic);

@@ -14,6 +14,7 @@ mod names;
 mod oci;
 mod own_volumes;
 mod system;
+mod volume_files;
 mod volumes;
 mod warnings;
 

@@ -8,7 +8,7 @@ pub(crate) mod quota;
 pub(crate) mod view;
 
 use anyhow::{Context, bail, ensure};
-use drover_agent::{VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
+use drover_agent::{STARTED_SUFFIX, VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
 use drover_core::node::unit::{PlannedVolume, VolumeRecord};
 use drover_files::Durability;
 use nix::mount::{MntFlags, umount2};
@@ -18,6 +18,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
+use std::time::SystemTime;
 
 /// Options on the command line.
 #[derive(Debug, Clone, clap::Args)]
@@ -80,18 +81,27 @@ fn prepare(
     }
     let prepare_one = |volume: &PlannedVolume| {
         let directory = Path::new(&volume.directory);
+        let turn = take_turn(volume)?;
         create(volume)?;
         if volume.is_own {
             quota::limit(&[directory], volume.record.size_bytes).context("cannot set its quota")?;
         }
+        if let Some(turn) = turn.as_ref().filter(|_| !volume.is_read_only) {
+            turn.set_modified(SystemTime::now())?;
+        }
         match &owner {
-            Some(owner) if volume.is_own => owners::give(directory, owner).context("cannot change the owner of its files")?,
+            Some(owner) if volume.is_own && !volume.is_shared => {
+                owners::give(directory, owner).context("cannot change the owner of its files")?
+            }
             Some(guest) => {
+                if volume.is_shared && owners::is_unclaimed(directory)? {
+                    owners::give(directory, guest).context("cannot change the owner of its files")?;
+                }
                 let target = views.join(volume.record.id.as_str());
                 // An earlier attempt may have mounted it.
                 umount2(&target, MntFlags::MNT_DETACH).ok();
                 fs::create_dir_all(&target)?;
-                view::mount(directory, &target, guest, volume.is_read_only)?;
+                view::mount(directory, directory, &target, guest, volume.is_read_only)?;
             }
             None if *user == VolumeUser::OfAgent && !sandbox.join(&volume.path).is_symlink() => {
                 create_sandbox(sandbox)?;
@@ -104,6 +114,14 @@ fn prepare(
     volumes
         .iter()
         .try_for_each(|one| prepare_one(one).with_context(|| format!("the volume {} cannot be used", one.record.volume)))
+}
+
+/// The tasks of a shared volume prepare it one after the other. They cannot reach the locked file, so none can delay another's start.
+pub(crate) fn take_turn(volume: &PlannedVolume) -> io::Result<Option<File>> {
+    let open = || File::options().create(true).append(true).open(beside(Path::new(&volume.directory), STARTED_SUFFIX));
+    // Without that file the disk is full or missing, which the next steps report if it matters.
+    let Some(Ok(file)) = volume.is_shared.then(open) else { return Ok(None) };
+    file.lock().map(|()| Some(file))
 }
 
 /// Makes the directory of a new volume, and the record of any. It syncs no name.
@@ -229,7 +247,16 @@ mod tests {
             files: Vec::new(),
         };
         let directory = node.join("volumes").join(id).to_str().unwrap().to_owned();
-        PlannedVolume { record, directory, path: "data".into(), is_own: true, is_read_only: false, is_new }
+        PlannedVolume {
+            record,
+            directory,
+            path: "data".into(),
+            is_own: true,
+            is_read_only: false,
+            is_new,
+            is_shared: false,
+            sub_path: None,
+        }
     }
 
     #[test]

@@ -51,6 +51,7 @@ EXPORTER_PACKAGES = ("prometheus-node-exporter",)
 LAYERS = {
     "rabbitmq": ["rabbitmq-server", "python3-pika"],
     "patroni": ["postgresql", "patroni", "python3-etcd", "etcd-server"],
+    "php": ["nginx-light", "php-fpm", "sqlite3", "redis-server", "curl"],
     "tools": ["prometheus", "rsyslog", "rsyslog-relp"],
 }
 

@@ -40,11 +40,14 @@ pub(super) fn replace(definition: &mut Value, origin: Option<&Path>) -> Vec<Stri
     // As in the errors of the masters.
     let is_app = definition.get("id").is_some();
     let item = |index: usize| if is_app { format!("files({index})") } else { format!("files/{index}") };
+    let mounts = ["files", "volumes"].iter().filter_map(|list| definition[list].as_array()).flatten();
+    let mounts: Vec<(PathBuf, bool)> = mounts.map(|mount| (path_of(mount).to_owned(), mount["writable"] == true)).collect();
     let Some(entries) = definition.get_mut("files").and_then(Value::as_array_mut) else { return Vec::new() };
     if entries.len() > FILES_MAX {
         return Vec::new();
     }
     let (mut errors, mut more, mut totals) = (Vec::new(), Vec::new(), Totals { files: entries.len(), bytes: 0 });
+    let mut hidden = Vec::new();
     for (index, entry) in entries.iter_mut().enumerate() {
         // The reader of definitions reports an entry with two contents.
         let has_another = ["text", "base64", "secret", "template", "sha256"].iter().any(|name| !entry[name].is_null());
@@ -58,11 +61,25 @@ pub(super) fn replace(definition: &mut Value, origin: Option<&Path>) -> Vec<Stri
             let path = entry["path"].as_str().map_or(entry["path"].clone(), |path| path.trim_end_matches('/').into());
             vec![serde_json::json!({ "path": path, "text": "" })]
         });
+        // As in Docker, an inner mount hides what an outer one has there.
+        let (outer, is_writable) = (path_of(entry), entry["writable"] == true);
+        let inner =
+            mounts.iter().filter(|(path, writable)| (is_writable || *writable) && path != outer && path.starts_with(outer));
+        read.retain(|file| !inner.clone().any(|(path, _)| path_of(file).starts_with(path)));
+        if read.is_empty() {
+            hidden.push(index);
+            continue;
+        }
         *entry = read.remove(0);
         more.extend(read);
     }
+    hidden.into_iter().rev().for_each(|index| _ = entries.remove(index));
     entries.extend(more);
     errors
+}
+
+fn path_of(entry: &Value) -> &Path {
+    Path::new(entry["path"].as_str().unwrap_or_default())
 }
 
 /// What a definition has so far.

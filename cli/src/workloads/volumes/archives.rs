@@ -50,16 +50,16 @@ pub(crate) struct ExportArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct ImportArgs {
     /// `OWNER:NAME[:INSTANCE]`, or its id
-    volume: String,
+    pub(crate) volume: String,
     /// A tar archive, which may be compressed with gzip; - is standard input
     #[arg(default_value = STANDARD)]
-    file: PathBuf,
+    pub(crate) file: PathBuf,
     /// Delete what the volume contains now
     #[arg(long)]
-    replace: bool,
+    pub(crate) replace: bool,
     /// The complete name or id of the node that gets it [default: where it is, or the best node that fits]
     #[arg(long)]
-    node: Option<String>,
+    pub(crate) node: Option<String>,
 }
 
 pub(super) async fn export(context: &CommandContext, ExportArgs { volume, file }: ExportArgs) -> Result<(), Failure> {
@@ -102,7 +102,40 @@ pub(super) async fn export(context: &CommandContext, ExportArgs { volume, file }
     Ok(())
 }
 
+/// A finished import.
+pub(crate) struct Uploaded {
+    before: Volume,
+    after: Volume,
+    json: serde_json::Value,
+    bytes: u64,
+    took: String,
+}
+
 pub(super) async fn import(context: &CommandContext, args: ImportArgs) -> Result<(), Failure> {
+    let (screen, replace) = (&context.screen, args.replace);
+    let Uploaded { before: Volume { reference, directory, .. }, after, json, bytes, took } = upload(context, args).await?;
+    let Volume { node, is_orphaned, .. } = after;
+    if is_orphaned {
+        let warning = format!(
+            "{reference} is orphaned: no task gets the data until an app with this volume has such an instance, or a job names it. If \
+             the name is a mistake: drover volumes delete {reference}"
+        );
+        warn(screen, &[warning]);
+    }
+    // The import has succeeded, whether or not this request does.
+    let replaced = if replace {
+        context.client.read(routes::ListVolumes::at().with("copies", true).with("search", &directory)).await.ok()
+    } else {
+        None
+    };
+    for copy in replaced.iter().flat_map(|list| &list.volumes).filter(|volume| volume.state.is_copy()) {
+        screen.notice(&format!("its former content stays on {} as {}", copy.node, copy.reference));
+    }
+    let size = text::size(bytes);
+    screen.object(&json, &reference, || format!("{reference}: imported {size} on {node} in {took}\n"))
+}
+
+pub(crate) async fn upload(context: &CommandContext, args: ImportArgs) -> Result<Uploaded, Failure> {
     let ImportArgs { volume, file, replace, node } = args;
     let screen = &context.screen;
     let cannot_read = |error: io::Error| {
@@ -121,7 +154,8 @@ pub(super) async fn import(context: &CommandContext, args: ImportArgs) -> Result
         context.client.upload(dry_run.clone(), StreamBody::new(stream::iter([frame])).boxed_unsync()).await.map(|_| before)
     };
     let attempt = async || check().await.map_err(|failure| AttemptError::temporary_if_handover(vec![failure]));
-    let Volume { reference, directory, .. } = retry(screen, Some(HANDOVER_TIMEOUT), attempt).await?;
+    let before = retry(screen, Some(HANDOVER_TIMEOUT), attempt).await?;
+    let Volume { reference, directory, .. } = before.clone();
     input = Box::new(io::Cursor::new(start).chain(input));
     let mut progress = Progress::new(screen, &reference);
     // A pipe can only be read once.
@@ -151,25 +185,8 @@ pub(super) async fn import(context: &CommandContext, args: ImportArgs) -> Result
         screen.notice(&format!("{reference}: the upload was interrupted; sending the archive again"));
         input = open(&file).map_err(cannot_read)?.0;
     };
-    let Volume { node, is_orphaned, .. } = reply.decode()?.volume;
-    if is_orphaned {
-        let warning = format!(
-            "{reference} is orphaned: no task gets the data until an app with this volume has such an instance, or a job names it. If \
-             its app is not just stopped, and the name is a mistake: drover volumes delete {reference}"
-        );
-        warn(screen, &[warning]);
-    }
-    // The import has succeeded, whether or not this request does.
-    let replaced = if replace {
-        context.client.read(routes::ListVolumes::at().with("copies", true).with("search", &directory)).await.ok()
-    } else {
-        None
-    };
-    for copy in replaced.iter().flat_map(|list| &list.volumes).filter(|volume| volume.state.is_copy()) {
-        screen.notice(&format!("its former content stays on {} as {}", copy.node, copy.reference));
-    }
-    let size = text::size(read.load(Ordering::Relaxed));
-    screen.object(&reply.json, &reference, || format!("{reference}: imported {size} on {node} in {}\n", progress.elapsed()))
+    let (after, bytes) = (reply.decode()?.volume, read.load(Ordering::Relaxed));
+    Ok(Uploaded { before, after, json: reply.json, bytes, took: progress.elapsed() })
 }
 
 /// Waits until an interrupted import is over, and returns whether it certainly had no effect. After one that has succeeded, a second

@@ -10,6 +10,7 @@
 
 use crate::freezes::Freezes;
 use crate::prepare::programs;
+use crate::prepare::volumes::STARTED_SUFFIX;
 use crate::streams::StreamOpener;
 use bytes::BytesMut;
 use drover_api::agent::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferReport};
@@ -34,7 +35,7 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream as BlockingStream;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::net::unix::OwnedWriteHalf;
@@ -124,10 +125,19 @@ pub(crate) struct Running {
     pub(crate) name: String,
     /// The tasks that may write its volumes.
     writers: Vec<TaskId>,
+    /// When these were listed.
+    since: SystemTime,
     reports: mpsc::Sender<Vec<u8>>,
 }
 
 impl TransferJob {
+    /// Whether a task has started with one of its shared volumes, which a snapshot has not frozen.
+    fn has_new_writer(&self, since: SystemTime) -> bool {
+        let further = if let TransferWork::Backup { further, .. } = &self.work { further.as_slice() } else { &[] };
+        let started_at = |volume: &PathBuf| std::fs::metadata(format!("{}{STARTED_SUFFIX}", volume.display()))?.modified();
+        further.iter().chain([&self.directory]).flat_map(started_at).any(|at| (since..=SystemTime::now()).contains(&at))
+    }
+
     /// The directory beside the volume in which it makes a copy, and which is removed afterwards.
     pub fn scratch(&self) -> Option<PathBuf> {
         let has_one = matches!(
@@ -201,6 +211,7 @@ impl Transfers {
                     systemd,
                     name: name.clone(),
                     writers,
+                    since: SystemTime::now(),
                     reports: reports.clone(),
                 };
                 let last = match systemd.map(running) {
@@ -354,6 +365,11 @@ impl Running {
             }
             if !matches!(next, TransferReport::Running { .. }) && std::mem::take(&mut is_frozen) {
                 self.shared.freezes.record(&self.writers, &self.name, Duration::ZERO);
+                if job.has_new_writer(self.since) {
+                    // This ends the program.
+                    reports.get_mut().shutdown().await.ok();
+                    return Some(interrupted("a task that writes the volume has started during the snapshot"));
+                }
             }
             if is_forwarded(&next) {
                 self.report(&next).await;

@@ -17,7 +17,7 @@ mod tree;
 
 pub(crate) use listing::list_directories;
 pub(crate) use meter::has_project_quotas;
-pub use order::{VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
+pub use order::{STARTED_SUFFIX, VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
 pub use tree::{TreeEntry, walk_tree};
 
 use crate::prepare::programs;
@@ -160,6 +160,8 @@ impl Volumes {
         };
         let state = |volume: &PlannedVolume| Some((volume.record.clone(), user.clone(), identity_of(volume)?));
         let is_ready = |volume: &PlannedVolume| match volume.is_own {
+            // Each task needs a view, and each start of a writer is recorded.
+            _ if volume.is_shared => false,
             true => state(volume).is_some_and(|state| self.memory().prepared.get(&volume.record.id) == Some(&state)),
             false => user == VolumeUser::OfImage && state(volume).is_some(),
         };

@@ -37,6 +37,9 @@ pub struct DefinedFile {
     /// Its user in a system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// Whether it is copied into a volume.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub writable: bool,
 }
 
 /// A content that is added, changed or removed. Secrets have none.

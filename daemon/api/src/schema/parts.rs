@@ -30,6 +30,7 @@ pub(crate) fn task_file() -> Value {
         ("base64", text(), "In place of text: a binary content."),
         ("sha256", text(), "In place of text: the hash of a content that this app or job already has, as the API shows it."),
         ("mode", json!({ "type": ["string", "integer"] }), "Permissions in octal. Default: \"0644\", with secrets \"0400\"."),
+        ("writable", boolean(), "With an image: it is copied into the volume that contains its path, until a task changes that volume."),
         ("owner", text(), "With system: USER or USER:GROUP in it. Default: root."),
     ]);
     required(file, "path")

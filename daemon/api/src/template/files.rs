@@ -41,16 +41,27 @@ pub(crate) struct FileView<'a> {
     /// Its user in a system.
     #[serde(skip_serializing_if = "Option::is_none")]
     owner: Option<&'a str>,
+    /// Whether it is copied into a volume.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    writable: Option<bool>,
 }
 
 impl<'a> FileView<'a> {
-    pub(crate) fn of(TaskFile { path, content, mode, owner }: &'a TaskFile) -> Self {
+    pub(crate) fn of(TaskFile { path, content, mode, owner, is_writable }: &'a TaskFile) -> Self {
         let (sha256, secret, template) = match content {
             FileContent::Stored(hash) => (Some(Secret(hash.as_str())), None, None),
             FileContent::Secret(secret) => (None, Some(secret.name.as_str()), None),
             FileContent::Template(template) => (None, None, Some(Secret(template.text.as_str()))),
         };
-        Self { path, sha256, secret, template, mode: format!("{mode:04o}"), owner: owner.as_deref() }
+        Self {
+            path,
+            sha256,
+            secret,
+            template,
+            mode: format!("{mode:04o}"),
+            owner: owner.as_deref(),
+            writable: is_writable.then_some(true),
+        }
     }
 }
 
@@ -96,7 +107,16 @@ pub(crate) fn check(
         {
             error(file, format!("cannot be a file and also the directory of {}; remove one", inner.path));
         }
-        if let Some(volume) = volumes.clone().find(|volume| is_within(volume, &file.path)) {
+        let around = options.volumes.iter().filter(|volume| is_within(&file.path, &volume.path));
+        let home = around.max_by_key(|volume| volume.path.len()).filter(|volume| volume.is_own() || volume.is_shared);
+        let is_plain = matches!(file.content, FileContent::Stored(_)) && file.owner.is_none();
+        if file.is_writable && (container.is_none() || home.is_none() || !is_plain) {
+            let why =
+                "can only be writable with an image, in a volume that is its own or shared, and without secrets or an owner";
+            error(file, why.to_owned());
+        }
+        let is_part = file.is_writable && home.is_some_and(|volume| volume.sub_path.is_some() && volume.path == file.path);
+        if let Some(volume) = volumes.clone().find(|volume| !is_part && is_within(volume, &file.path)) {
             error(file, format!("is needed for the volume at {volume}; give the file another path"));
         }
     }
@@ -124,12 +144,13 @@ fn read_file(at: &JsonField<'_>, sum: &mut usize, errors: &mut ValidationErrors)
     let mode = at.get("mode").and_then(|mode| mode_of(mode.value).map_err(|why| mode.error(errors, why)).ok());
     let mode = mode.unwrap_or(if matches!(content, FileContent::Stored(_)) { MODE_DEFAULT } else { FILE_MODE });
     let owner = at.get("owner").and_then(|owner| read_owner(&owner, errors));
+    let is_writable = at.get("writable").and_then(|value| value.boolean(errors)).unwrap_or(false);
     let Some(path) = at.get("path") else {
         at.error(errors, "must have a path, where the task sees the file");
         return None;
     };
     let path = normalised(path.text(errors)?).map_err(|why| path.error(errors, why)).ok()?;
-    Some(TaskFile { path, content, mode, owner })
+    Some(TaskFile { path, content, mode, owner, is_writable })
 }
 
 fn read_owner(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<String> {

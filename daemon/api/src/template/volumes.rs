@@ -34,6 +34,10 @@ pub(crate) struct RequestView<'a> {
     of: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     read_only: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shared: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sub_path: Option<&'a str>,
 }
 
 impl<'a> RequestView<'a> {
@@ -45,6 +49,8 @@ impl<'a> RequestView<'a> {
             size: request.size.map(|bytes| bytes >> 20),
             of: request.of.as_deref(),
             read_only: request.is_read_only.then_some(true),
+            shared: request.is_shared.then_some(true),
+            sub_path: request.sub_path.as_deref(),
         };
         requests.iter().filter(|request| !request.is_persistent).map(view).collect_vec()
     }
@@ -134,11 +140,18 @@ pub(crate) fn check(
             }
             _ => {}
         }
+        if request.is_shared && !matches!(request.sharing_owner(user), Some(VolumeOwner::App(_))) {
+            error("shared", "needs an app as the owner of the volume; name one with `of`".to_owned());
+        }
+        if request.sub_path.is_some() && container.is_none() {
+            error("subPath", "needs an image; mount the whole volume".to_owned());
+        }
         // The reader has reported a missing one.
         if path.is_empty() {
             continue;
         }
-        let collides = |other: &&str| !other.is_empty() && overlaps(path, other);
+        let collides =
+            |other: &&str| if container.is_some() { path == other } else { !other.is_empty() && overlaps(path, other) };
         let mut others = earlier().map(|other| other.path.as_str());
         if container.is_some() && (!path.starts_with('/') || is_within(path, "/proc")) {
             error("path", "must be an absolute path outside /proc, because the task runs in an image".to_owned());
@@ -177,5 +190,10 @@ fn read_request(at: &JsonField<'_>, errors: &mut ValidationErrors) -> VolumeRequ
         size.error(errors, "must be left out with `of`: the owner of a volume sets its size");
     }
     let (size, of) = (size.and_then(|size| read_size(&size, errors)), of.and_then(|of| of.word(errors)));
-    VolumeRequest { name, path, size, of, is_read_only, ..VolumeRequest::default() }
+    let is_shared = at.get("shared").and_then(|value| value.boolean(errors)).unwrap_or(false);
+    let sub_path = at.get("subPath").and_then(|part| {
+        let path = super::files::normalised(part.text(errors)?.trim_matches('/'));
+        path.map_err(|why| part.error(errors, why)).ok()
+    });
+    VolumeRequest { name, path, size, of, is_read_only, is_shared, sub_path, ..VolumeRequest::default() }
 }

@@ -267,6 +267,10 @@ pub(crate) const FIELDS: &[Field<Read>] = &[
     // Every Compose file has it, and must also work at an earlier cluster version.
     ("stableAddress", boolean, "Whether its name gives one lasting address on the cluster network also if it has several instances.",
         |at, app, errors| set(&mut app.has_stable_address, at.boolean(errors).filter(|_| at.cluster_has(Feature::AppAddresses)))),
+    ("portVariables", boolean, "Whether its tasks get HOST, PORT and the other variables of their ports. Default: true.",
+        |at, app, errors| app.omits_port_variables = at.boolean(errors) == Some(false) && is_supported(at, Feature::OmittedVariables, errors)),
+    ("restart", || parts::words("always on-failure"), "With on-failure, an instance that exits with 0 by itself is not started again. Default: always.",
+        |at, app, errors| app.backoff.is_success_final = is_on_failure(at, errors) && is_supported(at, Feature::FinalExits, errors)),
     ("backoffSeconds", duration, "The delay after the first failure. Default: 1 s.",
         |at, app, errors| set(&mut app.backoff.initial, read_seconds(at, errors))),
     ("backoffFactor", || json!({ "type": "number", "minimum": 1 }), "How the delay grows with each failure. Default: 1.15.",
@@ -303,6 +307,21 @@ pub(crate) const FIELDS: &[Field<Read>] = &[
         |at, app, errors| set(&mut app.dependencies, read_dependencies(at, &app.id.group(), errors))),
 ];
 
+fn is_on_failure(at: &JsonField<'_>, errors: &mut ValidationErrors) -> bool {
+    if !matches!(at.value.as_str(), Some("always" | "on-failure")) {
+        at.tolerate(errors, "must be 'always' or 'on-failure'");
+    }
+    at.value == "on-failure"
+}
+
+/// The error has the path of the member, so that the client can send a Compose project again without it.
+fn is_supported(at: &JsonField<'_>, feature: Feature, errors: &mut ValidationErrors) -> bool {
+    if !at.cluster_has(feature) {
+        at.error(errors, format!("needs cluster version {}: raise the version, or leave it out", feature.version()));
+    }
+    at.cluster_has(feature)
+}
+
 /// The members of a document that can only be combined with an app when all are read.
 struct AppMembers {
     defines_app: bool,
@@ -319,12 +338,13 @@ struct AppMembers {
 pub(crate) const OBSOLETE: [&str; 3] = ["storeUrls", "taskRateLimit", "versionsRetained"];
 
 /// Members that the API adds to a definition. Clients may send them back; they are ignored.
-pub(crate) const READ_ONLY: [&str; 13] = [
+pub(crate) const READ_ONLY: [&str; 14] = [
     "deployments",
     "lastTaskFailure",
     "readinessCheckResults",
     "taskStats",
     "tasks",
+    "tasksFinished",
     "tasksHealthy",
     "tasksRunning",
     "tasksStaged",
@@ -439,7 +459,7 @@ impl AppMembers {
         }
         crate::template::downloads::check(&app.options, app.container.is_some(), path, errors);
         crate::template::files::check(&app.options, app.container.as_deref(), &app.properties, path, errors);
-        container::drop_name(&mut app, at, errors, |app, errors| self.network.apply(app, current, at, errors));
+        container::translate_parameters(&mut app, at, errors, |app, errors| self.network.apply(app, current, at, errors));
         persistent::remove_entries(&mut app);
         secrets::remove_entries(&mut app);
         every_node::check(&app, path, errors);
@@ -470,9 +490,9 @@ fn check_volumes(app: &App, has_residency: bool, path: &str, errors: &mut Valida
     if has_residency && !app.has_own_volumes() {
         errors.push(&format!("{path}/residency"), "must be left out, or the app needs a persistent volume");
     }
-    if app.instances > 1 && !app.every_node && requests.iter().any(|request| !request.is_own() && !request.is_read_only) {
-        let why =
-            "must be at most 1, because each instance would write the volume that `of` names; or mount that with readOnly";
+    let needs_it_alone = requests.iter().any(|request| !request.is_own() && !request.is_read_only && !request.is_shared);
+    if app.instances > 1 && !app.every_node && needs_it_alone {
+        let why = "must be at most 1, because each instance would write the volume that `of` names; or mount that with readOnly or shared";
         errors.push(&format!("{path}/instances"), why);
     }
 }
@@ -491,6 +511,9 @@ fn check_combinations(app: &App, path: &str, errors: &mut ValidationErrors) {
                 "must be {\"minimumHealthCapacity\":0,\"maximumOverCapacity\":0} with the label MARATHON_SINGLE_INSTANCE_APP";
             errors.push(&format!("{path}/upgradeStrategy"), why);
         }
+    }
+    if app.container.is_none() && app.before_deploy.as_deref().is_some_and(one_off::is_that_of_image) {
+        errors.push(&format!("{path}/beforeDeploy"), "must have 'cmd' or 'args'");
     }
     let check_sandbox = if app.container.is_some() { sandbox::check_with_image } else { sandbox::check_with_user };
     for error in check_sandbox(&app.properties, app.user.as_deref()) {

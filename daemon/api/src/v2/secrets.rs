@@ -60,7 +60,13 @@ pub(super) fn add_volumes(app: &mut App, volumes: Vec<(String, SecretRef)>) {
         let is_in_sandbox = app.container.is_some() && !container_path.starts_with('/');
         let path = if is_in_sandbox { format!("{SANDBOX}/{container_path}") } else { container_path.clone() };
         app.secret_notation.volumes.insert(path.clone(), container_path);
-        app.options.files.push(TaskFile { path, content: FileContent::Secret(secret), mode: FILE_MODE, owner: None });
+        app.options.files.push(TaskFile {
+            path,
+            content: FileContent::Secret(secret),
+            mode: FILE_MODE,
+            owner: None,
+            is_writable: false,
+        });
     }
     app.options.files.sort_by(|a, b| a.path.cmp(&b.path));
 }

@@ -141,6 +141,7 @@ fn check_volumes(app: &App, one: &Sidecar, step: &TaskSpec, path: &str, errors: 
     }
     for (index, volume) in step.options.volumes.iter().enumerate().filter(|(_, volume)| !volume.path.is_empty()) {
         let others = step.options.volumes[..index].iter().map(|other| other.path.as_str());
+        let others = others.filter(|other| step.image.is_none() || *other == volume.path);
         if let Err(why) = check_path(&volume.path, step, others) {
             errors.push(&list, format!("must give the volume {} another path than {}: {why}", volume.name, volume.path));
         }

@@ -196,7 +196,7 @@ impl<'a> Planner<'a, '_> {
         let (app, held) = (&record.app, record.held());
         let resizable = if held.is_none() { state.instances_to_resize(record, app) } else { Vec::new() };
         let resized = |task: &'a Task| Some((Instance::of(task), Fate::Resize(Box::new(resize(task)?))));
-        let fates = resizable.into_iter().filter_map(resized).collect_vec();
+        let mut fates = resizable.into_iter().filter_map(resized).collect_vec();
         // A stop only waits for other stops, because an app may never come up.
         let only_stops = |deployment: &Deployment| {
             let mut records = deployment.current_actions().iter().filter_map(|action| state.apps.get(&action.app));
@@ -205,6 +205,18 @@ impl<'a> Planner<'a, '_> {
         let is_waiting =
             || state.deployments_of(&app.id).any(|it| it.is_waiting(&app.id) && (app.instances > 0 || only_stops(it)));
         let mut plan = Plan::default();
+        // What the app waits for may need the volume.
+        if held.is_some() || is_waiting() {
+            for instance in state.instances_of_app(&app.id).filter(|it| !it.is_being_killed()) {
+                if app.is_kept_from_sharing_by(&instance.task().spec) {
+                    let until = self.back_off(record.failures);
+                    (plan.may_prefetch, plan.wake_at) = (until.is_none(), until);
+                    fates.push((instance, Fate::Replace(Replacement::InPlace)));
+                } else if state.writes_unshared_volume(app, &instance.task().spec) {
+                    fates.push((instance, Fate::Stop(REPLACED)));
+                }
+            }
+        }
         match held {
             // Which instances are old is known after these commands.
             _ if !fates.is_empty() => plan.groups.push(Group { fates, ..Group::default() }),
@@ -217,7 +229,7 @@ impl<'a> Planner<'a, '_> {
             None if !state.equal_instances(record).is_empty() => {}
             _ if app.every_node => self.plan_every_node(&mut plan),
             None => {
-                let wanted = Wanted { count: app.instances, failures: record.failures, may_launch: true };
+                let wanted = Wanted { count: record.wanted(), failures: record.failures, may_launch: true };
                 self.plan_group(&mut plan, Instances::of(state, app, self.clock), Group::default(), &wanted);
             }
             Some(held) => {

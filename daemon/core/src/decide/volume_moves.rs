@@ -45,9 +45,16 @@ pub fn companions<'a>(state: &'a ClusterState, owner: &VolumeOwner, instance: u3
     found
 }
 
+/// The instances that these volumes take with them: their own, and those of the apps that share them.
+pub fn instances_with(state: &ClusterState, volumes: &[&Volume]) -> BTreeSet<(VolumeOwner, u32)> {
+    let sharers = volumes.iter().flat_map(|volume| state.sharers_of(volume));
+    let of_sharers = sharers.flat_map(|app| (0..app.instances).map(|number| (VolumeOwner::App(app.id.clone()), number)));
+    volumes.iter().map(|volume| (volume.owner.clone(), volume.instance)).chain(of_sharers).collect()
+}
+
 /// What these volumes and one task of each of their instances take of a node. `used`: the bytes in a volume, as far as they are known.
 pub fn room(state: &ClusterState, volumes: &[&Volume], used: &dyn Fn(&Volume) -> u64) -> Scalars {
-    let of_task = |(owner, _): (&VolumeOwner, u32)| match owner {
+    let of_task = |(owner, _): &(VolumeOwner, u32)| match owner {
         VolumeOwner::App(id) => Some(state.apps.get(id)?.app.template().room()),
         VolumeOwner::Job { name, .. } => {
             state.options_of(owner).and(state.jobs.get(name)).map(|entry| entry.job.template().room())
@@ -62,8 +69,8 @@ pub fn room(state: &ClusterState, volumes: &[&Volume], used: &dyn Fn(&Volume) ->
         }
     };
     let disk_bytes = volumes.iter().map(beyond_definition).fold(0, u64::saturating_add);
-    let instances: BTreeSet<(&VolumeOwner, u32)> = volumes.iter().map(|volume| (&volume.owner, volume.instance)).collect();
-    instances.into_iter().filter_map(of_task).fold(Scalars { disk_bytes, ..Scalars::default() }, |sum, task| sum.plus(&task))
+    let instances = instances_with(state, volumes);
+    instances.iter().filter_map(of_task).fold(Scalars { disk_bytes, ..Scalars::default() }, |sum, task| sum.plus(&task))
 }
 
 /// Whether another pass while the tasks run would shorten the last one. `sent`: the bytes that each pass so far has sent.

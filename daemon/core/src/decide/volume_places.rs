@@ -4,6 +4,7 @@
 //! node if it has none yet. A job has one place. So has an app that only mounts volumes of others.
 
 use crate::decide::data_nodes::names;
+use crate::model::agent::Agent;
 use crate::model::ids::{AgentId, VolumeId};
 use crate::model::task::{Task, TaskSpec};
 use crate::model::template::Template;
@@ -22,11 +23,13 @@ pub struct VolumePlaces {
     waits: Vec<(Option<AgentId>, VolumeWait)>,
     /// Nodes on which an instance without volumes could keep one that waits from returning, because of a constraint.
     kept: BTreeSet<AgentId>,
-    /// The owners of the volumes that the tasks write.
+    /// The only nodes for those without volumes; `None`: all.
+    fresh_nodes: Option<BTreeSet<AgentId>>,
+    /// The owners of the volumes that the tasks write or create.
     written: BTreeSet<VolumeOwner>,
-    /// Whether any number of tasks can take the one place, because they only read.
+    /// Whether any number of tasks can take the one place, because they only read or share.
     is_shared: bool,
-    /// Whether only one place can be taken, because each task writes the same volume of another owner.
+    /// Whether only one place can be taken, because each task writes the same volume of another owner, or would create the same shared one.
     is_single: bool,
     /// The names of the nodes of the places or, if there are none, of the volumes.
     hosts: String,
@@ -51,10 +54,12 @@ impl VolumePlaces {
     ) -> Option<Self> {
         let requests = Some(&template.options.volumes).filter(|requests| !requests.is_empty())?;
         let has_own = requests.iter().any(VolumeRequest::is_own);
-        let is_single = requests.iter().any(|request| !request.is_own() && !request.is_read_only);
+        let is_single = requests.iter().any(|request| !request.is_own() && !request.is_read_only && !request.is_shared);
         let mut places = Self { is_shared: !has_own && !is_single, is_single, ..Self::default() };
         let stays = |task: &Task| matches!(user, VolumeOwner::App(_)) && task.kill.is_none() && !is_gone(task);
-        let is_vacant = |number: &u32| !has_own || !state.task_of_instance(user, *number).is_some_and(stays);
+        let is_vacant = |number: &u32| {
+            !has_own || !(state.task_of_instance(user, *number).is_some_and(stays) || state.skips_instance(user, *number))
+        };
         let counts_tasks = template.constraints.iter().any(|constraint| constraint.operator.counts_tasks());
         let mut agents = BTreeSet::new();
         for number in (0..if has_own { instances } else { 1 }).filter(is_vacant) {
@@ -68,6 +73,11 @@ impl VolumePlaces {
             }
             let written = requests.iter().zip(&site.volumes).filter(|(request, _)| request.may_write());
             places.written.extend(written.map(|(_, volume)| volume.map_or(user, |volume| &volume.owner).clone()));
+            let missing = requests.iter().zip(&site.volumes).filter(|(_, volume)| volume.is_none());
+            for owner in missing.filter_map(|(request, _)| request.sharing_owner(user)) {
+                places.is_single = true;
+                places.written.insert(owner);
+            }
             let bound = |volume: &Volume| (BoundVolume { id: volume.id.clone(), is_new: volume.is_new }, volume.size);
             let place = Place { number, volumes: site.volumes.iter().map(|volume| volume.map(bound)).collect() };
             match agent {
@@ -84,7 +94,17 @@ impl VolumePlaces {
 
     /// Whether the next task may run on this node.
     pub fn allows(&self, agent: &AgentId) -> bool {
-        self.returns_to(agent) || (self.has_fresh() && !self.kept.contains(agent))
+        let is_open = !self.kept.contains(agent) && self.fresh_nodes.as_ref().is_none_or(|nodes| nodes.contains(agent));
+        self.returns_to(agent) || (self.has_fresh() && is_open)
+    }
+
+    /// Lets a task without volumes choose the node of these `apps`: one of `nodes`, unless there is none.
+    pub(crate) fn choose_for(&mut self, apps: impl Iterator<Item = VolumeOwner>, nodes: &[&Agent]) {
+        self.written.extend(apps);
+        if !nodes.is_empty() {
+            self.fresh_nodes = Some(nodes.iter().map(|agent| agent.info.id.clone()).collect());
+            self.hosts = names(nodes);
+        }
     }
 
     /// Whether this node has the volumes of a task that can be launched.
@@ -132,6 +152,7 @@ impl VolumePlaces {
         }
         if self.is_single {
             self.returning.clear();
+            self.fresh.clear();
         }
         for (request, volume) in spec.options.volumes.iter_mut().zip(place.volumes) {
             let (bound, size) = volume.unwrap_or_else(|| (BoundVolume { id: VolumeId::new(new_id()), is_new: true }, None));

@@ -176,6 +176,7 @@ impl Changes {
         }
         for volume in now.volumes.changes_since(&before.volumes).filter_map(|(_, old, new)| new.or(old)) {
             self.add(WorkloadId::of_owner(&volume.owner));
+            self.apps.extend(now.sharers_of(volume).map(|app| app.id.clone()));
         }
         self.jobs.extend(now.runs.changes_since(&before.runs).filter_map(|(_, old, new)| Some(new.or(old)?.job.clone())));
         for (id, old, new) in now.deployments.changes_since(&before.deployments) {

@@ -49,7 +49,7 @@ pub fn held_for_others(state: &ClusterState, except: &str) -> BTreeMap<AgentId, 
 pub(super) fn holds_of(state: &ClusterState, app: &App) -> BTreeMap<AgentId, Hold> {
     let mut holds: BTreeMap<AgentId, Hold> = BTreeMap::new();
     let vacancies = vacancies(state, app);
-    if vacancies.is_empty() {
+    if vacancies.is_empty() || state.wanted(app) == 0 {
         return holds;
     }
     let room = app.template().room();
@@ -92,6 +92,15 @@ fn vacancies<'a>(state: &'a ClusterState, app: &App) -> Vec<(AgentId, Option<&'a
         };
         return nodes.filter_map(vacancy).collect_vec();
     }
+    if app.shares_volumes()
+        && let Some(anchor) = state.volume_site(&VolumeOwner::App(app.id.clone()), &app.options.volumes, 0, &|_| true).anchor
+    {
+        let there = state.tasks_of_app(&app.id).filter(|task| task.agent == anchor.agent);
+        let (mut stopping, staying): (Vec<&Task>, Vec<&Task>) = there.partition(|task| task.kill.is_some());
+        let missing = (staying.len()..state.wanted(app) as usize).map(|_| (anchor.agent.clone(), stopping.pop()));
+        let target = anchor.phase.target().filter(|target| **target != anchor.agent);
+        return missing.chain((0..state.wanted(app)).filter_map(|_| Some((target?.clone(), None)))).collect_vec();
+    }
     if !app.has_own_volumes() {
         let Some(nodes) = DataNodes::of(state, app, |_| false) else { return Vec::new() };
         let stopping: BTreeMap<&AgentId, &Task> = state.tasks_of_app(&app.id).map(|task| (&task.agent, task)).collect();
@@ -103,7 +112,7 @@ fn vacancies<'a>(state: &'a ClusterState, app: &App) -> Vec<(AgentId, Option<&'a
     let wanted = state.volumes_of(&owner).take_while(|volume| volume.instance < app.instances);
     for volume in wanted.filter(|volume| last.replace(volume.instance) != Some(volume.instance)) {
         let site = state.volume_site(&owner, &app.options.volumes, volume.instance, &|_| false);
-        let Some(anchor) = site.anchor else { continue };
+        let Some(anchor) = site.anchor.filter(|_| !state.skips_instance(&owner, volume.instance)) else { continue };
         let task = state.task_of_instance(&owner, volume.instance);
         if task.is_none_or(|task| task.kill.is_some()) {
             vacancies.push((anchor.agent.clone(), task.filter(|task| task.agent == anchor.agent)));

@@ -10,6 +10,7 @@ use crate::decide::matcher::{NoMatchReason, Offered, Rank, Requirements, allocat
 use crate::decide::released_ports::ReleasedPorts;
 use crate::decide::runs;
 use crate::decide::service_places::ServicePlaces;
+use crate::decide::sharers::volume_places;
 use crate::decide::volume_places::VolumePlaces;
 use crate::model::app::{App, Constraint, Failures, Operator};
 use crate::model::app_spec;
@@ -95,7 +96,7 @@ pub(super) fn requirements_of_one_off(
     one_off: &App,
     released_ports: Arc<ReleasedPorts>,
 ) -> Requirements {
-    let volumes = VolumePlaces::of(state, &VolumeOwner::App(app.id.clone()), one_off.template(), 1, &|_| false);
+    let volumes = volume_places(state, &VolumeOwner::App(app.id.clone()), one_off.template(), 1, &|_| false);
     let with_data = if app.is_exclusive() { with_data(state, app) } else { Vec::new() };
     let node = with_data.first().map(|agent| agent.info.id.clone());
     // What is held for the app's instances stays theirs, unless none of them can start before this task has ended.
@@ -136,7 +137,7 @@ impl<'a> LaunchRequest<'a> {
                 let data_nodes = DataNodes::of(state, app, &is_gone);
                 let is_own_gone = |task: &Task| task.spec.workload.name() == id.as_str() && is_gone(task);
                 let volumes =
-                    VolumePlaces::of(state, &VolumeOwner::App(id.clone()), app.template(), current.instances, &is_own_gone);
+                    volume_places(state, &VolumeOwner::App(id.clone()), app.template(), current.instances, &is_own_gone);
                 let mut requirements = Requirements::of_app(app, data_nodes, Arc::clone(released_ports)).of_instance(current);
                 if app.every_node && !current.every_node {
                     let unique = Constraint { field: "hostname".to_owned(), operator: Operator::Unique, value: None };
@@ -148,7 +149,7 @@ impl<'a> LaunchRequest<'a> {
                 let run = state.runs.get(id)?;
                 let job = &state.jobs.get(&run.job)?.job;
                 let requirements = Requirements::of_run(job, &run.arguments, Arc::clone(released_ports));
-                let volumes = VolumePlaces::of(state, &VolumeOwner::of_job(job), job.template(), 1, &|_| false);
+                let volumes = volume_places(state, &VolumeOwner::of_job(job), job.template(), 1, &|_| false);
                 let (service, node) = (ServicePlaces::of(state, job), run.node.clone());
                 (Source::Run(job, run), role_of_jobs(), Requirements { volumes, service, node, ..requirements })
             }

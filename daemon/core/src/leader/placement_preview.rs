@@ -120,7 +120,9 @@ pub fn for_move<'a>(
     let defined = match owner {
         VolumeOwner::App(id) => state.apps.get(id).map(|record| {
             let others: Vec<&Task> = state.tasks_of_app(id).filter(|task| stays(task)).collect_vec();
-            (Requirements::of_app(&record.app, None, Arc::default()), role_of_app(&record.app), others)
+            // Those that share a path of the node with it would lose that.
+            let data_nodes = DataNodes::of(state, &record.app, |_| true).filter(|_| record.app.shares_volumes());
+            (Requirements::of_app(&record.app, data_nodes, Arc::default()), role_of_app(&record.app), others)
         }),
         VolumeOwner::Job { name, .. } => {
             let job = state.jobs.get(name).map(|entry| &entry.job).filter(|job| VolumeOwner::of_job(job) == *owner);

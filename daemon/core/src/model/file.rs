@@ -33,6 +33,9 @@ pub struct TaskFile {
     /// `USER` or `USER:GROUP` of its [system](crate::model::system); `None`: the user of the task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// Whether it is copied into the volume that contains its path, for the task to change.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub is_writable: bool,
 }
 
 /// The source of a file's bytes.

@@ -29,12 +29,13 @@ impl App {
         app.constraints.retain(|rule| !rule.operator.counts_tasks() || names_value(rule));
         app.properties.retain(|name, _| !NOTIFYING.contains(&name.as_str()));
         app.options.network.iter_mut().for_each(|network| (network.mappings, network.unpublished) = Default::default());
-        app.options.volumes.retain(|volume| !volume.is_own() || has_volume(&volume.name));
+        app.options.volumes.retain(|volume| !volume.is_own() || volume.is_shared || has_volume(&volume.name));
         for volume in &mut app.options.volumes {
             volume.of.get_or_insert_with(|| self.id.to_string());
-            (volume.size, volume.is_read_only) = (None, volume.is_read_only || self.instances > 0);
+            (volume.size, volume.is_read_only) = (None, volume.is_read_only || (self.instances > 0 && !volume.is_shared));
         }
-        let written = if self.is_exclusive() { WrittenPaths::of_app(self) } else { WrittenPaths::default() };
+        let is_only_task = self.instances == 0 && kind == OneOffKind::BeforeDeploy && self.shares_volumes();
+        let written = if self.is_exclusive() && !is_only_task { WrittenPaths::of_app(self) } else { WrittenPaths::default() };
         let is_written = |path: &str| path.starts_with('/') && written.contains(&plain_path(path));
         if let Some(options) = app.container.as_mut().map(|container| &mut container.options) {
             if let Network::Bridge(mappings) = &mut options.network {

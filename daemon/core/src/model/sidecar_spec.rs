@@ -101,7 +101,9 @@ impl TaskSpec {
         if let Some(step) = &self.options.step_of {
             return &step.user_key;
         }
-        let volumes = self.options.volumes.iter().filter(|request| request.is_own()).filter_map(VolumeRequest::id);
+        let is_its_own =
+            |request: &&VolumeRequest| request.is_own() && (!request.is_shared || self.instance_number() == Some(0));
+        let volumes = self.options.volumes.iter().filter(is_its_own).filter_map(VolumeRequest::id);
         volumes.map(VolumeId::stem).min().unwrap_or(own.as_str())
     }
 

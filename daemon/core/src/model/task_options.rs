@@ -133,11 +133,13 @@ impl TaskOptions {
             step_of,
             service,
         } = self;
+        let shares = volumes.iter().any(|volume| volume.is_shared || volume.sub_path.is_some());
         let fields = [
             (group.is_some(), Feature::JobGroups, Ability::JobGroups),
             (!crate::is_default(limits), Feature::ResourceLimits, Ability::ResourceLimits),
             (!devices.is_empty(), Feature::Devices, Ability::Devices),
             (!volumes.is_empty() || *is_disk_enforced, Feature::Volumes, Ability::Volumes),
+            (shares || files.iter().any(|file| file.is_writable), Feature::SharedVolumes, Ability::SharedVolumes),
             (!host_volumes.is_empty(), Feature::SharedDirectories, Ability::SharedDirectories),
             (self.secrets().next().is_some(), Feature::Secrets, Ability::Secrets),
             (self.templates().next().is_some(), Feature::SecretTemplates, Ability::SecretTemplates),

@@ -3,6 +3,9 @@
 //!
 //! Each instance of an app has a number, and one volume of each name. A job has those of instance 0. The launch of an instance's
 //! first task creates their records. Only an operator removes one.
+//!
+//! A *shared* volume is that of instance 0 for all instances of its app. All tasks that mount it as shared may write it together, and the
+//! first of them creates it.
 
 use crate::model::ids::{AgentId, AppId, GroupId, JobName, VolumeId};
 use crate::model::time::Timestamp;
@@ -14,7 +17,7 @@ use std::fmt;
 pub const INSTANCE_VARIABLE: &str = "DROVER_INSTANCE";
 
 /// Maximum number of entries of `volumes` in a definition.
-pub const REQUESTS_MAX: usize = 16;
+pub const REQUESTS_MAX: usize = 32;
 
 /// Maximum number of volumes in a cluster. They outlive their owners, so the limit of the state's size does not bound them.
 pub const VOLUMES_MAX: usize = 100_000;
@@ -35,6 +38,12 @@ pub struct VolumeRequest {
     /// Whether the task may only read it.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_read_only: bool,
+    /// Whether it may be written together with other tasks that have this too.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub is_shared: bool,
+    /// The file or directory in the volume that a container mounts; `None`: the whole volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sub_path: Option<String>,
     /// Whether the definition has it as one of Marathon's persistent volumes, and so shows it in that form.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_persistent: bool,
@@ -105,6 +114,23 @@ impl VolumeRequest {
     /// Whether its task may change the volume. The start of an owner may change the owners of all files, even if it only reads.
     pub fn may_write(&self) -> bool {
         self.is_own() || !self.is_read_only
+    }
+
+    /// The owner and the instance of the volume that a launch of this `instance` of `user` creates if it is missing.
+    pub fn created_for(&self, user: &VolumeOwner, instance: u32) -> Option<(VolumeOwner, u32)> {
+        let Some(of) = &self.of else { return Some((user.clone(), if self.is_shared { 0 } else { instance })) };
+        let app = user.neighbours(of).into_iter().find(|owner| self.is_shared && matches!(owner, VolumeOwner::App(_)))?;
+        Some((app, 0))
+    }
+
+    /// The app that owns it, if it is shared.
+    pub fn sharing_owner(&self, user: &VolumeOwner) -> Option<VolumeOwner> {
+        self.is_shared.then(|| self.created_for(user, 0))?.map(|(owner, _)| owner)
+    }
+
+    /// Whether this entry of an owner's definition means one of its volumes.
+    pub fn names(&self, volume: &Volume) -> bool {
+        self.is_own() && self.name == volume.name && (!self.is_shared || volume.instance == 0)
     }
 
     /// The id of the volume, in a launched task.

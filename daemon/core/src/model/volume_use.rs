@@ -59,6 +59,17 @@ impl Template<'_> {
 }
 
 impl App {
+    /// Whether it mounts a shared volume, so that all its instances are on one node.
+    pub fn shares_volumes(&self) -> bool {
+        self.options.volumes.iter().any(|request| request.is_shared)
+    }
+
+    /// Whether an instance of an earlier version is the only writer of a volume that this version shares.
+    pub fn is_kept_from_sharing_by(&self, instance: &TaskSpec) -> bool {
+        let shares = |name: &str| self.options.volumes.iter().any(|own| own.is_own() && own.is_shared && own.name == name);
+        instance.options.volumes.iter().any(|mount| mount.is_own() && !mount.is_shared && shares(&mount.name))
+    }
+
     /// Whether its instances have numbers, because they have volumes of their own.
     pub fn has_own_volumes(&self) -> bool {
         self.options.volumes.iter().any(VolumeRequest::is_own)

@@ -87,8 +87,12 @@ impl Steps {
         let image = image.map(|image| Needs::Image(image.source.clone(), spec.options.pull_secret.clone()));
         let contents = has_contents(spec).then(|| Needs::Contents(task.clone()));
         let downloads = (!spec.options.downloads.is_empty()).then(|| Needs::Downloads(task.clone()));
-        let mut own =
-            spec.options.volumes.iter().filter(|request| request.is_own()).filter_map(|request| request.bound.as_ref());
+        let mut own = spec
+            .options
+            .volumes
+            .iter()
+            .filter(|request| request.is_own() || request.is_shared)
+            .filter_map(|request| request.bound.as_ref());
         let volumes = (spec.step_kind().is_none() && own.any(|bound| bound.is_new || image.is_some()))
             .then(|| Needs::Volumes(task.clone()));
         let network = (spec.uses_cluster_resolver() && (spec.step_kind().is_none() || downloads.is_some()))

@@ -37,6 +37,7 @@ fn files(letters: &str) -> TaskOptions {
         content: FileContent::Stored(ContentHash::new(letter.to_string())),
         mode: 0o644,
         owner: None,
+        is_writable: false,
     };
     TaskOptions { files: letters.chars().enumerate().map(file).collect(), ..TaskOptions::default() }
 }

@@ -64,7 +64,7 @@ impl ClusterState {
         instance: u32,
         is_gone: &dyn Fn(&Task) -> bool,
     ) -> VolumeSite<'_> {
-        let find = |request: &VolumeRequest| match request.is_own() {
+        let find = |request: &VolumeRequest| match request.is_own() && !request.is_shared {
             true => self.volume_of(user, instance, &request.name),
             false => self.borrowed_volume(user, request),
         };
@@ -72,7 +72,9 @@ impl ClusterState {
         let has_own = requests.iter().any(VolumeRequest::is_own);
         // A volume that is added lands beside the others of its instance, also those that the definition no longer names.
         let earlier = || self.volumes_of_instance(user, instance).next().filter(|_| has_own);
-        let anchor = volumes.iter().flatten().next().copied().or_else(earlier);
+        let sharing = || requests.iter().filter_map(|request| request.sharing_owner(user));
+        let of_owner = || sharing().find_map(|owner| self.volumes_of_instance(&owner, 0).next());
+        let anchor = volumes.iter().flatten().next().copied().or_else(of_owner).or_else(earlier);
 
         let of_node = || anchor.and_then(|anchor| self.wait_for_node(anchor, &volumes));
         let of_volumes =
@@ -86,14 +88,12 @@ impl ClusterState {
             let anchor = anchor.filter(|anchor| anchor.phase.transfer().is_some() && volumes.contains(&None))?;
             Some(VolumeWait::Busy { volume: anchor.to_string(), phase: anchor.phase.to_string() })
         };
-        let of_copies = requests.iter().zip(&volumes).find_map(|(request, volume)| {
-            self.wait_for_copies(
-                match volume {
-                    Some(volume) => volume.slot(),
-                    None => request.is_own().then_some((user, instance, request.name.as_str()))?,
-                },
-                *volume,
-            )
+        let of_copies = requests.iter().zip(&volumes).find_map(|(request, volume)| match volume {
+            Some(volume) => self.wait_for_copies(volume.slot(), Some(volume)),
+            None => {
+                let (owner, instance) = request.created_for(user, instance)?;
+                self.wait_for_copies((&owner, instance, &request.name), None)
+            }
         });
         let wait = of_copies.or_else(of_node).or_else(of_volumes).or_else(of_move).or_else(of_number);
         VolumeSite { volumes, anchor, wait }
@@ -170,7 +170,7 @@ impl ClusterState {
         volume: Option<&Volume>,
         is_gone: &dyn Fn(&Task) -> bool,
     ) -> Option<VolumeWait> {
-        if let Some(of) = request.of.as_ref().filter(|_| volume.is_none_or(|volume| volume.is_new)) {
+        if let Some(of) = request.of.as_ref().filter(|_| !request.is_shared && volume.is_none_or(|volume| volume.is_new)) {
             return Some(VolumeWait::Missing { name: request.name.clone(), of: of.clone() });
         }
         let Some(volume) = volume else { return (self.volumes.len() >= VOLUMES_MAX).then_some(VolumeWait::Limit) };
@@ -180,18 +180,30 @@ impl ClusterState {
         if !request.may_write() {
             return None;
         }
+        let defined = self.requests_of(&volume.owner).iter().find(|own| own.is_own() && own.name == volume.name);
+        let is_shared = defined.is_some_and(|own| own.is_shared);
+        // A held rollout would keep the others from it with an instance of an earlier version.
+        if is_shared && request.is_own() && !request.is_shared && self.is_rollout_held(&volume.owner) {
+            return Some(VolumeWait::Busy { volume: volume.to_string(), phase: "is shared in the new version".to_owned() });
+        }
         // Otherwise the task would get the volume between two tasks of its owner, and keep that from restarting.
         if let (Some(_), VolumeOwner::App(app)) = (&request.of, &volume.owner)
             && self.apps.get(app).is_some_and(|record| record.app.instances > 0)
-            && self.requests_of(&volume.owner).iter().any(|own| own.is_own() && own.name == volume.name && !own.is_read_only)
+            && defined.is_some_and(|own| !own.is_read_only)
+            && !(is_shared && request.is_shared)
         {
             return Some(VolumeWait::Wanted { volume: volume.to_string(), app: app.to_string() });
         }
+        let excludes =
+            |mount: &VolumeRequest| if request.is_shared { mount.may_write() && !mount.is_shared } else { !mount.is_read_only };
         let writes = |task: &&Task| {
-            task.spec.options.volumes.iter().any(|mount| !mount.is_read_only && mount.id() == Some(&volume.id))
-                && !is_gone(task)
+            task.spec.options.volumes.iter().any(|mount| excludes(mount) && mount.id() == Some(&volume.id)) && !is_gone(task)
         };
         self.tasks_of_volume(&volume.id).find(writes).map(|task| VolumeWait::Used { task: task.id.to_string() })
+    }
+
+    fn is_rollout_held(&self, owner: &VolumeOwner) -> bool {
+        self.apps.get(owner.as_str()).is_some_and(|record| record.held().is_some())
     }
 
     /// Rejects a launch unless it has exactly the volumes of its instance, on their node, and may use them now.
@@ -226,16 +238,16 @@ impl ClusterState {
 
     /// Creates the records of the volumes that a launched task is the first to have, and records the sizes of the others.
     pub(super) fn record_volumes(&mut self, task: &Task, at: Timestamp) {
-        let Some(instance) = task.spec.instance_number() else { return };
-        let Some(owner) = VolumeOwner::of_task(&task.spec) else { return };
-        for request in task.spec.options.volumes.iter().filter(|request| request.is_own()) {
-            let Some(id) = request.id() else { continue };
+        let Some(user) = VolumeOwner::of_task(&task.spec) else { return };
+        let number = task.spec.instance_number().unwrap_or(0);
+        for request in &task.spec.options.volumes {
+            let Some((id, (owner, instance))) = request.id().zip(request.created_for(&user, number)) else { continue };
             let volume = match self.volumes.get(id) {
-                Some(known) if known.size == request.size => continue,
+                Some(known) if known.size == request.size || !request.is_own() => continue,
                 Some(known) => Volume { size: request.size, ..known.clone() },
                 None => Volume {
                     id: id.clone(),
-                    owner: owner.clone(),
+                    owner,
                     name: request.name.clone(),
                     instance,
                     agent: task.agent.clone(),
@@ -295,7 +307,9 @@ impl VolumeWait {
             Self::Missing { name, of } => {
                 Some(format!("let {of} run once, or fill the volume {name} with `drover volumes import`"))
             }
-            Self::Wanted { app, .. } => Some(format!("scale {app} to 0, or mount the volume with readOnly")),
+            Self::Wanted { app, .. } => {
+                Some(format!("scale {app} to 0, mount the volume with readOnly, or set shared in both"))
+            }
             Self::Limit => Some("remove some with `drover volumes delete`".to_owned()),
             Self::Busy { .. } | Self::Used { .. } => None,
         }

@@ -1,8 +1,9 @@
 //! The records of [volumes](crate::model::volume), and which tasks use them.
 
 use super::ClusterState;
+use crate::model::app::App;
 use crate::model::ids::{TaskId, VolumeId};
-use crate::model::task::{Reason, Task, TaskState, TaskStatus};
+use crate::model::task::{Reason, Task, TaskSpec, TaskState, TaskStatus};
 use crate::model::task_options::TaskOptions;
 use crate::model::volume::{Volume, VolumeOwner, VolumeRequest};
 use std::sync::Arc;
@@ -51,12 +52,40 @@ impl ClusterState {
 
     /// Whether the current definition of its owner names a volume.
     pub fn is_volume_named(&self, volume: &Volume) -> bool {
-        self.requests_of(&volume.owner).iter().any(|request| request.is_own() && request.name == volume.name)
+        self.requests_of(&volume.owner).iter().any(|request| request.names(volume))
     }
 
-    /// The volume that an entry with `of` in the definition of `user` means, if it exists. If an app and a job have the same
+    /// Whether an earlier instance of `app` writes a volume that neither the app nor the owner shares any more.
+    pub(crate) fn writes_unshared_volume(&self, app: &App, instance: &TaskSpec) -> bool {
+        let is_withdrawn = |mount: &VolumeRequest| {
+            let volume = mount.id().and_then(|id| self.volumes.get(id));
+            !app.options
+                .volumes
+                .iter()
+                .any(|request| request.is_shared && (&request.name, &request.of) == (&mount.name, &mount.of))
+                && volume.is_some_and(|it| self.requests_of(&it.owner).iter().any(|own| own.names(it) && !own.is_shared))
+        };
+        let mut written =
+            instance.options.volumes.iter().filter(|mount| mount.is_shared && !mount.is_own() && !mount.is_read_only);
+        written.any(is_withdrawn)
+    }
+
+    /// The apps that mount a volume as a shared one.
+    pub fn sharers_of<'a>(&'a self, volume: &'a Volume) -> impl Iterator<Item = &'a App> + use<'a> {
+        let is_shared = self.requests_of(&volume.owner).iter().any(|own| own.is_shared && own.names(volume));
+        let records = is_shared.then(|| self.apps_below(volume.owner.group().as_str())).into_iter().flatten();
+        records.map(|record| &record.app).filter(move |app| {
+            let mut namesakes = app.options.volumes.iter().filter(|request| request.name == volume.name);
+            namesakes.any(|request| request.sharing_owner(&VolumeOwner::App(app.id.clone())).as_ref() == Some(&volume.owner))
+        })
+    }
+
+    /// The volume that an entry with `of` or `shared` in the definition of `user` means, if it exists. If an app and a job have the same
     /// name, it is the older one, so that a new definition never changes what others mount.
     pub fn borrowed_volume(&self, user: &VolumeOwner, request: &VolumeRequest) -> Option<&Volume> {
+        if let Some(owner) = request.sharing_owner(user) {
+            return self.volume_of(&owner, 0, &request.name);
+        }
         let owners = user.neighbours(request.of.as_deref()?);
         owners.iter().filter_map(|owner| self.volume_of(owner, 0, &request.name)).min_by_key(|volume| volume.created_at)
     }

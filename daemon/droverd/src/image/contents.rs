@@ -1,7 +1,9 @@
 //! Gives a container the secrets and the files that the agent has written for its task.
 
 use super::files::read_json;
+use super::volume_files;
 use anyhow::Context;
+use drover_core::model::file::TaskFile;
 use drover_core::model::image::SANDBOX;
 use drover_core::node::unit::{CONTENTS_FILES, CONTENTS_VARIABLES, ContainerPlan};
 use serde_json::{Value, json};
@@ -22,7 +24,8 @@ pub(super) fn add_variables(plan: &mut ContainerPlan) -> anyhow::Result<()> {
 /// `config`, after all others, because a file may be in a volume.
 pub(super) fn add_files(plan: &ContainerPlan, mounts: &str, (uid, gid): (u32, u32), config: &mut Value) -> anyhow::Result<()> {
     let (Some(directory), Some(all)) = (&plan.contents, config["mounts"].as_array_mut()) else { return Ok(()) };
-    for (index, file) in plan.files.iter().enumerate() {
+    let is_mounted = |file: &TaskFile| !file.is_writable || volume_files::place_of(plan, &file.path).is_none();
+    for (index, file) in plan.files.iter().enumerate().filter(|(_, file)| is_mounted(file)) {
         let source = format!("{mounts}/file-{index}");
         // A copy keeps the mode.
         let copied = fs::copy(format!("{directory}/{CONTENTS_FILES}/{index}"), &source);

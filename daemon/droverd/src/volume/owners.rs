@@ -116,6 +116,29 @@ pub(crate) fn was_given(directory: &Path) -> bool {
     mark_of(directory).is_some()
 }
 
+/// Whether no task can be using a shared volume yet, so that its owners may change.
+pub(crate) fn is_unclaimed(directory: &Path) -> io::Result<bool> {
+    match rustix::fs::lgetxattr(directory, MARK, &mut [0_u8; 0][..]) {
+        Err(rustix::io::Errno::NOTSUP) => Ok(directory.symlink_metadata()?.uid() == 0),
+        _ => Ok(mark_of(directory).is_none_or(|mark| mark.ends_with(CHANGING))),
+    }
+}
+
+/// Whether containers have used a volume on a node with another range of ids than the one from `base`.
+pub(crate) fn has_other_range(directory: &Path, base: u32) -> io::Result<bool> {
+    Ok(base != 0 && ![0, base].contains(&base_of(directory, directory.symlink_metadata()?.uid())))
+}
+
+/// Whether containers have arranged the owners and modes of a volume for this one, as they would under Docker.
+pub(crate) fn is_arranged_for(directory: &Path, guest: &Owner) -> io::Result<bool> {
+    const ENTRIES_MAX: usize = 256;
+    let top = directory.symlink_metadata()?;
+    let is_open = top.mode() & 0o002 != 0 || (top.gid() == guest.gid && top.mode() & 0o020 != 0);
+    let mut entries = directory.read_dir()?.take(ENTRIES_MAX).flat_map(|entry| entry?.metadata());
+    let is_in_range = guest.ids.as_ref().is_some_and(|ids| ids.contains(&top.uid()));
+    Ok(is_in_range && (is_open || entries.any(|entry| entry.uid() == guest.uid)))
+}
+
 /// Notes that `base` is the id of root among the files of a volume.
 pub(crate) fn set_base(directory: &Path, base: u32) {
     set_mark(directory, &base.to_string());

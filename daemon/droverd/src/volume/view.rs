@@ -14,9 +14,9 @@ use std::process::{Command, Stdio};
 /// The argument of `droverd volume` that selects [`hold_namespace`].
 pub(crate) const NAMESPACE_ORDER: &str = "namespace";
 
-/// Mounts the volume in `directory` at the directory `target`, for `guest`.
-pub(crate) fn mount(directory: &Path, target: &Path, guest: &Owner, is_read_only: bool) -> anyhow::Result<()> {
-    let (source, target) = (File::open(directory)?, File::open(target)?);
+/// Mounts `part` of the volume in `directory` at `target`, which exists, for `guest`.
+pub(crate) fn mount(directory: &Path, part: &Path, target: &Path, guest: &Owner, is_read_only: bool) -> anyhow::Result<()> {
+    let (source, target) = (File::open(part)?, File::open(target)?);
     let plain = || bind(&source, &target, is_read_only, None).context("cannot mount it");
     let (uid, gid) = main_owner(directory)?;
     if guest.can_use(uid) {

@@ -56,4 +56,8 @@ pub enum VolumeUser {
 }
 
 /// Suffixes of all files and directories that can belong to a volume, after the name of its own directory.
-pub const VOLUME_SUFFIXES: [&str; 8] = ["", ".deleted", ".partial", ".export", ".backup", ".seeding", ".draft", ".json"];
+pub const VOLUME_SUFFIXES: [&str; 9] =
+    ["", ".deleted", ".partial", ".export", ".backup", ".seeding", STARTED_SUFFIX, ".draft", ".json"];
+
+/// That of the file which each start of a writer of a shared volume touches.
+pub const STARTED_SUFFIX: &str = ".started";

@@ -46,6 +46,11 @@ fn each_form_is_read_and_is_the_same_after_get_and_put() {
             &["pgdata pgdata 100"],
             0,
         ),
+        (
+            json!({"container": {"docker": {"image": "x"}}, "volumes": [{"name": "a", "path": "/a/b", "shared": true, "subPath": "c/d"}, {"name": "b", "path": "/a"}]}),
+            &["a /a/b 0", "b /a 0"],
+            0,
+        ),
         // Marathon ignores a member of this name.
         (json!({"cmd": "x", "volumes": [of_node]}), &[], 0),
     ] {
@@ -66,7 +71,7 @@ fn each_form_is_read_and_is_the_same_after_get_and_put() {
 fn all_errors_of_volumes_are_reported_together() {
     let volumes = json!([
         {"name": "a/b", "path": "/a"},
-        {"name": "b", "path": "/a/b", "size": 0},
+        {"name": "b", "path": "/a", "size": 0},
         {"name": "b", "path": "relative"},
         {"name": "c", "path": "/c", "of": "/blog/db", "readOnly": true, "size": 1},
         {"name": "d", "path": "/d", "of": "/shop/db"},
@@ -101,7 +106,12 @@ fn all_errors_of_volumes_are_reported_together() {
             json!({"cmd": "x", "residency": {"taskLostBehavior": "RELAUNCH_AFTER_TIMEOUT"}}),
             &["/residency", "/residency/taskLostBehavior"],
         ),
-        (json!({"cmd": "x", "volumes": vec![json!({}); 17]}), &["/volumes"]),
+        (
+            json!({"cmd": "x", "volumes": [{"name": "a", "path": "/a", "subPath": "b"}, {"name": "b", "path": "/a/b", "subPath": "../c"}]}),
+            &["/volumes(0)/subPath", "/volumes(1)/path", "/volumes(1)/subPath"],
+        ),
+        (json!({"image": "x", "files": [{"path": "/a", "text": "", "writable": true}]}), &["/files"]),
+        (json!({"cmd": "x", "volumes": vec![json!({}); 33]}), &["/volumes"]),
     ] {
         let errors = read(&members, Mode::Apply, None).unwrap_err();
         let mut paths: Vec<&str> = errors.iter().map(|error| error.split(": ").next().unwrap()).collect();

@@ -401,3 +401,53 @@ fn a_node_that_has_become_too_small_for_an_instance_holds_nothing_for_it() {
     sim.settle();
     assert_eq!((sim.placed("/web").len(), sim.placed("/small").len()), (0, 1));
 }
+
+fn shared(name: &str, of: Option<&str>) -> VolumeRequest {
+    VolumeRequest { of: of.map(Into::into), is_shared: true, ..own(name) }
+}
+
+#[test]
+fn all_instances_of_all_sharers_write_one_volume_which_any_of_them_creates() {
+    let mut sim = Sim::new(&["b1"]);
+    sim.put(|app| (app.instances, app.options.volumes) = (0, vec![shared("data", None)]));
+    sim.put_app("/worker", |app| (app.instances, app.options.volumes) = (2, vec![shared("data", Some("web"))]), false);
+    sim.settle();
+    sim.connect("a1");
+    sim.put(|app| app.instances = 2);
+    sim.run_job("report", None, shared("data", Some("web")), 2);
+    assert_eq!((sim.state.volumes.len(), sim.hosts()), (1, vec!["b1"; 6]));
+    assert_eq!(sim.placed("/web"), ["0 b1 /web:data:0", "1 b1 /web:data:0"]);
+
+    // Without `shared` a writer needs the volume for itself.
+    sim.put(|app| app.instances = 0);
+    sim.run_job("restore", None, borrowed("web", false), 1);
+    assert!(matches!(sim.volume_wait("b1"), Some(VolumeWait::Used { .. })));
+}
+
+#[test]
+fn the_first_task_chooses_a_node_for_all_apps_that_volumes_connect() {
+    for host in ["a1", "b1", "c1"] {
+        let mut sim = Sim::new(&["a1", "b1", "c1"]);
+        for id in ["/left", "/right"] {
+            sim.put_app(id, |app| (app.instances, app.options.volumes) = (1, vec![shared("data", None)]), false);
+        }
+        sim.put(|app| {
+            use crate::model::app::{Constraint, Operator};
+            (app.instances, app.options.volumes) = (1, vec![shared("data", Some("left")), shared("data", Some("right"))]);
+            app.constraints = vec![Constraint { field: "hostname".into(), operator: Operator::Is, value: Some(host.into()) }];
+        });
+        sim.settle();
+        assert_eq!((sim.state.volumes.len(), sim.hosts()), (2, vec![host; 3]));
+    }
+}
+
+#[test]
+fn a_sharer_waits_until_the_owner_shares() {
+    let mut sim = database();
+    sim.put_app("/worker", |app| (app.instances, app.options.volumes) = (1, vec![shared("data", Some("web"))]), false);
+    sim.settle();
+    assert!(matches!(sim.volume_wait("b1"), Some(VolumeWait::Wanted { .. })));
+    sim.put(|app| app.options.volumes[0].is_shared = true);
+    sim.settle();
+    assert_eq!([sim.placed("/web"), sim.placed("/worker")], [["0 b1 /web:data:0"], ["- b1 /web:data:0"]]);
+}

@@ -252,6 +252,7 @@ pub(crate) mod tests {
             content: FileContent::Secret(secret("/db")),
             mode: 0o400,
             owner: None,
+            is_writable: false,
         };
         spec.options.files = paths.iter().map(file).collect();
         spec

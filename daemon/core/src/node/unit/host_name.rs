@@ -52,7 +52,8 @@ pub fn lasting_name(spec: &TaskSpec, facts: &NodeFacts) -> Option<LastingName> {
     let stem = stem.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' });
     let stem: String = stem.take(NAME_BYTES_MAX - end.len()).collect();
     let own = spec.options.volumes.iter().filter(|request| request.of.as_deref().is_none_or(|of| of == spec.workload.name()));
-    let ids = own.filter_map(VolumeRequest::id).filter(|id| is_volume_id(id));
+    let ids =
+        own.filter(|request| !request.is_shared || number == 0).filter_map(VolumeRequest::id).filter(|id| is_volume_id(id));
     Some(LastingName {
         name: format!("{}{end}", stem.trim_end_matches('-')),
         directories: ids.map(|id| volume_path(&facts.data_dir, id)).collect(),

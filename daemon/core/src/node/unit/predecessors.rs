@@ -1,12 +1,14 @@
 //! Which tasks a task waits for before its node starts it. A task that is being stopped holds its paths until its last process has
 //! exited. One that the masters no longer know, usually because they expunged it while the node was unreachable, also holds
-//! its ports and its place among the instances of its app. Any task that writes a volume holds that, whatever the masters assign.
+//! its ports and its place among the instances of its app. Any task that writes a volume holds that, whatever the masters assign,
+//! unless both share it. But an instance that is being stopped holds even a shared one against its replacement.
 
 use super::ledger::{Ledger, LedgerTask, Phase};
 use super::name::unit_name;
 use super::observed::ObservedUnit;
 use crate::model::ids::{TaskId, VolumeId};
 use crate::model::task::Workload;
+use crate::model::volume::VolumeRequest;
 use crate::model::written_paths::WrittenPaths;
 use itertools::Itertools;
 use std::collections::BTreeMap;
@@ -16,7 +18,7 @@ pub(super) struct Predecessors<'a> {
     /// Those that write paths or are not assigned.
     known: Vec<(&'a TaskId, &'a LedgerTask, WrittenPaths)>,
     /// All tasks, stopping or not, that write volumes, with each of these.
-    writers: Vec<(&'a TaskId, &'a VolumeId)>,
+    writers: Vec<(&'a TaskId, &'a LedgerTask, &'a VolumeRequest)>,
     /// One that is not in the ledger, so that its paths are unknown.
     orphan: Option<&'a TaskId>,
 }
@@ -30,7 +32,8 @@ impl<'a> Predecessors<'a> {
             Phase::Terminated { .. } => has_unit(id),
         };
         let stopping = ledger.tasks.iter().filter(is_stopping).map(|(id, task)| (id, task, WrittenPaths::of_task(&task.spec)));
-        let writers = with_volumes(ledger, units).flat_map(|(id, task)| written_volumes(task).map(move |volume| (id, volume)));
+        let writers =
+            with_volumes(ledger, units).flat_map(|(id, task)| written_volumes(task).map(move |volume| (id, task, volume)));
         Self {
             known: stopping.filter(|(_, task, paths)| !task.is_assigned || !paths.is_empty()).collect_vec(),
             writers: writers.collect_vec(),
@@ -47,8 +50,15 @@ impl<'a> Predecessors<'a> {
             !other.is_assigned && (is_same_app || task.ports.iter().any(|port| other.ports.contains(port)))
         };
         let known = self.known.iter().find(|(_, other, written)| paths.overlaps(written) || holds_place(other));
-        let volumes: Vec<&VolumeId> = written_volumes(task).collect_vec();
-        let writer = self.writers.iter().find(|(_, volume)| volumes.contains(volume)).map(|(id, _)| *id);
+        let volumes = written_volumes(task).collect_vec();
+        let is_replaced = |other: &LedgerTask| {
+            (other.kill_reason().is_some() || matches!(other.phase, Phase::Terminated { .. }))
+                && other.spec.instance_of().is_some_and(|app| task.spec.instance_of() == Some(app))
+        };
+        let holds_volume = |other: &LedgerTask, held: &VolumeRequest| {
+            volumes.iter().any(|own| own.id() == held.id() && (!own.is_shared || !held.is_shared || is_replaced(other)))
+        };
+        let writer = self.writers.iter().find(|(_, other, held)| holds_volume(other, held)).map(|(id, ..)| *id);
         known.map(|(id, ..)| *id).or(writer).or(self.orphan.filter(|_| !paths.is_empty() || !volumes.is_empty()))
     }
 }
@@ -75,8 +85,8 @@ fn with_volumes<'a>(
     })
 }
 
-fn written_volumes(task: &LedgerTask) -> impl Iterator<Item = &VolumeId> {
-    task.spec.options.volumes.iter().filter(|request| request.may_write()).filter_map(|request| request.id())
+fn written_volumes(task: &LedgerTask) -> impl Iterator<Item = &VolumeRequest> {
+    task.spec.options.volumes.iter().filter(|request| request.may_write() && request.id().is_some())
 }
 
 fn orphan<'a>(ledger: &Ledger, units: &'a BTreeMap<String, ObservedUnit>) -> Option<&'a TaskId> {
@@ -113,6 +123,22 @@ mod tests {
             update_ids: Vec::new(),
             backoff: None,
             is_resized: false,
+        }
+    }
+
+    #[test]
+    fn writers_run_together_if_both_share_and_neither_replaces_the_other() {
+        for (first_shares, next_shares, is_stopping, waits) in
+            [(true, true, false, false), (false, true, false, true), (true, false, false, true), (true, true, true, true)]
+        {
+            let [mut first, next] = [first_shares, next_shares].map(|is_shared| {
+                let mut task = task("a", None, Phase::Starting { manager_run: "b".into() });
+                std::sync::Arc::make_mut(&mut task.spec).options.volumes[0].is_shared = is_shared;
+                task
+            });
+            first.kill = is_stopping.then(|| "it is replaced".to_owned());
+            let ledger = Ledger { tasks: [(TaskId::new("db.1"), first)].into(), ..Ledger::default() };
+            assert_eq!(Predecessors::of(&ledger, &BTreeMap::new()).before(&next).is_some(), waits);
         }
     }
 

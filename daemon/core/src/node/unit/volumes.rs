@@ -52,6 +52,12 @@ pub struct PlannedVolume {
     pub is_read_only: bool,
     /// Whether its directory may be made.
     pub is_new: bool,
+    /// Whether other tasks may be writing it.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub is_shared: bool,
+    /// The part of it that a container mounts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sub_path: Option<String>,
 }
 
 /// The file beside a volume, for operators who have no masters to ask, and for masters that have lost its record.
@@ -125,11 +131,12 @@ pub fn check_volume_path(path: &str, has_image: bool) -> Result<(), String> {
 pub fn planned_volumes(spec: &TaskSpec, facts: &NodeFacts) -> Vec<PlannedVolume> {
     let plan = |request: &VolumeRequest| {
         let (bound, owner) = (request.bound.as_ref()?, VolumeOwner::of_task(spec)?);
-        let volume = match &request.of {
-            Some(of) => format!("{of}:{}", request.name),
-            None => owner.reference(&request.name, spec.instance_number().unwrap_or(0)),
+        let volume = match request.created_for(&owner, spec.instance_number().unwrap_or(0)) {
+            Some((owner, instance)) => owner.reference(&request.name, instance),
+            None => format!("{}:{}", request.of.as_ref()?, request.name),
         };
-        let files = spec.options.files.iter().filter_map(|file| file.path.strip_prefix(&request.path)?.strip_prefix('/'));
+        let mounted = spec.options.files.iter().filter(|file| !file.is_writable && request.sub_path.is_none());
+        let files = mounted.filter_map(|file| file.path.strip_prefix(&request.path)?.strip_prefix('/'));
         let (group, files) = (owner.group().to_string(), files.map(str::to_owned).collect_vec());
         Some(PlannedVolume {
             record: VolumeRecord { id: bound.id.clone(), volume, group, size_bytes: request.size, files },
@@ -138,6 +145,8 @@ pub fn planned_volumes(spec: &TaskSpec, facts: &NodeFacts) -> Vec<PlannedVolume>
             is_own: request.is_own() && spec.owning_sidecar(request).is_none(),
             is_read_only: request.is_read_only,
             is_new: bound.is_new,
+            is_shared: request.is_shared,
+            sub_path: request.sub_path.clone(),
         })
     };
     spec.options.volumes.iter().filter_map(plan).collect_vec()
@@ -195,7 +204,7 @@ pub(super) fn mount_volumes(
     facts: &NodeFacts,
 ) {
     for volume in planned_volumes(spec, facts) {
-        let source = match volume.is_own {
+        let source = match volume.is_own && !volume.is_shared {
             true => volume.directory,
             false => format!("{}/{}", views_directory(&facts.data_dir, task), volume.record.id),
         };

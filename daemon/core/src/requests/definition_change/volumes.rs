@@ -37,6 +37,7 @@ impl<'a> After<'a> {
     /// The apps and jobs that `of` can mean, and that have or will have the volume.
     fn lenders(&self, user: &VolumeOwner, request: &VolumeRequest) -> Vec<VolumeOwner> {
         let mut owners = request.of.as_deref().map(|of| user.neighbours(of)).unwrap_or_default();
+        owners.retain(|owner| !request.is_shared || matches!(owner, VolumeOwner::App(_)));
         owners.retain(|owner| {
             let is_defined = self.requests_of(owner).iter().any(|own| own.is_own() && own.name == request.name);
             owner != user && (is_defined || self.state.volume_of(owner, 0, &request.name).is_some())
@@ -47,7 +48,7 @@ impl<'a> After<'a> {
     /// Those that must run before `user` can.
     fn awaited_by(&self, user: &VolumeOwner, request: &VolumeRequest) -> Vec<VolumeOwner> {
         let exists = self.state.borrowed_volume(user, request).is_some_and(|volume| !volume.is_new);
-        if exists { Vec::new() } else { self.lenders(user, request) }
+        if exists || request.is_shared { Vec::new() } else { self.lenders(user, request) }
     }
 
     /// The apps and jobs that would never run, because they wait for each other's first run or for those that do.
@@ -93,6 +94,7 @@ pub(super) fn errors<'a>(
     }
     let after = After { state, changed: removed.map(|owner| (owner, &[][..])).chain(defined).collect() };
     let deadlocked = after.deadlocked();
+    let shares = |own: &VolumeRequest, name: &str| own.is_own() && own.is_shared && own.name == name;
     let mut errors = Vec::new();
     for (user, requests) in &after.changed {
         for (index, request @ VolumeRequest { name, .. }) in requests.iter().enumerate() {
@@ -105,6 +107,9 @@ pub(super) fn errors<'a>(
                 [] => format!("no other app or job {of} of the group {} has a volume {name}; define that too", user.group()),
                 [app, _] => {
                     format!("both the app {app} and the job {of} have a volume {name}; write {app} for the app, or rename one")
+                }
+                [app] if request.is_shared && !after.requests_of(app).iter().any(|own| shares(own, name)) => {
+                    format!("{app} does not share its volume {name}; set shared there too")
                 }
                 _ if after.awaited_by(user, request).iter().any(|owner| deadlocked.contains(owner)) => {
                     format!("{of} would never make its volume {name}: with `of`, apps and jobs wait for each other's first run")
@@ -143,8 +148,7 @@ pub fn warn_if_left(state: &ClusterState, commands: &[Command]) -> Vec<String> {
 /// `after`: `None` if the owner is removed.
 fn left_behind(state: &ClusterState, owner: &VolumeOwner, after: Option<&[VolumeRequest]>) -> Option<String> {
     let own = || after.into_iter().flatten().filter(|request| request.is_own());
-    let is_left =
-        |volume: &&Volume| !volume.is_new && state.is_volume_named(volume) && own().all(|own| own.name != volume.name);
+    let is_left = |volume: &&Volume| !volume.is_new && state.is_volume_named(volume) && !own().any(|own| own.names(volume));
     let mut left = state.volumes_of(owner).filter(is_left).peekable();
     let first = left.peek()?.to_string();
     let named: Vec<String> = left.by_ref().take(NAMED_MAX).map(|volume| format!("{volume} on {}", volume.host)).collect_vec();

@@ -31,9 +31,14 @@ pub(super) fn show(state: &ClusterState, grant: &Grant, query: &[(String, String
     };
     check(grant, Verb::Write, object)
         .map_err(|missing| ProblemResponse::forbidden(format!("{grant} may not read the files of {object}: {missing}")))?;
-    let with_content = |TaskFile { path, content, mode, owner }: &TaskFile| {
-        let file =
-            DefinedFile { path: path.clone(), mode: format!("{mode:04o}"), owner: owner.clone(), ..DefinedFile::default() };
+    let with_content = |TaskFile { path, content, mode, owner, is_writable }: &TaskFile| {
+        let file = DefinedFile {
+            path: path.clone(),
+            mode: format!("{mode:04o}"),
+            owner: owner.clone(),
+            writable: *is_writable,
+            ..DefinedFile::default()
+        };
         match content {
             FileContent::Secret(secret) => DefinedFile { secret: Some(secret.name.to_string()), ..file },
             FileContent::Template(template) => DefinedFile { template: Some(template.text.clone()), ..file },

@@ -142,7 +142,11 @@ pub(super) fn kill_or_wipe(
 ) -> HandlerResult {
     let wipe = request.flag("wipe", false);
     let kill = |task: &&Task| Command::KillTask { task: task.id.clone(), why: "requested by a client".into(), at: context.now };
-    let own = tasks.iter().filter(|_| wipe).flat_map(|task| &task.spec.options.volumes).filter(|mount| mount.is_own());
+    let own = tasks
+        .iter()
+        .filter(|_| wipe)
+        .flat_map(|task| &task.spec.options.volumes)
+        .filter(|mount| mount.is_own() && !mount.is_shared);
     let wiped = own.filter_map(|mount| mount.id()).filter(|id| context.state.volumes.contains_key(*id));
     let wipes =
         wiped.map(|id| Command::ChangeVolumes { change: Box::new(VolumeChange::Wipe { volume: id.clone() }), at: context.now });

@@ -4,7 +4,7 @@ use super::names;
 use crate::http::problem::ProblemResponse;
 use drover_consensus::ProposeError;
 use drover_core::decide::matcher::NoMatchReason;
-use drover_core::decide::volume_moves::{companions, room};
+use drover_core::decide::volume_moves::{companions, instances_with, room};
 use drover_core::leader::placement_preview::for_move;
 use drover_core::model::ability::Ability;
 use drover_core::model::agent::Agent;
@@ -296,8 +296,8 @@ fn choose_node<'a>(
     let size = room.disk_bytes;
     let free_disk = |agent: &Agent| state.free_on(&agent.info.id).total().disk_bytes;
     let mut nodes: BTreeMap<&AgentId, (&Agent, BTreeSet<NoMatchReason>)> = BTreeMap::new();
-    let instances: BTreeSet<(&VolumeOwner, u32)> = volumes.iter().map(|volume| (&volume.owner, volume.instance)).collect();
-    for (agent, reasons) in instances.into_iter().flat_map(|(owner, instance)| for_move(state, owner, instance, room)) {
+    let instances = instances_with(state, volumes);
+    for (agent, reasons) in instances.into_iter().flat_map(|(owner, instance)| for_move(state, &owner, instance, room)) {
         if is_candidate(&agent.info.id) {
             nodes.entry(&agent.info.id).or_insert_with(|| (agent, BTreeSet::new())).1.extend(reasons);
         }

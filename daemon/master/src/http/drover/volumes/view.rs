@@ -49,7 +49,7 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
         job,
         name: volume.name.clone(),
         instance: volume.instance,
-        is_orphaned: !state.is_volume_named(volume) || volume.instance >= instances,
+        is_orphaned: !state.is_volume_named(volume) || (1..=volume.instance).contains(&instances),
         node: agent.map_or(&volume.host, |agent| &agent.info.host).clone(),
         node_id: volume.agent.to_string(),
         directory: volume.id.to_string(),
