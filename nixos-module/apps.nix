@@ -420,7 +420,7 @@ let
                 has the app's {option}`environment` and {option}`path`.
               '';
             };
-            args = mkMember (types.nonEmptyListOf types.str) {
+            args = mkMember (types.listOf types.str) {
               description = "In place of {option}`cmd`: a program with its arguments, or the arguments of the image's entry point.";
             };
             timeout = mkMember types.nonEmptyStr {
@@ -463,6 +463,16 @@ let
             description = ''
               Whether the app has one instance on every node that fits {option}`constraints`. Leave {option}`instances` unset then.
             '';
+          };
+
+          restart = mkMember (types.enum [ "always" "on-failure" ]) {
+            example = "on-failure";
+            description = "With `on-failure`, an instance that exits with 0 by itself only runs again in a new version.";
+          };
+
+          portVariables = mkMember types.bool {
+            example = false;
+            description = "Whether the app gets `HOST`, `PORT` and the other variables of its ports. If `null`, it does.";
           };
 
           stableAddress = mkMember types.bool {

@@ -280,6 +280,16 @@ in
               '';
             };
 
+            mesos_listen = lib.mkOption {
+              type = types.nullOr (types.either (types.enum [ "off" ]) listenAddress);
+              default = null;
+              example = "0.0.0.0:5051";
+              description = ''
+                Address and port of Mesos' agent API, which clients expect on port 5051. They send their tokens without TLS, so
+                the module does not open the firewall. If `null`, it is off.
+              '';
+            };
+
             address = lib.mkOption {
               type = types.nullOr types.nonEmptyStr;
               default = null;
@@ -354,9 +364,13 @@ in
             };
 
             resources.ports = lib.mkOption {
-              type = types.listOf portRange;
-              default = [ "31000-32000" ];
-              description = "Ports of this machine that drover assigns to tasks.";
+              type = types.nullOr (types.listOf portRange);
+              default = null;
+              example = [ "31000-32000" ];
+              description = ''
+                The only ports of this machine that tasks get. If `null`, drover assigns 31000 to 32000, and apps on the cluster
+                network can also publish any other free port.
+              '';
             };
           };
         };

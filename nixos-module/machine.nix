@@ -416,7 +416,8 @@ let
 
   hasPublicApi = settings.master.api_listen != "off" && !isLoopback settings.master.api_listen;
   opensEdge = cfg.edge.enable && cfg.edge.openFirewall;
-  taskPorts = optionals (cfg.agent.enable && cfg.agent.openFirewall) (map rangeOf settings.agent.resources.ports);
+  offeredPorts = if settings.agent.resources.ports == null then [ "31000-32000" ] else settings.agent.resources.ports;
+  taskPorts = optionals (cfg.agent.enable && cfg.agent.openFirewall) (map rangeOf offeredPorts);
 in
 {
   inherit hasBridge hasPublicApi networkLinks;

@@ -2,7 +2,7 @@
 // Definitions of apps and jobs as JSON: differences between two definitions, and merging the changes of two people.
 
 /** Fields that the API adds to a definition. */
-const ADDED = new Set(["version", "versionInfo", "tasks", "tasksStaged", "tasksRunning", "tasksHealthy", "tasksUnhealthy", "tasksUp",
+const ADDED = new Set(["version", "versionInfo", "tasks", "tasksStaged", "tasksRunning", "tasksHealthy", "tasksUnhealthy", "tasksUp", "tasksFinished",
   "deployments", "lastTaskFailure", "readinessCheckResults", "taskStats", "tasksStats", "fetchedAt"]);
 
 /** @typedef {Record<string, any>} Definition */

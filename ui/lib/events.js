@@ -27,7 +27,7 @@ const HEALTH = /** @type {Marks} */ ({ healthy: "ok", failing: "warn", failed: "
 const VOLUMES = /** @type {Marks} */ ({ moved: "ok", imported: "ok", adopted: "ok", aborted: "warn", deleted: "off", "copy-deleted": "off" });
 const RUNS = /** @type {Marks} */ ({ queued: "busy", active: "busy", ending: "busy", finished: "ok", killed: "off", dropped: "off" });
 
-/** Whether an instance of an app exited without an error while it was being stopped. Otherwise that has the state `failed`. @param {Pick<Api["Event"], "type" | "state" | "app" | "oneOff">} event */
+/** Whether an instance of an app has finished, or exited without an error while it was being stopped. Otherwise that has the state `failed`. @param {Pick<Api["Event"], "type" | "state" | "app" | "oneOff">} event */
 export const isExit = ({ type, state, app, oneOff }) => type === "task-changed" && state === "finished" && Boolean(app) && !oneOff;
 
 /** Whether a deployment has failed. A cancelled one has an event of the same type. @param {Pick<Api["Event"], "type" | "state">} event */

@@ -8,7 +8,7 @@ export const MARKS = ["bad", "lost", "warn", "busy", "off", "ok"];
 
 /** @type {Record<string, Record<string, Mark>>} */
 const OF = {
-  app: { healthy: "ok", deploying: "busy", failing: "bad", waiting: "warn", unreachable: "lost", suspended: "off" },
+  app: { healthy: "ok", deploying: "busy", failing: "bad", waiting: "warn", unreachable: "lost", suspended: "off", finished: "off" },
   job: { succeeded: "ok", running: "busy", failed: "bad", waiting: "warn", idle: "ok", disabled: "off" },
   node: { up: "ok", unreachable: "lost", absent: "warn", down: "lost", gone: "off", cordoned: "off", draining: "busy", drained: "off", resumed: "ok" },
   upgrade: {

@@ -88,14 +88,15 @@ function Headline({ data: { app, rollout } }) {
   const all = instances === 1 ? "Its instance" : instances === 2 ? "Both instances" : `All ${number(instances)} instances`;
   const some = (/** @type {number} */ n, /** @type {string} */ one, /** @type {string} */ more) => `${n >= instances ? all : count(n, "instance")} ${n === 1 ? one : more}`;
   const title = isStuck ? `The deployment is stuck: ${number(up)} of ${number(instances)} are up`
-    : state === "healthy" ? `${all} ${instances === 1 ? "is" : "are"} up`
+    : state === "healthy" && up >= instances ? `${all} ${instances === 1 ? "is" : "are"} up`
     : state === "deploying" ? `Deployment in progress: ${number(up)} of ${number(instances)} are up`
     : state === "failing" ? cells.failing ? some(cells.failing, "keeps failing", "keep failing") : "Its instances keep failing"
     : app.everyNode && (state === "waiting" || state === "unreachable") ? "Not every node runs it"
     : state === "waiting" ? some(cells.waiting, "is waiting for a node", "are waiting for a node")
     : state === "unreachable" ? some(cells.unreachable, "is on an unreachable node", "are on unreachable nodes")
+    : state === "finished" ? "It has finished"
     : state === "suspended" ? (app.everyNode ? "No node fits its constraints" : "It is stopped") : `${number(up)} of ${count(instances, "instance")} are up`;
-  const rest = state === "suspended" ? "It has no instances." : isStuck || state === "healthy" || state === "deploying" ? "" : `${number(up)} of ${count(instances, "instance")} ${up === 1 || instances === 1 ? "is" : "are"} up.`;
+  const rest = state === "suspended" ? "It has no instances." : state === "finished" ? "A restart or a new version runs it again." : isStuck || state === "healthy" || state === "deploying" ? "" : `${number(up)} of ${count(instances, "instance")} ${up === 1 || instances === 1 ? "is" : "are"} up.`;
   return html`<${Head} mark=${isStuck ? "bad" : markOf("app", state)} title=${`${id}: ${title[0].toLowerCase()}${title.slice(1)}`} crumbs=${crumbsOf(id)} command=${`drover status ${id}`}>
     ${rest} Version of ${versionText(version)}; ${memBytes === undefined ? "no memory limit" : `memory limit per instance: ${bytes(memBytes)}`}.
   <//>`;

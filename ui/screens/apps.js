@@ -70,6 +70,7 @@ const STATE_TEXTS = [
   ["waiting", "is waiting for a node", "are waiting for a node"],
   ["deploying", "is being deployed", "are being deployed"],
   ["suspended", "is stopped", "are stopped"],
+  ["finished", "has finished", "have finished"],
 ];
 
 /** @param {{ group: string, total: number, states: Record<string, number> }} props */

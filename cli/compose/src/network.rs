@@ -1,14 +1,10 @@
 //! The network of a service, its published ports, and its names.
 
 use crate::app::{App, segment};
-use crate::field::Field;
+use crate::field::{Field, number};
 use crate::forms::PORTS_MAX;
 use serde_json::{Value, json};
 use std::net::IpAddr;
-use std::ops::RangeInclusive;
-
-/// The ports that a node offers by default.
-const OFFERED: RangeInclusive<u16> = 31000..=32000;
 
 pub(crate) fn translate(name: &str, service: &Field<'_>, app: &mut App) {
     let mode = service.member("network_mode");
@@ -17,17 +13,18 @@ pub(crate) fn translate(name: &str, service: &Field<'_>, app: &mut App) {
         Some("host") => "host",
         Some("none") => "none",
         Some(_) => {
-            mode.refuse("only host, none and bridge are supported");
+            mode.refuse("only host, none and bridge are supported; remove it and connect to the other service by its name, or make this one its sidecar");
             "cluster"
         }
     };
     app.set("network", network);
+    app.set("portVariables", false);
     match network {
-        "cluster" => ports(&service.member("ports"), app),
+        "cluster" => ports(service, app),
         _ if service.member("ports").items().is_empty() => {}
         _ => service.member("ports").report("has no effect with this network_mode, as in Docker"),
     }
-    // Otherwise drover would assign a port, and put it into $PORT.
+    // Otherwise drover would assign a port.
     let names_port = ["args", "healthChecks"].iter().any(|member| app.0[member].to_string().contains("PORT"));
     if app.0["container"]["portMappings"].is_null() && (network == "host" || names_port) {
         app.set("portDefinitions", json!([]));
@@ -74,13 +71,15 @@ pub(crate) fn listening(service: &Field<'_>) -> Vec<u16> {
     all
 }
 
-fn ports(at: &Field<'_>, app: &mut App) {
+fn ports(service: &Field<'_>, app: &mut App) {
+    let at = service.member("ports");
+    let has_order = service.at("deploy.update_config.order").is_set() || service.at("x-drover.upgradeStrategy").is_set();
     let items = at.items();
     if items.len() > PORTS_MAX {
         return at.refuse(format!("may have {PORTS_MAX} ports at most; use network_mode: host"));
     }
     let mut mappings: Vec<Value> = Vec::new();
-    for mapping in items.iter().filter_map(|port| mapping(port, at)) {
+    for mapping in items.iter().filter_map(mapping) {
         // One mapping has both protocols of a port of the node.
         let is_twin = |other: &&mut Value| ["containerPort", "hostPort"].iter().all(|port| other[port] == mapping[port]);
         match mappings.iter_mut().find(is_twin) {
@@ -89,17 +88,17 @@ fn ports(at: &Field<'_>, app: &mut App) {
             None => mappings.push(mapping),
         }
     }
-    let Some(first) = mappings.first() else { return };
-    // With a published port drover sets both to those of the node, and many programs would listen there.
-    for (name, value) in [("PORT", first["containerPort"].to_string()), ("HOST", "0.0.0.0".to_owned())] {
-        if app.0["env"][name].is_null() {
-            app.0["env"][name] = value.into();
-        }
+    // Otherwise the old instance would keep the port until the new one is up.
+    if mappings.iter().any(|mapping| mapping["hostPort"] != 0) && app.0["everyNode"].is_null() && !has_order {
+        let instances = app.0["instances"].as_u64().unwrap_or(1).max(1);
+        let share = app.0["upgradeStrategy"]["maximumOverCapacity"].as_f64().unwrap_or(1.0 / instances as f64);
+        let minimum = ((1.0 - share) * 1e3).floor() / 1e3;
+        app.set("upgradeStrategy", json!({"minimumHealthCapacity": number(minimum), "maximumOverCapacity": 0}));
     }
-    app.set("container.portMappings", mappings);
+    app.set("container.portMappings", Some(mappings).filter(|all| !all.is_empty()));
 }
 
-fn mapping(port: &Field<'_>, list: &Field<'_>) -> Option<Value> {
+fn mapping(port: &Field<'_>) -> Option<Value> {
     if !port.member("target").is_set() {
         port.refuse("must be [[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL], or have a target");
     }
@@ -127,11 +126,6 @@ fn mapping(port: &Field<'_>, list: &Field<'_>) -> Option<Value> {
         }
         (number, false) => number,
     };
-    if host_port != 0 && !OFFERED.contains(&host_port) {
-        list.report(
-            "only nodes that offer these in [agent.resources] ports run the service; by default they offer 31000 to 32000",
-        );
-    }
     let mut mapping = App(json!({"containerPort": target, "hostPort": host_port, "protocol": protocol}));
     mapping.set("name", port.member("name").word().map(|name| segment(&name).replace(' ', "-")));
     Some(mapping.0)

@@ -1,7 +1,6 @@
 //! What follows when the program of a service exits.
 
 use crate::app::App;
-use crate::field::Field;
 use crate::service::Services;
 use crate::words;
 use serde_json::Value;
@@ -9,7 +8,8 @@ use std::collections::BTreeSet;
 
 pub(crate) const COMPLETED: &str = "service_completed_successfully";
 
-/// A service runs once if another one waits for its end, or if it is not restarted and nothing suggests a server.
+/// A service runs once if another one waits for its end, or if it has a command, is not restarted, and nothing suggests a server.
+/// The others get their `restart`.
 pub(crate) fn find_one_offs(services: &mut Services<'_>) {
     let awaited: BTreeSet<(String, &str)> = services.values().flat_map(|service| service.needs.clone()).collect();
     for (name, service) in services {
@@ -21,7 +21,10 @@ pub(crate) fn find_one_offs(services: &mut Services<'_>) {
         let is_never = ["no", "none", "false"].contains(&policy.as_str());
         let is_server = service.has_ports() || at.member("healthcheck").is_set();
         let is_job = at.at("deploy.mode").value == "replicated-job";
-        service.runs_once = is_job || is_awaited(COMPLETED) || (is_never && !is_server && !is_awaited("service_healthy"));
+        let has_command = at.member("command").is_set() || at.member("entrypoint").is_set();
+        service.runs_once =
+            is_job || is_awaited(COMPLETED) || (is_never && has_command && !is_server && !is_awaited("service_healthy"));
+        let is_global = service.app.0["everyNode"] == true || at.at("x-drover.everyNode").value == true;
         match policy.split(':').next().unwrap_or_default() {
             _ if service.runs_once && !is_job && !is_awaited(COMPLETED) => {
                 restart.report(
@@ -29,8 +32,18 @@ pub(crate) fn find_one_offs(services: &mut Services<'_>) {
                 );
             }
             _ if service.runs_once => {}
-            "" | "always" | "unless-stopped" | "any" => {}
-            "on-failure" | "no" | "none" | "false" => restart.report("has no effect: drover restarts an app whenever it exits"),
+            "always" | "unless-stopped" | "any" => {}
+            // Swarm's default is `any`.
+            "" if is_global || at.at("deploy.restart_policy").is_set() => {}
+            "on-failure" | "no" | "none" | "false" if is_global => {
+                restart.report("has no effect: a global service is restarted whenever it exits")
+            }
+            "" | "on-failure" | "no" | "none" | "false" => {
+                if is_never || policy.contains(':') {
+                    restart.report("only an exit with 0 is final: the service is started again after each failure");
+                }
+                service.app.set("restart", "on-failure");
+            }
             _ => restart.refuse("must be no, always, unless-stopped or on-failure"),
         }
         if is_awaited("service_healthy")
@@ -44,16 +57,14 @@ pub(crate) fn find_one_offs(services: &mut Services<'_>) {
 }
 
 /// An app without instances has no task but that of `beforeDeploy`, for which the apps that depend on it wait.
-pub(crate) fn run_once(at: &Field<'_>, app: &mut App) {
+pub(crate) fn run_once(app: &mut App) {
     let parameters = app.0["container"]["docker"]["parameters"].as_array().into_iter().flatten();
     let entrypoint =
         parameters.filter(|parameter| parameter["key"] == "entrypoint").find_map(|parameter| parameter["value"].as_str());
     match (entrypoint.map(str::to_owned), app.0["args"].clone()) {
         _ if app.0["instances"] == 0 => {}
         (Some(program), Value::Null) => app.set("beforeDeploy.cmd", format!("exec {}", words::join(&[program]))),
-        (None, Value::Null) => {
-            at.member("command").refuse("a service that runs once needs a command; repeat that of its image")
-        }
+        (None, Value::Null) => app.set("beforeDeploy.args", Value::Array(Vec::new())),
         (_, args) => app.set("beforeDeploy.args", args),
     }
     app.remove("everyNode");

@@ -260,12 +260,12 @@ async fn change<T>(
     finish(context, watch, change, wait).await
 }
 
-/// Whether an app is not scaled to 0, and all its instances are up, of any version.
+/// Whether an app is not scaled to 0, and all its instances are up, of any version, or have finished.
 fn is_active(app: &Value) -> bool {
     let wanted = app["instances"].as_u64().unwrap_or(0);
     let up =
         app["tasks"].as_array().into_iter().flatten().filter(|task| wait::is_task_up(task) && task_health(task) != "failing");
-    wanted > 0 && up.count() as u64 >= wanted
+    wanted > 0 && up.count() as u64 + app["tasksFinished"].as_u64().unwrap_or(0) >= wanted
 }
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {

@@ -43,7 +43,6 @@ use drover_core::model::assignment::{Assignment, TaskAssignment};
 use drover_core::model::health::Health;
 use drover_core::model::ids::TaskId;
 use drover_core::model::permissions::Permissions;
-use drover_core::model::resources::Ports;
 use drover_core::model::time::Millis;
 use drover_core::node::unit::{ActiveState, ENVIRONMENTS, Ledger, NodeFacts, Record, StartError, environment_file_name};
 use drover_core::node::{AgentState, Completion, ExecutorEffect, Input, StartOutcome, TICK};
@@ -181,8 +180,7 @@ impl Driver {
             .contains("pids")
             .then(ForkWatch::new)
             .and_then(|watch| watch.inspect_err(|error| warn!(%error, "cannot watch for TasksMax failures")).ok());
-        let offered = info.resources.ports.values().flat_map(|ports| ports.ranges().to_vec());
-        let ports = PortWatch::new(Ports::from_ranges(offered.collect_vec()));
+        let ports = PortWatch::new(&info.resources, &info.used_ports);
         let environments = Path::new(&facts.runtime).join(ENVIRONMENTS);
         let task_slice = facts.task_slice.clone();
         let executors = Executors::new(&info);
@@ -584,12 +582,10 @@ impl Driver {
     }
 
     fn watch_ports(&mut self) {
-        let tasks = self.state.ledger().tasks.values();
-        let task_ports = || tasks.flat_map(|task| task.ports.iter().copied()).collect::<BTreeSet<_>>();
-        match self.ports.tick(task_ports, since_boot()) {
+        match self.ports.tick(self.state.ledger(), since_boot()) {
             Ok(None) => {}
             Ok(Some(used)) => {
-                info!(tcp = ?used.tcp.ranges(), udp = ?used.udp.ranges(), "other programs listen on offered ports");
+                info!(tcp = ?used.tcp.ranges(), udp = ?used.udp.ranges(), "other programs listen on ports for tasks");
                 self.session.hello.send_modify(|hello| hello.info.used_ports = used);
             }
             Err(error) => debug!(%error, "cannot read the ports in use"),

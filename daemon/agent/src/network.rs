@@ -23,6 +23,7 @@ use drover_api::agent::{NodeReply, PROBED_ROUTERS_MAX};
 use drover_core::decide::services::ServicesRevision;
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::network::NodeNetwork;
+use drover_core::model::resources::Ports;
 use drover_core::model::sandbox::Manager;
 use drover_core::node::FetchOutcome;
 use drover_core::node::unit::{Ledger, NodeFacts};
@@ -50,13 +51,14 @@ impl Network {
     /// Nothing happens on the node before the `services` have a subnet for it.
     pub(crate) fn start(
         config: &NetworkConfig,
+        on_request: &Ports,
         own: AgentId,
         facts: &NodeFacts,
         services: Option<watch::Receiver<ServicesRevision>>,
     ) -> Self {
         let (wanted, mut from_driver) = watch::channel(Wanted::default());
         let keeper = match services.filter(|_| config.is_enabled && facts.manager == Manager::System) {
-            Some(services) => Keeper::new(config, own, facts).map(|keeper| (keeper, services)),
+            Some(services) => Keeper::new(config, on_request, own, facts).map(|keeper| (keeper, services)),
             None => Err("it is turned off, or the tasks run in a user's service manager".to_owned()),
         };
         match keeper {

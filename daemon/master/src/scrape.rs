@@ -116,7 +116,7 @@ fn observe_leader(samples: &mut Samples, consensus: &Consensus, agents: &Agents,
 
 fn observe_state(samples: &mut Samples, state: &ClusterState, now: Timestamp) {
     samples.put(&metrics::APPS, [], state.apps.len() as f64);
-    samples.put(&metrics::INSTANCES, [], state.apps.values().map(|record| f64::from(record.app.instances)).sum());
+    samples.put(&metrics::INSTANCES, [], state.apps.values().map(|record| f64::from(record.wanted())).sum());
     samples.put(&metrics::DEPLOYMENTS, [], state.deployments.len() as f64);
     let size = state.size();
     samples.put(&metrics::STATE_BYTES, ["needed"], size.needed as f64);

@@ -166,7 +166,7 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
         }
         Request::Cordon { agent, drain_within } => {
             let drain = drain_within.map(|time| Drain { since: now, deadline: now + Millis(time) });
-            cordon(state, *agent, Some(Cordon { since: now, drain }), now)
+            cordon(state, *agent, Some(Cordon { since: now, drain, maintenance: None }), now)
         }
         Request::Resume { agent } => cordon(state, *agent, None, now),
         Request::Volume { nth, action } => volumes::plan(state, *nth, *action, now, id).into_iter().collect(),
@@ -217,7 +217,7 @@ fn define_app(request: &Request) -> App {
     let unique = unique.then(|| Constraint { field: "hostname".into(), operator: Operator::Unique, value: None });
     let mappings = vec![PortMapping { host_port: 0, container_port: 80, protocol: "tcp".into() }];
     let network = on_network.then(|| ClusterNetwork { mappings, ..ClusterNetwork::default() });
-    let backoff = drover_core::model::app::Backoff { initial: Millis(1000), factor_milli: 2000, max: BACKOFF_MAX };
+    let backoff = drover_core::model::app::Backoff::new(Millis(1000), 2000, BACKOFF_MAX);
     let command = release.as_ref().and_then(|release| release.before_deploy).map(task_program);
     let (mut init, mut sidecars) = (Vec::new(), Vec::new());
     for (index, step) in steps.iter().enumerate() {

@@ -61,7 +61,7 @@ in
     };
     agent.masters = (if cfg.master.enable or false then [ "127.0.0.1:7071" ] else [ ]) ++ cfg.masters or [ ];
     agent.trust_closures = cfg.agent.systems or ((import ../../../nixos-module/systems/declared.nix).grantsOf cfg) != [ ];
-    agent.resources.ports = [ "31000-32000" ];
+    agent.resources.ports = null;
     dns = {
       listen = "127.0.0.1:8653";
       domain = "drover.internal";

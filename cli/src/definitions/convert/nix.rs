@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 /// Members that are options of the same name. The others go into the option `definition`.
-const OPTIONS: [&str; 21] = [
+const OPTIONS: [&str; 23] = [
     "args",
     "backup",
     "beforeDeploy",
@@ -19,7 +19,9 @@ const OPTIONS: [&str; 21] = [
     "labels",
     "mem",
     "network",
+    "portVariables",
     "resourceLimits",
+    "restart",
     "rollout",
     "routes",
     "stableAddress",

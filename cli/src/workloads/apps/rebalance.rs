@@ -7,7 +7,7 @@ use crate::names::{self, short_task};
 use crate::screen::Style;
 use crate::text;
 use crate::wait::WaitArgs;
-use drover_api::drover::{RebalancePlan, RebalanceRequest, RebalancedApp};
+use drover_api::drover::{AppState, RebalancePlan, RebalanceRequest, RebalancedApp};
 use drover_api::routes;
 use serde_json::json;
 use std::time::Duration;
@@ -84,7 +84,7 @@ async fn has_moved(context: &CommandContext, id: &str) -> Result<bool, Failure> 
         return Ok(false);
     }
     let app = context.client.read(routes::ShowApp::at(id)).await?.app;
-    Ok(app.up >= app.instances)
+    Ok(app.up >= app.instances || matches!(app.state, AppState::Healthy | AppState::Finished))
 }
 
 fn describe(plan: &RebalancePlan, style: Style) -> String {

@@ -58,11 +58,12 @@ pub(super) fn table(apps: &[Value], states: &BTreeMap<String, AppItem>, wide: bo
 fn health(app: &Value) -> (StatusDot, &'static str) {
     let number = |key: &str| app.get(key).and_then(Value::as_u64).unwrap_or(0);
     let has = |key: &str| app.get(key).and_then(Value::as_array).is_some_and(|list| !list.is_empty());
-    let (wanted, running) = (number("instances"), number("tasksRunning"));
+    let (wanted, running) = (number("instances").saturating_sub(number("tasksFinished")), number("tasksRunning"));
     let up = app.get("tasksUp").and_then(Value::as_u64).unwrap_or(running);
     let healthy = if has("healthChecks") { number("tasksHealthy") } else { running };
     match () {
         () if has("deployments") => (StatusDot::Busy, "deploying"),
+        () if wanted == 0 && running == 0 && number("tasksFinished") > 0 => (StatusDot::Off, "finished"),
         () if wanted == 0 && running == 0 => (StatusDot::Off, "stopped"),
         () if number("tasksUnhealthy") > 0 => (StatusDot::Bad, "unhealthy"),
         () if healthy >= wanted && up < wanted => (StatusDot::Busy, "starting"),
@@ -78,7 +79,7 @@ fn state_dot(state: AppState) -> StatusDot {
     match state {
         AppState::Healthy => StatusDot::Good,
         AppState::Deploying | AppState::Other => StatusDot::Busy,
-        AppState::Suspended => StatusDot::Off,
+        AppState::Suspended | AppState::Finished => StatusDot::Off,
         AppState::Failing | AppState::Waiting | AppState::Unreachable => StatusDot::Bad,
     }
 }
@@ -110,6 +111,7 @@ pub(super) fn page(
     }
     list.line("Command", command(app));
     list.line("User", text_of("user"));
+    list.line("Restart", text_of("restart"));
     let disk = crate::workloads::attached::disk(app);
     list.line("Each", format!("cpu {}, mem {}{disk}", text::number(number("cpus")), megabytes(number("mem"))));
     for (label, text) in crate::workloads::resources::lines(app) {

@@ -13,6 +13,9 @@ const SYSTEMD_USER_STATE: u32 = 254;
 /// Host ports that are offered by default (Mesos' default).
 const PORTS_DEFAULT: (u16, u16) = (31_000, 32_000);
 
+/// No task gets these on request, also while nothing listens: SSH, the agent API of Mesos, and drover's defaults.
+const PORTS_KEPT: [(u16, u16); 3] = [(22, 22), (5051, 5051), (7070, 7072)];
+
 /// By default, a tenth of the memory and at least this much is left to the machine's own services.
 const MEM_KEPT_BYTES: u64 = 256 << 20;
 
@@ -66,6 +69,10 @@ pub(crate) fn resources(config: &AgentConfig) -> Pools {
     let mut rest = whole;
     let mut rest_ports = ports;
     let mut pools = Pools::default();
+    if config.resources.ports.is_none() {
+        let kept = Ports::from_ranges(PORTS_KEPT).plus(&config.own_ports).plus(&rest_ports);
+        pools.ports_on_request = Ports::from_ranges([(1, u16::MAX)]).minus(&kept);
+    }
     for (role, amounts) in &config.reserved {
         let (wanted, wanted_ports) = resolve(amounts, Scalars::default(), Ports::default());
         let part = wanted.min(&rest);
@@ -166,6 +173,7 @@ mod tests {
         assert_eq!(pools.scalars[&Pool::unreserved()].mem_bytes, 0);
         assert_eq!(pools.ports[&db].ranges(), [(105, 109)]);
         assert_eq!(pools.ports[&Pool::unreserved()].ranges(), [(100, 104)]);
+        assert!(pools.ports_on_request.is_empty(), "a configured range is all that tasks get");
     }
 
     #[test]

@@ -1,12 +1,14 @@
-//! Finds the offered ports on which programs other than drover's tasks listen. The agent's event loop checks every few seconds and
+//! Finds the ports for tasks on which programs other than drover's tasks listen. The agent's event loop checks every few seconds and
 //! reports them to the leader, which gives those ports to no task.
 //!
 //! Each change becomes an entry in the masters' log. A port therefore counts as used or free only after two equal
 //! checks in a row, and changes are reported at most once in [`CHANGE_INTERVAL_MIN`].
 
 use drover_core::model::agent::UsedPorts;
-use drover_core::model::resources::Ports;
-use std::collections::{BTreeSet, HashSet};
+use drover_core::model::resources::{Pools, Ports};
+use drover_core::node::unit::Ledger;
+use drover_network::Protocol;
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
@@ -25,18 +27,12 @@ const TCP_LISTENING: &str = "0A";
 /// State of a UDP socket without a peer in the kernel's tables.
 const UDP_WITHOUT_PEER: &str = "07";
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Transport {
-    Tcp,
-    Udp,
-}
-
-type Sockets = HashSet<(Transport, u16)>;
+type Sockets = BTreeSet<(Protocol, u16)>;
 
 /// Detects ports that other programs use.
 #[derive(Debug)]
 pub(crate) struct PortWatch {
-    offered: Ports,
+    watched: Ports,
     ticks: u64,
     /// Result of the last check.
     seen: Sockets,
@@ -45,27 +41,41 @@ pub(crate) struct PortWatch {
 }
 
 impl PortWatch {
-    pub(crate) fn new(offered: Ports) -> Self {
-        Self { offered, ticks: 0, seen: Sockets::new(), reported: Sockets::new(), reported_at: None }
+    /// `reported`: what the leader gets in the first message.
+    pub(crate) fn new(resources: &Pools, reported: &UsedPorts) -> Self {
+        let watched = resources.ports.values().fold(resources.ports_on_request.clone(), |all, ports| all.plus(ports));
+        let tcp = reported.tcp.iter().map(|port| (Protocol::Tcp, port));
+        let reported: Sockets = tcp.chain(reported.udp.iter().map(|port| (Protocol::Udp, port))).collect();
+        Self { watched, ticks: 0, seen: reported.clone(), reported, reported_at: None }
     }
 
-    /// Called at each tick. `task_ports` returns the ports of drover's tasks, `now` is monotonic. Returns the used ports if a
+    /// The used ports for that message. An error is logged at the next check.
+    pub(crate) fn first_report(resources: &Pools, ledger: &Ledger) -> UsedPorts {
+        used_ports(&Self::new(resources, &UsedPorts::default()).find(ledger).unwrap_or_default())
+    }
+
+    /// Called at each tick. `now` is monotonic. Returns the used ports if a
     /// change is to be reported.
     ///
     /// # Errors
     /// The kernel's tables of sockets cannot be read.
-    pub(crate) fn tick(
-        &mut self,
-        task_ports: impl FnOnce() -> BTreeSet<u16>,
-        now: Duration,
-    ) -> std::io::Result<Option<UsedPorts>> {
+    pub(crate) fn tick(&mut self, ledger: &Ledger, now: Duration) -> std::io::Result<Option<UsedPorts>> {
         self.ticks += 1;
-        if !self.ticks.is_multiple_of(CHECK_TICKS) || self.offered.is_empty() {
+        if !self.ticks.is_multiple_of(CHECK_TICKS) || self.watched.is_empty() {
             return Ok(None);
         }
-        let (mut found, task_ports) = (listening_sockets()?, task_ports());
-        found.retain(|(_, port)| self.offered.contains(*port) && !task_ports.contains(port));
-        Ok(self.update(found, now))
+        Ok(self.update(self.find(ledger)?, now))
+    }
+
+    fn find(&self, ledger: &Ledger) -> std::io::Result<Sockets> {
+        let task_ports: BTreeSet<u16> = ledger.tasks.values().flat_map(|task| task.ports.iter().copied()).collect();
+        // UDP has no listening state. A socket without a peer may be a server, or a client with an ephemeral port.
+        let ephemeral = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok();
+        let (low, high) = ephemeral.as_deref().and_then(parse_range).unwrap_or(EPHEMERAL_DEFAULT);
+        let mut found = listening_sockets()?;
+        found.retain(|(protocol, port)| *protocol == Protocol::Tcp || !(low..=high).contains(port));
+        found.retain(|(_, port)| self.watched.contains(*port) && !task_ports.contains(port));
+        Ok(found)
     }
 
     fn update(&mut self, found: Sockets, now: Duration) -> Option<UsedPorts> {
@@ -78,23 +88,21 @@ impl PortWatch {
         }
         self.reported = used;
         self.reported_at = Some(now);
-        let of = |transport| {
-            let ports = self.reported.iter().filter(move |socket| socket.0 == transport);
-            Ports::from_ranges(ports.map(|(_, port)| (*port, *port)))
-        };
-        Some(UsedPorts { tcp: of(Transport::Tcp), udp: of(Transport::Udp) })
+        Some(used_ports(&self.reported))
     }
 }
 
+fn used_ports(sockets: &Sockets) -> UsedPorts {
+    let of =
+        |protocol| Ports::from_ranges(sockets.iter().filter(|socket| socket.0 == protocol).map(|(_, port)| (*port, *port)));
+    UsedPorts { tcp: of(Protocol::Tcp), udp: of(Protocol::Udp) }
+}
+
 /// All ports with a listening socket in this network namespace (proc_pid_net(5)).
-fn listening_sockets() -> std::io::Result<Sockets> {
-    let mut sockets: Sockets = listening_tcp_ports()?.into_iter().map(|port| (Transport::Tcp, port)).collect();
-    // UDP has no listening state. A socket without a peer may be a server, or a client with an ephemeral port.
-    let ephemeral = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok();
-    let (low, high) = ephemeral.as_deref().and_then(parse_range).unwrap_or(EPHEMERAL_DEFAULT);
+pub(crate) fn listening_sockets() -> std::io::Result<Sockets> {
+    let mut sockets: Sockets = listening_tcp_ports()?.into_iter().map(|port| (Protocol::Tcp, port)).collect();
     for name in ["udp", "udp6"] {
-        let servers = ports_in_state(open(name)?, UDP_WITHOUT_PEER)?.into_iter().filter(|port| !(low..=high).contains(port));
-        sockets.extend(servers.map(|port| (Transport::Udp, port)));
+        sockets.extend(ports_in_state(open(name)?, UDP_WITHOUT_PEER)?.into_iter().map(|port| (Protocol::Udp, port)));
     }
     Ok(sockets)
 }
@@ -162,16 +170,16 @@ mod tests {
     fn a_socket_is_found_until_it_is_closed() {
         let tcp = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = tcp.local_addr().unwrap().port();
-        assert!(listening_sockets().unwrap().contains(&(Transport::Tcp, port)));
+        assert!(listening_sockets().unwrap().contains(&(Protocol::Tcp, port)));
         drop(tcp);
-        assert!(!listening_sockets().unwrap().contains(&(Transport::Tcp, port)));
+        assert!(!listening_sockets().unwrap().contains(&(Protocol::Tcp, port)));
     }
 
     #[test]
     fn only_lasting_changes_are_reported_and_not_too_often() {
-        let mut watch = PortWatch::new(Ports::from_ranges([(1, 9)]));
+        let mut watch = PortWatch::new(&Pools::default(), &UsedPorts::default());
         let mut check = |seconds: u64, found: &[u16], expect: Option<&[u16]>| {
-            let found = found.iter().map(|port| (Transport::Tcp, *port)).collect();
+            let found = found.iter().map(|port| (Protocol::Tcp, *port)).collect();
             let reported = watch.update(found, Duration::from_secs(seconds)).map(|used| used.tcp.iter().collect::<Vec<_>>());
             assert_eq!(reported.as_deref(), expect, "after {seconds} s");
         };

@@ -6,18 +6,20 @@ use super::plan::{Tasks, plan};
 use super::resolv_conf::ResolvConfs;
 use super::resolver::{self, Resolver};
 use super::router;
+use crate::machine::ports::listening_sockets;
 use crate::prepare::programs;
 use crate::services_file;
 use drover_core::decide::services::{Services, ServicesRevision};
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::network::NodeNetwork;
+use drover_core::model::resources::Ports;
 use drover_core::model::task::TaskSpec;
 use drover_core::node::FetchOutcome;
 use drover_core::node::unit::{NodeFacts, container_name};
-use drover_network::{Plan, ROUTER_NAMESPACE, Status};
+use drover_network::{Plan, Protocol, ROUTER_NAMESPACE, Status, Transport};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -80,7 +82,12 @@ pub(super) struct Keeper {
     runtime: PathBuf,
     /// The content of the file [`PLAN`].
     plan: Option<Plan>,
-    /// What that was made from.
+    /// The tasks that it leaves out, each with its port that another program uses.
+    conflicts: BTreeMap<String, u16>,
+    on_request: Ports,
+    /// Those of these ports that tasks have, and on which another program has started to listen. The plan leaves them out.
+    yielded: BTreeSet<(Protocol, u16)>,
+    /// What the plan was made from.
     sources: Option<(Arc<Services>, Arc<Tasks>)>,
     /// The units that were found running, and when.
     running: BTreeMap<&'static str, (Daemon, Instant)>,
@@ -89,7 +96,7 @@ pub(super) struct Keeper {
 
 impl Keeper {
     /// The error says which program is missing.
-    pub(super) fn new(config: &NetworkConfig, own: AgentId, facts: &NodeFacts) -> Result<Self, String> {
+    pub(super) fn new(config: &NetworkConfig, on_request: &Ports, own: AgentId, facts: &NodeFacts) -> Result<Self, String> {
         let (droverd, directory, runtime) =
             (programs::droverd(), Path::new(&facts.data_dir).join("agent"), runtime_directory(facts));
         let services = services_file::names_directory(&directory);
@@ -103,6 +110,9 @@ impl Keeper {
             resolver: Resolver::new(&droverd, &services, &config.resolver_arguments),
             resolv_confs: ResolvConfs::new(&facts.runtime, &config.domain),
             plan: fs::read(runtime.join(PLAN)).ok().and_then(|text| serde_json::from_slice(&text).ok()),
+            conflicts: BTreeMap::new(),
+            on_request: on_request.clone(),
+            yielded: BTreeSet::new(),
             sources: None,
             resolver_deadline: None,
             directory,
@@ -168,6 +178,9 @@ impl Keeper {
             return Some(FetchOutcome::Present);
         }
         let name = container_name(spec.assigned_task(task));
+        if let Some(port) = self.conflicts.get(&name) {
+            return Some(FetchOutcome::Failed(format!("port {port} of its node is used by another program")));
+        }
         let can_start = status.has_router && status.problem.is_none() && self.plan.as_ref()?.tasks.contains_key(&name);
         can_start.then(|| status.failed_tasks.get(&name).cloned().map_or(FetchOutcome::Present, FetchOutcome::Failed))
     }
@@ -195,6 +208,7 @@ impl Keeper {
             self.running.clear();
             return remove(&self.runtime, systemd).await.map(|()| Status::default());
         };
+        self.yield_ports().map_err(|error| format!("cannot read the ports in use: {error}"))?;
         self.write_plan(services, tasks)?;
         self.ensure(self.router.clone(), systemd).await?;
         let mut status = refresh().await?;
@@ -225,13 +239,46 @@ impl Keeper {
             return Ok(());
         }
         let new = plan(services, &self.own, tasks, &self.task_slice, self.plan.as_ref());
-        let new = new.ok_or("the leader has sent no valid settings for it")?;
+        let mut new = new.ok_or("the leader has sent no valid settings for it")?;
+        self.conflicts = self.find_conflicts(&new).map_err(|error| format!("cannot read the ports in use: {error}"))?;
+        new.tasks.retain(|name, _| !self.conflicts.contains_key(name));
+        for task in new.tasks.values_mut() {
+            task.ports.retain(|port| !self.yielded.contains(&(port.protocol, port.host_port)));
+        }
         if self.plan.as_ref() != Some(&new) {
             fs::create_dir_all(&self.runtime).map_err(|error| format!("cannot create {}: {error}", self.runtime.display()))?;
             new.write(&self.runtime.join(PLAN)).map_err(|error| error.to_string())?;
         }
         (self.plan, self.sources) = (Some(new), Some((Arc::clone(services), Arc::clone(tasks))));
         Ok(())
+    }
+
+    /// A published port has no socket, so a program of the node can bind it later, as after a reboot. It must still get its clients.
+    fn yield_ports(&mut self) -> std::io::Result<()> {
+        let published = self.plan.iter().flat_map(|plan| plan.tasks.values()).flat_map(|task| &task.ports);
+        let requested =
+            published.map(|port| (port.protocol, port.host_port)).filter(|(_, port)| self.on_request.contains(*port));
+        let watched: BTreeSet<(Protocol, u16)> = requested.chain(self.yielded.iter().copied()).collect();
+        let used = if watched.is_empty() { watched } else { &watched & &listening_sockets()? };
+        for (_, port) in used.difference(&self.yielded) {
+            warn!("a task's port {port} is not published while another program listens on it");
+        }
+        if used != self.yielded {
+            (self.yielded, self.sources) = (used, None);
+        }
+        Ok(())
+    }
+
+    /// A published port would take the clients of a program that listens there, and the leader learns of a new one only after seconds.
+    fn find_conflicts(&self, new: &Plan) -> std::io::Result<BTreeMap<String, u16>> {
+        let added = new.tasks.iter().filter(|(name, _)| self.plan.as_ref().is_none_or(|plan| !plan.tasks.contains_key(*name)));
+        let mut ports = added.flat_map(|(name, task)| task.ports.iter().map(move |port| (name, port))).peekable();
+        let mut used = ports.peek().map(|_| listening_sockets()).transpose()?.unwrap_or_default();
+        if let Transport::Wireguard { port } = new.transport {
+            used.insert((Protocol::Udp, port));
+        }
+        let taken = ports.filter(|(_, port)| used.contains(&(port.protocol, port.host_port)));
+        Ok(taken.map(|(name, port)| (name.clone(), port.host_port)).collect())
     }
 
     async fn ensure(&mut self, daemon: Daemon, systemd: &Systemd) -> Result<(), String> {

@@ -67,6 +67,8 @@ pub struct AppItem {
 pub enum AppState {
     /// No instances are desired, and none exist.
     Suspended,
+    /// All instances have exited successfully, and are not restarted.
+    Finished,
     /// Instances exit or fail their health checks repeatedly.
     Failing,
     /// No node can run a desired instance.
@@ -87,6 +89,7 @@ impl AppState {
     pub fn label(self) -> &'static str {
         match self {
             Self::Suspended => "suspended",
+            Self::Finished => "finished",
             Self::Failing => "failing",
             Self::Waiting => "waiting",
             Self::Unreachable => "unreachable",

@@ -254,9 +254,12 @@ pub fn health_cause(task: &task::Task) -> Option<&str> {
     task.health.failure().or(readiness)?.last_failure_cause.as_deref()
 }
 
-/// Whether an instance of an app has exited without an error and without a request. It is a failure nevertheless.
+/// Whether an instance of an app has exited without an error and without a request. It is a failure, unless it is final.
 pub(super) fn has_quit(task: &task::Task) -> bool {
-    task.spec.instance_of().is_some() && task.state == task::TaskState::Finished && task.kill.is_none()
+    task.spec.instance_of().is_some()
+        && task.state == task::TaskState::Finished
+        && task.kill.is_none()
+        && task.message != task::FINAL_EXIT
 }
 
 /// The message of a task that has terminated. Agents report an exit with status 0 as a success, which it is not for an app.

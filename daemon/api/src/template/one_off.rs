@@ -29,7 +29,7 @@ pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
         return None;
     }
     let timeout = at.get("timeout").and_then(|value| value.timeout(errors));
-    if at.get("cmd").is_none() && at.get("args").is_none_or(|args| args.is_blank()) {
+    if at.get("cmd").is_none() && at.get("args").is_none() {
         at.error(errors, "must have 'cmd' or 'args'");
         return None;
     }
@@ -44,6 +44,11 @@ pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     Some(OneOffCommand { program, timeout: timeout.unwrap_or(TIMEOUT_DEFAULT) })
 }
 
+/// Whether it has empty `args`, which leave the command to the image.
+pub(crate) fn is_that_of_image(command: &OneOffCommand) -> bool {
+    command.program == Program::Argv(Vec::new())
+}
+
 /// Reads the body of a request.
 ///
 /// # Errors
@@ -54,7 +59,7 @@ pub fn read_request(body: &serde_json::Value) -> Result<OneOffCommand, Validatio
     let unknown =
         body.as_object().into_iter().flatten().filter(|(name, _)| !["cmd", "args", "timeout"].contains(&name.as_str()));
     unknown.for_each(|(name, _)| errors.push(&format!("/{name}"), "is unknown; there are cmd, args and timeout"));
-    if command.is_none() && errors.is_empty() {
+    if command.as_ref().is_none_or(is_that_of_image) && errors.is_empty() {
         errors.push("/", "must have 'cmd' or 'args'");
     }
     command.filter(|_| errors.is_empty()).ok_or(errors)

@@ -61,6 +61,9 @@ pub struct App<'a> {
     /// request.
     #[serde(skip_serializing_if = "Option::is_none")]
     tasks_up: Option<u32>,
+    /// Number of instances that have finished, if there are any. An extension of drover; only with `embed=settling`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tasks_finished: Option<usize>,
     /// An extension of drover; only with `embed=settling`.
     #[serde(skip_serializing_if = "Option::is_none")]
     rollout_status: Option<RolloutStatus>,
@@ -93,6 +96,7 @@ impl<'a> App<'a> {
             notify: if embed.unit || embed.settling { NotifyView::of(&app.notify) } else { NotifyView::default() },
             settling_seconds: app.settling.filter(|_| embed.settling).map(|span| Decimal::milli(span.0)),
             tasks_up: None,
+            tasks_finished: None,
             rollout_status: None,
         }
     }
@@ -118,6 +122,7 @@ impl<'a> App<'a> {
             readiness_check_results: embed.readiness.then(|| checks::readiness(state, id)),
             task_stats: embed.task_stats.then(|| stats(state, &record.app, now)),
             rollout_status: embed.settling.then(|| RolloutStatus::of(record)).flatten(),
+            tasks_finished: Some(record.finished.len()).filter(|count| embed.settling && *count > 0),
             tasks_up: embed.settling.then(|| settling::count_up(state, &record.app, now)),
             ..Self::definition(&record.app, embed)
         }
@@ -155,6 +160,12 @@ struct Definition<'a> {
     /// An extension of drover: its name gives one lasting address also if it has several instances.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     stable_address: bool,
+    /// An extension of drover: false if its tasks get neither `HOST` nor the variables of their ports.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    port_variables: Option<bool>,
+    /// An extension of drover: `on-failure` if an exit with 0 is final.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restart: Option<&'static str>,
     /// An extension of drover: how its volumes are backed up.
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<BackupView<'a>>,
@@ -284,6 +295,8 @@ impl<'a> Definition<'a> {
             instances: app.instances,
             every_node: app.every_node,
             stable_address: app.has_stable_address,
+            port_variables: app.omits_port_variables.then_some(false),
+            restart: app.backoff.is_success_final.then_some("on-failure"),
             backup: BackupView::of(&app.backup),
             cpus: Decimal::milli(app.resources.cpus_milli),
             mem: Decimal::mebibytes(app.resources.mem_bytes),

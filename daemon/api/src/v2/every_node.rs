@@ -38,6 +38,9 @@ pub(super) fn check(app: &App, path: &str, errors: &mut ValidationErrors) {
         );
         errors.push(&Dialect::Marathon.item_path(&format!("{path}/constraints"), index), why);
     }
+    if app.backoff.is_success_final {
+        errors.push(&format!("{path}/restart"), "must be 'always' with everyNode: write a job with everyNode instead");
+    }
     if !app.options.volumes.is_empty() {
         let why = "must be left out with everyNode, because a volume is on one node: mount a path of each node instead";
         errors.push(&format!("{path}/volumes"), why);

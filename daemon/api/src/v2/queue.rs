@@ -190,6 +190,7 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
         NoMatchReason::Gpus { .. } => "InsufficientGpus",
         NoMatchReason::Ports { .. }
         | NoMatchReason::PortsNotOffered { .. }
+        | NoMatchReason::PortsKept { .. }
         | NoMatchReason::PortsUsed { .. }
         | NoMatchReason::PortsReleased { .. } => "InsufficientPorts",
     };

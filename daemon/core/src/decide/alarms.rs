@@ -48,7 +48,7 @@ pub fn decide(state: &ClusterState, subject: Subject, clock: Clock<'_>) -> (Opti
 
 /// Whether an app should run, but has no instance that runs and passes its checks.
 pub fn is_down(state: &ClusterState, app: &App) -> bool {
-    app.instances > 0 && !state.instances_of_app(&app.id).any(|instance| instance.is_running() && instance.passes_checks())
+    state.wanted(app) > 0 && !state.instances_of_app(&app.id).any(|instance| instance.is_running() && instance.passes_checks())
 }
 
 fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, clock: Clock<'_>) -> Step {

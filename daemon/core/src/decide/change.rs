@@ -412,7 +412,7 @@ fn only_settles(state: &ClusterState, record: &AppRecord) -> bool {
     } else if app.every_node {
         is_deployed(state, app, &|_, instance| works(instance))
     } else {
-        new().count() == app.instances as usize && new().all(works)
+        new().count() == record.wanted() as usize && new().all(works)
     }
 }
 

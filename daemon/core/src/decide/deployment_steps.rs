@@ -64,7 +64,7 @@ fn is_never_replaced(app: &App, instance: Instance<'_>) -> bool {
 fn has_all_instances(state: &ClusterState, id: &AppId, is_good: impl Fn(&App, Settling, Instance<'_>) -> bool) -> bool {
     let Some(record) = state.apps.get(id) else { return true };
     let app = &record.app;
-    let (desired, count) = (app.instances as usize, state.instance_count_of_app(id));
+    let (desired, count) = (record.wanted() as usize, state.instance_count_of_app(id));
     // `Settling::of` goes through all instances, so first try cheaper checks.
     let reachable = state.instances_of_app(id).filter(|instance| instance.state() != TaskState::Unreachable);
     if count < desired || (count > desired && reachable.enumerate().any(|(at, one)| at == desired || one.is_being_killed())) {

@@ -267,6 +267,11 @@ pub enum NoMatchReason {
         /// The ports.
         ports: Vec<u16>,
     },
+    /// The agent publishes all ports on request, except for some like these.
+    PortsKept {
+        /// The ports.
+        ports: Vec<u16>,
+    },
     /// A program that is not a task of drover listens on requested host ports.
     PortsUsed {
         /// The ports.
@@ -540,10 +545,13 @@ fn open_ports(requirements: &Requirements, free: &Pools, agent: &Agent) -> Resul
     let waiting: Vec<(u16, &AppId)> = requirements.released_ports.waiting_ports(&agent.info.id).collect_vec();
     let is_released = |port: u16| waiting.iter().any(|(own, app)| *own == port && requirements.app.as_ref() != Some(*app));
     let mut left = Ports::from_ranges(free.ports.values().flat_map(|ports| ports.ranges().iter().copied()));
+    let may_request = requirements.abilities.contains(&Ability::ClusterNetwork);
+    let on_request = Some(&agent.info.resources.ports_on_request).filter(|ports| may_request && !ports.is_empty());
+    let mut left_on_request = on_request.map(|_| free.ports_on_request.clone()).unwrap_or_default();
     let (mut missing, mut in_use, mut released) = (Vec::new(), Vec::new(), 0);
     for request in requests {
         if let PortRequest::Fixed { port, tcp, udp } = *request {
-            if !left.contains(port) {
+            if !left.contains(port) && !left_on_request.contains(port) {
                 missing.push(port);
             } else if (tcp && used.tcp.contains(port)) || (udp && used.udp.contains(port)) {
                 in_use.push(port);
@@ -551,6 +559,7 @@ fn open_ports(requirements: &Requirements, free: &Pools, agent: &Agent) -> Resul
                 released += 1;
             }
             left.remove(port);
+            left_on_request.remove(port);
         }
     }
     used.tcp.iter().chain(used.udp.iter()).for_each(|port| left.remove(port));
@@ -558,13 +567,16 @@ fn open_ports(requirements: &Requirements, free: &Pools, agent: &Agent) -> Resul
     let mut reasons = Vec::new();
     if !missing.is_empty() || left.len() < dynamic {
         let free = left.len() + requests.len() - dynamic - missing.len() - in_use.len();
-        let is_offered = |port: &u16| agent.info.resources.ports.values().any(|ports| ports.contains(*port));
+        let is_offered = |port: &u16| agent.info.resources.ports.values().chain(on_request).any(|ports| ports.contains(*port));
         let (missing, not_offered): (Vec<u16>, Vec<u16>) = missing.into_iter().partition(is_offered);
         if !missing.is_empty() || not_offered.is_empty() {
             reasons.push(NoMatchReason::Ports { wanted: requests.len(), free, missing });
         }
         if !not_offered.is_empty() {
-            reasons.push(NoMatchReason::PortsNotOffered { ports: not_offered });
+            reasons.push(match on_request {
+                Some(_) => NoMatchReason::PortsKept { ports: not_offered },
+                None => NoMatchReason::PortsNotOffered { ports: not_offered },
+            });
         }
     } else {
         // This also applies to the app's own ports: its instances may use the port for another service than before.
@@ -621,6 +633,9 @@ impl std::fmt::Display for NoMatchReason {
             Self::Ports { missing, .. } => write!(f, "ports: {} taken", list(missing)),
             Self::PortsNotOffered { ports } => {
                 write!(f, "ports: {} not offered ([agent.resources] ports in its drover.toml)", list(ports))
+            }
+            Self::PortsKept { ports } => {
+                write!(f, "ports: {} kept for drover, its edge or SSH; publish another port, or use a route", list(ports))
             }
             Self::PortsUsed { ports } => {
                 let (noun, verb) = if ports.len() == 1 { ("port", "is") } else { ("ports", "are") };

@@ -57,7 +57,7 @@ pub(crate) fn decide(state: &ClusterState, record: &AppRecord, clock: Clock<'_>)
 pub fn dependency_down<'a>(state: &'a ClusterState, app: &App, clock: Clock<'_>) -> Option<&'a AppId> {
     let is_down = |other: &&AppRecord| {
         let settling = Settling::of(state, &other.app);
-        other.app.instances > 0 && !state.instances_of_app(&other.app.id).any(|instance| settling.is_up(instance, clock))
+        other.wanted() > 0 && !state.instances_of_app(&other.app.id).any(|instance| settling.is_up(instance, clock))
     };
     let others = state.dependencies_of(app).flat_map(|path| state.apps.get(path).into_iter().chain(state.apps_below(path)));
     others.filter(|other| other.app.id != app.id).find(is_down).map(|other| &other.app.id)

@@ -67,7 +67,7 @@ pub(crate) fn decide(
                 reason = format!("{reason}; the instance on {} fails a check: {cause}", instance.task().host);
             } else if let Some(instance) = starting.next() {
                 reason = format!("{reason}; the instance on {} has not started", instance.task().host);
-            } else if state.present_instances(record).new < record.held().map_or(app.instances, |held| held.new) {
+            } else if state.present_instances(record).new < record.held().map_or(record.wanted(), |held| held.new) {
                 reason = format!("{reason}; no node could run one more");
             }
             (reason, last.map(|last| last.task.clone()), app.rollout.rollback)
@@ -201,7 +201,7 @@ fn next(
         return Next::Wait(None);
     }
     let has_canaries = rollout.phase.has_canaries();
-    let wanted = if has_canaries { record.canaries() } else { app.instances };
+    let wanted = if has_canaries { record.canaries() } else { record.wanted() };
     // A single failed probe restarts the time until the promotion. It is no reason to fail a canary that waits for days.
     let is_strict = has_canaries && policy.promote.is_some();
     let up = count_new(state, record, &|settling, it| {
@@ -221,8 +221,9 @@ fn next(
         return Next::Wait(None);
     }
     let is_canary_up = rollout.phase == RolloutPhase::CanaryUp;
-    if up > rollout.up && !is_canary_up {
-        return Next::Step(RolloutStep::Progress(up));
+    let reached = up + (app.instances - record.wanted());
+    if reached > rollout.up && !is_canary_up {
+        return Next::Step(RolloutStep::Progress(reached));
     }
     // Only old instances are left to terminate, and their kill has its own timeout.
     if !has_canaries && up >= wanted && preparation.is_none() {

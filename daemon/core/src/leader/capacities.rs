@@ -16,7 +16,6 @@ use crate::model::task::TaskSpec;
 use crate::state::ClusterState;
 use imbl::OrdSet;
 use itertools::Itertools;
-use litemap::LiteMap;
 use std::borrow::Cow;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -116,7 +115,7 @@ impl AgentCapacity {
         let ports = Ports::from_ranges(allocation.ports.iter().map(|port| (*port, *port)));
         let mut free = Pools::clone(&self.free);
         self.held.iter().filter(|held| held.hold.comes_last).for_each(|held| free.add(&held.resources));
-        free.add(&Pools { scalars: allocation.scalars.clone(), ports: ports_among(&self.agent.pools(), &ports) });
+        free.add(&Pools { scalars: allocation.scalars.clone(), ..ports_among(&self.agent.pools(), &ports) });
         free
     }
 
@@ -131,7 +130,7 @@ impl AgentCapacity {
             let Hold { role, accepted_roles, scalars, ports, tasks, .. } = &held.hold;
             let accepted = self.free.only(|pool| accepted_roles.is_empty() || accepted_roles.contains(pool.role()));
             let allocation = accepted.allocate(role, &scalars.min(&accepted.usable_by(role)), &[]).unwrap_or_default();
-            held.resources = Pools { scalars: allocation.scalars, ports: ports_among(&accepted, ports) };
+            held.resources = Pools { scalars: allocation.scalars, ..ports_among(&accepted, ports) };
             held.tasks = self.free_task_count.min(*tasks);
             Arc::make_mut(&mut self.free).remove(&held.resources);
             self.free_task_count -= held.tasks;
@@ -182,6 +181,7 @@ impl AgentCapacity {
             || self.free.scalars.iter().any(has_more)
             || self.free_task_count > before.free_task_count
             || self.free.port_count() > before.free.port_count()
+            || !self.free.ports_on_request.minus(&before.free.ports_on_request).is_empty()
             || self.held != before.held
             || self.agent.free_address_count() > before.agent.free_address_count()
     }
@@ -392,9 +392,9 @@ impl AgentCapacities {
 }
 
 /// Those of `ports` that each pool has.
-fn ports_among(pools: &Pools, ports: &Ports) -> LiteMap<Pool, Ports> {
+fn ports_among(pools: &Pools, ports: &Ports) -> Pools {
     let mut parts = pools.ports.clone();
     parts.iter_mut().for_each(|(_, own)| *own = ports.minus(&ports.minus(own)));
     parts.retain(|_, part| !part.is_empty());
-    parts
+    Pools { ports: parts, ports_on_request: ports.minus(&ports.minus(&pools.ports_on_request)), ..Pools::default() }
 }

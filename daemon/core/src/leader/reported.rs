@@ -66,6 +66,7 @@ pub(super) fn limit_info(info: &mut AgentInfo) {
         limit_ports(ports, ranges_left);
         ranges_left -= ports.ranges().len();
     }
+    limit_ports(&mut info.resources.ports_on_request, PORT_RANGES_MAX);
     limit_ports(&mut info.used_ports.tcp, PORT_RANGES_MAX);
     limit_ports(&mut info.used_ports.udp, PORT_RANGES_MAX);
     if let Some(permissions) = &mut info.permissions {

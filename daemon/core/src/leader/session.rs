@@ -364,6 +364,7 @@ impl Session {
                 .apps
                 .get(task.spec.instance_of().filter(|_| restarts && !task.spec.options.has_steps())?)
                 .map(|record| record.app.backoff)
+                .filter(|backoff| !backoff.is_success_final || agent.info.can(Ability::FinalExits))
         };
         let to_send =
             |task: &Task| SentTask { is_killed: is_killed(task), spec: Arc::clone(&task.spec), backoff: backoff(task) };

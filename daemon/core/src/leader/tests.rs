@@ -34,6 +34,7 @@ mod early_runs;
 mod every_node;
 mod explain;
 mod fairness;
+mod finished;
 mod frameworks;
 mod health;
 mod holds;
@@ -390,7 +391,7 @@ fn web(id: &AppId) -> App {
         instances: 3,
         resources: Scalars { cpus_milli: 500, mem_bytes: 128 << 20, ..Scalars::default() },
         ports: vec![PortDefinition { port: 0, protocol: "tcp".into(), name: None, labels: BTreeMap::new() }],
-        backoff: Backoff { initial: Millis(1000), factor_milli: 2000, max: Millis::from_secs(300) },
+        backoff: Backoff::new(Millis(1000), 2000, Millis::from_secs(300)),
         settling: Some(Millis(0)),
         ..App::new(id.clone(), Program::Shell("exec web".into()))
     }

@@ -357,7 +357,7 @@ fn has_data(app: &App) -> bool {
 fn missing_count(state: &ClusterState, app: &App, now: Timestamp) -> u32 {
     let settling = Settling::of(state, app);
     let up = state.instances_of_app(&app.id).filter(|&instance| settling.is_up(instance, now)).count();
-    app.instances.saturating_sub(u32::try_from(up).unwrap_or(u32::MAX))
+    state.wanted(app).saturating_sub(u32::try_from(up).unwrap_or(u32::MAX))
 }
 
 fn voter_of<'a>(voters: &'a [Voter], node: &UpgradedNode) -> Option<&'a Voter> {

@@ -37,7 +37,7 @@ pub struct AgentInfo {
     /// Maximum number of tasks, because systemd gets slower with every unit.
     #[serde(default = "tasks_max_default")]
     pub tasks_max: u32,
-    /// Offered ports that other programs use.
+    /// The ports among its resources that other programs use.
     #[serde(default, skip_serializing_if = "UsedPorts::is_empty")]
     pub used_ports: UsedPorts,
     /// The rights that tasks can get on this node. `None`: an earlier release, which grants all of them.
@@ -212,6 +212,24 @@ pub struct Cordon {
     /// Set if its tasks are to be moved to other agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<Drain>,
+    /// Set if the agent is in Mesos' maintenance schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<Maintenance>,
+}
+
+/// The entry of an agent in Mesos' maintenance schedule. Clients read it back as they have sent it; no decision depends on its times.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Maintenance {
+    /// The name by which the client knows the machine.
+    pub hostname: Option<String>,
+    /// The address by which it does.
+    pub ip: Option<String>,
+    /// The start of the window, since 1970.
+    pub start_nanos: i64,
+    /// Its length. `None`: it has no end.
+    pub duration_nanos: Option<i64>,
+    /// Whether the agent was cordoned before, and so stays cordoned afterwards.
+    pub was_cordoned: bool,
 }
 
 /// The tasks of an agent are moved to other agents (Mesos: draining).
@@ -224,6 +242,16 @@ pub struct Drain {
 }
 
 impl Agent {
+    /// Its cordon after a request for one. It stays in the maintenance schedule.
+    pub fn cordoned(&self, since: Timestamp, drain: Option<Drain>) -> Cordon {
+        Cordon { since, drain, maintenance: self.maintenance().cloned() }
+    }
+
+    /// Its entry in Mesos' maintenance schedule.
+    pub fn maintenance(&self) -> Option<&Maintenance> {
+        self.cordon.as_ref()?.maintenance.as_ref()
+    }
+
     /// Whether it is reachable.
     pub fn is_up(&self) -> bool {
         self.reachability == Reachability::Up
@@ -310,7 +338,11 @@ impl Agent {
 /// Resources without reservations.
 pub fn unreserved(scalars: Scalars, ports: Ports) -> Pools {
     let pool = Pool::unreserved();
-    Pools { scalars: [(pool.clone(), scalars)].into_iter().collect(), ports: [(pool, ports)].into_iter().collect() }
+    Pools {
+        scalars: [(pool.clone(), scalars)].into_iter().collect(),
+        ports: [(pool, ports)].into_iter().collect(),
+        ..Pools::default()
+    }
 }
 
 /// An agent without resources, for tests. Its id is its host name.

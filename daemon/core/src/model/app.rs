@@ -99,9 +99,17 @@ pub struct Backoff {
     pub factor_milli: u64,
     /// Maximum delay.
     pub max: Millis,
+    /// Whether an instance that exits successfully by itself has [finished](crate::state::AppRecord::finished). Otherwise it has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_success_final: bool,
 }
 
 impl Backoff {
+    /// For an app that is restarted after every exit.
+    pub fn new(initial: Millis, factor_milli: u64, max: Millis) -> Self {
+        Self { initial, factor_milli, max, is_success_final: false }
+    }
+
     /// The delay after `count` consecutive failures: `initial × factor^(count - 1)`, at most `max`.
     pub(crate) fn delay(self, count: u32) -> Millis {
         let mut delay = self.initial.0.min(self.max.0);
@@ -179,6 +187,9 @@ pub struct App {
     pub resources: Scalars,
     /// Environment variables. They take precedence over generated ones.
     pub env: BTreeMap<String, String>,
+    /// Whether its tasks get neither `HOST` nor the variables of their ports.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub omits_port_variables: bool,
     /// Labels for users and tools.
     pub labels: BTreeMap<String, String>,
     /// The host ports of each instance.
@@ -259,11 +270,12 @@ impl App {
             has_stable_address: false,
             resources: Scalars { cpus_milli: 1000, mem_bytes: 128 << 20, ..Scalars::default() },
             env: BTreeMap::new(),
+            omits_port_variables: false,
             labels: BTreeMap::new(),
             ports: Vec::new(),
             require_ports: false,
             constraints: Vec::new(),
-            backoff: Backoff { initial: Millis::from_secs(1), factor_milli: 1150, max: Millis::from_secs(300) },
+            backoff: Backoff::new(Millis::from_secs(1), 1150, Millis::from_secs(300)),
             kill_grace: None,
             settling: None,
             checks: Checks::default(),
@@ -388,6 +400,10 @@ impl App {
         copy.has_stable_address = self.has_stable_address;
         if let Some((network, own)) = copy.options.network.as_mut().zip(self.options.network.as_ref()) {
             network.reachable_from.clone_from(&own.reachable_from);
+            // Without ports, it has none of these variables anyway.
+            if self.ports.is_empty() {
+                copy.omits_port_variables = self.omits_port_variables;
+            }
         }
         copy.secret_notation.clone_from(&self.secret_notation);
         // The other fields have everything of a pod that reaches instances, except the variables of its endpoints.

@@ -43,13 +43,15 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         // As in Marathon, the variables of a port that is not published contain the task's own.
         announced = mappings.iter().map(|to| if to.host_port == 0 { to.container_port } else { to.host_port }).collect();
     }
-    port_variables(app, &announced, mappings, &mut env);
+    if !app.omits_port_variables {
+        port_variables(app, &announced, mappings, &mut env);
+    }
     if app.pod.is_some() {
         endpoint_variables(app, &announced, mappings, &mut env);
     }
     app_variables(app, &mut env);
     // Many programs listen on it, which they cannot on the cluster network. There it is only of use together with a published port.
-    if spec.options.network.is_none() || !ports.is_empty() {
+    if !app.omits_port_variables && (spec.options.network.is_none() || !ports.is_empty()) {
         env.insert("HOST".into(), host.into());
     }
     // All services of a system get its variables, and some would prefer these to their own settings.
@@ -325,6 +327,14 @@ mod tests {
         web.options.status_check = check(PortRef::Index(1));
         let spec = task_spec(&web, &TaskId::new("web.1"), &[31005, 31002], "n1");
         assert_eq!((&spec.options.status_check, spec.checks.is_empty()), (&check(PortRef::Number(31002)), true));
+    }
+
+    #[test]
+    fn an_app_that_omits_the_variables_of_ports_keeps_its_own() {
+        let mut web = App { omits_port_variables: true, ports: vec![port(10000, Some("http"))], ..app("/web") };
+        web.env.insert("PORT1".into(), "mine".into());
+        let spec = task_spec(&web, &TaskId::new("web.1"), &[31005], "n1");
+        assert_eq!(Vec::from_iter(spec.env.iter().filter(|(name, _)| !name.starts_with('M'))), [("PORT1", "mine")]);
     }
 
     #[test]

@@ -227,6 +227,9 @@ pub struct Pools {
     /// Ports by pool.
     #[serde(serialize_with = "as_map")]
     pub ports: LiteMap<Pool, Ports>,
+    /// Further ports, which only apps on the cluster network get, and only by their number. No offer has them.
+    #[serde(default, skip_serializing_if = "Ports::is_empty")]
+    pub ports_on_request: Ports,
 }
 
 impl Pools {
@@ -268,7 +271,11 @@ impl Pools {
 
     /// The ports that tasks of `role` may use.
     fn ports_usable_by(&self, role: &Role) -> impl Iterator<Item = &Ports> {
-        self.ports.iter().filter(move |(pool, _)| pool.is_usable_by(role)).map(|(_, ports)| ports)
+        self.ports
+            .iter()
+            .filter(move |(pool, _)| pool.is_usable_by(role))
+            .map(|(_, ports)| ports)
+            .chain([&self.ports_on_request])
     }
 
     /// The resources that are offered to a framework of `role`: those that it may use, and the volumes of these reservations.
@@ -353,6 +360,7 @@ impl Pools {
 
     /// Adds the resources of `other`.
     pub fn add(&mut self, other: &Pools) {
+        self.ports_on_request = self.ports_on_request.plus(&other.ports_on_request);
         for (pool, part) in &other.scalars {
             let sum = self.scalars.get(pool).unwrap_or(&Scalars::ZERO).plus(part);
             self.scalars.insert(pool.clone(), sum);
@@ -365,6 +373,7 @@ impl Pools {
 
     /// Subtracts the resources of `other`; the rest is at least zero.
     pub fn remove(&mut self, other: &Pools) {
+        self.ports_on_request = self.ports_on_request.minus(&other.ports_on_request);
         for (pool, part) in &other.scalars {
             if let Some(free) = self.scalars.get_mut(pool) {
                 *free = free.minus(part);
@@ -408,7 +417,7 @@ impl Pools {
                 *free = free.minus(part);
             }
         }
-        for (_, pool) in self.ports.iter_mut() {
+        for pool in self.ports.iter_mut().map(|(_, ports)| ports).chain([&mut self.ports_on_request]) {
             allocation.ports.iter().for_each(|port| pool.remove(*port));
         }
         missing
@@ -495,6 +504,7 @@ mod tests {
             .into_iter()
             .collect(),
             ports: [(Pool::unreserved(), Ports::from_ranges([(31000, 31001)]))].into_iter().collect(),
+            ..Pools::default()
         };
         let used = |role: &str, cpus_milli| -> Option<Vec<(String, u64)>> {
             let taken = pools.allocate(&Role::new(role), &scalars(cpus_milli, 0), &[])?;
@@ -535,6 +545,7 @@ mod tests {
         let mut pools = Pools {
             scalars: [(from.clone(), scalars(1000, 100))].into_iter().collect(),
             ports: [(from.clone(), ports(1, 9))].into_iter().collect(),
+            ..Pools::default()
         };
         let before = pools.clone();
         pools.transfer(&from, &to, &scalars(400, 200), &ports(8, 12));

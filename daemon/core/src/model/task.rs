@@ -354,6 +354,9 @@ pub struct TaskSpec {
     pub options: Sparse<TaskOptions>,
 }
 
+/// The message by which clients recognise the exit of an instance that is not replaced.
+pub const FINAL_EXIT: &str = "finished, and is not started again";
+
 /// Default time between SIGTERM and SIGKILL (`taskKillGracePeriodSeconds`).
 pub const KILL_GRACE_DEFAULT: Millis = Millis::from_secs(10);
 

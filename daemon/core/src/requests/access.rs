@@ -16,6 +16,8 @@
 //!
 //! A deployer adds a route below the host name of another group only with its consent: see `host_consent`.
 //!
+//! Only a deployer of `/` publishes a port below 1024 on request, because clients take such a port for the node's own.
+//!
 //! A deployer opens streams into tasks (`exec`, `cp`, `forward`) only if its grant has `exec`, and if it may decide what the task runs.
 //!
 //! Only an administrator decides where masters connect: it writes notifiers, sets or changes the `ping` of a job, and sets the secrets
@@ -125,6 +127,9 @@ pub enum RequiredGrant {
     /// The consent of the app that has a host name, or a path that contains it.
     #[error("this takes shared = true in a route of that app, or a path that both apps are in")]
     Consent,
+    /// The path `/`, or nodes with configured ports.
+    #[error("a port below 1024 takes the path /, or [agent.resources] ports on all nodes, with this port on one")]
+    LowPort,
     /// The path `/`, or any resource role.
     #[error("frameworks take a resource role, or the path /")]
     Frameworks,
@@ -221,12 +226,11 @@ pub fn check_all<'a>(
     match forbidden.first() {
         None => {
             let Grant::Deployer { path, .. } = grant else { return Ok(()) };
-            let objects = Vec::from_iter(host_consent::missing(path, &commands, state));
-            objects.is_empty().then_some(()).ok_or_else(|| Forbidden {
-                grant: grant.clone(),
-                objects,
-                missing: RequiredGrant::Consent,
-            })
+            let reject = |objects: Vec<String>, missing| {
+                objects.is_empty().then_some(()).ok_or_else(|| Forbidden { grant: grant.clone(), objects, missing })
+            };
+            reject(Vec::from_iter(host_consent::missing(path, &commands, state)), RequiredGrant::Consent)?;
+            reject(new_low_ports(path, &commands, state), RequiredGrant::LowPort)
         }
         Some((_, missing)) => Err(Forbidden {
             grant: grant.clone(),
@@ -239,6 +243,27 @@ pub fn check_all<'a>(
             missing: *missing,
         }),
     }
+}
+
+/// Describes the ports below 1024 that the commands add to apps, and that a node could publish on request.
+fn new_low_ports(path: &GroupId, commands: &[&Command], state: &ClusterState) -> Vec<String> {
+    let changes = commands.iter().flat_map(|command| command.members()).flat_map(|command| match command {
+        Command::ChangeApps { changes, .. } if *path != GroupId::root() => changes.as_slice(),
+        _ => &[],
+    });
+    let published = |options: &TaskOptions| {
+        options.network.iter().flat_map(|network| &network.mappings).map(|mapping| mapping.host_port).collect_vec()
+    };
+    let offered = || state.agents.values().flat_map(|agent| agent.info.resources.ports.values());
+    let is_on_request = |port: u16| state.agents.values().any(|agent| agent.info.resources.ports_on_request.contains(port));
+    let mut found = Vec::new();
+    for app in changes.filter_map(|change| change.to.as_ref()) {
+        let before = state.apps.get(&app.id).map(|record| published(&record.app.options)).unwrap_or_default();
+        let new = published(&app.options).into_iter().filter(|port| (1..1024).contains(port) && !before.contains(port));
+        let requested = new.filter(|port| is_on_request(*port) || !offered().any(|ports| ports.contains(*port)));
+        found.extend(requested.map(|port| format!("the port {port} of {}", app.id)));
+    }
+    found
 }
 
 /// The objects that a command writes. Commands that are not listed need the role admin.

@@ -254,7 +254,10 @@ fn shortage(state: &ClusterState, queue: &LaunchQueue, record: &AppRecord) -> Op
     let nodes = if left_out.is_empty() { queued(LaunchKey::App(app.id.clone())).or_else(kept)? } else { left_out };
     let missing = |wanted: u32| wanted.saturating_sub(state.present_instances(record).new).max(1);
     let has_canaries = record.rollout.as_ref().is_some_and(|rollout| rollout.phase.has_canaries());
-    let tasks =
-        if has_canaries { Unplaced::Canaries(missing(record.canaries())) } else { Unplaced::Instances(missing(app.instances)) };
+    let tasks = if has_canaries {
+        Unplaced::Canaries(missing(record.canaries()))
+    } else {
+        Unplaced::Instances(missing(record.wanted()))
+    };
     Some(Shortage { tasks, nodes })
 }

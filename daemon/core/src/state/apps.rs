@@ -250,6 +250,7 @@ impl AppRecord {
             failures_by_agent: same_config.map(|record| record.failures_by_agent.clone()).unwrap_or_default(),
             ownership: before.and_then(|record| record.ownership.clone()),
             data_nodes: before.map(|record| record.data_nodes.clone()).unwrap_or_default(),
+            finished: before.map(|record| record.finished_with(app)).unwrap_or_default(),
             rollout: None,
             failed_rollout: None,
             one_offs: before.map(|record| record.one_offs.clone()).unwrap_or_default(),

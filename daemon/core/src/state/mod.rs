@@ -19,6 +19,7 @@ mod data_nodes;
 mod edges;
 mod every_node;
 mod features;
+mod finished;
 mod frameworks;
 mod groups;
 mod history;
@@ -137,6 +138,7 @@ use imbl::OrdSet;
 use index::Index;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
@@ -176,6 +178,9 @@ pub struct AppRecord {
     /// The versions of which all instances have never been up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unproven: Vec<Timestamp>,
+    /// The numbers of the instances that have exited successfully with its current configuration, and are not launched again.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub finished: BTreeSet<u32>,
 }
 
 /// A job with its record.

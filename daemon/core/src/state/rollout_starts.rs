@@ -30,7 +30,7 @@ impl ClusterState {
         let is_rollback = change.notifies_rollback && (!is_firm || before.is_none_or(|before| self.has_proved(before, app)));
         let unfinished = before.and_then(|before| before.rollout.as_deref());
         let healthy = match (before, unfinished) {
-            (Some(before), None) => Some(&before.app).filter(|app| app.instances > 0),
+            (Some(before), None) => Some(&before.app).filter(|app| app.instances > 0 && before.finished.is_empty()),
             (before, _) => before.and_then(AppRecord::healthy_version),
         };
         // The same instances are on their way.

@@ -30,7 +30,7 @@ impl AppRecord {
                 RolloutPhase::Replacing => return None,
             },
         };
-        Some(Held { new: held.new.min(instances), old: held.old.min(instances) })
+        Some(Held { new: held.new.min(self.wanted()), old: held.old.min(instances) })
     }
 
     /// Number of canaries of a new version.
@@ -100,7 +100,7 @@ impl AppRecord {
     }
 
     /// The healthy version, if the app has returned to its configuration and no restart of it was requested since, except one that was rolled back.
-    fn equal_version(&self) -> Option<Timestamp> {
+    pub(super) fn equal_version(&self) -> Option<Timestamp> {
         let is_equal = |app: &App| app.can_keep_instances(&self.app);
         let healthy = self.healthy_version().filter(|app| app.version < self.app.last_config_change_at && is_equal(app))?;
         let since = || self.versions.values().filter(|app| app.version >= healthy.version);

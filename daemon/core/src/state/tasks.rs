@@ -14,7 +14,7 @@ use crate::model::notice::Cause;
 use crate::model::one_off::OneOffKind;
 use crate::model::quota::unreserved_part;
 use crate::model::reservation::VolumeKey;
-use crate::model::task::{KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
+use crate::model::task::{FINAL_EXIT, KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
 use crate::model::time::Timestamp;
 use std::sync::Arc;
 
@@ -42,7 +42,11 @@ impl ClusterState {
         let free = self.free_on(&launch.agent);
         let fits =
             launch.allocation.scalars.iter().all(|(pool, part)| free.scalars.get(pool).is_some_and(|f| f.contains(part)))
-                && launch.allocation.ports.iter().all(|port| free.ports.values().any(|ports| ports.contains(*port)));
+                && launch
+                    .allocation
+                    .ports
+                    .iter()
+                    .all(|port| free.ports.values().chain([&free.ports_on_request]).any(|ports| ports.contains(*port)));
         if !fits {
             return Err(Rejection::LimitReached(format!("agent {} no longer has enough free resources", launch.agent)));
         }
@@ -149,8 +153,9 @@ impl ClusterState {
                     return self.check_fills_node(&record.app, launch);
                 }
                 let since = record.app.last_config_change_at;
-                let desired = record.app.instances as usize;
-                if !is_old && self.index.count_since(id, since) >= desired {
+                let desired = record.wanted() as usize;
+                let has_finished = launch.spec.instance_number().is_some_and(|number| record.finished.contains(&number));
+                if has_finished || (!is_old && self.index.count_since(id, since) >= desired) {
                     return Err(Rejection::Stale(format!("app {id}")));
                 }
             }
@@ -410,9 +415,10 @@ impl ClusterState {
         if self.index.free.contains_key(&task.agent) {
             self.update_free(&task.agent);
         }
+        let is_final = state == TaskState::Finished && self.record_finish(&task);
         task.state = state;
         task.reason = reason;
-        task.message = message.to_owned();
+        task.message = if is_final { FINAL_EXIT } else { message }.to_owned();
         task.exit = status.and_then(|status| status.exit);
         let at = status.map_or(events.at, |status| status.at);
         let counts_by_agent = self.has(Feature::FailuresByAgent);
@@ -433,7 +439,8 @@ impl ClusterState {
             }
             Workload::App { app, version } => {
                 let version = task.app_version().unwrap_or(*version);
-                if counts_as_failure(&task)
+                if !is_final
+                    && counts_as_failure(&task)
                     && let Some(record) = self.apps.get_mut(app)
                 {
                     // The back-off starts when the failure is recorded, because the clock of an agent may be wrong by hours.

@@ -21,6 +21,7 @@ mod values;
 pub use reader::ValidationError;
 
 use drover_agent::{AgentConfig, ApiListen};
+use drover_core::model::resources::Ports;
 use drover_discovery::EdgeConfig;
 use drover_discovery::dns::DnsConfig;
 use drover_master::MasterConfig;
@@ -155,6 +156,7 @@ impl Config {
         {
             agent.api_listen = ApiListen::AtMaster(api);
         }
+        agent.own_ports = own_ports(&master, is_edge.then_some(&edge), has_dns_server.then_some(&dns));
         Ok(Self {
             data_dir,
             master: is_master.then_some(master),
@@ -164,6 +166,15 @@ impl Config {
             warnings,
         })
     }
+}
+
+/// The ports of the parts of drover that may start to listen after the agent.
+fn own_ports(master: &MasterConfig, edge: Option<&EdgeConfig>, dns: Option<&DnsConfig>) -> Ports {
+    let of_edge = edge.into_iter().flat_map(|edge| [edge.statistics, edge.acme_challenges]);
+    let addresses = of_edge.chain([master.api_listen, Some(master.cluster_listen), dns.map(|dns| dns.listen)]).flatten();
+    let web = edge.into_iter().flat_map(|edge| [edge.http_port, edge.https_port]).flatten();
+    let single = addresses.map(|address| address.port()).chain(web).map(|port| (port, port));
+    Ports::from_ranges(single.chain(edge.into_iter().flat_map(|edge| edge.ports.ranges().iter().copied())))
 }
 
 /// The host name up to the first dot.

@@ -46,9 +46,9 @@ pub(super) fn observe(
         let healthy = index.tally(id).up();
         (rank_of_app(record, healthy, now), (record, healthy))
     });
-    for (AppRecord { app, failures, .. }, healthy) in choose(samples, "app", apps, max) {
+    for (record @ AppRecord { app, failures, .. }, healthy) in choose(samples, "app", apps, max) {
         let name = [app.id.as_str()];
-        samples.put(&metrics::APP_WANTED, name, f64::from(app.instances));
+        samples.put(&metrics::APP_WANTED, name, f64::from(record.wanted()));
         samples.put(&metrics::APP_HEALTHY, name, f64::from(healthy));
         samples.put(&metrics::APP_LAST_FAILURE, name, if failures.count > 0 { seconds(failures.last_at) } else { 0.0 });
         let used = usage.of_tasks(state.tasks_of_app(&app.id)).unwrap_or_default();
@@ -117,10 +117,10 @@ fn rank_of_job(JobEntry { job, record }: &JobEntry, now: Timestamp) -> Rank {
     }
 }
 
-fn rank_of_app(AppRecord { app, failures, .. }: &AppRecord, healthy: u32, now: Timestamp) -> Rank {
+fn rank_of_app(record @ AppRecord { failures, .. }: &AppRecord, healthy: u32, now: Timestamp) -> Rank {
     match () {
-        () if app.instances == 0 => Rank::Off,
-        () if healthy < app.instances || (failures.count > 0 && now.since(failures.last_at) < TROUBLE_AFTER_FAILURE) => {
+        () if record.wanted() == 0 => Rank::Off,
+        () if healthy < record.wanted() || (failures.count > 0 && now.since(failures.last_at) < TROUBLE_AFTER_FAILURE) => {
             Rank::InTrouble
         }
         () => Rank::Working,

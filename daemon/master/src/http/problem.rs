@@ -94,7 +94,7 @@ impl From<ProposeError> for ProblemResponse {
             }
             ProposeError::Rejected(refusal @ Rejection::Full(_)) => Self::limit(StatusCode::FORBIDDEN, refusal.to_string()),
             ProposeError::Forbidden(forbidden)
-                if matches!(forbidden.missing, RequiredGrant::Admin | RequiredGrant::Consent) =>
+                if matches!(forbidden.missing, RequiredGrant::Admin | RequiredGrant::Consent | RequiredGrant::LowPort) =>
             {
                 Self::forbidden(forbidden.to_string()).remedy("ask an administrator to make this change")
             }

@@ -91,7 +91,11 @@ pub(super) fn list(pools: &Pools, agent: &Agent, allocated_to: Option<&Role>) ->
 /// they are.
 pub(super) fn list_allocation(allocation: &Allocation, agent: &Agent, role: &Role) -> Vec<Resource> {
     let ports = Ports::from_ranges(allocation.ports.iter().map(|port| (*port, *port)));
-    let pools = Pools { scalars: allocation.scalars.clone(), ports: [(Pool::unreserved(), ports)].into_iter().collect() };
+    let pools = Pools {
+        scalars: allocation.scalars.clone(),
+        ports: [(Pool::unreserved(), ports)].into_iter().collect(),
+        ..Pools::default()
+    };
     list(&pools, agent, Some(role))
 }
 

@@ -8,6 +8,7 @@ use drover_core::model::ids::{AgentId, AppId, OfferId, Role, TaskId};
 use drover_core::model::resources::{Ports, Scalars};
 use drover_core::model::table::Table;
 use drover_core::model::time::{Millis, Timestamp};
+use drover_core::state::ClusterState;
 use drover_core::state::{AppRecord, Command};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -75,6 +76,7 @@ pub(super) fn cluster() -> ClusterState {
         one_offs: Vec::new(),
         unprepared: Vec::new(),
         unproven: Vec::new(),
+        finished: Default::default(),
     };
     state.apps.insert(web.id, record);
     add_task(&mut state, "shop_web.1", json!({ "app": { "app": "/shop/web", "version": NOW } }), &[31000]);
@@ -159,7 +161,7 @@ fn a_task_has_its_limits() {
 #[test]
 fn an_agent() {
     let (state, server, offers) = (cluster(), server(), [offer()]);
-    let cluster = Cluster { state: &state, offers: &offers, server: &server };
+    let cluster = Cluster { state: &state, offers: &offers, ended: &[], server: &server };
     let agent: Vec<Agent<'_>> = registered_agents(cluster).map(Agent::from).collect();
     check(
         &agent,
@@ -195,7 +197,7 @@ fn an_agent_that_is_drained() {
         apply(&mut state, json!({ "CordonAgent": { "agent": "a1", "cordon": cordon, "at": NOW } }));
     }
     let agent = |state: &ClusterState| {
-        let row = registered_agents(Cluster { state, offers: &[], server: &server }).next().unwrap();
+        let row = registered_agents(Cluster { state, offers: &[], ended: &[], server: &server }).next().unwrap();
         serde_json::to_value(Agent::from(row)).unwrap()
     };
     let draining = agent(&state);
@@ -231,7 +233,7 @@ fn an_instance_of_an_app() {
 fn a_registered_framework() {
     let (mut state, server, offers) = (cluster(), server(), [offer()]);
     apply(&mut state, json!({ "MarkAgentUnreachable": { "agent": "a1", "at": NOW + Millis(2500) } }));
-    let cluster = Cluster { state: &state, offers: &offers, server: &server };
+    let cluster = Cluster { state: &state, offers: &offers, ended: &[], server: &server };
     let frameworks: Vec<Framework<'_>> = frameworks_with_tasks(cluster).map(Framework::from).collect();
     check(
         &frameworks[2],
@@ -257,8 +259,9 @@ fn a_registered_framework() {
 #[test]
 fn the_state_has_what_tools_read() {
     let (mut state, server, offers) = (cluster(), server(), [offer()]);
-    let render =
-        |state: &ClusterState, view: fn(Cluster<'_>) -> Value| view(Cluster { state, offers: &offers, server: &server });
+    let render = |state: &ClusterState, view: fn(Cluster<'_>) -> Value| {
+        view(Cluster { state, offers: &offers, ended: &[], server: &server })
+    };
     let text = render(&state, |cluster| serde_json::to_value(super::state(cluster)).unwrap());
     assert!(!text.to_string().contains("s3cret"), "{text}");
     assert_eq!((&text["pid"], &text["leader"], &text["id"]), (&json!("master@10.0.0.1:7070"), &text["pid"], &json!("m1")));

@@ -313,6 +313,32 @@ fn who_has_the_store_paths_is_preferred_unless_it_is_much_fuller() {
 }
 
 #[test]
+fn a_port_on_request_only_goes_to_a_task_on_the_cluster_network_that_names_it() {
+    let mut node = agent("a", None);
+    let info = Arc::make_mut(&mut node.info);
+    (info.resources.ports_on_request, info.used_ports.tcp) = (Ports::from_ranges([(80, 89)]), Ports::from_ranges([(81, 81)]));
+    let free = node.free([&Allocation { ports: vec![82], ..Allocation::default() }]);
+    let tcp = |port| vec![PortRequest::Fixed { port, tcp: true, udp: false }];
+    for (ports, ability, expect) in [
+        (tcp(80), Ability::ClusterNetwork, Ok(vec![80])),
+        (tcp(31000), Ability::ClusterNetwork, Ok(vec![31000])),
+        (tcp(80), Ability::Bridge, Err(NoMatchReason::PortsNotOffered { ports: vec![80] })),
+        (tcp(81), Ability::ClusterNetwork, Err(NoMatchReason::PortsUsed { ports: vec![81] })),
+        (tcp(82), Ability::ClusterNetwork, Err(NoMatchReason::Ports { wanted: 1, free: 4, missing: vec![82] })),
+        (tcp(7070), Ability::ClusterNetwork, Err(NoMatchReason::PortsKept { ports: vec![7070] })),
+        (
+            vec![PortRequest::Dynamic; 5],
+            Ability::ClusterNetwork,
+            Err(NoMatchReason::Ports { wanted: 5, free: 4, missing: vec![] }),
+        ),
+    ] {
+        let needs = Requirements { ports, abilities: vec![ability], ..needs(vec![]) };
+        assert_eq!(allocate(&needs, &node, &Role::any(), &free).map(|allocation| allocation.ports), expect.clone().ok());
+        assert_eq!(pick_ports(&needs, &free, &node), expect.map_err(|reason| vec![reason]));
+    }
+}
+
+#[test]
 fn a_port_that_another_program_uses_is_not_given_out() {
     let mut node = agent("a", None);
     Arc::make_mut(&mut node.info).used_ports =

@@ -69,7 +69,7 @@ pub fn replacements<'a>(
 ) -> Vec<InstanceReplacement<'a>> {
     let app = &record.app;
     let instances = Instances::of(state, app, now.into());
-    let desired = app.instances as usize;
+    let desired = record.wanted() as usize;
     let is_waiting = state.deployments_of(&app.id).any(|deployment| deployment.is_waiting(&app.id));
 
     let mut new = instances.new.clone();

@@ -359,11 +359,14 @@ impl Scheduler {
             if is_too_small(&capacity.free.usable_by(role)) {
                 return None;
             }
-            // Usually the offer contains everything that is free, and needs no copy of it.
+            // An offer of everything that is free needs no copy of it.
             let mut resources = match capacity.free.offered_to(role) {
                 Cow::Borrowed(_) => Arc::clone(&capacity.free),
                 Cow::Owned(part) => Arc::new(part),
             };
+            if !resources.ports_on_request.is_empty() {
+                Arc::make_mut(&mut resources).ports_on_request = Ports::default();
+            }
             if !unusable.is_empty() {
                 Arc::make_mut(&mut resources).ports.iter_mut().for_each(|(_, ports)| *ports = ports.minus(&unusable));
             }

@@ -120,7 +120,7 @@ fn an_app_that_fails_in_a_row_is_not_launched_at_every_moment_whatever_its_back_
     sim.crashing = true;
     sim.put(|app| {
         app.instances = 1;
-        app.backoff = Backoff { initial: Millis(0), factor_milli: 1000, max: Millis(0) };
+        app.backoff = Backoff::new(Millis(0), 1000, Millis(0));
     });
     for _ in 0..1000 {
         sim.settle();

@@ -284,6 +284,7 @@ pub(super) fn task(name: &str, agent: &str, cpus_milli: u64, gib: u64) -> TaskIn
         checks: Checks::default(),
         executor: None,
         image: None,
+        properties: Default::default(),
         options: Default::default(),
     }
 }
@@ -912,13 +913,16 @@ fn agents_with_gpus_are_only_offered_to_frameworks_that_know_gpus() {
     // Ports on which other programs listen are not offered.
     let used_ports = UsedPorts { tcp: Ports::from_ranges([(31000, 31001)]), udp: Ports::from_ranges([(31009, 31009)]) };
     let mut cluster = Cluster::new(&[]);
-    cluster.admit(AgentInfo { resources: unreserved(scalars.clone(), ports), used_ports, ..agent("a", 0, 0) });
+    let mut resources = unreserved(scalars.clone(), ports);
+    resources.ports_on_request = Ports::from_ranges([(80, 89)]);
+    cluster.admit(AgentInfo { resources, used_ports, ..agent("a", 0, 0) });
     cluster.subscribe(info("f", "*"));
     cluster.subscribe(FrameworkInfo { capabilities: [Capability::GpuResources].into(), ..info("g", "*") });
     cluster.settle();
     assert!(cluster.offers_of("f").is_empty());
     let offer = cluster.offers_of("g").remove(0);
     assert_eq!((offer.resources.total(), offer.resources.port_count()), (scalars, 7));
+    assert!(offer.resources.ports_on_request.is_empty());
 }
 
 #[test]
@@ -1014,8 +1018,8 @@ fn a_cordoned_agent_is_not_offered_and_a_draining_one_loses_its_tasks() {
     cluster.acknowledge();
     let drain = Drain { since: START, deadline: START + HOUR };
     for (cordon, expect) in [
-        (Some(Cordon { since: START, drain: None }), ["rescind"]),
-        (Some(Cordon { since: START, drain: Some(drain) }), ["update Killed"]),
+        (Some(Cordon { since: START, drain: None, maintenance: None }), ["rescind"]),
+        (Some(Cordon { since: START, drain: Some(drain), maintenance: None }), ["update Killed"]),
         (None, ["offers a"]),
     ] {
         let command = Command::CordonAgent { agent: AgentId::new("a"), cordon: cordon.map(Box::new), at: cluster.now };

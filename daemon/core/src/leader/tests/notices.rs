@@ -45,7 +45,7 @@ impl Sim {
 #[test]
 fn an_app_that_flaps_has_one_notice_and_one_when_it_stays_up() {
     let mut sim = Sim::with_webhook(&["a1"]);
-    let backoff = Backoff { initial: Millis(1000), factor_milli: 1000, max: Millis(1000) };
+    let backoff = Backoff::new(Millis(1000), 1000, Millis(1000));
     sim.put(|app| (app.instances, app.notify, app.backoff) = (1, ops(), backoff));
     sim.pass_with_decisions(2);
     assert!(sim.state.alarms.is_empty() && sim.headlines().is_empty(), "a start is no problem");
@@ -67,7 +67,7 @@ fn an_app_that_flaps_has_one_notice_and_one_when_it_stays_up() {
 #[test]
 fn short_planned_stops_are_no_outage_and_a_stop_loses_no_recovery() {
     let mut sim = Sim::with_webhook(&["a1"]);
-    let backoff = Backoff { initial: Millis(1000), factor_milli: 1000, max: Millis(1000) };
+    let backoff = Backoff::new(Millis(1000), 1000, Millis(1000));
     sim.put(|app| (app.instances, app.notify, app.backoff) = (1, ops(), backoff));
     for round in 0..5 {
         sim.pass_with_decisions(6);
@@ -144,7 +144,7 @@ fn a_run_that_hangs_makes_a_job_late_that_skips_its_slots() {
 fn a_lost_node_has_a_notice_unless_it_was_cordoned() {
     let mut sim = Sim::with_webhook(&["a1", "b1"]);
     let [a1, b1] = ["a1", "b1"].map(|host| sim.state.agent_by_host(host).unwrap().info.id.clone());
-    let cordon = Some(Box::new(crate::model::agent::Cordon { since: sim.now, drain: None }));
+    let cordon = Some(Box::new(crate::model::agent::Cordon { since: sim.now, drain: None, maintenance: None }));
     assert_eq!(sim.apply(Command::CordonAgent { agent: b1.clone(), cordon, at: sim.now }).result, Ok(()));
     sim.cut.extend([a1, b1]);
     sim.pass_with_decisions(17);

@@ -478,7 +478,8 @@ impl<'a> TaskInput<'a> {
         actions: &mut Vec<UnitAction>,
     ) {
         let loaded = self.unit.filter(|unit| unit.is_loaded);
-        let is_crash = matches!(derived.state, TaskState::Failed | TaskState::Finished)
+        let may_finish = self.task.backoff.is_some_and(|backoff| backoff.is_success_final);
+        let is_crash = (derived.state == TaskState::Failed || (derived.state == TaskState::Finished && !may_finish))
             && self.task.kill_reason().is_none()
             && self.task.status.as_ref().is_none_or(|last| last.reason != Reason::StoppedOnNode)
             // Otherwise an operator has started the unit again.

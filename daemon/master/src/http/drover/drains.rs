@@ -60,13 +60,13 @@ pub(super) fn plan(
     body: &[u8],
     now: Timestamp,
 ) -> Result<Command, ProblemResponse> {
-    let agent = find(state, id)?.info.id.clone();
+    let agent = find(state, id)?;
     let drain = match action {
         Drover::DrainNode => Some(Drain { since: now, deadline: now + read_deadline(body)? }),
         _ => None,
     };
-    let cordon = (action != Drover::ResumeNode).then(|| Box::new(Cordon { since: now, drain }));
-    Ok(Command::CordonAgent { agent, cordon, at: now })
+    let cordon = (action != Drover::ResumeNode).then(|| Box::new(agent.cordoned(now, drain)));
+    Ok(Command::CordonAgent { agent: agent.info.id.clone(), cordon, at: now })
 }
 
 fn read_deadline(body: &[u8]) -> Result<Millis, ProblemResponse> {
@@ -97,7 +97,7 @@ pub(super) fn preview(
     // The rest asks what the leader would do if the nodes were drained now.
     let mut drained = state.clone();
     for agent in &agents {
-        let cordon = Some(Box::new(Cordon { since: now, drain: Some(Drain { since: now, deadline: now }) }));
+        let cordon = Some(Box::new(Cordon { since: now, drain: Some(Drain { since: now, deadline: now }), maintenance: None }));
         let _known = drained.apply(&Command::CordonAgent { agent: (*agent).clone(), cordon, at: now });
     }
 
@@ -175,7 +175,7 @@ fn missing_after(drained: &ClusterState, app: &AppId) -> u32 {
     let Some(record) = drained.apps.get(app) else { return 0 };
     let stays = |instance: &Instance<'_>| instance.is_active() && drained.drain_of(instance.task()).is_none();
     let staying = drained.instances_of_app(app).filter(stays).count();
-    record.app.instances.saturating_sub(u32::try_from(staying).unwrap_or(u32::MAX))
+    record.wanted().saturating_sub(u32::try_from(staying).unwrap_or(u32::MAX))
 }
 
 /// How many instances of an app are up, at most as many as it should have, and how many have to stay up.
@@ -185,7 +185,7 @@ fn instances_up(state: &ClusterState, app: &AppId, now: Timestamp) -> (u32, u32)
     let up = state.instances_of_app(app).filter(|&instance| settling.is_up(instance, now)).count();
     let minimum = ReplacementLimits::of(&record.app).min_healthy;
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-    (count(up).min(record.app.instances), count(minimum))
+    (count(up).min(record.wanted()), count(minimum))
 }
 
 /// Why an instance of an app fits on no other node.

@@ -110,6 +110,8 @@ pub(super) fn of_app(
     } else if drover_core::decide::deployment_steps::is_fully_up(state, id, now) {
         let runs = match app.instances {
             n if app.every_node => format!("it runs on every node that fits its constraints ({n})"),
+            _ if record.has_finished() => format!("it has finished; `drover apps restart {id}` runs it again"),
+            n if n > record.wanted() => format!("{} of its {n} instances finished, and the rest run", record.finished.len()),
             0 => "it is scaled to 0 instances".to_owned(),
             1 => "its instance runs".to_owned(),
             n => format!("all {n} instances run"),
@@ -139,7 +141,7 @@ pub(super) fn of_app(
     Why {
         api_version: ApiVersion,
         subject: Subject { kind: SubjectKind::App, name: id.to_string() },
-        wanted: app.instances,
+        wanted: record.wanted(),
         running,
         up,
         waiting: launch.iter().map(|launch| launch.to_api(requirements.clone())).collect_vec(),
@@ -258,7 +260,7 @@ fn last_failure(record: &AppRecord) -> Option<String> {
 fn in_progress(state: &ClusterState, record: &AppRecord, up: u32) -> String {
     let app = &record.app;
     let old = count(state.instances_of_app(&app.id).filter(|it| it.is_running() && !settling::is_current(app, *it)));
-    let wanted = record.held().map_or(app.instances, |held| held.new + held.old.saturating_sub(old));
+    let wanted = record.held().map_or(record.wanted(), |held| held.new + held.old.saturating_sub(old));
     let stopping = count(state.instances_of_app(&app.id).filter(|instance| instance.is_being_killed()));
     let moving = count(state.tasks_of_app(&app.id).filter(|task| task.is_moving));
     let (number, what) = match wanted.saturating_sub(up) {
@@ -565,6 +567,7 @@ fn to_node_reason(reason: &NoMatchReason) -> NodeReason {
         NoMatchReason::Device { .. } => "device",
         NoMatchReason::Ports { .. }
         | NoMatchReason::PortsNotOffered { .. }
+        | NoMatchReason::PortsKept { .. }
         | NoMatchReason::PortsUsed { .. }
         | NoMatchReason::PortsReleased { .. } => "ports",
         NoMatchReason::Systemd { .. } => "systemd",

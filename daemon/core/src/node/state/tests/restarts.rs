@@ -41,7 +41,7 @@ impl Node {
     }
 
     fn restartable() -> Self {
-        Self::new(Some(Backoff { initial: Millis(2000), factor_milli: 2000, max: Millis(10_000) }))
+        Self::new(Some(Backoff::new(Millis(2000), 2000, Millis(10_000))))
     }
 
     fn clock(&self) -> Now {
@@ -140,6 +140,17 @@ impl Node {
             };
             self.handle(Input::Completed(completion));
         }
+    }
+}
+
+#[test]
+fn a_final_success_is_not_restarted() {
+    for (status, expect) in [(0, (1, TaskState::Finished)), (1, (2, TaskState::Running))] {
+        let mut node = Node::new(Some(Backoff { is_success_final: true, ..Backoff::new(Millis(0), 1000, Millis(0)) }));
+        node.lose_leader();
+        node.exit(status);
+        node.pass(20);
+        assert_eq!((node.starts.len(), node.status().state), expect);
     }
 }
 

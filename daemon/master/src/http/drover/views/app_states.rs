@@ -70,9 +70,10 @@ impl<'a> AppStates<'a> {
     }
 
     fn state_of(&self, record: &AppRecord, tasks: &Tally, waiting: Option<&QueuedLaunch>) -> AppState {
-        let wanted = record.app.instances;
+        let wanted = record.wanted();
         let is_waiting = |queued: &QueuedLaunch| queued.fits_nowhere && self.now.since(queued.since) >= LAUNCH_TIMEOUT;
         match () {
+            () if record.has_finished() && tasks.is_empty() => AppState::Finished,
             () if wanted == 0 && tasks.is_empty() => AppState::Suspended,
             () if tasks.unhealthy > 0 || record.has_failed_rollout() || self.failing_for(record, waiting).is_some() => {
                 AppState::Failing
@@ -149,7 +150,7 @@ impl<'a> AppStates<'a> {
             Some(entry) if entry.delayed_until.is_some() => cells.failing += entry.count,
             Some(entry) if row.state == AppState::Waiting => cells.waiting += entry.count,
             // Followers have no launch queue.
-            _ => cells.starting += row.record.app.instances.saturating_sub(existing),
+            _ => cells.starting += row.record.wanted().saturating_sub(existing),
         }
         cells
     }
@@ -157,7 +158,7 @@ impl<'a> AppStates<'a> {
     /// A short reason for the state of an app.
     pub(super) fn reason(&self, row: &AppRow<'_>) -> Option<String> {
         let AppRow { record, tasks, .. } = row;
-        let wanted = record.app.instances;
+        let wanted = record.wanted();
         match row.state {
             AppState::Failing if record.has_failed_rollout() => Some("its rollout has failed".to_owned()),
             AppState::Deploying
@@ -171,6 +172,7 @@ impl<'a> AppStates<'a> {
                 None => in_short(record),
             }),
             AppState::Suspended if record.app.every_node => Some("no node fits its constraints".to_owned()),
+            AppState::Healthy if !record.finished.is_empty() => Some(format!("{} finished", record.finished.len())),
             _ if let Some(node) = self.left_out(record) => Some(node.to_string()),
             AppState::Waiting => {
                 let reasons = self.no_match_reasons(&record.app.id);
@@ -223,7 +225,8 @@ impl<'a> AppStates<'a> {
 }
 
 impl Listed for AppRow<'_> {
-    const STATES: &'static [&'static str] = &["failing", "waiting", "unreachable", "deploying", "suspended", "healthy"];
+    const STATES: &'static [&'static str] =
+        &["failing", "waiting", "unreachable", "deploying", "suspended", "finished", "healthy"];
     const ORDERS: &'static [&'static str] = &["instances", "cpus", "memory", "changed"];
 
     fn state(&self) -> &'static str {

@@ -94,7 +94,7 @@ fn step_app(states: &AppStates<'_>, deployment: &Deployment, Action { kind, app:
         ActionKind::ScaleApplication | ActionKind::StartApplication => StepAction::Start,
     };
     let (up, instances) = match states.state.apps.get(id) {
-        Some(record) => (states.one(record).tasks.up_new, record.app.instances),
+        Some(record) => (states.one(record).tasks.up_new, record.wanted()),
         None => (count(states.state.instances_of_app(id)), 0),
     };
     StepApp { app: id.to_string(), action, up, instances }

@@ -117,9 +117,9 @@ fn capacity(state: &ClusterState) -> (Capacity, Option<Room>) {
 }
 
 fn app_counts(state: &ClusterState, rows: Vec<AppRow<'_>>) -> AppCounts {
-    let is_healthy = |row: &AppRow<'_>| matches!(row.state, AppState::Healthy | AppState::Suspended);
+    let is_healthy = |row: &AppRow<'_>| matches!(row.state, AppState::Healthy | AppState::Suspended | AppState::Finished);
     let is_deploying = |row: &AppRow<'_>| state.deployments_of(&row.record.app.id).next().is_some();
-    let wanted = |row: &AppRow<'_>| row.record.app.instances;
+    let wanted = |row: &AppRow<'_>| row.record.wanted();
     let healthy = count(rows.iter().filter(|row| is_healthy(row)));
     let deploying = count(rows.iter().filter(|row| is_deploying(row)));
     let instances = InstanceCounts {

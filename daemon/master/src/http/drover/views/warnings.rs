@@ -290,18 +290,18 @@ fn next_start(state: &ClusterState, tasks: &[&Task], now: Timestamp) -> String {
 
 /// Apps that are down, fail or wait. For unreachable instances that others replace, there is a warning about the node.
 pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], problems: &mut Problems) {
-    let affected = rows.iter().filter(|row| !matches!(row.state, AppState::Healthy | AppState::Suspended));
+    let affected = rows.iter().filter(|row| !matches!(row.state, AppState::Healthy | AppState::Suspended | AppState::Finished));
     for row in affected.sorted_by_key(|row| row.state != AppState::Failing) {
         let AppRow { record, tasks, .. } = row;
         // An app that changes from one of these kinds to another has not recovered.
-        if tasks.up() < record.app.instances {
+        if tasks.up() < record.wanted() {
             problems.keep_open(Kind::AppDegraded, Some(record.app.id.as_str()));
         }
         problems.add(Kind::AppDegraded, Vec::from_iter(shortfall(states, row)), Some);
         let kind = match row.state {
             _ if is_down(states, row) => Kind::AppDown,
             AppState::Failing if record.has_failed_rollout() => Kind::RolloutFailed,
-            AppState::Failing if tasks.are_all(record.app.instances) => Kind::AppRecovering,
+            AppState::Failing if tasks.are_all(record.wanted()) => Kind::AppRecovering,
             AppState::Failing | AppState::Waiting => Kind::AppDegraded,
             AppState::Unreachable if record.app.has_own_volumes() => Kind::AppDegraded,
             _ => continue,
@@ -312,7 +312,7 @@ pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], problems: &m
 
 /// The warning about missing instances that the state of an app does not show: they never get ready, or its rollout has failed.
 fn shortfall(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Warning> {
-    let (id, up, wanted) = (&row.record.app.id, row.tasks.up(), row.record.app.instances);
+    let (id, up, wanted) = (&row.record.app.id, row.tasks.up(), row.record.wanted());
     let is_stuck = || {
         let mut starting =
             states.state.instances_of_app(id).filter(|instance| !(instance.is_running() && instance.passes_checks()));
