@@ -119,6 +119,7 @@ fn task_info(number: usize, agent: &AgentId) -> anyhow::Result<TaskInfo> {
         checks: Checks::default(),
         executor: None,
         image: None,
+        properties: Default::default(),
         options: Default::default(),
     })
 }

@@ -25,6 +25,7 @@ pub use drover_core::model::references;
 pub use drover_core::model::secret_template::OPENING as SECRET_OPENING;
 
 mod container;
+mod docker;
 #[cfg(test)]
 mod openapi;
 mod quota;

@@ -180,6 +180,11 @@ impl<'a> JsonField<'a> {
         self.reading.asked.known(self.value)
     }
 
+    /// Whether it is this value of an enumeration. Marathon's API ignores the case.
+    pub(crate) fn is_keyword(&self, word: &str) -> bool {
+        self.value.as_str().is_some_and(|text| text == word || !self.is_own() && text.eq_ignore_ascii_case(word))
+    }
+
     pub(crate) fn is_object(&self, errors: &mut ValidationErrors) -> bool {
         self.expect_type(self.value.as_object(), errors, "an object").is_some()
     }

@@ -749,17 +749,21 @@ table! {
         CreateVolumes POST "/create-volumes" WriteCluster;
         /// Destroys persistent volumes.
         DestroyVolumes POST "/destroy-volumes" WriteCluster;
-        /// An empty schedule of maintenance.
-        Maintenance GET "/maintenance/status"|"/maintenance/schedule" Read;
-        /// drover has drains in place of a schedule of maintenance.
-        ScheduleMaintenance POST "/maintenance/schedule" WriteCluster { kind: Kind::Rejecting };
-        /// drover has drains in place of machines that go down and up.
-        Machine POST "/machine/{action}" WriteCluster { kind: Kind::Rejecting };
+        /// The nodes that are scheduled for maintenance, and those that are down.
+        MaintenanceStatus GET "/maintenance/status" Read;
+        /// The schedule of maintenance.
+        Maintenance GET "/maintenance/schedule" Read;
+        /// Replaces the schedule of maintenance, and cordons its nodes.
+        ScheduleMaintenance POST "/maintenance/schedule" WriteCluster;
+        /// Drains scheduled nodes (`down`), or resumes them (`up`).
+        Machine POST "/machine/{action}" WriteCluster;
         /// The level of logging cannot be changed here.
         ToggleLogging POST "/logging/toggle" WriteCluster { prefix: "", kind: Kind::Rejecting };
         /// The resources that the tasks of an agent use.
         Statistics GET|POST "/monitor/statistics"|"/monitor/statistics.json" Read { prefix: "" };
         // For files, the caller must also be allowed to write what the task belongs to.
+        /// The paths of the sandboxes.
+        Sandboxes GET|POST "/files/debug"|"/files/debug.json" ReadSecrets { prefix: "" };
         /// A directory in the sandbox of a task.
         BrowseFiles GET|POST "/files/browse"|"/files/browse.json" ReadSecrets, () () => Value { prefix: "" };
         /// A part of a file in the sandbox of a task.

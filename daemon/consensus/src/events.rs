@@ -107,6 +107,12 @@ impl EventLog {
         self.ring.lock().expect("nothing panics while it holds the ring").last_applied
     }
 
+    /// All entries in the ring, the oldest first.
+    pub fn kept(&self) -> Vec<Arc<EntryEvents>> {
+        let ring = self.ring.lock().expect("nothing panics while it holds the ring");
+        ring.entries.iter().map(|(entry, _)| Arc::clone(entry)).collect()
+    }
+
     /// Subscribes to new events.
     pub fn subscribe(&self) -> EventSubscriber {
         self.subscribe_after(self.last_applied())

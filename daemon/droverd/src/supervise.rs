@@ -53,8 +53,8 @@ impl Running {
             let managed_certificates = Some(drover_agent::certificates_directory(&agent.data_dir));
             let edge = config.edge.map(|edge| EdgeConfig { managed_certificates, ..edge });
             let applied = start_edge(edge, current.clone(), shutdown, &mut roles);
-            let api_socket = sockets.remove(drover_agent::API_SOCKET);
-            let executor_socket = sockets.remove(drover_agent::EXECUTOR_SOCKET);
+            let names = [drover_agent::API_SOCKET, drover_agent::MESOS_SOCKET, drover_agent::EXECUTOR_SOCKET];
+            let kept = names.map(|name| sockets.remove(name));
             match config.dns {
                 Some(dns) => start_dns(dns, sockets, current),
                 None => _ = sockets.keep_only_at(None),
@@ -62,7 +62,7 @@ impl Running {
             let metrics = if applied.is_some() { drover_discovery::METRICS } else { &[] };
             let discovery = drover_agent::Discovery { services, applied, is_only_for_network, metrics };
             let discovery = needs_services.then_some(discovery);
-            let run = drover_agent::run(agent, permissions, discovery, api_socket, executor_socket, sender, shutdown.clone());
+            let run = drover_agent::run(agent, permissions, discovery, kept, sender, shutdown.clone());
             roles.spawn(async move {
                 let _stop_master = agent_stopped.drop_guard();
                 run.await.context("the agent has failed")

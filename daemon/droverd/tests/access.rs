@@ -172,6 +172,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /logging/toggle", "   a"),
     ("GET|POST /monitor/statistics", "vdra"),
     ("GET|POST /monitor/statistics.json", "vdra"),
+    ("GET|POST /files/debug", " dra"),
+    ("GET|POST /files/debug.json", " dra"),
     ("GET|POST /files/browse", " dra"),
     ("GET|POST /files/browse.json", " dra"),
     ("GET|POST /files/read", " dra"),
@@ -387,7 +389,7 @@ async fn a_client_on_a_node_needs_a_token_whatever_others_may_do_without_one() {
 
     let ask = async |credentials: &Credentials, line: &str, headers: &[&str]| {
         let client = ClusterClient::new(credentials, address.as_str(), Expect::AnyMaster);
-        let mut connection = client.connect_to_api().await.unwrap();
+        let mut connection = client.connect_to_api(drover_pki::tls::ForwardedApi::Masters).await.unwrap();
         // The master may have closed it already.
         let _sent = connection.write_all(&request(line, headers, b"{}")).await;
         Reply::read(&mut connection).await

@@ -110,6 +110,7 @@ pub(crate) async fn run(listener: TcpListener, tls: Option<TlsAcceptor>, api: Ar
 /// Serves a client on a node, whose connection an agent forwards.
 pub(crate) async fn serve_on_node(
     stream: TlsStream<TcpStream>,
+    origin: Origin,
     api: Arc<Api>,
     limiter: ConnectionLimiter,
     shutdown: CancellationToken,
@@ -122,7 +123,7 @@ pub(crate) async fn serve_on_node(
     }
     match limiter.try_acquire(agent.ip()) {
         Ok(permit) => {
-            serve(Box::new(stream), api, Origin::Node, shutdown).await;
+            serve(Box::new(stream), api, origin, shutdown).await;
             drop(permit);
         }
         Err(limit) => reject(stream, limit).await,
@@ -153,7 +154,7 @@ pub(crate) async fn serve(stream: Box<dyn Stream>, api: Arc<Api>, origin: Origin
     let service = service_fn(move |request: Request<Incoming>| {
         let (api, origin, in_flight) = (Arc::clone(&api), origin.clone(), watched.start(request.version()));
         async move {
-            let (leadership, is_of_node) = (api.consensus.leadership(), origin == Origin::Node);
+            let (leadership, is_of_node) = (api.consensus.leadership(), origin.is_through_agent());
             let is_http1 = request.version() < Version::HTTP_2;
             let mut response = api.serve(request, origin).await;
             // The agent is about to close this connection, perhaps during the next request.

@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use drover_api::agent::SESSION_PATH;
 use drover_api::drover::code;
+use drover_core::model::ids::AgentId;
 use drover_pki::client::{Body, LARGE_FRAME_BYTES};
 use drover_pki::join::{JOIN_PATH, RENEW_PATH, SHOW_PATH};
 use drover_pki::{Credentials, PeerIdentity, Role, tls};
@@ -52,7 +53,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::connections::{ConnectionLimiter, accepted};
 use crate::http::problem::ProblemResponse;
-use crate::http::{self, json};
+use crate::http::{self, Origin, json};
 use crate::node_certificates::Shown;
 use drover_consensus::{AddMasterRequest, AddMasterResponse, Consensus, MEMBERS_PATH, MembershipError, RAFT_PREFIX};
 use futures_util::future::OptionFuture;
@@ -99,7 +100,8 @@ pub(crate) type Handler =
     Arc<dyn Fn(PeerIdentity, Request<Incoming>) -> Pin<Box<dyn Future<Output = Response<Body>> + Send>> + Send + Sync>;
 
 /// Serves the API to a client on a node, whose connection an agent forwards.
-pub(crate) type ClientHandler = Arc<dyn Fn(TlsStream<TcpStream>) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync>;
+pub(crate) type ClientHandler =
+    Arc<dyn Fn(TlsStream<TcpStream>, Origin) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync>;
 
 /// The cluster listener. Connections share it.
 pub(crate) struct ClusterListener {
@@ -189,11 +191,15 @@ impl ClusterListener {
         // A certificate without an identity is treated like none.
         let shown = stream.get_ref().1.peer_certificates().and_then(|chain| Shown::of(chain.first()?.clone()));
         let peer = shown.map(|shown| Arc::new(Peer::new(shown, trusted)));
-        if tls::is_for_api(stream.get_ref().1) {
+        if let Some(api) = tls::ForwardedApi::of(stream.get_ref().1) {
             drop(unauthenticated);
             // The certificate only shows that the client is on a node. Clients have a limit of their own, so that they cannot lock out nodes.
-            if self.check(peer.as_deref(), AGENT_PREFIX).is_ok() {
-                (self.client_handler)(stream).await;
+            if let Ok(agent) = self.check(peer.as_deref(), AGENT_PREFIX) {
+                let origin = match api {
+                    tls::ForwardedApi::Masters => Origin::Node,
+                    tls::ForwardedApi::MesosAgent => Origin::MesosAgent(AgentId::new(agent.shown.peer.id.as_str())),
+                };
+                (self.client_handler)(stream, origin).await;
             }
             return;
         }

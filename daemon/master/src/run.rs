@@ -126,7 +126,9 @@ async fn serve(
     let client_handler: ClientHandler = {
         let (api, stop) = (Arc::clone(&api), stop.clone());
         let limiter = ConnectionLimiter::new("node", config.limits.connections, config.limits.connections_per_peer);
-        Arc::new(move |stream| Box::pin(api_listener::serve_on_node(stream, Arc::clone(&api), limiter.clone(), stop.clone())))
+        Arc::new(move |stream, origin| {
+            Box::pin(api_listener::serve_on_node(stream, origin, Arc::clone(&api), limiter.clone(), stop.clone()))
+        })
     };
     let until_stop = |task: BoxFuture<'static, ()>| {
         let task = stop.clone().run_until_cancelled_owned(task);

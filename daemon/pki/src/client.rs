@@ -259,9 +259,9 @@ impl ClusterClient {
 
     /// Opens a connection to the master's API, for a client whose bytes this node forwards. The certificate of this node gives
     /// the client no rights. Needs the credentials of an agent.
-    pub async fn connect_to_api(&self) -> Result<TlsStream<TcpStream>, ClientError> {
+    pub async fn connect_to_api(&self, api: tls::ForwardedApi) -> Result<TlsStream<TcpStream>, ClientError> {
         let mut config = ClientConfig::clone(&self.inner.tls);
-        config.alpn_protocols = vec![tls::API_ALPN.to_vec()];
+        config.alpn_protocols = vec![api.alpn().to_vec()];
         let connected = tokio::time::timeout(CONNECT_TIMEOUT, self.connect_tls(config.into())).await;
         connected.map_err(|_| ClientError::Timeout { address: self.inner.address.clone() })?
     }

@@ -27,9 +27,28 @@ use crate::{Credentials, JoinToken, authority};
 /// Application protocol of the requests of nodes.
 const ALPN: &[u8] = b"h2";
 
-/// Application protocol of a connection on which an agent forwards what a client sends to the API. Masters of earlier releases
-/// reject it.
-pub(crate) const API_ALPN: &[u8] = b"drover-api";
+/// What a client gets whose bytes an agent forwards. Each is an application protocol, which masters of earlier releases reject.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ForwardedApi {
+    /// The API of the masters.
+    Masters,
+    /// The API that this agent would have in Mesos.
+    MesosAgent,
+}
+
+impl ForwardedApi {
+    /// That of a connection to the cluster listener. `None`: it has the requests of a node.
+    pub fn of(connection: &rustls::ServerConnection) -> Option<Self> {
+        [Self::Masters, Self::MesosAgent].into_iter().find(|api| connection.alpn_protocol() == Some(api.alpn()))
+    }
+
+    pub(crate) fn alpn(self) -> &'static [u8] {
+        match self {
+            Self::Masters => b"drover-api",
+            Self::MesosAgent => b"drover-mesos-agent",
+        }
+    }
+}
 
 /// The masters that a client accepts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +68,8 @@ pub fn server_config(credentials: &Credentials) -> Arc<ServerConfig> {
         .expect("ring speaks TLS 1.3")
         .with_client_cert_verifier(Arc::new(NodeVerifier(credentials.clone())))
         .with_cert_resolver(Arc::new(credentials.clone()));
-    config.alpn_protocols = vec![ALPN.to_vec(), API_ALPN.to_vec()];
+    config.alpn_protocols =
+        vec![ALPN.to_vec(), ForwardedApi::Masters.alpn().to_vec(), ForwardedApi::MesosAgent.alpn().to_vec()];
     // Nodes do not resume sessions.
     config.send_tls13_tickets = 0;
     Arc::new(config)
@@ -388,9 +408,4 @@ impl ResolvesServerCert for ForApi {
 
 fn rejection(reason: String) -> rustls::Error {
     rustls::Error::General(reason)
-}
-
-/// Whether a connection to the cluster listener is that of a client, which the peer forwards to the API.
-pub fn is_for_api(connection: &rustls::ServerConnection) -> bool {
-    connection.alpn_protocol() == Some(API_ALPN)
 }

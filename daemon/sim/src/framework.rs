@@ -150,6 +150,7 @@ impl Framework {
             checks: Checks::default(),
             executor: None,
             image: None,
+            properties: Default::default(),
             options: Default::default(),
         }
     }

@@ -7,6 +7,8 @@
 //! leader applies its limits and timeouts there. To the leader this is an unknown client: the agent's certificate gives it
 //! no rights, and its requests need a token.
 //!
+//! A second listener, `[agent] mesos_listen`, works in the same way. Its clients get Mesos' agent API from the leader.
+//!
 //! A connection is closed soon after the leader has changed. So a framework notices that it has to subscribe again.
 
 use crate::config::ApiListen;
@@ -16,6 +18,7 @@ use anyhow::Context;
 use bytes::Bytes;
 use drover_api::drover::{PROBLEM_JSON, Problem, code};
 use drover_pki::client::{error_chain, full};
+use drover_pki::tls::ForwardedApi;
 use drover_systemd::kept_sockets;
 use hyper::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::server::conn::http1;
@@ -31,6 +34,9 @@ use tracing::{debug, info, warn};
 
 /// The name under which systemd keeps the listening socket while the agent restarts.
 pub const API_SOCKET: &str = "api";
+
+/// The same for Mesos' agent API.
+pub const MESOS_SOCKET: &str = "mesos";
 
 /// Most clients at a time. Further ones are disconnected.
 const CLIENTS_MAX: usize = 64;
@@ -49,7 +55,15 @@ const REJECTION_TIMEOUT: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// The configured address cannot be used.
-pub(crate) async fn open(listen: ApiListen, kept: Option<std::net::TcpListener>) -> anyhow::Result<Option<TcpListener>> {
+pub(crate) async fn open(
+    api: ForwardedApi,
+    listen: ApiListen,
+    kept: Option<std::net::TcpListener>,
+) -> anyhow::Result<Option<TcpListener>> {
+    let (name, what) = match api {
+        ForwardedApi::Masters => (API_SOCKET, "the API of the masters"),
+        ForwardedApi::MesosAgent => (MESOS_SOCKET, "Mesos' agent API"),
+    };
     let address = match listen {
         ApiListen::Off | ApiListen::AtMaster(_) => None,
         ApiListen::Default(address) | ApiListen::At(address) => Some(address),
@@ -60,7 +74,7 @@ pub(crate) async fn open(listen: ApiListen, kept: Option<std::net::TcpListener>)
             return Ok(Some(TcpListener::from_std(kept)?));
         }
         // Another address is configured, or a master on this machine needs the port now.
-        kept_sockets::remove(API_SOCKET)?;
+        kept_sockets::remove(name)?;
     }
     let Some(address) = address else { return Ok(None) };
     let listener = match TcpListener::bind(address).await {
@@ -69,34 +83,34 @@ pub(crate) async fn open(listen: ApiListen, kept: Option<std::net::TcpListener>)
             warn!(%address, %error, "no API for tasks: cannot listen on the default address; set [agent] api_listen");
             return Ok(None);
         }
-        Err(error) => return Err(error).with_context(|| format!("cannot serve the API on {address} ([agent] api_listen)")),
+        Err(error) => return Err(error).with_context(|| format!("cannot serve the API on {address} ([agent] {name}_listen)")),
     };
-    info!(%address, "the API of the masters is at http://{address}");
-    if let Err(error) = kept_sockets::keep(API_SOCKET, &listener) {
+    info!(%address, "{what} is at http://{address}");
+    if let Err(error) = kept_sockets::keep(name, &listener) {
         warn!("while the agent restarts, another program can take the port of the API: {error}");
     }
     Ok(Some(listener))
 }
 
 /// Serves clients until `shutdown`.
-pub(crate) async fn run(listener: TcpListener, leaders: StreamOpener, shutdown: CancellationToken) {
+pub(crate) async fn run(api: ForwardedApi, listener: TcpListener, leaders: StreamOpener, shutdown: CancellationToken) {
     let permits = Arc::new(Semaphore::new(CLIENTS_MAX));
     while let Some(client) = shutdown.run_until_cancelled(accept(&listener)).await {
         let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
         let (leaders, shutdown) = (leaders.clone(), shutdown.clone());
         tokio::spawn(async move {
-            shutdown.run_until_cancelled(forward(client, &leaders)).await;
+            shutdown.run_until_cancelled(forward(api, client, &leaders)).await;
             drop(permit);
         });
     }
 }
 
 /// Forwards a connection until the client or the leader closes it, or another master leads.
-async fn forward(mut client: TcpStream, leaders: &StreamOpener) {
+async fn forward(api: ForwardedApi, mut client: TcpStream, leaders: &StreamOpener) {
     let Ok(Some((leader, mut current))) = tokio::time::timeout(LEADER_TIMEOUT, leaders.leader()).await else {
         return reject(client, "this node has no connection to a leader".to_owned()).await;
     };
-    let (mut from_leader, mut to_leader) = match leader.connect_to_api().await {
+    let (mut from_leader, mut to_leader) = match leader.connect_to_api(api).await {
         Ok(connection) => tokio::io::split(connection),
         Err(error) if error.is_about_release() => {
             let address = leader.address();
@@ -177,13 +191,13 @@ mod tests {
         tokio::spawn(async move {
             let accepted = TlsAcceptor::from(Arc::new(config)).accept(master.accept().await.unwrap().0).await;
             let Ok(stream) = accepted else { return };
-            assert!(tls::is_for_api(stream.get_ref().1));
+            assert_eq!(ForwardedApi::of(stream.get_ref().1), Some(ForwardedApi::Masters));
             let (mut received, mut sent) = tokio::io::split(stream);
             tokio::io::copy(&mut received, &mut sent).await.ok();
         });
         let client = ClusterClient::new(&credentials(Role::Agent), address, Expect::AnyMaster);
         let (leader, leaders) = watch::channel(Some(StreamConnection::for_session(&client)));
-        tokio::spawn(run(listener, StreamOpener::new(leaders), CancellationToken::new()));
+        tokio::spawn(run(ForwardedApi::Masters, listener, StreamOpener::new(leaders), CancellationToken::new()));
         (TcpStream::connect(api).await.unwrap(), leader)
     }
 
@@ -214,11 +228,15 @@ mod tests {
     async fn a_kept_socket_is_used_again_if_its_address_is_still_configured() {
         let kept = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = kept.local_addr().unwrap();
-        let again = open(ApiListen::Default(address), Some(kept.try_clone().unwrap())).await.unwrap().unwrap();
+        let again =
+            open(ForwardedApi::Masters, ApiListen::Default(address), Some(kept.try_clone().unwrap())).await.unwrap().unwrap();
         assert_eq!(again.local_addr().unwrap(), address);
-        assert!(open(ApiListen::Default(address), None).await.unwrap().is_none(), "another program uses the port");
-        let error = open(ApiListen::At(address), None).await.unwrap_err().to_string();
+        assert!(
+            open(ForwardedApi::Masters, ApiListen::Default(address), None).await.unwrap().is_none(),
+            "another program uses the port"
+        );
+        let error = open(ForwardedApi::Masters, ApiListen::At(address), None).await.unwrap_err().to_string();
         assert!(error.contains("[agent] api_listen"), "{error}");
-        assert!(open(ApiListen::AtMaster(address), Some(kept)).await.unwrap().is_none());
+        assert!(open(ForwardedApi::Masters, ApiListen::AtMaster(address), Some(kept)).await.unwrap().is_none());
     }
 }

@@ -5,6 +5,7 @@ mod container;
 mod group;
 mod offer;
 mod operation;
+mod parameters;
 mod parent_volumes;
 mod resource;
 mod status;

@@ -27,8 +27,8 @@ pub use offer::{
     Volumes,
 };
 pub use resource::{
-    AllocationInfo, DiskInfo, HostPath, Persistence, Range, Ranges, ReservationInfo, ReservationType, Resource, SandboxPath,
-    SandboxType, Scalar, Set, ValueType, Volume, VolumeMode, VolumeSource,
+    AllocationInfo, DiskInfo, DockerVolume, HostPath, Persistence, Range, Ranges, ReservationInfo, ReservationType, Resource,
+    SandboxPath, SandboxType, Scalar, Set, ValueType, Volume, VolumeMode, VolumeSource,
 };
 pub use status::{OperationState, OperationStatus, Reason, Source, TaskState, TaskStatus};
 pub use task::{

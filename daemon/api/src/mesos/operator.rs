@@ -3,12 +3,13 @@
 //! API](v1) returns the same in another format.
 //!
 //! Apps and jobs appear as two frameworks with the names of Marathon and Chronos. Registered frameworks follow them. Masters do
-//! not keep terminated tasks and removed frameworks, so the lists of these are empty.
+//! not keep removed frameworks, so the list of these is empty.
 
 mod agent;
 mod cluster;
 pub mod files;
 mod framework;
+pub mod node;
 mod quota;
 mod resources;
 mod role;
@@ -20,7 +21,7 @@ pub mod v1;
 mod tests;
 
 pub use agent::state_of_agent;
-pub use cluster::{Cluster, MESOS_VERSION, Master, ServerInfo, master_info};
+pub use cluster::{Cluster, Ended, MESOS_VERSION, Master, ServerInfo, master_info};
 pub use quota::{QuotaConfig, QuotaRequest, QuotaStatus, Scalar, WeightInfo, quota_status, role_field_name, weight_infos};
 pub use statistics::statistics;
 pub use task::task_id;
@@ -28,7 +29,6 @@ pub use task::task_id;
 use agent::{Agent, AgentDetails, AgentSummary, registered_agents};
 use cluster::{Empty, seconds};
 use drover_core::model::ids::FrameworkId;
-use drover_core::state::ClusterState;
 use framework::{Framework, FrameworkSummary, frameworks_with_tasks};
 use itertools::Itertools;
 use role::list_roles;
@@ -152,8 +152,8 @@ pub fn agents(cluster: Cluster<'_>, id: Option<&str>) -> impl Serialize {
 }
 
 /// `/tasks` with these tasks.
-pub fn tasks<'a>(state: &'a ClusterState, tasks: Vec<&'a drover_core::model::task::Task>) -> impl Serialize {
-    One("tasks", TaskList { state, tasks })
+pub fn tasks<'a>(Cluster { state, ended, .. }: Cluster<'a>, tasks: Vec<&'a drover_core::model::task::Task>) -> impl Serialize {
+    One("tasks", TaskList { state, ended, tasks })
 }
 
 /// `/roles`: the roles that have frameworks, tasks, reserved resources or a weight.

@@ -217,8 +217,12 @@ fn read_address(at: &JsonField<'_>, is_run_by_marathon: bool, errors: &mut Valid
 pub(super) fn read_path(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<String> {
     let path = at.get("path")?;
     let text = path.text(errors)?;
+    if text.contains('#') {
+        path.tolerate(errors, "has a fragment, which no request contains: remove it, or write '#' as %23");
+    }
+    let text = text.split('#').next().unwrap_or(text);
     // The path becomes part of the request line. The agent's HTTP client rejects these characters.
-    if text.contains(|c: char| !c.is_ascii_graphic() || matches!(c, '"' | '#' | '<' | '>' | '`')) {
+    if text.contains(|c: char| !c.is_ascii_graphic() || matches!(c, '"' | '<' | '>' | '`')) {
         path.error(errors, "must be percent-encoded, as in a request: spaces, quotes, '#', '<', '>' and non-ASCII characters");
     }
     if text.starts_with("http://") || text.starts_with("https://") {

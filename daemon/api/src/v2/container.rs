@@ -108,21 +108,26 @@ pub(super) fn check_without_image(spec: &TaskSpec, path: &str, errors: &mut Vali
     }
 }
 
-/// Only Docker's own clients would show the parameter `name`, so it is dropped. `check` sees a label in its place, so that the errors of
-/// the other parameters have their positions. `at` is the app.
-pub(super) fn drop_name(
+/// Marathon's API [translates](crate::docker) some parameters, with a warning. `check` sees a label in the place of each, so that the errors
+/// of the others have their positions. `at` is the app.
+pub(super) fn translate_parameters(
     app: &mut App,
     at: &JsonField<'_>,
     errors: &mut ValidationErrors,
     check: impl FnOnce(&mut App, &mut ValidationErrors),
 ) {
     let mut dropped = Vec::new();
-    let parameters = app.container.iter_mut().flat_map(|container| &mut container.options.parameters);
-    for (index, parameter) in parameters.enumerate().filter(|(_, parameter)| parameter.key == "name" && !at.is_own()) {
-        let why = "has no effect: a container has the name of its task".to_owned();
-        at.tolerate_below(&format!("/container/docker/parameters({index})"), errors, why);
-        parameter.key = "label".to_owned();
-        dropped.push(index);
+    if let Some(container) = app.container.as_mut().filter(|_| !at.is_own()) {
+        // Clients of Marathon neither read nor replace `unit`, so a property would outlive its parameter.
+        for (index, result) in crate::docker::translate(&mut container.options, None, app.resources.mem_bytes) {
+            let path = format!("/container/docker/parameters({index})");
+            match result {
+                Ok(what) => at.tolerate_below(&path, errors, what),
+                Err(why) => errors.push(&format!("{}{path}", at.path), why),
+            }
+            container.options.parameters[index].key = "label".to_owned();
+            dropped.push(index);
+        }
     }
     check(app, errors);
     if let Some(container) = &mut app.container {

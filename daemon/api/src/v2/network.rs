@@ -287,7 +287,8 @@ fn read_networks(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Ne
     let network = networks.first().filter(|network| network.is_object(errors))?;
     let [name, labels] = ["name", "labels"].map(|member| network.get(member).filter(|value| !value.is_blank()));
     // Marathon's default mode of a network is `container`.
-    let (mode, word) = match network.get("mode").map_or(Some("container"), |mode| mode.text(errors))? {
+    let modes = ["host", "container/bridge", "container"];
+    let (mode, word) = match network.get("mode").map_or(Some("container"), |mode| fields::keyword(&mode, &modes, errors))? {
         "host" => (NetworkMode::Host, "host"),
         "container/bridge" => (NetworkMode::Bridge, "bridge"),
         "container" => (NetworkMode::Cluster, CLUSTER_NETWORK),
@@ -297,7 +298,10 @@ fn read_networks(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Ne
         }
     };
     let name = name.filter(|name| name.text(errors).is_some() && mode != NetworkMode::Cluster);
-    for value in name.into_iter().chain(labels) {
+    if let Some(labels) = labels {
+        labels.tolerate(errors, "has no effect: no plugin reads it, and 'reachableFrom' says who reaches the app");
+    }
+    if let Some(value) = name {
         value.error(errors, format!("must not be given for the {word} network"));
     }
     Some(mode)

@@ -60,7 +60,7 @@ pub(super) fn read_residency(at: &JsonField<'_>, errors: &mut ValidationErrors) 
         return false;
     };
     residency.ignore(&["relaunchEscalationTimeoutSeconds"]);
-    if let Some(behavior) = residency.get("taskLostBehavior").filter(|behavior| behavior.value != WAIT_FOREVER) {
+    if let Some(behavior) = residency.get("taskLostBehavior").filter(|behavior| !behavior.is_keyword(WAIT_FOREVER)) {
         behavior.error(errors, "must be WAIT_FOREVER: drover never replaces a volume with an empty one");
     }
     true
@@ -158,7 +158,7 @@ pub(super) fn read_options(at: &JsonField<'_>, errors: &mut ValidationErrors) ->
     if !at.is_object(errors) {
         return None;
     }
-    let other_disks = at.get("type").filter(|kind| kind.value != "root").into_iter();
+    let other_disks = at.get("type").filter(|kind| !kind.is_keyword("root")).into_iter();
     for member in other_disks.chain(UNSUPPORTED.into_iter().filter_map(|name| at.get(name))).filter(|value| !value.is_blank()) {
         member.error(errors, "is not supported: a node keeps all volumes on one disk, which is Marathon's type root");
     }

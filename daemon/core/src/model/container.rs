@@ -4,7 +4,7 @@
 mod parameters;
 mod paths;
 
-pub use parameters::{Parameter, RunOptions};
+pub use parameters::{Parameter, RunOptions, parse_size};
 
 use crate::model::health::{AddressKind, Checks, PortRef};
 use crate::model::permissions::{Privilege, is_within};

@@ -20,7 +20,7 @@ use crate::model::task_options::TaskOptions;
 use crate::model::time::{Millis, Timestamp};
 use crate::model::variables::Variables;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -230,6 +230,8 @@ pub struct TaskInfo {
     pub executor: Option<Box<ExecutorInfo>>,
     /// The image that it runs in. Then `program` is empty and `user` is `None`.
     pub image: Option<Box<TaskImage>>,
+    /// The properties of its unit, which parameters of Docker stand for.
+    pub properties: BTreeMap<String, String>,
     /// Newer fields that go to the task.
     pub options: TaskOptions,
 }

@@ -62,7 +62,12 @@ pub fn executor_spec(executor: &ExecutorInfo, framework: &Framework, role: &Role
     };
     TaskSpec {
         env: env.into(),
-        properties: [("KillSignal".to_owned(), EXECUTOR_KILL_SIGNAL.to_owned())].into_iter().collect(),
+        properties: spec
+            .properties
+            .clone()
+            .into_iter()
+            .chain([("KillSignal".to_owned(), EXECUTOR_KILL_SIGNAL.to_owned())])
+            .collect(),
         executor: Some(Box::new(process)),
         ..spec
     }

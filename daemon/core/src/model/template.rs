@@ -79,7 +79,6 @@ impl<'a> Image<'a> {
     }
 }
 
-static NO_PROPERTIES: BTreeMap<String, String> = BTreeMap::new();
 static NO_CHECKS: Checks = Checks { health: Vec::new(), readiness: None };
 
 impl App {
@@ -132,7 +131,7 @@ impl TaskInfo {
             user: self.user.as_deref(),
             image: self.image.as_deref().map(Image::Complete),
             resources: &self.resources,
-            properties: &NO_PROPERTIES,
+            properties: &self.properties,
             checks: &self.checks,
             reports_status: false,
             constraints: &[],

@@ -201,7 +201,7 @@ impl ClusterState {
         let drained_since = agent.drain().map(|before| before.since);
         let continued = |new: &Cordon| {
             let drain = new.drain.map(|drain| Drain { since: drained_since.unwrap_or(drain.since), ..drain });
-            Box::new(Cordon { since: cordoned_since.unwrap_or(new.since), drain })
+            Box::new(Cordon { since: cordoned_since.unwrap_or(new.since), drain, ..new.clone() })
         };
         let cordon = cordon.map(continued);
         if cordon == agent.cordon {

@@ -95,6 +95,7 @@ fn task_info(name: &str) -> TaskInfo {
         checks: Checks { health: vec![check], readiness: None },
         executor: None,
         image: None,
+        properties: Default::default(),
         options: Default::default(),
     }
 }

@@ -1,7 +1,9 @@
 //! `[agent]`: tasks run on this machine.
 
 use super::reader::{Reader, boolean, count, duration, milli, size, text, text_map, texts};
-use super::values::{address, fit, host_and_port, meant_as_megabytes, ports, set, size_within, unreachable_address};
+use super::values::{
+    address, fit, host_and_port, meant_as_megabytes, ports, set, size_within, unless_off, unreachable_address,
+};
 use drover_agent::{AgentConfig, ApiListen, Manager, MetricsListen};
 use drover_core::model::agent::{ABSENCE_MAX, ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX};
 use drover_core::model::ids::{GroupId, JobName, Role};
@@ -42,6 +44,7 @@ pub(super) fn agent(reader: &mut Reader<'_>, name: &str, data_dir: &Path) -> Age
     if let Some(listen) = reader.optional("metrics_listen", metrics_listen) {
         config.metrics_listen = listen;
     }
+    config.mesos_listen = reader.value("mesos_listen", None, unless_off(address, std::convert::identity));
     if let Some(listen) = reader.optional("api_listen", api_listen) {
         config.api_listen = listen;
     }

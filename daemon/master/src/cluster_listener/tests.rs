@@ -61,7 +61,7 @@ pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
 
 /// Closes the connections of clients that agents forward.
 fn no_clients() -> ClientHandler {
-    Arc::new(|_| Box::pin(std::future::ready(())))
+    Arc::new(|_, _| Box::pin(std::future::ready(())))
 }
 
 /// A machine with a master, which may be stopped.

@@ -54,8 +54,8 @@ pub(super) async fn admit<B>(
 ) -> Result<(Caller, Match), Rejection> {
     let caller = match origin {
         Origin::Master => api.read(|state| forwarded_caller(request.headers(), state, clock::now()))?,
-        Origin::Client { .. } | Origin::Node | Origin::Socket(_) => {
-            let anonymous = if *origin == Origin::Node { Anonymous::None } else { api.config.api.anonymous };
+        Origin::Client { .. } | Origin::Node | Origin::MesosAgent(_) | Origin::Socket(_) => {
+            let anonymous = if origin.is_through_agent() { Anonymous::None } else { api.config.api.anonymous };
             let site = SiteCheck { config: &api.config, uri: request.uri(), headers: request.headers() };
             site.check_browser()?;
             let mut token = token_in_headers(request.headers(), anonymous)?;

@@ -2,6 +2,7 @@
 
 use super::encoded_events::EncodedEvents;
 use super::forward::Forwarder;
+use super::mesos_sessions::Sessions;
 use super::mesos_subscribers::Subscribers;
 use super::planning::PlanningState;
 use super::shared_responses::{SharedResponses, StateVersion};
@@ -74,6 +75,8 @@ pub(crate) struct Api {
     pub(super) encoded_events: Arc<EncodedEvents>,
     /// Of Mesos' operator API.
     pub(super) subscribers: Subscribers,
+    /// Of Mesos' agent API.
+    pub(super) sessions: Sessions,
     pub(super) log_streams: Arc<Semaphore>,
     pub(super) execs: Arc<Semaphore>,
     pub(super) exec_shares: TokenShares,
@@ -143,6 +146,7 @@ impl Api {
             ui: WebUi::embedded(),
             sign_in_links: SignInLinks::default(),
             encoded_events: Arc::default(),
+            sessions: Sessions::default(),
             subscribers: Subscribers::default(),
             event_streams: Arc::new(Semaphore::new(limits.event_subscribers)),
             log_streams: Arc::new(Semaphore::new(limits.log_streams)),

@@ -47,7 +47,7 @@ use tracing::Instrument;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A quiet stream gets a ping this often, so that proxies keep it and a lost client is noticed.
-const PING_INTERVAL: Duration = Duration::from_secs(20);
+pub(super) const PING_INTERVAL: Duration = Duration::from_secs(20);
 
 /// How often a stream checks that the token of its caller is still valid.
 const TOKEN_CHECK: Duration = Duration::from_secs(2);
@@ -55,7 +55,7 @@ const TOKEN_CHECK: Duration = Duration::from_secs(2);
 /// How long a client may take to read the last frames. A connection that is closed while its input arrives would lose them.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
 
-const LOST: &str = "the connection to the task's node or to the leader was lost, or another master leads now";
+pub(super) const LOST: &str = "the connection to the task's node or to the leader was lost, or another master leads now";
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
@@ -67,13 +67,13 @@ pub(super) async fn serve(
     mut request: Request<Incoming>,
     origin: &Origin,
 ) -> Response<Body> {
-    let (Some(share), Ok(permit)) = (api.exec_shares.try_take(caller, 1), Arc::clone(&api.execs).try_acquire_owned()) else {
-        body::discard(request);
-        let max = super::api::EXECS_MAX;
-        let error = format!("this master has {max} streams into tasks at a time, three quarters of them for one token");
-        return ProblemResponse::limit(StatusCode::SERVICE_UNAVAILABLE, error).remedy("close some of them").into();
+    let held = match take_permit(&api, caller) {
+        Ok(held) => held,
+        Err(problem) => {
+            body::discard(request);
+            return problem.into();
+        }
     };
-    let held = (share, permit);
     if *origin == Origin::Master {
         let input = request.into_body().map_err(BodyError::from).boxed_unsync();
         let hold = move |piece: Piece<Bytes>| {
@@ -112,6 +112,15 @@ pub(super) async fn serve(
     headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
     headers.insert(SEC_WEBSOCKET_ACCEPT, HeaderValue::try_from(accept).expect("base64 fits into a header"));
     response
+}
+
+/// Counts a stream until the result is dropped.
+pub(super) fn take_permit(api: &Api, caller: &Caller) -> Result<impl Send + Sync + use<>, ProblemResponse> {
+    api.exec_shares.try_take(caller, 1).zip(Arc::clone(&api.execs).try_acquire_owned().ok()).ok_or_else(|| {
+        let max = super::api::EXECS_MAX;
+        let error = format!("this master has {max} streams into tasks at a time, three quarters of them for one token");
+        ProblemResponse::limit(StatusCode::SERVICE_UNAVAILABLE, error).remedy("close some of them")
+    })
 }
 
 /// Passes frames in both directions until the client disconnects, or has received the last one.
@@ -171,7 +180,7 @@ async fn pass_output(mut output: Body, to_client: &mut SplitSink<Socket, Message
     }
 }
 
-async fn token_ends(api: &Api, caller: &Caller) {
+pub(super) async fn token_ends(api: &Api, caller: &Caller) {
     let AuthMethod::Token(hash) = &caller.auth_method else { return std::future::pending().await };
     loop {
         sleep(TOKEN_CHECK).await;
@@ -194,12 +203,16 @@ async fn connect(api: &Api, caller: &Caller, task: TaskId, head: &Parts, input: 
             serde_json::from_slice::<Problem>(&body.to_bytes()).map_err(|_| LOST.to_owned())?
         }
     };
+    Err(in_one_line(problem))
+}
+
+pub(super) fn in_one_line(problem: Problem) -> String {
     let parts = [Some(problem.error), problem.because, problem.remedy.map(|remedy| format!("try: {remedy}"))];
-    Err(parts.into_iter().flatten().collect_vec().join("; "))
+    parts.into_iter().flatten().collect_vec().join("; ")
 }
 
 /// The leader's part. Nothing reaches the agent unless its record is committed.
-async fn open(api: &Api, caller: &Caller, task: TaskId, input: Body) -> Result<Body, ProblemResponse> {
+pub(super) async fn open(api: &Api, caller: &Caller, task: TaskId, input: Body) -> Result<Body, ProblemResponse> {
     let first = timeout(OPEN_TIMEOUT, read_open(input)).await;
     let (open, input) = first.map_err(|_| ProblemResponse::bad_request("the first frame did not arrive within 10 s"))??;
     open.check().map_err(ProblemResponse::bad_request)?;

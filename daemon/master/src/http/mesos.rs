@@ -1,6 +1,8 @@
 //! Mesos' HTTP APIs: the [scheduler API](scheduler), with which frameworks register and launch tasks, the [operator API](operator::v1), and
 //! older [endpoints for tools](operator), also those of agents ([`files`], [`statistics`]). Errors are one sentence of plain text.
 
+pub(super) mod agent;
+mod ended;
 mod files;
 mod operator;
 mod quota;
@@ -48,6 +50,9 @@ pub(super) async fn handle(
         | Mesos::Roles
         | Mesos::Weights
         | Mesos::Quota
+        | Mesos::Maintenance
+        | Mesos::MaintenanceStatus
+        | Mesos::Sandboxes
         | Mesos::Flags
         | Mesos::Redirect
         | Mesos::Metrics => operator::handle(api, route, head).await,
@@ -59,14 +64,14 @@ pub(super) async fn handle(
         Mesos::Unreserve => forms::change(api, caller, "unreserve", &body).await,
         Mesos::CreateVolumes => forms::change(api, caller, "create-volumes", &body).await,
         Mesos::DestroyVolumes => forms::change(api, caller, "destroy-volumes", &body).await,
-        Mesos::Maintenance => json(StatusCode::OK, &serde_json::json!({})),
-        Mesos::ScheduleMaintenance => forms::unsupported(CallType::UpdateMaintenanceSchedule),
-        Mesos::Machine if parameter == "down" => forms::unsupported(CallType::StartMaintenance),
-        Mesos::Machine if parameter == "up" => forms::unsupported(CallType::StopMaintenance),
+        Mesos::ScheduleMaintenance => forms::change_maintenance(api, caller, "schedule", &body).await,
+        Mesos::Machine if parameter == "down" || parameter == "up" => {
+            forms::change_maintenance(api, caller, parameter, &body).await
+        }
         Mesos::Machine => Dialect::Mesos.error(StatusCode::NOT_FOUND, &format!("there is no {}", head.uri.path()), ""),
         Mesos::ToggleLogging => forms::unsupported(CallType::SetLoggingLevel),
-        Mesos::Statistics => statistics::handle(api, head).await,
-        Mesos::BrowseFiles | Mesos::ReadFile | Mesos::DownloadFile => files::handle(api, caller, route, head).await,
+        Mesos::Statistics => statistics::handle(api, None, head).await,
+        Mesos::BrowseFiles | Mesos::ReadFile | Mesos::DownloadFile => files::handle(api, caller, None, route, head).await,
     }
 }
 

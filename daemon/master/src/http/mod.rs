@@ -31,6 +31,7 @@ mod fuzzing;
 mod listing;
 mod mesos;
 mod mesos_protocol;
+mod mesos_sessions;
 mod mesos_subscribers;
 mod named_metrics;
 mod planning;

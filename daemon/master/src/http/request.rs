@@ -2,6 +2,7 @@
 
 use crate::clock;
 use drover_api::request_id::{REQUEST_ID_HEADER, RequestId, TRACEPARENT_HEADER};
+use drover_core::model::ids::AgentId;
 use hyper::header::HeaderMap;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
@@ -19,6 +20,8 @@ pub(crate) enum Origin {
     /// A client on a node, such as a task. Its agent forwards the connection. Always needs a token, because `[master.api] anonymous` is for
     /// those who can connect to a master.
     Node,
+    /// A client at the port on which this agent has Mesos' agent API. Always needs a token, too.
+    MesosAgent(AgentId),
     /// A user of this machine, through the Unix socket. The name is `user@master`.
     Socket(Arc<str>),
     /// A master that forwards the request of a client to the leader.
@@ -30,10 +33,15 @@ impl Origin {
     pub(super) fn label(&self) -> &'static str {
         match self {
             Self::Client { .. } => "client",
-            Self::Node => "node",
+            Self::Node | Self::MesosAgent(_) => "node",
             Self::Socket(_) => "socket",
             Self::Master => "master",
         }
+    }
+
+    /// Whether an agent forwards the connection.
+    pub(crate) fn is_through_agent(&self) -> bool {
+        matches!(self, Self::Node | Self::MesosAgent(_))
     }
 
     pub(crate) fn is_tls(&self) -> bool {

@@ -48,7 +48,10 @@ impl Api {
         if let Some(uri) = without_double_slash(request.uri()) {
             *request.uri_mut() = uri;
         }
-        let lookup = routing::find(request.method(), request.uri().path());
+        // The address in an offer has this path.
+        let path = request.uri().path();
+        let of_agent = path.strip_prefix("/slave(1)").filter(|_| matches!(origin, Origin::MesosAgent(_)));
+        let lookup = routing::find(request.method(), of_agent.unwrap_or(path));
         let is_call_of_mesos = matches!(lookup.id, Some(Id::Mesos(Mesos::Scheduler | Mesos::Operator)));
         let labels = [lookup.dialect.label(), metrics::method(request.method()), origin.label()];
         let id = request_id(request.headers());
@@ -93,7 +96,9 @@ impl Api {
         origin: Origin,
     ) -> Response<Body> {
         let Lookup { dialect, id, result } = lookup;
-        if let Some(Id::Open(route)) = id {
+        // The port of an agent serves nothing without a token.
+        let is_at_agent = matches!(origin, Origin::MesosAgent(_));
+        if !is_at_agent && let Some(Id::Open(route)) = id {
             return match route {
                 Open::Ping => v2::ping(request.headers()),
                 Open::Version => mesos::version(),
@@ -102,7 +107,7 @@ impl Api {
                 }
             };
         }
-        if let Some(response) = self.ui.respond(&request) {
+        if !is_at_agent && let Some(response) = self.ui.respond(&request) {
             body::discard(request);
             return response;
         }
@@ -137,7 +142,9 @@ impl Api {
         if matches!(route.id, Id::Mesos(_)) && route.methods.contains(&Method::GET) && request.method() == Method::POST {
             *request.method_mut() = Method::GET;
         }
-        if let Id::Direct(route) = route.id {
+        if let Id::Direct(route) = route.id
+            && !matches!(origin, Origin::MesosAgent(_))
+        {
             return match route {
                 Direct::Events | Direct::MarathonEvents => events::serve(&self, &request, caller, dialect),
                 Direct::Exec => {
@@ -159,6 +166,9 @@ impl Api {
             body::discard(request);
             return dialect.limit_reached("requests", &message);
         };
+        if let Origin::MesosAgent(agent) = origin {
+            return Box::pin(mesos::agent::handle(&self, caller, agent, route.id, request)).await;
+        }
         let is_local = route.kind == Kind::Local || allows_stale(&request);
         // Requests that wait use up this limit, here and at the leader.
         if self.requests.available_permits() < self.config.limits.requests / 2 {

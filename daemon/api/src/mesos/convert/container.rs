@@ -1,6 +1,8 @@
 //! Reads the container of a task.
 
+use super::parameters::AS_FIELDS;
 use super::{Errors, NOT_SUPPORTED, wire};
+use crate::docker::{translate, volume_path};
 use crate::template::network::as_on_bridge;
 use drover_core::model::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network, OptionPart, Parameter, PortMapping};
 use drover_core::model::health::{AddressKind, Endpoint, PortRef};
@@ -47,19 +49,19 @@ pub(super) fn read_network(container: &wire::ContainerInfo, ports: &Ports, error
     Some(ClusterNetwork { mappings, ..ClusterNetwork::default() })
 }
 
-/// Reads a container, and what `command` runs in it. `ports`: those of the task. `None`: it has no image, so the task runs on
-/// the node itself.
+/// Reads a container, and what `command` runs in it. `ports`, `mem_bytes`: those of the task. Returns also the properties of its unit.
+/// `None`: it has no image, so the task runs on the node itself.
 pub(super) fn read_image(
     container: &wire::ContainerInfo,
     command: Option<&wire::CommandInfo>,
     ports: &Ports,
+    mem_bytes: u64,
     is_on_cluster_network: bool,
     errors: &mut Errors,
-) -> Option<TaskImage> {
+) -> Option<(TaskImage, BTreeMap<String, String>)> {
     errors.add_if(container.linux_info.as_ref().is_some_and(has_settings), "container.linux_info", NOT_SUPPORTED);
     let has_rlimits = container.rlimit_info.as_ref().is_some_and(|info| !info.rlimits.is_empty());
     errors.add_if(has_rlimits, "container.rlimit_info", NOT_SUPPORTED);
-    errors.add_if(container.tty_info.is_some(), "container.tty_info", NOT_SUPPORTED);
     let image = container.mesos.as_ref().and_then(|mesos| mesos.image.as_ref());
     let kind = container.r#type.and_then(|kind| wire::ContainerType::try_from(kind).ok());
     let (source, mut options) = match (kind, &container.docker, image) {
@@ -74,17 +76,28 @@ pub(super) fn read_image(
             return None;
         }
     };
-    // A driver only makes named volumes, and `local` is the default.
-    let is_idle = |driver: &str| ["", "local"].contains(&driver) || container.volumes.is_empty();
+    // With another driver than the default, a relative `host_path` would be the name of a volume.
+    let is_relative = |volume: &wire::Volume| volume.host_path.as_ref().is_some_and(|path| !path.starts_with('/'));
+    let is_idle = |driver: &str| ["", "local"].contains(&driver) || !container.volumes.iter().any(is_relative);
     let driver = container.docker.as_ref().map_or("", |docker| docker.volume_driver());
     errors.add_if(!is_idle(driver), "container.docker.volume_driver", NOT_SUPPORTED);
+    options.volumes = container.volumes.iter().enumerate().map(|(index, volume)| read_volume(index, volume, errors)).collect();
+    let mut properties = BTreeMap::new();
+    let translated = BTreeMap::from_iter(translate(&mut options, Some(&mut properties), mem_bytes));
+    for (index, result) in &translated {
+        errors.check(&format!("container.docker.parameters[{index}]"), result.as_ref());
+    }
+    if options.parameters.len() > ITEMS_MAX {
+        errors.add("container.docker.parameters", format_args!("must have at most {ITEMS_MAX} entries"));
+        options.parameters.truncate(ITEMS_MAX);
+    }
     let all = std::mem::take(&mut options.parameters).into_iter().enumerate();
+    let all = all.filter(|(index, one)| !translated.contains_key(index) && !AS_FIELDS.contains(&one.key.as_str()));
     let (positions, parameters): (Vec<usize>, Vec<Parameter>) =
         all.filter(|(_, parameter)| parameter.key != "volume-driver" || !is_idle(&parameter.value)).unzip();
     let hostname = container.hostname.clone().filter(|name| !name.is_empty());
     options.parameters = parameters;
     options.parameters.extend(hostname.map(|value| Parameter { key: "hostname".to_owned(), value }));
-    options.volumes = container.volumes.iter().enumerate().map(|(index, volume)| read_volume(index, volume, errors)).collect();
     let found = if is_on_cluster_network { as_on_bridge(Some(&options), &[]).check() } else { options.check() };
     for (part, why) in found {
         let field = match part {
@@ -106,7 +119,7 @@ pub(super) fn read_image(
     sandbox::check_with_image(&BTreeMap::new(), user.as_deref())
         .iter()
         .for_each(|error| errors.add("command.user", &error.why));
-    Some(TaskImage { source, arguments, replaces_entrypoint, user, options })
+    Some((TaskImage { source, arguments, replaces_entrypoint, user, options }, properties))
 }
 
 /// Reads the volumes of a container without an image: directories that the node shares with the role of the task.
@@ -141,7 +154,7 @@ fn has_settings(info: &wire::LinuxInfo) -> bool {
 pub(super) fn is_empty(container: &wire::ContainerInfo) -> bool {
     let (mut errors, ports) = (Errors::default(), Ports::default());
     let has_network = read_network(container, &ports, &mut errors).is_some();
-    let has_image = read_image(container, None, &ports, has_network, &mut errors).is_some();
+    let has_image = read_image(container, None, &ports, 0, has_network, &mut errors).is_some();
     !has_network && !has_image && container.volumes.is_empty() && errors.0.is_empty()
 }
 
@@ -205,7 +218,12 @@ fn read_source(image: &wire::Image, errors: &mut Errors) -> ImageSource {
 
 fn read_volume(index: usize, volume: &wire::Volume, errors: &mut Errors) -> HostVolume {
     let source = volume.source.as_deref().map(|source| (&source.host_path, &source.sandbox_path));
+    let named = volume.source.as_ref().and_then(|source| source.docker_volume.as_ref()).map(|named| {
+        let field = format!("container.volumes[{index}].source.docker_volume.name");
+        errors.check(&field, volume_path(&named.name)).unwrap_or_else(|| "/".to_owned())
+    });
     let path = match (&volume.host_path, source, &volume.image) {
+        (None, Some((None, None)), None) => named.as_ref(),
         (Some(path), None, None) => Some(path),
         (None, Some((Some(wire::HostPath { path, mount_propagation: None }), None)), None) if path.starts_with('/') => {
             Some(path)
@@ -216,7 +234,7 @@ fn read_volume(index: usize, volume: &wire::Volume, errors: &mut Errors) -> Host
         _ => None,
     };
     let why = "must have one of: host_path; a source HOST_PATH with an absolute path and no mount_propagation; a source \
-               SANDBOX_PATH of the type SELF with a relative path";
+               SANDBOX_PATH of the type SELF with a relative path; a source DOCKER_VOLUME";
     errors.add_if(path.is_none(), &format!("container.volumes[{index}]"), why);
     HostVolume {
         container_path: volume.container_path.clone(),

@@ -1,6 +1,7 @@
 //! Reads the description of a task, and of its executor.
 
 use super::container::{check_endpoint, is_empty, read_host_volumes, read_image, read_network};
+use super::parameters::as_fields;
 use super::resource::read_resources;
 use super::{Errors, MEGABYTE, NOT_SUPPORTED, duration, wire};
 use crate::template::resources::{CPUS_MAX, MEBIBYTES_MAX};
@@ -64,6 +65,8 @@ pub(super) fn task_in_custom_group(info: &wire::TaskInfo) -> Result<TaskInfo, St
 
 /// `id`: the field that contains the id. `has_executor`: whether an executor runs it. Returns `None` only after an error.
 fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut Errors) -> Option<TaskInfo> {
+    let changed = as_fields(info, errors);
+    let info = changed.as_ref().unwrap_or(info);
     let is_unusable = has_executor && info.container.as_deref().is_some_and(|container| !is_empty(container));
     errors.add_if(is_unusable, "container", "is not supported in a task with an executor: give it to the executor");
     errors.add_if(info.check.is_some(), "check", NOT_SUPPORTED);
@@ -85,8 +88,11 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
     errors.add_if(has_volume && has_executor, "resources.disk.disk", "must be among the resources of the executor");
     let container = info.container.as_deref().filter(|_| !has_executor);
     let network = container.and_then(|container| read_network(container, &ports, errors));
-    let image =
-        container.and_then(|container| read_image(container, info.command.as_deref(), &ports, network.is_some(), errors));
+    let mem_bytes = limits.mem_bytes.unwrap_or(resources.mem_bytes);
+    let read = |container| read_image(container, info.command.as_deref(), &ports, mem_bytes, network.is_some(), errors);
+    let (image, properties) = container.and_then(read).unzip();
+    // Only a container can have a terminal. No client can attach to it, so a task without an image runs without one.
+    let has_terminal = image.is_some() && container.is_some_and(|container| container.tty_info.is_some());
     let without_image = container.filter(|_| image.is_none());
     let host_volumes = without_image.map(|container| read_host_volumes(container, errors)).unwrap_or_default();
     errors.add_if(has_volume && image.is_some(), "resources.disk.disk", "is not supported in a task with an image");
@@ -129,7 +135,9 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
         checks: Checks { health: health.into_iter().collect(), readiness: None },
         executor: executor.map(Box::new),
         image: image.map(Box::new),
+        properties: properties.unwrap_or_default(),
         options: TaskOptions {
+            has_terminal,
             limits,
             network,
             host_volumes,
@@ -181,6 +189,8 @@ pub(super) fn read_executor(executor: &wire::ExecutorInfo, task: &wire::TaskInfo
     let image = process.as_ref().and_then(|process| process.image.as_ref());
     let why = "must be HOST: the executor connects to its agent at the node's loopback address";
     own_errors.add_if(image.is_some_and(|image| image.options.network != Network::Host), "container.docker.network", why);
+    let has_limit = process.as_ref().is_some_and(|process| process.options.limits.mem_bytes.is_some());
+    own_errors.add_if(has_limit, "container.docker.parameters", "must not have memory: the limit follows from the resources");
     errors.0.extend(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
     // The leader fills these in, so they do not distinguish executors.
     let mut info = wire::ExecutorInfo { framework_id: None, ..executor.clone() };

@@ -177,10 +177,19 @@ pub struct Volume {
 /// What a volume of a container contains. Only the field for its type is set.
 #[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
 pub struct VolumeSource {
+    #[prost(message, optional, tag = "2")]
+    pub docker_volume: Option<DockerVolume>,
     #[prost(message, optional, tag = "3")]
     pub sandbox_path: Option<SandboxPath>,
     #[prost(message, optional, tag = "5")]
     pub host_path: Option<HostPath>,
+}
+
+/// A volume of Docker. Its driver is not read, because the operator mounts the volume.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct DockerVolume {
+    #[prost(string, required, tag = "2")]
+    pub name: String,
 }
 
 /// A path in a sandbox.

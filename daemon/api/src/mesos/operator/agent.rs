@@ -74,8 +74,12 @@ fn pid(info: &agent::AgentInfo) -> String {
 
 /// `/state` of an agent, in JSON. Every program on the node can read it, so it has no frameworks and no tasks.
 pub fn state_of_agent(info: &agent::AgentInfo) -> Vec<u8> {
+    without_tasks(info).to_string().into_bytes()
+}
+
+pub(super) fn without_tasks(info: &agent::AgentInfo) -> serde_json::Value {
     let pools = &info.resources;
-    let state = serde_json::json!({
+    serde_json::json!({
         "id": info.id,
         "hostname": info.host,
         "pid": pid(info),
@@ -87,8 +91,7 @@ pub fn state_of_agent(info: &agent::AgentInfo) -> Vec<u8> {
         "flags": {},
         "frameworks": [],
         "completed_frameworks": [],
-    });
-    state.to_string().into_bytes()
+    })
 }
 
 /// The registered agents. In Mesos, unreachable ones are not.

@@ -2,6 +2,7 @@
 
 use crate::mesos::messages::{Address, MasterInfo, Nanoseconds};
 use drover_core::leader::offers::Offer;
+use drover_core::model::task::Task;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::ClusterState;
 use std::net::{IpAddr, SocketAddr};
@@ -17,8 +18,19 @@ pub struct Cluster<'a> {
     pub state: &'a ClusterState,
     /// The outstanding offers. Only the leader knows them.
     pub offers: &'a [Arc<Offer>],
+    /// The latest tasks and executors that have terminated, the newest first.
+    pub ended: &'a [Ended],
     /// The masters.
     pub server: &'a ServerInfo,
+}
+
+/// A task that has terminated, and is no longer in the state.
+#[derive(Debug, Clone)]
+pub struct Ended {
+    /// The task with its last status.
+    pub task: Task,
+    /// The time of that status.
+    pub at: Timestamp,
 }
 
 /// The master that responds, and the leader.

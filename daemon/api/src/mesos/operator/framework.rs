@@ -1,6 +1,6 @@
 //! Frameworks in responses.
 
-use super::cluster::{Cluster, Empty, seconds};
+use super::cluster::{Cluster, Ended, seconds};
 use super::resources::Resources;
 use super::task::{Label, TaskList};
 use drover_core::leader::offers::Offer;
@@ -23,15 +23,17 @@ pub(super) struct FrameworkRow<'a> {
     pub(super) tasks: Vec<&'a Task>,
     pub(super) executors: Vec<&'a Task>,
     pub(super) offers: Vec<&'a Offer>,
+    /// Those of all frameworks.
+    ended: &'a [Ended],
 }
 
 impl<'a> FrameworkRow<'a> {
     /// One registered framework.
-    pub(super) fn new(Cluster { state, offers, .. }: Cluster<'a>, framework: framework::Framework) -> Self {
+    pub(super) fn new(Cluster { state, offers, ended, .. }: Cluster<'a>, framework: framework::Framework) -> Self {
         let tasks = state.tasks_of_framework(&framework.id).collect_vec();
         let executors = state.executors_of(&framework.id, None).collect_vec();
         let offers = offers.iter().map(|offer| &**offer).filter(|offer| offer.framework == framework.id).collect_vec();
-        Self { state, framework, tasks, executors, offers }
+        Self { state, framework, tasks, executors, offers, ended }
     }
 }
 
@@ -48,6 +50,7 @@ pub(super) fn frameworks_with_tasks(cluster: Cluster<'_>) -> impl Iterator<Item 
     }
     list_frameworks(cluster).map(move |framework| FrameworkRow {
         state: cluster.state,
+        ended: cluster.ended,
         tasks: tasks.remove(&framework.id).unwrap_or_default(),
         executors: executors.remove(&framework.id).unwrap_or_default(),
         offers: offers.remove(&framework.id).unwrap_or_default(),
@@ -153,7 +156,7 @@ pub(super) struct Framework<'a> {
     labels: Vec<Label<String>>,
     tasks: TaskList<'a>,
     unreachable_tasks: TaskList<'a>,
-    completed_tasks: Empty,
+    completed_tasks: TaskList<'a>,
     offers: Vec<OfferItem<'a>>,
     executors: Vec<Executor<'a>>,
 }
@@ -162,7 +165,9 @@ impl<'a> From<FrameworkRow<'a>> for Framework<'a> {
     fn from(row: FrameworkRow<'a>) -> Self {
         let (essentials, resources) = (row.essentials(), row.used().plus(&row.offered()).into());
         let is_multi_role = row.framework.has(Capability::MultiRole);
-        let FrameworkRow { state, framework, tasks, executors, offers } = row;
+        let FrameworkRow { state, framework, tasks, executors, offers, ended } = row;
+        let is_own = |task: &&Task| !task.spec.is_executor() && task.spec.workload.framework() == framework.id;
+        let completed = ended.iter().rev().map(|end| &end.task).filter(is_own).collect_vec();
         let framework::Framework { info, registered_at, subscribed_at, disconnected, .. } = framework;
         let (unreachable, tasks) = tasks.into_iter().partition(|task| task.state == TaskState::Unreachable);
         Self {
@@ -178,9 +183,9 @@ impl<'a> From<FrameworkRow<'a>> for Framework<'a> {
             role: info.roles.first().filter(|_| !is_multi_role).cloned(),
             roles: Some(info.roles).filter(|_| is_multi_role),
             labels: info.labels.into_iter().map(|(key, value)| Label { key, value }).collect_vec(),
-            tasks: TaskList { state, tasks },
-            unreachable_tasks: TaskList { state, tasks: unreachable },
-            completed_tasks: [],
+            tasks: TaskList { state, ended, tasks },
+            unreachable_tasks: TaskList { state, ended, tasks: unreachable },
+            completed_tasks: TaskList { state, ended, tasks: completed },
             offers: offers.into_iter().map(OfferItem::from).collect_vec(),
             executors: executors.into_iter().map(Executor::from).collect_vec(),
         }

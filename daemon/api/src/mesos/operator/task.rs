@@ -1,6 +1,6 @@
 //! Tasks in responses.
 
-use super::cluster::seconds;
+use super::cluster::{Ended, seconds};
 use super::resources::Resources;
 use crate::mesos::convert::{container_status, is_healthy, wire_state};
 use crate::mesos::json::Name;
@@ -20,12 +20,13 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone)]
 pub(super) struct TaskList<'a> {
     pub(super) state: &'a ClusterState,
+    pub(super) ended: &'a [Ended],
     pub(super) tasks: Vec<&'a task::Task>,
 }
 
 impl Serialize for TaskList<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.tasks.iter().map(|task| Task::new(self.state, task)))
+        serializer.collect_seq(self.tasks.iter().map(|task| Task::new(self.state, task).with_end(self.ended, task)))
     }
 }
 
@@ -134,6 +135,17 @@ pub(super) fn wire_labels(labels: Vec<Label<&str>>) -> Option<Labels> {
 }
 
 impl<'a> Task<'a> {
+    /// Gives the last status of a terminated task its time.
+    pub(super) fn with_end(mut self, ended: &[Ended], task: &task::Task) -> Self {
+        if task.state.is_terminal()
+            && let Some(end) = ended.iter().find(|end| end.task.id == task.id)
+            && let Some(last) = self.statuses.last_mut()
+        {
+            last.timestamp = seconds(end.at);
+        }
+        self
+    }
+
     pub(super) fn new(state: &'a ClusterState, task: &'a task::Task) -> Self {
         let definition = definition_of(state, task);
         let (name, discovery) = match &task.spec.workload {

@@ -9,7 +9,10 @@ mod call_fields;
 mod event;
 mod files;
 mod framework;
+pub mod maintenance;
 pub(super) mod message;
+pub mod node;
+pub mod node_call;
 mod quota;
 mod role;
 mod task;
@@ -130,7 +133,7 @@ struct State<'a> {
 impl<'a> State<'a> {
     fn new(cluster: Cluster<'a>) -> Self {
         Self {
-            get_tasks: Tasks::new(cluster.state),
+            get_tasks: Tasks::new(cluster),
             get_executors: list_executors(cluster),
             get_frameworks: list_frameworks(cluster),
             get_agents: list_agents(cluster),
@@ -191,7 +194,7 @@ pub fn frameworks(cluster: Cluster<'_>) -> impl Encode {
 
 /// `GET_TASKS`.
 pub fn tasks(cluster: Cluster<'_>) -> impl Encode {
-    Message(("GET_TASKS", 12), Tasks::new(cluster.state))
+    Message(("GET_TASKS", 12), Tasks::new(cluster))
 }
 
 fn list_executors(Cluster { state, .. }: Cluster<'_>) -> List<Executor> {
@@ -225,12 +228,12 @@ pub fn quota(state: &ClusterState) -> impl Encode {
     Message(("GET_QUOTA", 18), One("status", QuotaStatus::new(state)))
 }
 
-/// `GET_MAINTENANCE_STATUS`: there are no machines in the schedule.
-pub fn maintenance_status() -> impl Encode {
-    Message(("GET_MAINTENANCE_STATUS", 16), One("status", Unread {}))
+/// `GET_MAINTENANCE_STATUS`.
+pub fn maintenance_status(state: &ClusterState) -> impl Encode {
+    Message(("GET_MAINTENANCE_STATUS", 16), One("status", maintenance::status(state)))
 }
 
-/// `GET_MAINTENANCE_SCHEDULE`: it is empty.
-pub fn maintenance_schedule() -> impl Encode {
-    Message(("GET_MAINTENANCE_SCHEDULE", 17), One("schedule", Unread {}))
+/// `GET_MAINTENANCE_SCHEDULE`.
+pub fn maintenance_schedule(state: &ClusterState) -> impl Encode {
+    Message(("GET_MAINTENANCE_SCHEDULE", 17), One("schedule", maintenance::schedule(state)))
 }

@@ -43,7 +43,8 @@ pub(super) fn translate(pod: &JsonField<'_>, app: &mut Part, origins: &mut Origi
         amount.and_then(|amount| amount.scaled(errors, 1.0, 0.0..=MEBIBYTES_MAX));
     }
     let volumes = read_volumes(pod, errors);
-    let is_on_host = pod.value["networks"][0].is_null() || pod.value["networks"][0]["mode"] == "host";
+    let is_on_host = pod.value["networks"][0].is_null()
+        || pod.value["networks"][0]["mode"].as_str().is_some_and(|mode| mode.eq_ignore_ascii_case("host"));
     let user = pod.get("user").filter(|user| user.text(errors).is_some_and(|user| !user.is_empty()));
     let environment = pod.get("environment").and_then(|environment| environment.entries(errors)).unwrap_or_default();
     let mut translation = Translation { app, origins, errors, volumes, is_on_host, user, environment, endpoints: Vec::new() };

@@ -52,7 +52,7 @@ pub fn read_pod(document: &Value, url: Option<&str>, origins: &mut Origins, sear
 
 fn read_scheduling(pod: &JsonField<'_>, app: &mut Part, origins: &mut Origins, errors: &mut ValidationErrors) {
     if let Some(scaling) = object(pod, "scaling", errors) {
-        if let Some(kind) = scaling.get("kind").filter(|kind| kind.value != "fixed") {
+        if let Some(kind) = scaling.get("kind").filter(|kind| !kind.is_keyword("fixed")) {
             kind.error(errors, "must be 'fixed'");
         }
         origins.copy(app, "instances", scaling.get("instances"));

@@ -37,6 +37,17 @@ fn a_member_without_effect_is_dropped_with_a_warning_and_rejected_in_files() {
             json!({ "container/docker/parameters": [{ "key": "label", "value": "b" }] }),
             "/container/docker/parameters(0)",
         ),
+        (
+            json!({ "container/docker/parameters": [{ "key": "volume", "value": "/srv/a:/a:ro" }] }),
+            json!({ "container/volumes": [{ "containerPath": "/a", "hostPath": "/srv/a", "mode": "RO" }] }),
+            "/container/docker/parameters(0)",
+        ),
+        (json!({ "networks": [{ "mode": "host", "labels": { "a": "b" } }] }), json!({}), "/networks(0)/labels"),
+        (
+            json!({ "healthChecks": [{ "path": "/ui/#/start" }] }),
+            json!({ "healthChecks": [{ "path": "/ui/" }] }),
+            "/healthChecks(0)/path",
+        ),
         (json!({ "container/portMappings": web }), json!({}), "/container/portMappings"),
         (bridged(json!([{ "containerPort": 80, "port": 1 }])), bridged(web.clone()), "/container/portMappings(0)/port"),
         (and(bridged(web.clone()), "ports", json!([10008])), bridged(web.clone()), "/portDefinitions"),
@@ -80,7 +91,7 @@ fn marathons_api_ignores_the_case_of_keywords() {
             "container/type": spell("MESOS"), "container/docker/network": spell("HOST"),
             "container/volumes": [
                 { "containerPath": "/a", "hostPath": "/srv/a", "mode": spell("RW") },
-                { "containerPath": "b", "persistent": { "size": 1 }, "mode": spell("RO") },
+                { "containerPath": "b", "persistent": { "size": 1, "type": spell("root") }, "mode": spell("RO") },
             ],
             "portDefinitions": [{ "name": "http-api", "protocol": spell("udp,tcp") }], "killSelection": spell("OLDEST_FIRST"),
             "healthChecks": [{ "protocol": spell("MESOS_TCP"), "ipProtocol": spell("IPv6"), "delaySeconds": 1 }], "cpus": 1,

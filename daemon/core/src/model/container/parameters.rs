@@ -182,7 +182,7 @@ impl RunOptions {
             "log-driver" if value == "journald" => {}
             "log-driver" => return Err("must have the value journald: all output goes to the journal".to_owned()),
             "read-only" => self.is_read_only = switch(value)?,
-            "shm-size" => self.shm_bytes = size(value).ok_or("must have a size such as 256m as its value")?,
+            "shm-size" => self.shm_bytes = parse_size(value).ok_or("must have a size such as 256m as its value")?,
             "sysctl" => {
                 let pair = value.split_once('=').filter(|(name, _)| name.starts_with("net.") && !name.contains(".."));
                 let (name, text) = pair.ok_or("must have the value net.NAME=TEXT; other settings are not supported")?;
@@ -239,7 +239,7 @@ fn capability(text: &str) -> String {
 }
 
 /// Parses Docker's sizes: `1024`, `64m`, `1GB`, all to the base 1024.
-fn size(text: &str) -> Option<u64> {
+pub fn parse_size(text: &str) -> Option<u64> {
     let text = text.to_ascii_lowercase();
     let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()));
     let power = ["", "k", "m", "g"].iter().position(|known| *known == unit.strip_suffix('b').unwrap_or(unit))?;
@@ -255,7 +255,7 @@ fn tmpfs_options(text: &str) -> Result<Vec<String>, String> {
             ("exec" | "noexec", "") => is_executable = option == "exec",
             ("ro" | "rw", "") => is_writable = option == "rw",
             ("nodev" | "nosuid", "") => {}
-            ("size", text) if let Some(bytes) = size(text) => options.push(format!("size={bytes}")),
+            ("size", text) if let Some(bytes) = parse_size(text) => options.push(format!("size={bytes}")),
             ("mode" | "uid" | "gid", number) if number.parse::<u16>().is_ok() => options.push(option.to_owned()),
             _ => {
                 return Err(

@@ -11,6 +11,7 @@ mod locate;
 #[cfg(test)]
 mod tests;
 
+use super::ended::ended;
 use crate::agents::query::NoReply;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
@@ -23,6 +24,7 @@ use drover_api::mesos::Encoding;
 use drover_api::mesos::operator::files;
 use drover_api::mesos::operator::v1::{self, Encode, FileCall};
 use drover_api::routes::Mesos;
+use drover_core::model::ids::AgentId;
 use drover_pki::client::Body;
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use hyper::http::request::Parts;
@@ -51,11 +53,17 @@ enum FileRequest {
     Download,
 }
 
-/// Handles a request for one of the endpoints.
-pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, route: Mesos, head: &Parts) -> Response<Body> {
+/// Handles a request for one of the endpoints. `node`: the agent at which it has arrived.
+pub(super) async fn handle(
+    api: &Arc<Api>,
+    caller: &Caller,
+    node: Option<&AgentId>,
+    route: Mesos,
+    head: &Parts,
+) -> Response<Body> {
     let response = async {
         let (path, request) = parse(route, &query(head))?;
-        let location = api.read(|state| locate(state, &caller.grant, &path))?;
+        let location = find(api, caller, node, &path)?;
         let share = take_share(api, caller)?;
         Ok(match request {
             FileRequest::Browse { after } => listed(&list(api, &location, after).await?, |list| {
@@ -72,12 +80,18 @@ pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, route: Mesos, head: 
 }
 
 /// Handles a call of the operator API.
-pub(super) async fn handle_call(api: &Arc<Api>, caller: &Caller, call: FileCall, encoding: Encoding) -> Response<Body> {
+pub(super) async fn handle_call(
+    api: &Arc<Api>,
+    caller: &Caller,
+    node: Option<&AgentId>,
+    call: FileCall,
+    encoding: Encoding,
+) -> Response<Body> {
     let encoded =
         |body| ApiResponse { body, ..ApiResponse::empty(StatusCode::OK) }.with_header(CONTENT_TYPE, encoding.media_type());
     let response = async {
         let (FileCall::List { path } | FileCall::Read { path, .. }) = &call;
-        let location = api.read(|state| locate(state, &caller.grant, path))?;
+        let location = find(api, caller, node, path)?;
         let _share = take_share(api, caller)?;
         Ok(match call {
             FileCall::List { .. } => {
@@ -90,6 +104,10 @@ pub(super) async fn handle_call(api: &Arc<Api>, caller: &Caller, call: FileCall,
         })
     };
     finish(response.await)
+}
+
+fn find(api: &Api, caller: &Caller, node: Option<&AgentId>, path: &str) -> Result<Location, Rejected> {
+    api.read(|state| locate(state, || ended(api, state), node, &caller.grant, path))
 }
 
 /// A task decides how long its files take, so one token must not use up the downloads, or the queries to agents.

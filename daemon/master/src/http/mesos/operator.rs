@@ -5,6 +5,7 @@
 
 mod changes;
 pub(super) mod forms;
+mod maintenance;
 mod metrics;
 pub(super) mod server_info;
 pub(super) mod v1;
@@ -12,11 +13,12 @@ pub(super) mod v1;
 #[cfg(test)]
 mod tests;
 
+use super::ended::ended;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::request::query;
 use crate::http::response::ApiResponse;
-use drover_api::mesos::operator::{self, Cluster, Master, ServerInfo, task_id};
+use drover_api::mesos::operator::{self, Cluster, Ended, Master, ServerInfo, task_id};
 use drover_api::routes::Mesos;
 use drover_core::model::task::Task;
 use drover_core::model::time::Timestamp;
@@ -46,7 +48,9 @@ pub(super) async fn handle(api: &Arc<Api>, route: Mesos, head: &Parts) -> Respon
     // With many tasks this takes long, so other requests must not wait for it.
     let respond = move || {
         let (offers, (_, state)) = (api.frameworks.offers(), api.consensus.copy());
-        view(Cluster { state: &state, offers: &offers, server: &server }, &parameters)
+        let has_tasks = matches!(route, Mesos::State | Mesos::StateJson | Mesos::Frameworks | Mesos::Tasks | Mesos::Sandboxes);
+        let ended = if has_tasks { ended(&api, &state) } else { Vec::new() };
+        view(Cluster { state: &state, offers: &offers, ended: &ended, server: &server }, &parameters)
     };
     tokio::task::spawn_blocking(respond).await.expect("views do not panic").into()
 }
@@ -57,7 +61,7 @@ pub(super) fn respond_on(state: &ClusterState, route: Mesos, head: &Parts) -> Op
     let master = Master { name: "n1".to_owned(), host: "10.0.0.1".to_owned(), port: 7070 };
     let server =
         ServerInfo { leader: Some(master.clone()), master, cluster_name: None, webui_url: None, started_at: Timestamp(0) };
-    Some(view(Cluster { state, offers: &[], server: &server }, &query(head)))
+    Some(view(Cluster { state, offers: &[], ended: &[], server: &server }, &query(head)))
 }
 
 fn find_view(route: Mesos) -> Option<View> {
@@ -67,10 +71,15 @@ fn find_view(route: Mesos) -> Option<View> {
         Mesos::StateSummary => |cluster, _| ok(&operator::state_summary(cluster)),
         Mesos::Frameworks => |cluster, parameters| ok(&operator::frameworks(cluster, find(parameters, "framework_id"))),
         Mesos::Agents => |cluster, parameters| ok(&operator::agents(cluster, find(parameters, "slave_id"))),
-        Mesos::Tasks => |cluster, parameters| ok(&operator::tasks(cluster.state, select_tasks(cluster.state, parameters))),
+        Mesos::Tasks => {
+            |cluster, parameters| ok(&operator::tasks(cluster, select_tasks(cluster.state, cluster.ended, parameters)))
+        }
         Mesos::Roles => |cluster, _| ok(&operator::roles(cluster)),
         Mesos::Weights => |cluster, _| ok(&operator::weight_infos(cluster.state)),
         Mesos::Quota => |cluster, _| ok(&operator::quota_status(cluster.state)),
+        Mesos::Maintenance => |cluster, _| ok(&operator::v1::maintenance::schedule(cluster.state)),
+        Mesos::MaintenanceStatus => |cluster, _| ok(&operator::v1::maintenance::status(cluster.state)),
+        Mesos::Sandboxes => |cluster, _| ok(&operator::node::sandboxes(cluster, cluster.state.agents.values())),
         Mesos::Flags => |cluster, _| ok(&operator::flags(cluster.server)),
         Mesos::Metrics => |cluster, _| ok(&metrics::snapshot(cluster, clock::now())),
         _ => return None,
@@ -100,14 +109,15 @@ fn find<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a str> {
 
 /// The tasks that `/tasks` returns: the newest first, unless `order` is `asc`. As in Mesos, a negative `limit` means all, and
 /// numbers that cannot be read are ignored.
-fn select_tasks<'a>(state: &'a ClusterState, parameters: &Parameters) -> Vec<&'a Task> {
+fn select_tasks<'a>(state: &'a ClusterState, ended: &'a [Ended], parameters: &Parameters) -> Vec<&'a Task> {
     let (id, framework) = (find(parameters, "task_id"), find(parameters, "framework_id"));
     let is_requested = |task: &&Task| {
         !task.spec.is_executor()
             && id.is_none_or(|id| task_id(task) == id)
             && framework.is_none_or(|id| task.spec.workload.framework().as_str() == id)
     };
-    let mut tasks: Vec<&Task> = state.tasks.values().filter(is_requested).collect_vec();
+    let mut tasks: Vec<&Task> =
+        state.tasks.values().chain(ended.iter().map(|end| &end.task)).filter(is_requested).collect_vec();
     tasks.sort_by(|a, b| (b.staged_at, &b.id).cmp(&(a.staged_at, &a.id)));
     if find(parameters, "order") == Some("asc") {
         tasks.reverse();

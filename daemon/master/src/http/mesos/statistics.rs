@@ -6,13 +6,15 @@ use crate::http::request::query;
 use crate::http::response::{json, text};
 use drover_api::agent::{NodeQuery, NodeReply};
 use drover_api::mesos::operator::statistics;
+use drover_core::model::ids::AgentId;
 use drover_pki::client::Body;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 
-/// Handles a request for the endpoint.
-pub(super) async fn handle(api: &Api, head: &Parts) -> Response<Body> {
-    let Some((_, node)) = query(head).into_iter().find(|(name, _)| name == "slave_id") else {
+/// Handles a request for the endpoint. `node`: the agent at which it has arrived.
+pub(super) async fn handle(api: &Api, node: Option<&AgentId>, head: &Parts) -> Response<Body> {
+    let named = query(head).into_iter().find(|(name, _)| name == "slave_id").map(|(_, node)| node);
+    let Some(node) = node.map(AgentId::to_string).or(named) else {
         return text(StatusCode::BAD_REQUEST, "'slave_id' is missing: it is the id or the name of a node");
     };
     let agent = api.read(|state| {

@@ -256,3 +256,66 @@ fn what_a_container_cannot_have_is_named() {
         assert!(error.starts_with(expect), "{expect}: {error}");
     }
 }
+
+/// A task with 32 MiB and these parameters.
+fn with_parameters(line: &str) -> Result<drover_core::model::framework::TaskInfo, String> {
+    let pairs = line.split(' ').map(|pair| pair.split_once('=').unwrap());
+    let parameters: Vec<Value> = pairs.map(|(key, value)| json!({ "key": key, "value": value })).collect();
+    task(json!({ "container": docker(&json!({ "parameters": parameters })), "resources": ports() }))
+}
+
+#[test]
+fn parameters_become_properties_and_volumes() {
+    for (line, expect) in [
+        ("ulimit=nofile=9:10 ulimit=core=-1 ulimit=nproc=5:7", "LimitCORE=infinity LimitNOFILE=9:10 TasksMax=7"),
+        ("cpus=1.5 stop-signal=int pids-limit=-1", "CPUQuota=150% KillSignal=INT TasksMax=4194304"),
+        ("cpu-quota=500 cpu-period=2000 memory-swap=65m memory=64m", "CPUQuota=25% MemorySwapMax=1048576"),
+        ("volume=/srv/a:/a v=logs:/b:z,ro", "/srv/a:/a:true /mnt/drover-external/logs/data:/b:false"),
+        ("mount=type=bind,src=/srv/a,dst=/a,readonly", "/srv/a:/a:false"),
+        ("group-add=7 log-driver=syslog log-opt=tag=a ipc=private restart=no", ""),
+    ] {
+        let task = with_parameters(line).unwrap();
+        let options = &task.image.as_ref().unwrap().options;
+        let properties = task.template().properties.iter().map(|(name, value)| format!("{name}={value}"));
+        let volumes = options.volumes.iter().map(|it| format!("{}:{}:{}", it.host_path, it.container_path, it.is_writable));
+        assert_eq!((properties.chain(volumes).join(" ").as_str(), options.parameters.len()), (expect, 0));
+    }
+}
+
+#[test]
+fn parameters_override_the_fields_that_they_stand_for() {
+    let mapping = json!({ "host_port": 31000, "container_port": 53, "protocol": "udp" });
+    let container = docker(&json!({ "network": "BRIDGE", "privileged": true, "port_mappings": [mapping] }));
+    let meant = task(json!({ "container": container, "resources": ports(), "limits": { "mem": { "value": 1024 } } }));
+    assert_eq!(with_parameters("net=bridge privileged= publish=31000:53/udp memory=1g").unwrap(), meant.unwrap());
+}
+
+#[test]
+fn each_wrong_parameter_is_named_by_its_position() {
+    let line = "ulimit=nofile=9:8 ulimit=rtprio=1 v=../a:/a v=/a/../b:/a v=/a:/a:shared v=/a:ro mount=type=tmpfs cpus=nan \
+                ipc=host net=container:a p=80 memory=much";
+    let error = with_parameters(line).unwrap_err();
+    for index in 0..line.split(' ').count() {
+        assert_eq!(error.matches(&format!("container.docker.parameters[{index}] ")).count(), 1, "{index}: {error}");
+    }
+}
+
+#[test]
+fn a_volume_of_docker_is_a_path_of_the_node() {
+    let path = |name: &str| {
+        let source = json!({ "type": "DOCKER_VOLUME", "docker_volume": { "driver": "local", "name": name } });
+        let mut container = docker(&json!({}));
+        container["volumes"] = json!([{ "container_path": "/a/", "mode": "RW", "source": source }]);
+        task(json!({ "container": container })).map(|task| task.image.unwrap().options.volumes.remove(0).host_path)
+    };
+    assert_eq!(["/srv/a", "logs"].map(|name| path(name).unwrap()), ["/srv/a", "/mnt/drover-external/logs/data"]);
+    assert!(path("../a").unwrap_err().starts_with("container.volumes[0].source.docker_volume.name must be"));
+}
+
+#[test]
+fn only_a_task_with_an_image_gets_a_terminal() {
+    for (mut container, expect) in [(mesos(), true), (json!({ "type": "MESOS" }), false)] {
+        container["tty_info"] = json!({});
+        assert_eq!(task(json!({ "container": container })).unwrap().options.has_terminal, expect);
+    }
+}

@@ -1,6 +1,7 @@
 //! Reads the calls of operators.
 
 use super::call_fields::{AgentResources, AgentVolumes, CallType, DrainAgent, Duration, Fields, Quotas, ReadFile};
+use super::maintenance::MaintenanceChange;
 use crate::mesos::messages::{Id, Resource};
 use crate::mesos::operator::quota::{QuotaConfig, QuotaRequest, WeightInfo};
 use crate::mesos::{Encoding, decode, json};
@@ -90,9 +91,6 @@ pub fn why_unsupported(kind: CallType) -> Option<String> {
         CallType::Unknown => "it is not the type of a call",
         CallType::SetLoggingLevel => "DROVER_LOG in the environment of droverd sets the log level",
         CallType::GrowVolume | CallType::ShrinkVolume => "create another volume",
-        CallType::UpdateMaintenanceSchedule | CallType::StartMaintenance | CallType::StopMaintenance => {
-            "there is no maintenance schedule; DRAIN_AGENT prepares an agent, and REACTIVATE_AGENT ends that"
-        }
         _ => return None,
     };
     Some(format!("{} is not supported: {instead}", serde_json::json!(kind).as_str()?))
@@ -137,6 +135,8 @@ pub enum Change {
     Deactivate(AgentId),
     /// Launches tasks on an agent again.
     Reactivate(AgentId),
+    /// Changes the maintenance schedule, or the state of machines in it.
+    Maintenance(MaintenanceChange),
     /// Removes an agent permanently.
     MarkGone(AgentId),
     /// Removes a framework and kills its tasks.
@@ -229,6 +229,15 @@ pub fn read_call(encoding: Encoding, body: &[u8]) -> Result<Call, CallError> {
         }
         CallType::DeactivateAgent => Change::Deactivate(agent(required(fields.deactivate_agent, "deactivate_agent")?.agent_id)),
         CallType::ReactivateAgent => Change::Reactivate(agent(required(fields.reactivate_agent, "reactivate_agent")?.agent_id)),
+        CallType::UpdateMaintenanceSchedule => Change::Maintenance(MaintenanceChange::Schedule(
+            required(fields.update_maintenance_schedule, "update_maintenance_schedule")?.schedule,
+        )),
+        CallType::StartMaintenance => {
+            Change::Maintenance(MaintenanceChange::Down(required(fields.start_maintenance, "start_maintenance")?.machines))
+        }
+        CallType::StopMaintenance => {
+            Change::Maintenance(MaintenanceChange::Up(required(fields.stop_maintenance, "stop_maintenance")?.machines))
+        }
         CallType::MarkAgentGone => Change::MarkGone(agent(required(fields.mark_agent_gone, "mark_agent_gone")?.agent_id)),
         CallType::Teardown => Change::Teardown(FrameworkId::new(required(fields.teardown, "teardown")?.framework_id.value)),
         _ => return Err(no_type()),
@@ -236,7 +245,7 @@ pub fn read_call(encoding: Encoding, body: &[u8]) -> Result<Call, CallError> {
     Ok(Call::Change(change))
 }
 
-fn required<T>(field: Option<T>, name: &str) -> Result<T, CallError> {
+pub(super) fn required<T>(field: Option<T>, name: &str) -> Result<T, CallError> {
     field.ok_or_else(|| CallError::Invalid(format!("a call of this type needs '{name}'")))
 }
 

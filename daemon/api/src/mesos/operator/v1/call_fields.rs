@@ -1,5 +1,6 @@
 //! The messages of calls, with Mesos' names and field numbers. Each type is used for both encodings.
 
+use super::maintenance::{MachineId, Schedule};
 use super::quota::QuotaConfig;
 use crate::mesos::json::OptionalName;
 use crate::mesos::messages::{Id, Resource};
@@ -26,6 +27,12 @@ pub(super) struct Fields {
     pub(super) create_volumes: Option<AgentVolumes>,
     #[prost(message, optional, tag = "10")]
     pub(super) destroy_volumes: Option<AgentVolumes>,
+    #[prost(message, optional, tag = "11")]
+    pub(super) update_maintenance_schedule: Option<UpdateSchedule>,
+    #[prost(message, optional, tag = "12")]
+    pub(super) start_maintenance: Option<Machines>,
+    #[prost(message, optional, tag = "13")]
+    pub(super) stop_maintenance: Option<Machines>,
     #[prost(message, optional, tag = "14")]
     pub(super) set_quota: Option<SetQuota>,
     #[prost(message, optional, tag = "15")]
@@ -189,4 +196,17 @@ pub(super) struct Duration {
 pub(super) struct Teardown {
     #[prost(message, required, tag = "1")]
     pub(super) framework_id: Id,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+pub(super) struct UpdateSchedule {
+    #[prost(message, required, tag = "1")]
+    pub(super) schedule: Schedule,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Deserialize)]
+pub(super) struct Machines {
+    #[prost(message, repeated, tag = "1")]
+    #[serde(default)]
+    pub(super) machines: Vec<MachineId>,
 }

@@ -4,6 +4,7 @@ use super::message::{Encode, write_field};
 use crate::mesos::convert::{origin, wire_state};
 use crate::mesos::json::{Name, OptionalName};
 use crate::mesos::messages::{ContainerStatus, ExecutorType, Id, Labels, Reason, Resource, Source, TaskState};
+use crate::mesos::operator::cluster::Cluster;
 use crate::mesos::operator::resources::list_allocation;
 use crate::mesos::operator::task::{Discovery, Limit, Status, Task as OlderTask, task_id, wire_labels};
 use drover_core::model::task;
@@ -13,19 +14,23 @@ use itertools::Itertools;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 
-/// The tasks that have not terminated.
+/// The tasks of the cluster.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Tasks<'a> {
     #[serde(skip_serializing_if = "TaskList::is_empty")]
     tasks: TaskList<'a>,
     #[serde(skip_serializing_if = "TaskList::is_empty")]
     unreachable_tasks: TaskList<'a>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    completed_tasks: Vec<Task>,
 }
 
 impl<'a> Tasks<'a> {
-    pub(super) fn new(state: &'a ClusterState) -> Self {
-        let list = |is_unreachable| TaskList { state, is_unreachable };
-        Self { tasks: list(false), unreachable_tasks: list(true) }
+    pub(super) fn new(cluster: Cluster<'a>) -> Self {
+        let ended = cluster.ended.iter().rev().filter(|end| !end.task.spec.is_executor());
+        let completed_tasks = ended.map(|end| Task::listed(cluster, &end.task)).collect_vec();
+        let list = |is_unreachable| TaskList { state: cluster.state, is_unreachable };
+        Self { tasks: list(false), unreachable_tasks: list(true), completed_tasks }
     }
 }
 
@@ -34,6 +39,7 @@ impl Encode for Tasks<'_> {
         for (number, list) in [(2, self.tasks), (5, self.unreachable_tasks)] {
             list.tasks().for_each(|task| write_field(number, &Task::new(list.state, task), to));
         }
+        self.completed_tasks.iter().for_each(|task| write_field(3, task, to));
     }
 }
 
@@ -117,8 +123,16 @@ fn as_limit<S: Serializer>(value: &f64, serializer: S) -> Result<S::Ok, S::Error
 
 impl Task {
     pub(super) fn new(state: &ClusterState, task: &task::Task) -> Self {
+        Self::from_older(state, task, OlderTask::new(state, task))
+    }
+
+    /// A task that may have terminated.
+    pub(super) fn listed(Cluster { state, ended, .. }: Cluster<'_>, task: &task::Task) -> Self {
+        Self::from_older(state, task, OlderTask::new(state, task).with_end(ended, task))
+    }
+
+    fn from_older(state: &ClusterState, task: &task::Task, older: OlderTask<'_>) -> Self {
         let agent = state.agents.get(&task.agent);
-        let older = OlderTask::new(state, task);
         let OlderTask { id, name, framework_id, executor_id, state, role, statuses, user, labels, discovery, limits, .. } =
             older;
         Self {
@@ -145,12 +159,12 @@ pub(super) struct Executor {
     #[prost(message, required, tag = "2")]
     agent_id: Id,
     #[prost(message, required, tag = "1")]
-    executor_info: ExecutorInfo,
+    pub(super) executor_info: ExecutorInfo,
 }
 
 /// An executor. The rest of what its framework has sent about it is left out, because it may contain secrets.
 #[derive(Clone, PartialEq, prost::Message, Serialize)]
-struct ExecutorInfo {
+pub(super) struct ExecutorInfo {
     #[prost(enumeration = "ExecutorType", required, tag = "15")]
     #[serde(with = "Name::<ExecutorType>")]
     r#type: i32,

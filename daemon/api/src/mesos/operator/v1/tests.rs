@@ -32,7 +32,10 @@ fn responses_about_the_master() {
         ],
     );
     check(&operations(), &[r#"{"type":"GET_OPERATIONS","get_operations":{}}"#]);
-    check(&maintenance_schedule(), &[r#"{"type":"GET_MAINTENANCE_SCHEDULE","get_maintenance_schedule":{"schedule":{}}}"#]);
+    check(
+        &maintenance_schedule(&cluster()),
+        &[r#"{"type":"GET_MAINTENANCE_SCHEDULE","get_maintenance_schedule":{"schedule":{}}}"#],
+    );
 }
 
 fn amount(name: &str, value: f64, role: &str) -> String {
@@ -50,7 +53,7 @@ fn an_agent() {
     let total = total.chain(db.map(|(name, value)| amount(name, value, "db"))).chain([ports(31000, 31009)]);
     let total = total.collect::<Vec<String>>().join(",");
     check(
-        &agents(Cluster { state: &state, offers: &offers, server: &server }),
+        &agents(Cluster { state: &state, offers: &offers, ended: &[], server: &server }),
         &[
             r#"{"type":"GET_AGENTS","get_agents":{"agents":[{"agent_info":{"hostname":"n1","port":5051,"id":{"value":"a1"},"#,
             &format!(r#""resources":[{total}],"attributes":[{{"name":"region","type":"TEXT","text":{{"value":"eu"}}}},"#),
@@ -70,7 +73,7 @@ fn an_agent() {
 #[test]
 fn a_framework_and_its_task() {
     let (state, server) = (cluster(), server());
-    let cluster = Cluster { state: &state, offers: &[], server: &server };
+    let cluster = Cluster { state: &state, offers: &[], ended: &[], server: &server };
     let framework = frameworks_with_tasks(cluster).map(Framework::from).nth(2);
     check(
         &framework,
@@ -103,7 +106,7 @@ fn a_framework_and_its_task() {
 #[test]
 fn executors_are_not_listed_as_tasks() {
     let (state, server) = (cluster_with_executor(), server());
-    let cluster = Cluster { state: &state, offers: &[], server: &server };
+    let cluster = Cluster { state: &state, offers: &[], ended: &[], server: &server };
     let allocated =
         |name: &str, value: f64| amount(name, value, "*").replace(r#""*"}"#, r#""*","allocation_info":{"role":"data"}}"#);
     check(
@@ -129,7 +132,8 @@ fn executors_are_not_listed_as_tasks() {
 #[test]
 fn the_state_of_the_cluster() {
     let (mut state, server, offers) = (cluster(), server(), [offer()]);
-    let read = |state: &ClusterState| to_value(super::state(Cluster { state, offers: &offers, server: &server })).unwrap();
+    let read =
+        |state: &ClusterState| to_value(super::state(Cluster { state, offers: &offers, ended: &[], server: &server })).unwrap();
     let names = |tasks: &Value| -> Vec<String> {
         tasks.as_array().into_iter().flatten().map(|task| task["name"].as_str().unwrap().to_owned()).collect()
     };
@@ -141,7 +145,7 @@ fn the_state_of_the_cluster() {
     assert_eq!(content["get_frameworks"]["frameworks"][2]["offers"][0]["id"]["value"], "o1");
     assert_eq!(content["get_agents"]["agents"][0]["agent_info"]["id"]["value"], "a1");
 
-    let subscribed = to_value(subscribed(Cluster { state: &state, offers: &offers, server: &server })).unwrap();
+    let subscribed = to_value(subscribed(Cluster { state: &state, offers: &offers, ended: &[], server: &server })).unwrap();
     assert_eq!((&subscribed["type"], &subscribed["subscribed"]["get_state"]), (&json!("SUBSCRIBED"), content));
     assert_eq!(subscribed["subscribed"]["heartbeat_interval_seconds"], 15.0);
 
@@ -154,7 +158,7 @@ fn the_state_of_the_cluster() {
 #[test]
 fn roles_have_what_their_frameworks_use() {
     let (state, server, offers) = (cluster(), server(), [offer()]);
-    let response = to_value(roles(Cluster { state: &state, offers: &offers, server: &server })).unwrap();
+    let response = to_value(roles(Cluster { state: &state, offers: &offers, ended: &[], server: &server })).unwrap();
     let role = response["get_roles"]["roles"].as_array().unwrap().iter().find(|role| role["name"] == "data").unwrap();
     check(
         role,
@@ -174,7 +178,7 @@ fn events_follow_from_the_log() {
         let command: Command = serde_json::from_value(command).unwrap();
         let applied = state.apply(&command);
         assert_eq!(applied.result, Ok(()), "{command:?}");
-        let cluster = Cluster { state: &state, offers: &[], server: &server };
+        let cluster = Cluster { state: &state, offers: &[], ended: &[], server: &server };
         let news = applied.events.iter().filter_map(|event| known.follow(event, || state.frameworks.clone()));
         let records =
             news.filter_map(|news| news.to_record(cluster, Encoding::Json)).flat_map(String::from_utf8).map(|record| {
@@ -254,7 +258,7 @@ fn a_subscriber_that_is_behind_gets_the_name_of_a_removed_framework() {
         events.extend(state.apply(&command).events);
     }
     // At the first event, the state does not have the removed framework any more.
-    let cluster = Cluster { state: &state, offers: &[], server: &server };
+    let cluster = Cluster { state: &state, offers: &[], ended: &[], server: &server };
     let news = events.iter().filter_map(|event| known.follow(event, || state.frameworks.clone()));
     let records: Vec<String> =
         news.filter_map(|news| news.to_record(cluster, Encoding::Json)).flat_map(String::from_utf8).collect();

@@ -47,8 +47,8 @@ fn full_cluster() -> ClusterState {
 #[test]
 fn golden_responses() {
     let (state, server, offers) = (full_cluster(), server(), [offer()]);
-    let cluster = Cluster { state: &state, offers: &offers, server: &server };
-    let empty = Cluster { state: &ClusterState::default(), offers: &[], server: &server };
+    let cluster = Cluster { state: &state, offers: &offers, ended: &[], server: &server };
+    let empty = Cluster { state: &ClusterState::default(), offers: &[], ended: &[], server: &server };
     let entry = FileEntry { name: "a".into(), mode: 0o100_644, links: 2, size: 7, modified_secs: 9, uid: 1, gid: 3 };
     let responses = [
         both(health()),
@@ -66,8 +66,8 @@ fn golden_responses() {
         both(roles(cluster)),
         both(weights(&state)),
         both(super::quota(&state)),
-        both(maintenance_status()),
-        both(maintenance_schedule()),
+        both(maintenance_status(&state)),
+        both(maintenance_schedule(&state)),
         both(list_files("/x", &[entry])),
         both(read_file(7, vec![0, 255])),
     ];
@@ -77,7 +77,7 @@ fn golden_responses() {
 #[test]
 fn golden_events() {
     let (state, server) = (full_cluster(), server());
-    let cluster = Cluster { state: &state, offers: &[], server: &server };
+    let cluster = Cluster { state: &state, offers: &[], ended: &[], server: &server };
     let (task, agent, framework) = (&state.tasks["stage.7"], AgentId::new("a1"), FrameworkId::new("f2"));
     let news = [
         News::TaskAdded(task),

@@ -4,10 +4,10 @@
 //! [/slaves/NODE]/frameworks/FRAMEWORK/executors/EXECUTOR/runs/latest/FILE    the ids of Mesos
 //! [/slaves/NODE]/tasks/TASK/FILE                                            drover's id of the task
 //! ```
-//! The masters do not keep terminated tasks, so these have only the second path, with the node.
+//! A terminated task has the first path while the masters list it, and the second with its node.
 
 use drover_api::agent::{FileQuery, NodeQuery, names_in};
-use drover_api::mesos::operator::task_id;
+use drover_api::mesos::operator::{Ended, task_id};
 use drover_core::model::agent::Agent;
 use drover_core::model::ids::{AgentId, FrameworkId, TaskId};
 use drover_core::model::principal::Grant;
@@ -49,8 +49,14 @@ impl Rejected {
     }
 }
 
-/// Finds the file with this path for a caller with this grant.
-pub(super) fn locate(state: &ClusterState, grant: &Grant, path: &str) -> Result<Location, Rejected> {
+/// Finds the file with this path for a caller with this grant. `node`: the agent that a path without one means.
+pub(super) fn locate(
+    state: &ClusterState,
+    ended: impl FnOnce() -> Vec<Ended>,
+    node: Option<&AgentId>,
+    grant: &Grant,
+    path: &str,
+) -> Result<Location, Rejected> {
     // The route of the operator API is open to viewers.
     check(grant, Verb::Read, Object::Environments).map_err(|missing| forbidden(grant, "files", &missing))?;
     let names = names_in(path).map_err(|errors| Rejected::invalid(&errors))?;
@@ -59,9 +65,10 @@ pub(super) fn locate(state: &ClusterState, grant: &Grant, path: &str) -> Result<
             let agent = state.agents.get(*node).or_else(|| state.agent_by_host(node));
             (Some(agent.ok_or_else(|| Rejected::not_found(format!("there is no node {node:?}")))?), rest)
         }
-        names => (None, names),
+        names => (node.and_then(|node| state.agents.get(node)), names),
     };
     let is_there = |task: &&Task| agent.is_none_or(|agent| agent.info.id == task.agent);
+    let terminated;
     let (task, names) = match names {
         ["tasks", id, rest @ ..] => match (state.tasks.get(*id).filter(is_there), agent) {
             (Some(task), _) => (task, rest),
@@ -75,7 +82,16 @@ pub(super) fn locate(state: &ClusterState, grant: &Grant, path: &str) -> Result<
             let found: Vec<&Task> = executors(state, framework, id).into_iter().filter(is_there).collect_vec();
             match found[..] {
                 [task] => (task, rest),
-                [] => return Err(Rejected::not_found(format!("framework {framework:?} runs no executor or task {id:?}"))),
+                [] => {
+                    terminated = ended();
+                    let is_meant = |task: &&Task| {
+                        task.spec.runs_in().is_none()
+                            && task_id(task) == *id
+                            && task.spec.workload.framework().as_str() == *framework
+                    };
+                    let missing = || Rejected::not_found(format!("framework {framework:?} runs no executor or task {id:?}"));
+                    (terminated.iter().map(|end| &end.task).filter(is_there).find(is_meant).ok_or_else(missing)?, rest)
+                }
                 _ => return Err(Rejected::invalid(&[format!("{id:?} runs more than once: start the path with /slaves/NODE")])),
             }
         }

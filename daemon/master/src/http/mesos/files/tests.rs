@@ -73,7 +73,8 @@ fn a_path_names_a_task_by_the_ids_of_mesos_or_of_drover() {
         ("/slaves/n3/tasks/t.1", Err(404)),
         ("/etc/shadow", Err(404)),
     ] {
-        let found = locate(&state, &Grant::Admin, path).map(|at| format!("{} {} {}", at.host, at.task, at.path));
+        let found =
+            locate(&state, Vec::new, None, &Grant::Admin, path).map(|at| format!("{} {} {}", at.host, at.task, at.path));
         assert_eq!(found.as_deref().map_err(|rejected| rejected.0.as_u16()), expected, "{path}");
     }
 }
@@ -103,7 +104,7 @@ fn only_those_who_may_write_the_app_job_or_framework_read_its_files() {
         ("/frameworks/f-1/executors/t/runs/latest", "rf"),
     ] {
         for (letter, grant) in &grants {
-            let rejected = locate(&state, grant, path).err().map(|rejected| rejected.0);
+            let rejected = locate(&state, Vec::new, None, grant, path).err().map(|rejected| rejected.0);
             assert_eq!(rejected, (!allowed.contains(*letter)).then_some(StatusCode::FORBIDDEN), "{path} by {grant}");
         }
     }

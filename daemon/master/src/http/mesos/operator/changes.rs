@@ -2,6 +2,7 @@
 //!
 //! The leader rescinds offers if a change needs their resources.
 
+use super::maintenance;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
@@ -96,17 +97,17 @@ fn commands(state: &ClusterState, change: &Change, at: Timestamp) -> Result<Vec<
                 let why = "'mark_gone' is not supported: send MARK_AGENT_GONE when the agent is drained";
                 return Err((StatusCode::NOT_IMPLEMENTED, why.to_owned()));
             }
-            find_agent(state, agent)?;
+            let found = find_agent(state, agent)?;
             let time = max_grace_period.unwrap_or(DEADLINE_DEFAULT);
             if time > DEADLINE_MAX {
                 return Err(bad_request("'max_grace_period' must be at most 30 days"));
             }
-            Ok(cordon(agent, Some(Cordon { since: at, drain: Some(Drain { since: at, deadline: at + time }) }), at))
+            Ok(cordon(agent, Some(found.cordoned(at, Some(Drain { since: at, deadline: at + time }))), at))
         }
         Change::Deactivate(agent) => match &find_agent(state, agent)?.cordon {
             // It may be draining, which must go on.
             Some(_) => Ok(Vec::new()),
-            None => Ok(cordon(agent, Some(Cordon { since: at, drain: None }), at)),
+            None => Ok(cordon(agent, Some(Cordon { since: at, drain: None, maintenance: None }), at)),
         },
         Change::Reactivate(agent) => {
             let found = find_agent(state, agent)?;
@@ -118,6 +119,7 @@ fn commands(state: &ClusterState, change: &Change, at: Timestamp) -> Result<Vec<
             }
             Ok(cordon(agent, None, at))
         }
+        Change::Maintenance(change) => maintenance::plan(state, change, at).map_err(bad_request),
         Change::MarkGone(agent) if state.agents.contains_key(agent) => {
             Ok(vec![Command::RemoveAgent { agent: agent.clone(), at }])
         }

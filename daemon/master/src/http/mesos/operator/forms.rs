@@ -1,12 +1,13 @@
 //! The older endpoints that change something: `POST /teardown`, `/reserve`, `/unreserve`, `/create-volumes` and
-//! `/destroy-volumes`, and those that have no meaning here. Most also exist below `/master`.
+//! `/destroy-volumes`, those of maintenance, and those that have no meaning here. Most also exist below `/master`.
 
 use super::changes;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::dialect::Dialect;
 use crate::http::request::decode_pairs;
-use drover_api::mesos::operator::v1::{CallType, read_form, why_unsupported};
+use drover_api::mesos::operator::v1::maintenance::MaintenanceChange;
+use drover_api::mesos::operator::v1::{CallType, Change, read_form, why_unsupported};
 use drover_pki::client::Body;
 use hyper::{Response, StatusCode};
 
@@ -14,6 +15,19 @@ use hyper::{Response, StatusCode};
 pub(in crate::http::mesos) async fn change(api: &Api, caller: &Caller, endpoint: &str, body: &[u8]) -> Response<Body> {
     match read_form(endpoint, &decode_pairs(&String::from_utf8_lossy(body))) {
         Ok(change) => changes::make(api, caller, &change).await,
+        Err(why) => Dialect::Mesos.error(StatusCode::BAD_REQUEST, &why, ""),
+    }
+}
+
+/// Makes the change that the JSON of an endpoint for maintenance describes.
+pub(in crate::http::mesos) async fn change_maintenance(
+    api: &Api,
+    caller: &Caller,
+    endpoint: &str,
+    body: &[u8],
+) -> Response<Body> {
+    match MaintenanceChange::read(endpoint, body) {
+        Ok(change) => changes::make(api, caller, &Change::Maintenance(change)).await,
         Err(why) => Dialect::Mesos.error(StatusCode::BAD_REQUEST, &why, ""),
     }
 }

@@ -60,7 +60,7 @@ fn the_newest_tasks_are_first() {
     ] {
         let pairs = parameters.split('&').filter_map(|pair| pair.split_once('='));
         let pairs: Vec<(String, String)> = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let selected: Vec<&str> = select_tasks(&state, &pairs).into_iter().map(task_id).collect();
+        let selected: Vec<&str> = select_tasks(&state, &[], &pairs).into_iter().map(task_id).collect();
         assert_eq!(selected.join(" "), expected, "{parameters}");
     }
 }
@@ -73,7 +73,7 @@ fn only_the_leader_reports_metrics_of_the_cluster() {
     let metrics = |leader: &Master| {
         let leader = Some(leader.clone());
         let server = ServerInfo { master: master.clone(), leader, cluster_name: None, webui_url: None, started_at: NOW };
-        metrics::snapshot(Cluster { state: &state, offers: &[], server: &server }, NOW + Millis(1500))
+        metrics::snapshot(Cluster { state: &state, offers: &[], ended: &[], server: &server }, NOW + Millis(1500))
     };
     let (leader, follower) = (metrics(&master), metrics(&other));
     assert!(leader.keys().eq(follower.keys()));
@@ -97,12 +97,12 @@ fn only_the_leader_reports_metrics_of_the_cluster() {
 #[test]
 fn a_cordoned_agent_is_connected_but_not_active() {
     let mut state = cluster();
-    let cordon = Some(Box::new(Cordon { since: NOW, drain: None }));
+    let cordon = Some(Box::new(Cordon { since: NOW, drain: None, maintenance: None }));
     assert_eq!(state.apply(&Command::CordonAgent { agent: AgentId::new("a1"), cordon, at: NOW }).result, Ok(()));
     let master = Master { name: "m1".into(), host: "10.0.0.1".into(), port: 7070 };
     let leader = Some(master.clone());
     let server = ServerInfo { master, leader, cluster_name: None, webui_url: None, started_at: NOW };
-    let metrics = metrics::snapshot(Cluster { state: &state, offers: &[], server: &server }, NOW);
+    let metrics = metrics::snapshot(Cluster { state: &state, offers: &[], ended: &[], server: &server }, NOW);
     let counts = ["connected", "active", "inactive"].map(|kind| metrics[&format!("master/slaves_{kind}")]);
     assert_eq!(counts, [1.0, 0.0, 1.0]);
 }

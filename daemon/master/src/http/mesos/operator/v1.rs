@@ -21,6 +21,7 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::dialect::Dialect;
+use crate::http::mesos::ended::ended;
 use crate::http::mesos::files;
 use crate::http::mesos_protocol::{ENCODINGS, accepted_encoding, content_encoding};
 use crate::http::shared_responses::{RequestKey, can_wait};
@@ -54,7 +55,7 @@ pub(in crate::http::mesos) async fn handle(
     match call {
         Call::Read(read) => respond(api, headers, read, encoding).await,
         Call::Subscribe => stream::open(api, caller, encoding).await,
-        Call::Files(call) => files::handle_call(api, caller, call, encoding).await,
+        Call::Files(call) => files::handle_call(api, caller, None, call, encoding).await,
         Call::Change(change) => changes::make(api, caller, &change).await,
     }
 }
@@ -85,7 +86,8 @@ async fn respond(api: &Arc<Api>, headers: &HeaderMap, read: Read, encoding: Enco
             // With many tasks this takes long, so other requests must not wait for it.
             let compute = move || {
                 let (offers, (_, state)) = (api.frameworks.offers(), api.consensus.copy());
-                encode(read, Cluster { state: &state, offers: &offers, server: &server }, encoding)
+                let ended = if matches!(read, Read::State | Read::Tasks) { ended(&api, &state) } else { Vec::new() };
+                encode(read, Cluster { state: &state, offers: &offers, ended: &ended, server: &server }, encoding)
             };
             let body = tokio::task::spawn_blocking(compute).await.expect("views do not panic");
             let mut response = Response::new(Bytes::from(body));
@@ -114,8 +116,8 @@ fn encode(read: Read, cluster: Cluster<'_>, encoding: Encoding) -> Vec<u8> {
         Read::Roles => v1::roles(cluster).to_bytes(encoding),
         Read::Weights => v1::weights(cluster.state).to_bytes(encoding),
         Read::Quota => v1::quota(cluster.state).to_bytes(encoding),
-        Read::MaintenanceStatus => v1::maintenance_status().to_bytes(encoding),
-        Read::MaintenanceSchedule => v1::maintenance_schedule().to_bytes(encoding),
+        Read::MaintenanceStatus => v1::maintenance_status(cluster.state).to_bytes(encoding),
+        Read::MaintenanceSchedule => v1::maintenance_schedule(cluster.state).to_bytes(encoding),
     }
 }
 

@@ -36,7 +36,7 @@ pub(super) async fn open(api: &Arc<Api>, caller: &Caller, encoding: Encoding) ->
         let (api, server) = (Arc::clone(api), server.clone());
         move || {
             let (offers, (index, state)) = (api.frameworks.offers(), api.consensus.copy());
-            let event = subscribed(Cluster { state: &state, offers: &offers, server: &server });
+            let event = subscribed(Cluster { state: &state, offers: &offers, ended: &[], server: &server });
             let mut bytes = event.to_bytes(encoding);
             bytes.shrink_to_fit();
             (index, Known::new(&state), bytes)
@@ -135,8 +135,9 @@ impl Stream {
     /// master waits for the client: the memory of everything that changes meanwhile would not be free.
     fn encode(&self, news: &News<'_>) -> Vec<u8> {
         let offers = self.api.frameworks.offers();
-        let record =
-            self.api.read(|state| news.to_record(Cluster { state, offers: &offers, server: &self.server }, self.encoding));
+        let record = self
+            .api
+            .read(|state| news.to_record(Cluster { state, offers: &offers, ended: &[], server: &self.server }, self.encoding));
         record.unwrap_or_default()
     }
 }
