@@ -60,8 +60,8 @@ if __name__ == "__main__":
         toil.export_file(result, "file:///srv/toil/counts.json")
 """
 
-# Toil keeps no history and publishes nothing. With an endpoint and without real-time logging it does not look for its public address, and
-# without a provisioner not for the metadata of a cloud.
+# Toil keeps no history and publishes nothing. Toil 9.6.0 starts real-time logging despite its option, and then looks for its public
+# address, so its unit may only reach the lab.
 QUIET = "--publishWorkflowMetrics=no --realTimeLogging=false --metrics=false"
 CONFINED = "--setenv=TOIL_HISTORY=False --property=IPAddressDeny=any --property='IPAddressAllow=127.0.0.0/8 10.77.0.0/24'"
 
