@@ -182,7 +182,8 @@ impl<'a> Mounts<'a> {
                 at.refuse(format!("{text} does not exist"));
             }
             _ if !exists => at.report(format!("{text} is empty or missing, and becomes the volume {name} on the node")),
-            None => at.report(format!("{text} is imported once into the volume {name}; later changes here do not reach it")),
+            _ if mount.is_read_only => {}
+            None => at.report(format!("{text} is only imported if the volume {name} is new; otherwise no change here reaches it")),
             Some(_) => at.report(format!(
                 "{text} becomes the volume {name}, which keeps the service on one node. Changes here reach it until a task writes \
                  it; add :ro if tasks only read it"

@@ -259,6 +259,7 @@ pub(crate) async fn apply_documents(
     let exit = finish(context, watch, change, &wait).await?;
     if !wait.no_block && documents.apps.values().any(has_image_and_volumes) {
         warn_of_unkept_data(context, documents).await;
+        warn_of_uncopied_files(context, documents).await;
     }
     Ok(exit)
 }
@@ -269,6 +270,19 @@ async fn warn_of_unkept_data(context: &CommandContext, documents: &Documents) {
     for drover::Warning { code, subject, message, because, next, .. } in status.warnings {
         if code.as_deref() == Some("data_not_kept") && subject.is_some_and(|app| documents.apps.contains_key(&app.name)) {
             warn(&context.screen, &[format!("{message}. {} {}", because.unwrap_or_default(), next.unwrap_or_default())]);
+        }
+    }
+}
+
+/// Only a node knows whether a volume takes new `writable` files. A container's status text has such warnings. Errors are ignored too.
+async fn warn_of_uncopied_files(context: &CommandContext, documents: &Documents) {
+    let has_writable =
+        |app: &Value| app["files"].as_array().is_some_and(|files| files.iter().any(|file| file["writable"] == true));
+    for (id, _) in documents.apps.iter().filter(|(_, app)| has_writable(app) && app["system"].is_null()) {
+        let Ok(listed) = context.client.read(routes::ListTasks::at().with("app", id)).await else { return };
+        let mut texts = listed.tasks.into_iter().map(|task| task.status_text);
+        if let Some(text) = texts.find(|text| !text.is_empty()) {
+            warn(&context.screen, &[format!("{id}: {text}")]);
         }
     }
 }

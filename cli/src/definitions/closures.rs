@@ -37,7 +37,7 @@ It needs the role admin, and uploads only what the masters lack. They delete pat
 Examples:
   drover closures push .#prod
   drover closures push -f /etc/drover/apps.d     after the masters were restored from a backup")]
-    Push(SourceArgs),
+    Push(Box<SourceArgs>),
 }
 
 /// `drover closures …`.

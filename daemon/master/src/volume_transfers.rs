@@ -12,6 +12,7 @@ use drover_consensus::Consensus;
 use drover_core::decide::volume_moves::{is_worth_another_pass, obstacle};
 use drover_core::model::agent::Agent;
 use drover_core::model::ids::VolumeId;
+use drover_core::model::one_off::OneOffKind;
 use drover_core::model::table::Table;
 use drover_core::model::volume::Volume;
 use drover_core::model::volume_change::VolumeChange;
@@ -189,6 +190,12 @@ impl VolumeTransfers {
             while is_worth_another_pass(&sent) {
                 sent.push(self.pass(&mut pass, false).await?);
             }
+            // A migration that is killed leaves half of its work, and is not started again.
+            let has_migration = |state: &ClusterState| {
+                let mut tasks = volumes.iter().flat_map(|volume| state.tasks_of_volume(&volume.id));
+                tasks.any(|task| task.spec.options.one_off == Some(OneOffKind::BeforeDeploy))
+            };
+            self.wait_for(|state| (!has_migration(state)).then_some(())).await;
             // It is also rejected if an earlier attempt was applied.
             self.propose(VolumeChange::StopTasks { transfer: id.to_owned() }).await;
         }

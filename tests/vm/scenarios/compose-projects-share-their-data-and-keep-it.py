@@ -105,7 +105,7 @@ with project("notes", "databases beside the Compose file are writable, and no la
         for directory in ["tmp", "small", "large"]:
             t.assertEqual(add_row("/notes/app", f"/{directory}/app.db", so_far[-1]), ["brought", *so_far])
         n1.succeed("cd /root/projects/notes && echo other | tee app.db small/app.db large/new")
-        apply("notes")
+        assert "/small has data of its own" in apply("notes")
 
 with project("queue", "two servers with the same scripts keep their names"):
     for so_far in rounds("/queue/queue:data", ["/queue/queue", "/queue/cache"]):
@@ -119,6 +119,16 @@ with subtest("a sidecar of 0.1.0 becomes an app with all its data, and never run
     assert "/merged/web stops before" in apply("merged")
     t.assertEqual(run("/merged/store", "cat /data/log /cache/log /conf/log /conf/app.ini"), ["start"] * 6 + ["setting"])
     client("plan -f merged/compose.yaml")
+
+with subtest("a move waits for a migration"):
+    write_file(n1, "/root/projects/slow.yaml", "services: {migrate: {command: sh -c 'touch /db/begin; sleep 10; touch /db/end'}}")
+    client("apply -f migration/compose.yaml -f slow.yaml --no-block")
+    machine, directory = place_of("/migration/app:db")
+    machine.wait_until_succeeds(f"test -e {directory}/begin", timeout=SOON)
+    client("volumes move /migration/app:db")
+    wait_running("/migration/app", 1)
+    run("/migration/app", "test -e /db/end")
+    client("apps delete /migration/ --yes --force")
 
 with subtest("a service that waits for the owner stops sharing its volume"):
     write_file(n1, "/root/projects/less.yaml", "services: {migrate: {command: 'true'}, more: {image: $IMAGE, command: sleep 1d, depends_on: [app]}}")

@@ -125,9 +125,6 @@ fn create(node: &NodeImages, mut plan: ContainerPlan) -> anyhow::Result<Created>
         return Ok(Created::Volumes);
     }
     warnings(&bundle, &image).iter().chain(&notices).for_each(|warning| eprintln!("drover: warning: {warning}"));
-    if !notices.is_empty() {
-        main_process::set_status(&notices.join("; ")).context("cannot notify systemd")?;
-    }
     let name = container_name(&plan.task);
     let sandbox = create_sandbox(&plan, bundle.owner()).context("cannot create its directory")?;
     create_layer(&node.layers().join(&name), &image).context("cannot create its layer")?;
@@ -139,9 +136,13 @@ fn create(node: &NodeImages, mut plan: ContainerPlan) -> anyhow::Result<Created>
     let mut volumes = mount_volumes(&sandbox, &bundle)?;
     for (planned, volume) in plan.volumes.iter().zip(&of_app) {
         let source = format!("{MOUNTS}/volume-{}", volumes.len());
-        own_volumes::mount(node, &image, &bundle, planned, Path::new(&source))
+        let warning = own_volumes::mount(node, &image, &bundle, planned, Path::new(&source))
             .with_context(|| format!("the volume {} cannot be used", planned.record.volume))?;
+        notices.extend(warning.inspect(|warning| eprintln!("drover: warning: {warning}")));
         volumes.push(MountedVolume { volume, source, maps_ids: false, has_devices: false });
+    }
+    if !notices.is_empty() {
+        main_process::set_status(&notices.join("; ")).context("cannot notify systemd")?;
     }
     let mut scratch = mount_scratch(&bundle).context("cannot mount its scratch directories")?;
     if is_system {

@@ -20,18 +20,16 @@ pub(super) fn as_host_volume(volume: &PlannedVolume) -> HostVolume {
     HostVolume { container_path: volume.path.clone(), host_path: volume.directory.clone(), is_writable: !volume.is_read_only }
 }
 
-/// Mounts a volume at the new path `target`, with owners that the container can use.
+/// Mounts a volume at the new path `target`, with owners that the container can use. Returns a warning.
 pub(super) fn mount(
     node: &NodeImages,
     image: &Image,
     bundle: &Bundle<'_>,
     volume: &PlannedVolume,
     target: &Path,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Option<String>> {
     let (directory, user) = (Path::new(&volume.directory), owner(node, bundle));
-    if volume.is_own || volume.is_shared {
-        prepare(node, image, bundle, volume)?;
-    }
+    let warning = if volume.is_own || volume.is_shared { prepare(node, image, bundle, volume)? } else { None };
     if volume.is_own || volume.is_shared || !volume.is_read_only {
         volume_files::make_mount_points(bundle.plan, volume).context("cannot make the mount points in it")?;
     }
@@ -40,14 +38,19 @@ pub(super) fn mount(
     ensure!(is_directory || source.is_file(), "its subPath is neither a file nor a directory");
     let keeps_owners = if volume.is_shared { owners::is_arranged_for(directory, &user)? } else { volume.is_own };
     if keeps_owners {
-        return part.mount(target, !volume.is_read_only, false);
+        return part.mount(target, !volume.is_read_only, false).map(|()| warning);
     }
     if is_directory { fs::create_dir(target) } else { fs::write(target, "") }?;
-    view::mount(directory, &source, target, &user, volume.is_read_only)
+    view::mount(directory, &source, target, &user, volume.is_read_only).map(|()| warning)
 }
 
-/// Gives a volume that is its own, or shared, its first content and its owner.
-pub(super) fn prepare(node: &NodeImages, image: &Image, bundle: &Bundle<'_>, volume: &PlannedVolume) -> anyhow::Result<()> {
+/// Gives a volume that is its own, or shared, its first content and its owner. Returns a warning.
+pub(super) fn prepare(
+    node: &NodeImages,
+    image: &Image,
+    bundle: &Bundle<'_>,
+    volume: &PlannedVolume,
+) -> anyhow::Result<Option<String>> {
     let (directory, user, base) = (Path::new(&volume.directory), owner(node, bundle), bundle.id_base());
     let _turn = take_turn(volume)?;
     let is_alone = !volume.is_shared || owners::is_unclaimed(directory)?;
@@ -61,10 +64,8 @@ pub(super) fn prepare(node: &NodeImages, image: &Image, bundle: &Bundle<'_>, vol
         let owner = if keeps_owners { Owner { uid: base, gid: base, ..user } } else { user };
         owners::give(directory, &owner).context("cannot change the owner of its files")?;
     }
-    if !files.is_empty() && !volume_files::copy(directory, &files).context("cannot copy its files")? {
-        eprintln!("drover: warning: {} has data of its own, so the files of the definition are not copied there", volume.path);
-    }
-    Ok(())
+    let has_files = files.is_empty() || volume_files::copy(directory, &files).context("cannot copy its files")?;
+    Ok((!has_files).then(|| format!("{} has data of its own, so the changed files are not copied there", volume.path)))
 }
 
 fn owner(node: &NodeImages, bundle: &Bundle<'_>) -> Owner {

@@ -250,6 +250,8 @@ mod tests {
         let [volume, outside] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         std::os::unix::fs::symlink(outside.path(), volume.path().join("link")).unwrap();
         assert!(!copy(volume.path(), &files(&[("link/a", "a")])).unwrap());
-        assert!(make_file(&File::open(volume.path()).unwrap(), Path::new("link/a")).is_err() && has(outside.path(), &[]));
+        assert!(
+            make_file(&File::open(volume.path()).unwrap(), Path::new("link/a")).is_err() && !outside.path().join("a").exists()
+        );
     }
 }
