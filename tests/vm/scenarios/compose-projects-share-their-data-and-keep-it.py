@@ -128,7 +128,7 @@ with subtest("a move waits for a migration"):
     client("volumes move /migration/app:db")
     wait_running("/migration/app", 1)
     run("/migration/app", "test -e /db/end")
-    client("apps delete /migration/ --yes --force")
+    client("apps delete /migration/ --yes")
 
 with subtest("a service that waits for the owner stops sharing its volume"):
     write_file(n1, "/root/projects/less.yaml", "services: {migrate: {command: 'true'}, more: {image: $IMAGE, command: sleep 1d, depends_on: [app]}}")
