@@ -10,7 +10,7 @@
 
   assertions = [
     {
-      assertion = lib.elem config.system.build.droverApps config.system.extraDependencies;
+      assertion = lib.elem config.system.build.droverPrograms config.system.extraDependencies;
       message = "the programs of the apps are not protected from garbage collection";
     }
     {
