@@ -294,6 +294,9 @@ fn check_steps(plan: &Plan, before: &Model, after: &Model) {
         assert_order(app, dependency);
         stopped.insert(app);
     }
+    // So it is if the same change lets its group depend on apps that exist.
+    let regrouped: Model = (before.0.clone(), after.1.clone());
+    stopped.extend(waits(&regrouped).into_iter().map(|(app, _)| app).filter(|app| stops(app)));
     for (app, dependency) in waits(after) {
         if !stopped.contains(app) {
             assert_order(dependency, app);
