@@ -90,8 +90,16 @@ async fn a_master_with_the_data_of_a_release_gives_its_responses() {
         assert!(unrecorded.is_empty(), "{}: no response is recorded for {unrecorded:#?}", release.dir.display());
         let mut report = String::new();
         for (line, expected) in &recorded {
-            let response = given.get(line).unwrap_or_else(|| panic!("requests.txt has lost {line}"));
-            for (pointer, what) in differences(expected, response) {
+            let mut response = given.get(line).unwrap_or_else(|| panic!("requests.txt has lost {line}")).clone();
+            // As in Mesos, these also list terminated tasks now.
+            if ["GET /tasks", "GET /master/tasks"].contains(&line.as_str()) {
+                let (before, ends) =
+                    (expected["body"]["tasks"].as_array().unwrap(), ["TASK_FINISHED", "TASK_FAILED", "TASK_KILLED"]);
+                response["body"]["tasks"].as_array_mut().unwrap().retain(|task| {
+                    before.iter().any(|old| old["id"] == task["id"]) || ends.iter().all(|end| task["state"] != *end)
+                });
+            }
+            for (pointer, what) in differences(expected, &response) {
                 if !release.is_corrected(line, &pointer) {
                     report.push_str(&format!("{line} => {pointer}\n    {what}\n"));
                 }
