@@ -53,6 +53,7 @@ impl CommandLog {
             | Command::MarkAgentAbsent { agent, .. }
             | Command::AdmitEdge { agent, .. }
             | Command::CordonAgent { agent, .. }
+            | Command::ScheduleMaintenance { agent, .. }
             | Command::AssignSubnet { agent, .. }
             | Command::RemoveAgent { agent, .. } => {
                 log.agent_id = Some(agent.to_string());
@@ -209,6 +210,8 @@ fn describe(command: &Command) -> String {
         Command::MarkAgentAbsent { agent, absence: None, .. } => format!("agent {agent} shuts down with its tasks"),
         Command::AdmitEdge { agent, is_admitted: true, .. } => format!("agent {agent} is admitted as an edge"),
         Command::AdmitEdge { agent, is_admitted: false, .. } => format!("agent {agent} may not be an edge"),
+        Command::ScheduleMaintenance { agent, entry: Some(_), .. } => format!("agent {agent} is in the maintenance schedule"),
+        Command::ScheduleMaintenance { agent, entry: None, .. } => format!("agent {agent} has left the maintenance schedule"),
         Command::CordonAgent { agent, cordon: None, .. } => format!("agent {agent} can be used again"),
         Command::CordonAgent { agent, cordon: Some(cordon), .. } => match cordon.drain {
             Some(drain) => format!("agent {agent} is drained until {}", drain.deadline),

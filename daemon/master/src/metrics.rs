@@ -146,6 +146,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::SetQuotas { .. } => "set-quotas",
         Command::AdmitEdge { .. } => "admit-edge",
         Command::CordonAgent { .. } => "cordon-agent",
+        Command::ScheduleMaintenance { .. } => "schedule-maintenance",
         Command::ChangeReservation { .. } => "change-reservation",
         Command::SetNetwork { .. } => "set-network",
         Command::AssignSubnet { .. } => "assign-subnet",

@@ -166,7 +166,7 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
         }
         Request::Cordon { agent, drain_within } => {
             let drain = drain_within.map(|time| Drain { since: now, deadline: now + Millis(time) });
-            cordon(state, *agent, Some(Cordon { since: now, drain, maintenance: None }), now)
+            cordon(state, *agent, Some(Cordon { since: now, drain }), now)
         }
         Request::Resume { agent } => cordon(state, *agent, None, now),
         Request::Volume { nth, action } => volumes::plan(state, *nth, *action, now, id).into_iter().collect(),

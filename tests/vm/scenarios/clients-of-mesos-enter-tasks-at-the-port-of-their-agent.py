@@ -137,11 +137,11 @@ with subtest("a task with tty_info has a terminal"):
     framework.accept(offer, [{"type": "LAUNCH", "launch": {"task_infos": [task]}}])
     eventually("it has finished", lambda: ask("GET", "/tasks?task_id=terminal")["tasks"][0]["state"] == "TASK_FINISHED")
 
-with subtest("maintenance cordons, drains and resumes the node"):
+with subtest("maintenance drains and resumes the node"):
     named = [{"hostname": node.name, "ip": node.address}]
     schedule = {"windows": [{"machine_ids": named, "unavailability": {"start": {"nanoseconds": 1}}}]}
     for path, body, expected in (
-        ("/maintenance/schedule", schedule, (True, False, schedule)),
+        ("/maintenance/schedule", schedule, (False, False, schedule)),
         ("/machine/down", named, (True, True, schedule)),
         ("/machine/up", named, (False, False, {})),
     ):

@@ -202,6 +202,9 @@ pub struct Agent {
     /// Whether it may be an edge. `None`: it was never admitted, and no administrator has ruled that out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub may_be_edge: Option<bool>,
+    /// Set if the agent is in Mesos' maintenance schedule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<Box<Maintenance>>,
 }
 
 /// An operator has requested that nothing is launched on an agent (Mesos: deactivated).
@@ -212,12 +215,9 @@ pub struct Cordon {
     /// Set if its tasks are to be moved to other agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<Drain>,
-    /// Set if the agent is in Mesos' maintenance schedule.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub maintenance: Option<Maintenance>,
 }
 
-/// The entry of an agent in Mesos' maintenance schedule. Clients read it back as they have sent it; no decision depends on its times.
+/// The entry of an agent in Mesos' maintenance schedule. Clients read it back as they have sent it; no decision depends on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Maintenance {
     /// The name by which the client knows the machine.
@@ -228,8 +228,6 @@ pub struct Maintenance {
     pub start_nanos: i64,
     /// Its length. `None`: it has no end.
     pub duration_nanos: Option<i64>,
-    /// Whether the agent was cordoned before, and so stays cordoned afterwards.
-    pub was_cordoned: bool,
 }
 
 /// The tasks of an agent are moved to other agents (Mesos: draining).
@@ -242,16 +240,6 @@ pub struct Drain {
 }
 
 impl Agent {
-    /// Its cordon after a request for one. It stays in the maintenance schedule.
-    pub fn cordoned(&self, since: Timestamp, drain: Option<Drain>) -> Cordon {
-        Cordon { since, drain, maintenance: self.maintenance().cloned() }
-    }
-
-    /// Its entry in Mesos' maintenance schedule.
-    pub fn maintenance(&self) -> Option<&Maintenance> {
-        self.cordon.as_ref()?.maintenance.as_ref()
-    }
-
     /// Whether it is reachable.
     pub fn is_up(&self) -> bool {
         self.reachability == Reachability::Up

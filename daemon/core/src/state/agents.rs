@@ -2,7 +2,7 @@
 
 use super::byte_counts::bytes_of_reservations;
 use super::{ClusterState, EventSink, Rejection};
-use crate::model::agent::{Agent, AgentInfo, Cordon, Drain, Reachability};
+use crate::model::agent::{Agent, AgentInfo, Cordon, Drain, Maintenance, Reachability};
 use crate::model::event::EventKind;
 use crate::model::feature::Feature;
 use crate::model::ids::{AgentId, TaskId};
@@ -93,6 +93,7 @@ impl ClusterState {
             reservations: BTreeMap::new(),
             addresses: None,
             may_be_edge: None,
+            maintenance: None,
         });
         agent.info = Arc::new(info.clone());
         agent.reachability = Reachability::Up;
@@ -201,7 +202,7 @@ impl ClusterState {
         let drained_since = agent.drain().map(|before| before.since);
         let continued = |new: &Cordon| {
             let drain = new.drain.map(|drain| Drain { since: drained_since.unwrap_or(drain.since), ..drain });
-            Box::new(Cordon { since: cordoned_since.unwrap_or(new.since), drain, ..new.clone() })
+            Box::new(Cordon { since: cordoned_since.unwrap_or(new.since), drain })
         };
         let cordon = cordon.map(continued);
         if cordon == agent.cordon {
@@ -223,6 +224,11 @@ impl ClusterState {
             }
         }
         events.push(EventKind::AgentCordoned { agent: id.clone(), host, cordon });
+        Ok(())
+    }
+
+    pub(super) fn schedule_maintenance(&mut self, id: &AgentId, entry: Option<Box<Maintenance>>) -> Result<(), Rejection> {
+        self.agents.get_mut(id).ok_or_else(|| Rejection::NotFound(format!("agent {id}")))?.maintenance = entry;
         Ok(())
     }
 

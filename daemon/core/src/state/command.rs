@@ -3,7 +3,7 @@
 //! before the command is proposed.
 
 use super::{Bounds, ClusterVersion};
-use crate::model::agent::{AgentInfo, Cordon};
+use crate::model::agent::{AgentInfo, Cordon, Maintenance};
 use crate::model::app::App;
 use crate::model::backup::BackupChange;
 use crate::model::certificate::CertificateChange;
@@ -68,6 +68,8 @@ pub enum Command {
     AdmitEdge { agent: AgentId, is_admitted: bool, at: Timestamp },
     /// Nothing is launched on an agent any more, and its tasks may be moved away. `None`: it can be used again.
     CordonAgent { agent: AgentId, cordon: Option<Box<Cordon>>, at: Timestamp },
+    /// Sets or removes the entry of an agent in Mesos' maintenance schedule.
+    ScheduleMaintenance { agent: AgentId, entry: Option<Box<Maintenance>>, at: Timestamp },
     /// Starts, advances or cancels the upgrade of nodes.
     ChangeUpgrade { change: Box<UpgradeChange>, at: Timestamp },
     /// Changes the reservations and volumes of an agent: makes all changes in this order, or none. `by`: the framework that has
@@ -303,6 +305,7 @@ impl Command {
             | Self::SetQuotas { at, .. }
             | Self::AdmitEdge { at, .. }
             | Self::CordonAgent { at, .. }
+            | Self::ScheduleMaintenance { at, .. }
             | Self::ChangeUpgrade { at, .. }
             | Self::ChangeReservation { at, .. }
             | Self::ChangeVolumes { at, .. }

@@ -48,7 +48,7 @@ impl Command {
                 used.add_if(quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()), Feature::CustomResources);
             }
             Self::AdmitEdge { .. } => used.add(Feature::EdgeAdmission),
-            Self::CordonAgent { cordon: Some(cordon), .. } if cordon.maintenance.is_some() => used.add(Feature::Maintenance),
+            Self::ScheduleMaintenance { .. } => used.add(Feature::Maintenance),
             Self::CordonAgent { .. } | Self::KillDrained { .. } => used.add(Feature::Drains),
             Self::ChangeUpgrade { .. } => used.add(Feature::NodeUpgrades),
             Self::ChangeReservation { changes, .. } => {

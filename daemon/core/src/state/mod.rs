@@ -216,6 +216,9 @@ pub struct ClusterState {
     pub frameworks: Table<FrameworkId, Framework>,
     /// Apps.
     pub apps: Table<AppId, AppRecord>,
+    /// For the last exclusive apps that were deleted: the time of that, and their [data nodes](AppRecord::data_nodes).
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub left_data: Table<AppId, (Timestamp, Vec<AgentId>)>,
     /// The groups that were written as groups. The others follow from the paths of apps.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub groups: Table<GroupId, Group>,
@@ -442,6 +445,7 @@ impl ClusterState {
             }
             Command::SetQuotas { quotas, at: _ } => self.set_quotas(quotas),
             Command::AdmitEdge { agent, is_admitted, at: _ } => self.admit_edge(agent, *is_admitted, events),
+            Command::ScheduleMaintenance { agent, entry, at: _ } => self.schedule_maintenance(agent, entry.clone()),
             Command::CordonAgent { agent, cordon, at: _ } => self.cordon_agent(agent, cordon.as_deref(), events),
             Command::ChangeReservation { agent, changes, by, at: _ } => {
                 self.change_reservations(agent, changes, by.as_ref(), events)

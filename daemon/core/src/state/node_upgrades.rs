@@ -2,7 +2,7 @@
 //! so no change of leader comes between the two.
 
 use super::{ClusterState, Command, EventSink, Rejection};
-use crate::model::agent::Drain;
+use crate::model::agent::{Cordon, Drain};
 use crate::model::event::EventKind;
 use crate::model::node_upgrade::{Advance, OwnDrain, Upgrade, UpgradeChange, UpgradeFailure, UpgradeStep, UpgradedNode};
 use crate::model::notice::{Cause, Notice, Subject};
@@ -75,7 +75,7 @@ impl ClusterState {
             UpgradeStep::Draining if known.drain().is_none() => {
                 let drain = Drain { since: at, deadline: at + settings.deadline + settings.timeout + DRAIN_MARGIN };
                 node.own_drain = Some(OwnDrain { drain, before: known.cordon.clone() });
-                Some(Box::new(known.cordoned(at, Some(drain))))
+                Some(Box::new(Cordon { since: at, drain: Some(drain) }))
             }
             UpgradeStep::Draining | UpgradeStep::Upgrading | UpgradeStep::Rebooting | UpgradeStep::Done => return,
             // A machine that may be broken gets no tasks.

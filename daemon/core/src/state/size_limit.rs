@@ -99,6 +99,7 @@ impl ClusterState {
             | Command::SetQuotas { .. }
             | Command::AdmitEdge { .. }
             | Command::CordonAgent { .. }
+            | Command::ScheduleMaintenance { .. }
             | Command::ChangeUpgrade { .. }
             | Command::ChangeKeys { .. }
             | Command::ChangeVolumes { .. }

@@ -11,7 +11,7 @@ fn an_agent_is_cordoned_until_it_is_resumed() {
     let admit = |at| Command::AdmitAgent { info: Box::new(test_agent("a")), at: Timestamp(at) };
     let cordon = |at, deadline: Option<i64>| {
         let drain = deadline.map(|deadline| Drain { since: Timestamp(at), deadline: Timestamp(deadline) });
-        let cordon = Some(Box::new(Cordon { since: Timestamp(at), drain, maintenance: None }));
+        let cordon = Some(Box::new(Cordon { since: Timestamp(at), drain }));
         Command::CordonAgent { agent: AgentId::new("a"), cordon, at: Timestamp(at) }
     };
     let resume = |at| Command::CordonAgent { agent: AgentId::new("a"), cordon: None, at: Timestamp(at) };

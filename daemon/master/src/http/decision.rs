@@ -210,7 +210,10 @@ fn needs_committed_state(command: &Command) -> bool {
         // A slot that has fired meanwhile. The jobs that inherit the schedule would run it again.
         Command::RemoveJob { children, .. } => children.iter().any(|child| child.next.is_some()),
         // A drain that has just been requested through drover's own API. It would end.
-        Command::CordonAgent { .. } | Command::ChangeUpgrade { .. } | Command::ChangeKeys { .. } => true,
+        Command::CordonAgent { .. }
+        | Command::ScheduleMaintenance { .. }
+        | Command::ChangeUpgrade { .. }
+        | Command::ChangeKeys { .. } => true,
         // The runs that have started or finished meanwhile.
         Command::SkipSlots { .. }
         | Command::AssignNodes { .. }
@@ -295,6 +298,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::SetQuotas { .. }
         | Command::AdmitEdge { .. }
         | Command::CordonAgent { .. }
+        | Command::ScheduleMaintenance { .. }
         | Command::ChangeUpgrade { .. }
         | Command::ChangeKeys { .. }
         | Command::ChangeReservation { .. }

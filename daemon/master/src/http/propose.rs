@@ -149,6 +149,7 @@ fn is_always_logged(command: &Command) -> bool {
             | Command::RemoveAgent { .. }
             | Command::AdmitEdge { .. }
             | Command::CordonAgent { .. }
+            | Command::ScheduleMaintenance { .. }
             | Command::ChangeUpgrade { .. }
             | Command::ChangeKeys { .. }
             | Command::ChangeVolumes { .. }

@@ -24,6 +24,7 @@ fn agent(host: &str, rack: Option<&str>) -> Agent {
         admitted_at: Timestamp(0),
         cordon: None,
         may_be_edge: None,
+        maintenance: None,
         reservations: BTreeMap::new(),
         addresses: None,
     }

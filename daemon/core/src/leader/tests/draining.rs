@@ -13,7 +13,7 @@ impl Sim {
     /// Drains the agent with this name, or resumes it (`None`).
     pub(super) fn drain(&mut self, agent: &str, within: Option<Millis>) {
         let drain = |within| Drain { since: self.now, deadline: self.now + within };
-        let cordon = within.map(|within| Box::new(Cordon { since: self.now, drain: Some(drain(within)), maintenance: None }));
+        let cordon = within.map(|within| Box::new(Cordon { since: self.now, drain: Some(drain(within)) }));
         let command = Command::CordonAgent { agent: AgentId::new(agent), cordon, at: self.now };
         assert_eq!(self.apply(command).result, Ok(()));
     }

@@ -63,7 +63,7 @@ impl Sim {
     }
 
     pub(super) fn cordon(&mut self, host: &str) {
-        let cordon = Some(Box::new(Cordon { since: self.now, drain: None, maintenance: None }));
+        let cordon = Some(Box::new(Cordon { since: self.now, drain: None }));
         assert_eq!(self.apply(Command::CordonAgent { agent: AgentId::new(host), cordon, at: self.now }).result, Ok(()));
     }
 

@@ -37,7 +37,7 @@ fn each_agent_that_is_not_offered_has_a_reason() {
     ] {
         cluster.admit(info);
     }
-    let (at, cordon) = (Timestamp(0), Cordon { since: Timestamp(0), drain: None, maintenance: None });
+    let (at, cordon) = (Timestamp(0), Cordon { since: Timestamp(0), drain: None });
     cluster.apply(Command::CordonAgent { agent: AgentId::new("cordoned"), cordon: Some(Box::new(cordon)), at });
     cluster.apply(Command::MarkAgentUnreachable { agent: AgentId::new("lost"), at });
     cluster.subscribe(info("f", "*"));

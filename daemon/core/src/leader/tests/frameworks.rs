@@ -1018,8 +1018,8 @@ fn a_cordoned_agent_is_not_offered_and_a_draining_one_loses_its_tasks() {
     cluster.acknowledge();
     let drain = Drain { since: START, deadline: START + HOUR };
     for (cordon, expect) in [
-        (Some(Cordon { since: START, drain: None, maintenance: None }), ["rescind"]),
-        (Some(Cordon { since: START, drain: Some(drain), maintenance: None }), ["update Killed"]),
+        (Some(Cordon { since: START, drain: None }), ["rescind"]),
+        (Some(Cordon { since: START, drain: Some(drain) }), ["update Killed"]),
         (None, ["offers a"]),
     ] {
         let command = Command::CordonAgent { agent: AgentId::new("a"), cordon: cordon.map(Box::new), at: cluster.now };

@@ -144,7 +144,7 @@ fn a_run_that_hangs_makes_a_job_late_that_skips_its_slots() {
 fn a_lost_node_has_a_notice_unless_it_was_cordoned() {
     let mut sim = Sim::with_webhook(&["a1", "b1"]);
     let [a1, b1] = ["a1", "b1"].map(|host| sim.state.agent_by_host(host).unwrap().info.id.clone());
-    let cordon = Some(Box::new(crate::model::agent::Cordon { since: sim.now, drain: None, maintenance: None }));
+    let cordon = Some(Box::new(crate::model::agent::Cordon { since: sim.now, drain: None }));
     assert_eq!(sim.apply(Command::CordonAgent { agent: b1.clone(), cordon, at: sim.now }).result, Ok(()));
     sim.cut.extend([a1, b1]);
     sim.pass_with_decisions(17);

@@ -47,7 +47,7 @@ fn a_drain_moves_only_what_the_quotas_allow() {
         sim.settle();
         let quota = Quota { limit: Limit { cpus_milli: limit, ..Limit::default() }, ..Quota::default() };
         let drain = Drain { since: sim.now, deadline: sim.now + Millis(60_000) };
-        let cordon = Some(Box::new(Cordon { since: sim.now, drain: Some(drain), maintenance: None }));
+        let cordon = Some(Box::new(Cordon { since: sim.now, drain: Some(drain) }));
         for command in [
             Command::SetQuotas { quotas: [(Role::new(Role::APPS), Some(quota))].into(), at: sim.now },
             Command::CordonAgent { agent: AgentId::new("a1"), cordon, at: sim.now },

@@ -81,7 +81,7 @@ impl Fleet {
     }
 
     fn cordon(&mut self, host: &str) {
-        let cordon = Some(Box::new(Cordon { since: self.sim.now, drain: None, maintenance: None }));
+        let cordon = Some(Box::new(Cordon { since: self.sim.now, drain: None }));
         self.sim.apply(Command::CordonAgent { agent: AgentId::new(host), cordon, at: self.sim.now }).result.unwrap();
     }
 

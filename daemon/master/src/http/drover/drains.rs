@@ -65,7 +65,7 @@ pub(super) fn plan(
         Drover::DrainNode => Some(Drain { since: now, deadline: now + read_deadline(body)? }),
         _ => None,
     };
-    let cordon = (action != Drover::ResumeNode).then(|| Box::new(agent.cordoned(now, drain)));
+    let cordon = (action != Drover::ResumeNode).then(|| Box::new(Cordon { since: now, drain }));
     Ok(Command::CordonAgent { agent: agent.info.id.clone(), cordon, at: now })
 }
 
@@ -97,7 +97,7 @@ pub(super) fn preview(
     // The rest asks what the leader would do if the nodes were drained now.
     let mut drained = state.clone();
     for agent in &agents {
-        let cordon = Some(Box::new(Cordon { since: now, drain: Some(Drain { since: now, deadline: now }), maintenance: None }));
+        let cordon = Some(Box::new(Cordon { since: now, drain: Some(Drain { since: now, deadline: now }) }));
         let _known = drained.apply(&Command::CordonAgent { agent: (*agent).clone(), cordon, at: now });
     }
 

@@ -92,7 +92,7 @@ impl MaintenanceChange {
 /// `/maintenance/schedule`.
 pub fn schedule(state: &ClusterState) -> Schedule {
     let mut windows = BTreeMap::<(i64, Option<i64>), Vec<MachineId>>::new();
-    for entry in state.agents.values().filter_map(|agent| agent.maintenance()) {
+    for entry in state.agents.values().filter_map(|agent| agent.maintenance.as_deref()) {
         windows.entry((entry.start_nanos, entry.duration_nanos)).or_default().push(machine(entry));
     }
     let time = |nanoseconds| Nanoseconds { nanoseconds };
@@ -107,7 +107,7 @@ pub fn schedule(state: &ClusterState) -> Schedule {
 pub fn status(state: &ClusterState) -> Status {
     let mut status = Status::default();
     for agent in state.agents.values() {
-        match agent.maintenance().map(machine) {
+        match agent.maintenance.as_deref().map(machine) {
             Some(id) if agent.drain().is_some() => status.down_machines.push(id),
             Some(id) => status.draining_machines.push(Draining { id }),
             None => {}

@@ -170,7 +170,7 @@ fn a_run_that_is_killed_for_a_drain_is_not_lost_earlier_than_others() {
     let mut cluster = TestCluster::with(&[etl]);
     cluster.decide();
     let (agent, since) = (AgentId::new("a1"), at(START));
-    let cordon = Some(Box::new(Cordon { since, drain: Some(Drain { since, deadline: since }), maintenance: None }));
+    let cordon = Some(Box::new(Cordon { since, drain: Some(Drain { since, deadline: since }) }));
     cluster.apply(Command::CordonAgent { agent: agent.clone(), cordon, at: since });
     let task = cluster.tasks("etl").remove(0);
     cluster.apply(Command::KillDrained { task, why: "its node is drained".into(), at: since });

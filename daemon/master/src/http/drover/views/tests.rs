@@ -428,8 +428,7 @@ fn why_names_the_draining_old_instance_that_a_missing_canary_waits_for() {
         cluster.put("/web", |app| (app.program, app.resources.cpus_milli) = (Program::Shell("new".into()), 4000));
         cluster.run(10);
         let now = cluster.now.time;
-        let cordon =
-            Cordon { since: now, drain: Some(Drain { since: now, deadline: now + Millis::from_secs(600) }), maintenance: None };
+        let cordon = Cordon { since: now, drain: Some(Drain { since: now, deadline: now + Millis::from_secs(600) }) };
         cluster.apply(Command::CordonAgent { agent: old.agent.clone(), cordon: Some(Box::new(cordon)), at: now });
         // The old instance does not stop yet.
         cluster.cut.insert(old.agent.clone());
@@ -496,7 +495,7 @@ fn with_n1_to_drain() -> Cluster {
 
 fn drain(cluster: &mut Cluster, within: Millis) {
     let now = cluster.now.time;
-    let cordon = Cordon { since: now, drain: Some(Drain { since: now, deadline: now + within }), maintenance: None };
+    let cordon = Cordon { since: now, drain: Some(Drain { since: now, deadline: now + within }) };
     cluster.apply(Command::CordonAgent { agent: AgentId::new("n1"), cordon: Some(Box::new(cordon)), at: now });
 }
 
@@ -568,7 +567,7 @@ fn the_advice_for_a_volume_on_a_cordoned_node_is_to_resume_it() {
         cluster.put("/db", |app| (app.instances, app.options.volumes) = (1, vec![volume]));
         cluster.run(10);
         if is_running {
-            let cordon = Some(Box::new(Cordon { since: cluster.now.time, drain: None, maintenance: None }));
+            let cordon = Some(Box::new(Cordon { since: cluster.now.time, drain: None }));
             cluster.apply(Command::CordonAgent { agent: AgentId::new("n1"), cordon, at: cluster.now.time });
             cluster.put("/db", |app| app.program = Program::Shell("new".into()));
         } else {

@@ -36,7 +36,7 @@ fn state() -> ClusterState {
         apply(&mut state, plan::import_change(&volume, &transfer));
         apply(&mut state, VolumeChange::Switch { transfer: transfer.id });
     }
-    let cordon = Some(Box::new(Cordon { since: NOW, drain: None, maintenance: None }));
+    let cordon = Some(Box::new(Cordon { since: NOW, drain: None }));
     for command in [
         Command::CordonAgent { agent: AgentId::new("n3"), cordon, at: NOW },
         Command::MarkAgentUnreachable { agent: AgentId::new("n4"), at: NOW },

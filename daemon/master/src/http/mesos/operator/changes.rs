@@ -97,17 +97,17 @@ fn commands(state: &ClusterState, change: &Change, at: Timestamp) -> Result<Vec<
                 let why = "'mark_gone' is not supported: send MARK_AGENT_GONE when the agent is drained";
                 return Err((StatusCode::NOT_IMPLEMENTED, why.to_owned()));
             }
-            let found = find_agent(state, agent)?;
+            find_agent(state, agent)?;
             let time = max_grace_period.unwrap_or(DEADLINE_DEFAULT);
             if time > DEADLINE_MAX {
                 return Err(bad_request("'max_grace_period' must be at most 30 days"));
             }
-            Ok(cordon(agent, Some(found.cordoned(at, Some(Drain { since: at, deadline: at + time }))), at))
+            Ok(cordon(agent, Some(Cordon { since: at, drain: Some(Drain { since: at, deadline: at + time }) }), at))
         }
         Change::Deactivate(agent) => match &find_agent(state, agent)?.cordon {
             // It may be draining, which must go on.
             Some(_) => Ok(Vec::new()),
-            None => Ok(cordon(agent, Some(Cordon { since: at, drain: None, maintenance: None }), at)),
+            None => Ok(cordon(agent, Some(Cordon { since: at, drain: None }), at)),
         },
         Change::Reactivate(agent) => {
             let found = find_agent(state, agent)?;

@@ -1,7 +1,7 @@
-//! Plans the changes of Mesos' maintenance schedule as cordons and drains.
+//! Plans the changes of Mesos' maintenance schedule. As in Mesos, a machine is in use until it is down.
 //!
 //! ```text
-//! in use ◀── schedule ──▶ cordoned ── down ──▶ drained ── up ──▶ in use
+//! in use ◀── schedule ──▶ scheduled ── down ──▶ drained ── up ──▶ in use
 //! ```
 
 use crate::http::drover::DEADLINE_DEFAULT;
@@ -11,7 +11,7 @@ use drover_core::model::feature::Feature;
 use drover_core::model::ids::AgentId;
 use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 /// A request is only read up to this number of errors.
@@ -22,42 +22,33 @@ pub(super) fn plan(state: &ClusterState, change: &MaintenanceChange, at: Timesta
     if !state.has(Feature::Maintenance) {
         return Err("the cluster's version has no maintenance schedule yet: drover cluster raise-version".to_owned());
     }
-    let mut plan = Plan { state, at, cordons: BTreeMap::new(), errors: Vec::new() };
+    let mut plan = Plan { state, named: BTreeSet::new(), commands: Vec::new(), errors: Vec::new() };
     match change {
-        MaintenanceChange::Schedule(schedule) => plan.schedule(schedule),
+        MaintenanceChange::Schedule(schedule) => plan.schedule(schedule, at),
         MaintenanceChange::Down(machines) => plan.change(machines, |agent, _| {
-            agent.maintenance().ok_or("is not in the maintenance schedule: add it first")?;
+            agent.maintenance.as_ref().ok_or("is not in the maintenance schedule: add it first")?;
             let drain = agent.drain().unwrap_or(Drain { since: at, deadline: at + DEADLINE_DEFAULT });
-            Ok(Some(agent.cordoned(at, Some(drain))))
+            Ok(vec![set_cordon(state, agent, Some(Cordon { since: at, drain: Some(drain) }), at)?])
         }),
         MaintenanceChange::Up(machines) => plan.change(machines, |agent, _| {
-            agent.maintenance().and(agent.drain()).ok_or("is not down")?;
-            Ok(afterwards(agent, at))
+            let drain = agent.maintenance.as_ref().and(agent.drain()).ok_or("is not down")?;
+            let earlier = agent.cordon.as_ref().map(|cordon| cordon.since).filter(|since| *since != drain.since);
+            let cordon = earlier.map(|since| Cordon { since, drain: None });
+            Ok(vec![set_cordon(state, agent, cordon, at)?, set_entry(agent, None, at)])
         }),
     }
-    // An upgrade restores the cordon that a node had before its drain, which would undo the change.
-    for node in state.upgrade.iter().flat_map(|upgrade| &upgrade.nodes) {
-        let Some((agent, cordon)) = state.agents.get(&node.agent).zip(plan.cordons.get(&node.agent)) else { continue };
-        let entry = cordon.as_ref().and_then(|cordon| cordon.maintenance.as_ref());
-        let is_kept = matches!(change, MaintenanceChange::Schedule(_)) && entry == agent.maintenance();
-        if node.current_drain(agent).is_some() && !is_kept {
-            plan.errors.push(format!("machine {} is drained by an upgrade: wait for that, or resume the node", node.host));
-        }
-    }
-    let command = |(agent, cordon): (AgentId, Option<Cordon>)| Command::CordonAgent { agent, cordon: cordon.map(Box::new), at };
-    if plan.errors.is_empty() { Ok(plan.cordons.into_iter().map(command).collect()) } else { Err(plan.errors.join("; ")) }
+    if plan.errors.is_empty() { Ok(plan.commands) } else { Err(plan.errors.join("; ")) }
 }
 
 struct Plan<'a> {
     state: &'a ClusterState,
-    at: Timestamp,
-    cordons: BTreeMap<AgentId, Option<Cordon>>,
+    named: BTreeSet<&'a AgentId>,
+    commands: Vec<Command>,
     errors: Vec<String>,
 }
 
 impl Plan<'_> {
-    fn schedule(&mut self, schedule: &Schedule) {
-        let (state, at) = (self.state, self.at);
+    fn schedule(&mut self, schedule: &Schedule, at: Timestamp) {
         for window in &schedule.windows {
             let start_nanos = window.unavailability.start.nanoseconds;
             let duration_nanos = window.unavailability.duration.as_ref().map(|duration| duration.nanoseconds);
@@ -65,30 +56,21 @@ impl Plan<'_> {
                 if duration_nanos.is_some_and(i64::is_negative) {
                     return Err("must not have a negative duration");
                 }
-                let was_cordoned = agent.maintenance().map_or(agent.cordon.is_some(), |entry| entry.was_cordoned);
-                let maintenance = Some(Maintenance { hostname, ip, start_nanos, duration_nanos, was_cordoned });
-                Ok(Some(Cordon { since: at, drain: agent.drain(), maintenance }))
+                Ok(vec![set_entry(agent, Some(Maintenance { hostname, ip, start_nanos, duration_nanos }), at)])
             });
         }
-        for agent in state.agents.values().filter(|agent| agent.maintenance().is_some()) {
-            if agent.drain().is_some() && !self.cordons.contains_key(&agent.info.id) {
+        for agent in
+            self.state.agents.values().filter(|agent| agent.maintenance.is_some() && !self.named.contains(&agent.info.id))
+        {
+            if agent.drain().is_some() {
                 self.errors
                     .push(format!("machine {} is down, so it must stay in the schedule until it is up", agent.info.host));
             }
-            self.cordons.entry(agent.info.id.clone()).or_insert_with(|| afterwards(agent, at));
-        }
-        // In Mesos a schedule for next week has no effect today, so its author does not expect a cluster that launches nothing.
-        let is_later = schedule.windows.iter().any(|window| window.unavailability.start.nanoseconds / 1_000_000 > at.0);
-        let is_open =
-            |agent: &Agent| agent.is_up() && self.cordons.get(&agent.info.id).map_or(agent.cordon.is_none(), Option::is_none);
-        if is_later && !state.agents.values().any(is_open) {
-            let why =
-                "no node would be left for new tasks, because machines are cordoned immediately: schedule fewer at a time";
-            self.errors.push(why.to_owned());
+            self.commands.push(set_entry(agent, None, at));
         }
     }
 
-    fn change(&mut self, machines: &[MachineId], cordon: impl Fn(&Agent, MachineId) -> Result<Option<Cordon>, &'static str>) {
+    fn change(&mut self, machines: &[MachineId], commands: impl Fn(&Agent, MachineId) -> Result<Vec<Command>, &'static str>) {
         if machines.is_empty() && self.errors.len() < ERRORS_MAX {
             self.errors.push("a list of machines must not be empty".to_owned());
         }
@@ -96,9 +78,11 @@ impl Plan<'_> {
             if self.errors.len() >= ERRORS_MAX {
                 return;
             }
-            let before = find(self.state, machine)
-                .and_then(|agent| Ok(self.cordons.insert(agent.info.id.clone(), cordon(agent, machine.clone())?)));
-            let why = before.map_or_else(Some, |before| before.map(|_| "must be named only once"));
+            let planned = find(self.state, machine).and_then(|agent| match self.named.insert(&agent.info.id) {
+                true => commands(agent, machine.clone()),
+                false => Err("must be named only once"),
+            });
+            let why = planned.map(|commands| self.commands.extend(commands)).err();
             let name = if machine.hostname().is_empty() { machine.ip() } else { machine.hostname() };
             self.errors.extend(why.map(|why| format!("machine {name:.255} {why}")));
         }
@@ -117,9 +101,17 @@ fn find<'a>(state: &'a ClusterState, machine: &MachineId) -> Result<&'a Agent, &
     found.ok_or("is no node of the cluster: see drover nodes list")
 }
 
-/// The cordon of an agent that leaves the schedule.
-fn afterwards(agent: &Agent, at: Timestamp) -> Option<Cordon> {
-    agent.maintenance()?.was_cordoned.then_some(Cordon { since: at, drain: None, maintenance: None })
+fn set_entry(agent: &Agent, entry: Option<Maintenance>, at: Timestamp) -> Command {
+    Command::ScheduleMaintenance { agent: agent.info.id.clone(), entry: entry.map(Box::new), at }
+}
+
+fn set_cordon(state: &ClusterState, agent: &Agent, cordon: Option<Cordon>, at: Timestamp) -> Result<Command, &'static str> {
+    // An upgrade restores the cordon that a node had before its drain, which would undo the change.
+    let mut upgraded = state.upgrade.iter().flat_map(|upgrade| &upgrade.nodes);
+    if upgraded.any(|node| node.agent == agent.info.id && node.current_drain(agent).is_some()) {
+        return Err("is drained by an upgrade: wait for that, or resume the node");
+    }
+    Ok(Command::CordonAgent { agent: agent.info.id.clone(), cordon: cordon.map(Box::new), at })
 }
 
 #[cfg(test)]
@@ -142,13 +134,14 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_is_cordoned_then_drained_and_then_as_before() {
-        for cordon in [None, Some(Box::new(Cordon { since: NOW, drain: None, maintenance: None }))] {
+    fn a_machine_is_only_drained_while_it_is_down_and_keeps_the_cordon_of_an_operator() {
+        for cordon in [None, Some(Box::new(Cordon { since: Timestamp(7), drain: None }))] {
             let mut state = cluster();
-            state.apply(&Command::CordonAgent { agent: AgentId::new("a1"), cordon: cordon.clone(), at: NOW }).result.unwrap();
             let machines = json!([{ "hostname": state.agents["a1"].info.host.to_uppercase() }]);
             let sent = windows(&machines, 7);
             post(&mut state, "schedule", &sent).unwrap();
+            assert_eq!(state.agents["a1"].cordon, None);
+            state.apply(&Command::CordonAgent { agent: AgentId::new("a1"), cordon: cordon.clone(), at: NOW }).result.unwrap();
             assert_eq!(
                 json!([schedule(&state), status(&state)]),
                 json!([sent, { "draining_machines": [{ "id": machines[0] }] }])
@@ -174,7 +167,7 @@ mod tests {
         let known = json!({ "hostname": state.agents["a1"].info.host });
         let sent = windows(&json!([known, known, { "hostname": "x" }, { "ip": "y" }]), i64::MAX);
         let error = post(&mut state, "schedule", &sent).unwrap_err();
-        for expect in ["only once", "x is no node", "y must have an IP address", "no node would be left"] {
+        for expect in ["only once", "x is no node", "y must have an IP address"] {
             assert!(error.contains(expect), "{error}");
         }
     }

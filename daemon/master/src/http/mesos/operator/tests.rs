@@ -97,7 +97,7 @@ fn only_the_leader_reports_metrics_of_the_cluster() {
 #[test]
 fn a_cordoned_agent_is_connected_but_not_active() {
     let mut state = cluster();
-    let cordon = Some(Box::new(Cordon { since: NOW, drain: None, maintenance: None }));
+    let cordon = Some(Box::new(Cordon { since: NOW, drain: None }));
     assert_eq!(state.apply(&Command::CordonAgent { agent: AgentId::new("a1"), cordon, at: NOW }).result, Ok(()));
     let master = Master { name: "m1".into(), host: "10.0.0.1".into(), port: 7070 };
     let leader = Some(master.clone());
