@@ -1,4 +1,4 @@
-//! System calls without a safe function in nix or rustix as drover builds them: id-mapped mounts, project quotas, capabilities, real-time
+//! System calls without a safe function in nix or rustix as drover builds them: id-mapped mounts, project quotas, leases, capabilities, real-time
 //! signals, and the session of a child. This is the only unsafe code in drover's programs, so it contains nothing but the calls.
 
 #![expect(unsafe_code, reason = "no library has safe functions for these calls")]
@@ -21,6 +21,9 @@ const MOUNT_ATTR_IDMAP: u64 = 0x10_0000;
 
 // linux/capability.h
 const CAPABILITY_VERSION_3: u32 = 0x2008_0522;
+
+// asm-generic/fcntl.h
+const F_SETSIG: libc::c_int = 10;
 
 // linux/fs.h
 const FS_XFLAG_PROJINHERIT: u32 = 0x200;
@@ -183,6 +186,19 @@ pub fn keep_capabilities(mask: u64) -> io::Result<()> {
     let sets = [mask as u32, (mask >> 32) as u32].map(|half| [half, half, 0]);
     // SAFETY: The kernel reads and may write the two numbers of `header`, and reads the six of `sets`.
     result(unsafe { libc::syscall(libc::SYS_capset, header.as_mut_ptr(), sets.as_ptr()) }).map(drop)
+}
+
+/// Takes a write lease (fcntl(2)): until the file is closed, others that open it wait.
+///
+/// # Errors
+/// `WouldBlock` if another descriptor has it open.
+pub fn take_lease(file: &File) -> io::Result<()> {
+    // Their waiting causes a signal. Unlike SIGIO, this one is ignored by default.
+    for (command, value) in [(F_SETSIG, libc::SIGURG), (libc::F_SETLEASE, libc::F_WRLCK)] {
+        // SAFETY: Both commands take a number.
+        result(unsafe { libc::fcntl(file.as_raw_fd(), command, value) }.into())?;
+    }
+    Ok(())
 }
 
 fn attributes_of(file: &File) -> io::Result<FileAttributes> {

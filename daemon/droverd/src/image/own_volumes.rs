@@ -64,8 +64,10 @@ pub(super) fn prepare(
         let owner = if keeps_owners { Owner { uid: base, gid: base, ..user } } else { user };
         owners::give(directory, &owner).context("cannot change the owner of its files")?;
     }
-    let has_files = files.is_empty() || volume_files::copy(directory, &files).context("cannot copy its files")?;
-    Ok((!has_files).then(|| format!("{} has data of its own, so the changed files are not copied there", volume.path)))
+    let has_files =
+        files.is_empty() || volume_files::copy(directory, &files, volume.is_shared).context("cannot copy its files")?;
+    Ok((!has_files)
+        .then(|| format!("{} has data of its own or is in use, so the changed files are not copied there", volume.path)))
 }
 
 fn owner(node: &NodeImages, bundle: &Bundle<'_>) -> Owner {

@@ -10,9 +10,10 @@ use rustix::fs::{AtFlags, Mode, OFlags, ResolveFlags, XattrFlags, mkdirat, opena
 use rustix::io::Errno;
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
-use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 /// The attribute of the top directory about the files that were copied last, so that it moves with them: their [`digest`], and then one of
 /// all their paths and modes.
@@ -20,6 +21,10 @@ const MARK: &str = "user.drover.files";
 
 /// A volume with more files and directories has been changed.
 const ENTRIES_MAX: usize = 32 * FILES_MAX;
+
+/// How long a start waits until other tasks have closed a file, and how often it looks.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+const CLOSE_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Contents and modes, by their paths in a volume.
 pub(super) type Files = BTreeMap<PathBuf, (Vec<u8>, u32)>;
@@ -47,8 +52,8 @@ pub(super) fn writable_in(plan: &ContainerPlan, volume: &PlannedVolume) -> io::R
     Ok(files)
 }
 
-/// Copies the files into `volume`, unless that has got them before. Returns false if its data prevents that.
-pub(super) fn copy(volume: &Path, files: &Files) -> io::Result<bool> {
+/// Copies the files into `volume`, unless that has got them before. Returns false if its data or an open file prevents that.
+pub(super) fn copy(volume: &Path, files: &Files, is_shared: bool) -> io::Result<bool> {
     let modes = files.iter().map(|(path, (_, mode))| (path.clone(), (mode.to_string().into_bytes(), 0))).collect();
     let (top, wanted, mut mark) = (File::open(volume)?, digest(files) + &digest(&modes), [0_u8; 128]);
     if let Ok(length) = rustix::fs::fgetxattr(&top, MARK, &mut mark[..]) {
@@ -58,10 +63,11 @@ pub(super) fn copy(volume: &Path, files: &Files) -> io::Result<bool> {
         let Some(former) = read_all(&top, volume).filter(|all| mark.starts_with(digest(all).as_bytes())) else {
             return Ok(false);
         };
-        rustix::fs::fremovexattr(&top, MARK)?;
         // Otherwise they may be those of another user of the volume.
-        if files.keys().any(|path| former.contains_key(path)) {
-            clear(&top, &former, files)?;
+        if !files.keys().any(|path| former.contains_key(path)) {
+            rustix::fs::fremovexattr(&top, MARK)?;
+        } else if !replace(&top, &former, files, is_shared)? {
+            return Ok(false);
         }
     }
     // Nothing is overwritten, so it is safe to repeat a copy that was interrupted.
@@ -73,8 +79,13 @@ pub(super) fn copy(volume: &Path, files: &Files) -> io::Result<bool> {
         return Ok(false);
     }
     for (path, (bytes, mode)) in files {
-        let mut file = make_file(&top, path)?;
-        file.write_all(bytes)?;
+        let file = make_file(&top, path)?;
+        if file.metadata()?.len() < bytes.len() as u64 {
+            if !hold(&file, is_shared)?.is_some_and(|found| bytes.starts_with(&found)) {
+                return Ok(false);
+            }
+            file.write_all_at(bytes, 0)?;
+        }
         file.set_permissions(Permissions::from_mode(*mode))?;
     }
     rustix::fs::syncfs(&top)?;
@@ -84,16 +95,27 @@ pub(super) fn copy(volume: &Path, files: &Files) -> io::Result<bool> {
     }
 }
 
-/// Removes the former files that the new ones lack. Those that change are only emptied, because a task may have mounted just that file.
-fn clear(top: &File, former: &Files, new: &Files) -> io::Result<()> {
+/// Removes the mark, and the former files that the new ones lack. Those that change are written in place, because a task may have mounted just
+/// that file. Changes nothing and returns false if a task has one of them open, or has written it meanwhile.
+fn replace(top: &File, former: &Files, new: &Files, is_shared: bool) -> io::Result<bool> {
     let remove = |path: &Path, flags| {
         let parent = open(top, path.parent().unwrap_or(path), OFlags::DIRECTORY)?;
         io::Result::Ok(unlinkat(parent, path.file_name().unwrap_or_default(), flags)?)
     };
-    for (path, (bytes, _)) in former.iter().filter(|(_, (bytes, _))| !bytes.is_empty()) {
-        match new.get(path) {
-            Some((same, _)) if same == bytes => {}
-            Some(_) => make_file(top, path)?.set_len(0)?,
+    let mut held = Vec::new();
+    for (path, (bytes, _)) in former {
+        if !bytes.is_empty() && new.get(path).is_none_or(|(other, _)| other != bytes) {
+            let file = regular(open(top, path, OFlags::RDWR)?)?;
+            if hold(&file, is_shared)?.as_ref() != Some(bytes) {
+                return Ok(false);
+            }
+            held.push((path, file));
+        }
+    }
+    rustix::fs::fremovexattr(top, MARK)?;
+    for (path, file) in &held {
+        match new.get(*path) {
+            Some((bytes, _)) => file.set_len(0).and_then(|()| file.write_all_at(bytes, 0))?,
             None => remove(path, AtFlags::empty())?,
         }
         // A directory has become a file. It is empty after the last of its files.
@@ -102,7 +124,20 @@ fn clear(top: &File, former: &Files, new: &Files) -> io::Result<()> {
             remove(directory, AtFlags::REMOVEDIR).ok();
         }
     }
-    Ok(())
+    Ok(true)
+}
+
+/// Returns the content of a file, which no task can change until it is closed. `None` if one keeps it open.
+fn hold(file: &File, is_shared: bool) -> io::Result<Option<Vec<u8>>> {
+    let started = Instant::now();
+    // Other errors mean that the file system has no leases.
+    while is_shared && drover_syscalls::take_lease(file).is_err_and(|error| error.kind() == ErrorKind::WouldBlock) {
+        if started.elapsed() > CLOSE_TIMEOUT {
+            return Ok(None);
+        }
+        std::thread::sleep(CLOSE_INTERVAL);
+    }
+    content(file).map(Some)
 }
 
 /// Makes the `subPath` of a volume, and what other volumes and files are mounted on. crun cannot, in a read-only mount or a view.
@@ -155,10 +190,14 @@ fn read_all(top: &File, volume: &Path) -> Option<Files> {
     Some(files)
 }
 
-/// Reads just more than a definition can have.
 fn read(top: &File, path: &Path) -> io::Result<Vec<u8>> {
+    content(&regular(open(top, path, OFlags::RDONLY)?)?)
+}
+
+/// Reads just more than a definition can have.
+fn content(file: &File) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    regular(open(top, path, OFlags::RDONLY)?)?.take(FILES_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    file.take(FILES_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
@@ -181,7 +220,7 @@ fn inherit(file: File, directory: &File) -> io::Result<File> {
 
 fn make_file(top: &File, path: &Path) -> io::Result<File> {
     let parent = make_directory(top, path.parent().unwrap_or(path))?;
-    inherit(regular(open(top, path, OFlags::WRONLY | OFlags::CREATE)?)?, &parent)
+    inherit(regular(open(top, path, OFlags::RDWR | OFlags::CREATE)?)?, &parent)
 }
 
 fn make_directory(top: &File, path: &Path) -> io::Result<File> {
@@ -199,6 +238,10 @@ fn make_directory(top: &File, path: &Path) -> io::Result<File> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn copy(volume: &Path, files: &Files) -> io::Result<bool> {
+        super::copy(volume, files, true)
+    }
 
     fn files(entries: &[(&str, &str)]) -> Files {
         entries.iter().map(|(path, text)| (path.into(), (text.as_bytes().to_vec(), 0o644))).collect()
@@ -243,6 +286,21 @@ mod tests {
             assert_eq!(volume.path().join(name).metadata().unwrap().mode() & 0o777, mode);
         }
         assert!(has(volume.path(), &[("a", "1"), ("b", "1")]));
+    }
+
+    #[test]
+    fn no_write_of_a_running_task_is_overwritten() {
+        let directory = tempfile::tempdir().unwrap();
+        let (volume, first, second) = (directory.path(), [("a", "1"), ("db", "1")], files(&[("a", "2"), ("db", "2")]));
+        assert!(copy(volume, &files(&first)).unwrap());
+        let top = File::open(volume).unwrap();
+        let writer = open(&top, Path::new("db"), OFlags::WRONLY).unwrap();
+        assert!(!copy(volume, &second).unwrap());
+        // Between the comparison of all files and their replacement.
+        writer.write_all_at(b"row", 0).unwrap();
+        drop(writer);
+        assert!(!replace(&top, &files(&first), &second, true).unwrap());
+        assert_eq!(["a", "db"].map(|name| fs::read_to_string(volume.join(name)).unwrap()), ["1", "row"]);
     }
 
     #[test]
