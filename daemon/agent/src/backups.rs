@@ -16,7 +16,7 @@ use crate::prepare::transfers::{Running, TransferJob, TransferWork, Transfers, f
 use archives::Archives;
 use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, TransferProgress, TransferReport};
 use drover_api::exec::{Frame, Open};
-use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, is_missing, tags_of_mark, unread_snapshots};
+use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, RETIRED, is_missing, tags_of_mark, unread_snapshots};
 use drover_core::model::backup::Generation;
 use drover_core::model::ids::VolumeId;
 use drover_core::model::time::{Millis, Timestamp};
@@ -66,12 +66,11 @@ pub(crate) fn start(
 ) {
     let volumes = match &backup.order {
         BackupOrder::Save { source: BackupSource::Volumes { volumes, .. }, .. } => {
-            volumes.iter().map(|(id, _)| id).collect_vec()
+            volumes.iter().map(|(id, _)| id.clone()).collect_vec()
         }
         _ => Vec::new(),
     };
-    let writers = Transfers::writers_of(&volumes, ledger);
-    transfers.serve(name, writers, systemd, move |running| async move {
+    transfers.serve(name, volumes, ledger, systemd, move |running| async move {
         let Err(reason) = serve(&running, &backup, command).await;
         TransferReport::Failed { reason }
     });
@@ -85,7 +84,7 @@ async fn serve(
 ) -> Result<Infallible, String> {
     let (mut leader, of_leader) = UnixStream::pair().map_err(|error| format!("a socket cannot be created: {error}"))?;
     let (_connection, to_socket, from_leader) = running.connect(of_leader).await?;
-    let may_be_empty = backup.order == BackupOrder::Open { may_be_empty: true };
+    let may_be_empty = matches!(backup.order, BackupOrder::Open { may_be_empty: true } | BackupOrder::TestApart);
     let restic = Restic::new(running, &backup.repository, may_be_empty).await?;
     let step = Step { running, restic, progress: Mutex::default(), moment: OnceLock::new() };
     let result = async {
@@ -125,6 +124,8 @@ impl Step<'_> {
             BackupOrder::Test { writes } => {
                 self.restic.run(&["cat", "config", &format!("--no-lock={}", !writes)], OPEN_TIMEOUT).await
             }
+            BackupOrder::TestApart => self.restic.check_apart().await,
+            BackupOrder::Retire => self.mark(MASTERS_REPOSITORY, RETIRED, RETIRED, "There is a newer recovery key.\n").await,
             BackupOrder::List => {
                 let errors =
                     self.restic.read(&["snapshots", "--no-lock", "--json"], LIST_TIMEOUT, |from| self.copy(from, leader));
@@ -211,8 +212,13 @@ impl Step<'_> {
         let generation = Generation { at: now + Millis((moment - started).as_millis() as u64), bytes: self.progress().0.bytes };
         let tags = format!("backup={id},{}", tags_of_mark(generation, files.len(), is_of_command));
         let names = files.iter().map(|(_, file)| format!("{file}\n")).join("");
-        let write = |mut to: UnixStream| async move { to.write_all(names.as_bytes()).await.map_err(|error| error.to_string()) };
-        self.restic.back_up(&files[0].0, MARK, &tags, STREAM_TIMEOUT, write).await
+        self.mark(&files[0].0, MARK, &tags, &names).await
+    }
+
+    /// Makes a snapshot of a short text.
+    async fn mark(&self, host: &str, file: &str, tags: &str, text: &str) -> Result<(), String> {
+        let write = |mut to: UnixStream| async move { to.write_all(text.as_bytes()).await.map_err(|error| error.to_string()) };
+        self.restic.back_up(host, file, tags, STREAM_TIMEOUT, write).await
     }
 
     /// `files`: the host and the name of each archive.

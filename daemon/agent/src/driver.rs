@@ -65,7 +65,7 @@ const STARTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a shutdown waits for the leader to record it.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the node takes no tasks after systemd has rejected one because it is stopping them. HAProxy delays a shutdown by up to 30 s.
+/// How long the node takes no tasks after systemd was found to be stopping them. HAProxy delays a shutdown by up to 30 s.
 const STOPPING_TIME: Duration = Duration::from_secs(40);
 
 /// The session's Tokio task only stops before the driver if it panics. A new agent process can connect again.
@@ -151,7 +151,8 @@ impl Driver {
         config: &AgentConfig,
     ) -> Self {
         let info = session.hello.borrow().info.clone();
-        let volumes = Volumes::new(&facts, &recorded);
+        let prober = Prober::new(facts.clone(), address.clone());
+        let volumes = Volumes::new(&facts, &recorded, prober.freezes.clone());
         let contents = Contents::new(&facts.contents, session.streams.clone());
         let downloads = Downloads::new(&config.downloads, &facts);
         let (operations, results) =
@@ -160,7 +161,6 @@ impl Driver {
         let logs = Logs::new(info.host.clone(), session.streams.clone(), config.limits.log_streams, journal);
         let tree = Tree::find();
         let upgrader = Upgrader::new(config.upgrade.clone(), info.boot_id.clone(), &config.data_dir.join("agent"));
-        let prober = Prober::new(facts.clone(), address.clone());
         let queries = NodeQueries::new(
             session.streams.clone(),
             tree.clone(),
@@ -401,6 +401,7 @@ impl Driver {
                 // Handled by the session.
                 MasterMessage::Welcome { .. }
                 | MasterMessage::Renew { .. }
+                | MasterMessage::ListServices { .. }
                 | MasterMessage::Rejected { .. }
                 | MasterMessage::Ping
                 | MasterMessage::Services { .. }
@@ -449,6 +450,10 @@ impl Driver {
                 self.changes = Some(changes);
                 Input::Completed(Completion::Connected { manager_started_at, units })
             }
+            DriverInput::Operation(OperationResult::ShuttingDown) => {
+                self.stopping_at = Some(Instant::now());
+                return self.update_tasks_max();
+            }
             DriverInput::Operation(OperationResult::Completed(completion)) => {
                 if let Completion::Started { outcome: StartOutcome::Rejected(StartError::ShuttingDown(_)), .. } = completion {
                     self.stopping_at = Some(Instant::now());
@@ -485,6 +490,10 @@ impl Driver {
             self.watch_ports();
             self.update_address();
             self.update_tasks_max();
+            // The agent of an edge only stops after HAProxy has finished its requests.
+            if self.session.hello.borrow().info.is_edge {
+                self.operations.look_for_shutdown();
+            }
             self.update_permissions();
             self.remove_environments();
             self.operations.contents.remove_unused(self.state.ledger());

@@ -26,6 +26,9 @@ pub const MASTERS_FILE: &str = "masters.sealed";
 /// The file of a mark, and its tag.
 pub const MARK: &str = "complete";
 
+/// The file and the tag of a snapshot which says that newer backups of the masters have another recovery key.
+pub const RETIRED: &str = "retired";
+
 /// The variables that restic may get. Others could make it run a program or read a file of the node.
 const VARIABLES: [&str; 13] = [
     "AWS_ACCESS_KEY_ID",
@@ -141,6 +144,11 @@ pub fn backups(json: &[u8]) -> Result<Vec<Backup>, String> {
         Backup { id, generation, is_of_command: marks.iter().any(|mark| mark.has("cmd")), marks, archives }
     });
     Ok(backups.sorted_by_key(|backup| std::cmp::Reverse(backup.generation.map(|generation| generation.at))).collect_vec())
+}
+
+/// Whether the same output has the snapshot [`RETIRED`].
+pub fn is_retired(json: &[u8]) -> bool {
+    serde_json::from_slice::<Vec<Snapshot>>(json).is_ok_and(|all| all.iter().any(|snapshot| snapshot.has(RETIRED)))
 }
 
 /// A sentence if the standard error of `restic snapshots` shows that its list lacks some. It exits with 0 all the same.

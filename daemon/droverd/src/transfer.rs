@@ -4,18 +4,18 @@
 //! the agent closes that. The work is done by [`drover_volumes`], which can be killed at any time.
 
 use crate::volume::{beside, quota, write_record};
-use drover_agent::{TransferJob, TransferWork};
+use drover_agent::{STARTED_SUFFIX, TransferJob, TransferWork};
 use drover_api::agent::{TransferOrder, TransferProgress, TransferReport};
 use drover_api::exec::{Frame, PAYLOAD_BYTES_MAX};
 use drover_pki::batch::write_line;
 use drover_volumes::{Error, ImportRules, Numbers, Progress, Source, Stage};
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::net::Shutdown;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, mpsc};
 use std::time::Duration;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -48,14 +48,23 @@ pub(crate) fn main(Options { clean_up, job }: Options) -> ExitCode {
 /// A transfer that fails is reported, and no error here.
 fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> std::io::Result<()> {
     let mut stream = &UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned()?);
-    let mut agent = UnixStream::from(std::io::stderr().as_fd().try_clone_to_owned()?);
+    let agent = UnixStream::from(std::io::stderr().as_fd().try_clone_to_owned()?);
     agent.set_read_timeout(Some(REPORT_INTERVAL))?;
     let scratch = job.scratch().unwrap_or_default();
     let watched = if matches!(work, TransferWork::Restore { .. }) { beside(directory, ".partial") } else { scratch.clone() };
+    let (to_export, replies) = mpsc::channel::<Vec<PathBuf>>();
     std::thread::spawn(move || {
-        use std::io::ErrorKind::{Interrupted, WouldBlock};
-        // The agent sends nothing, so a read ends with the timeout or with the socket.
-        while agent.read(&mut [0]).is_err_and(|error| matches!(error.kind(), WouldBlock | Interrupted)) {
+        let (mut agent, mut line) = (BufReader::new(agent), Vec::new());
+        loop {
+            // The agent only replies to `Freezing`, with the present writers.
+            match agent.read_until(b'\n', &mut line) {
+                Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
+                Ok(_) if let Ok(writers) = serde_json::from_slice(&line) => {
+                    to_export.send(writers).ok();
+                    line.clear();
+                }
+                _ => break,
+            }
             let numbers @ Numbers { steps, waits_for_disk, .. } = PROGRESS.numbers();
             report(&TransferReport::Running { progress: shown(numbers), steps, waits_for_disk });
             // Tasks fill the disk too, and with reflinks each block that they overwrite counts twice.
@@ -76,7 +85,10 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
     }
     let export = |further: &[PathBuf], output: &mut (dyn Write + Send), written: &dyn Fn()| {
         let volumes = [std::slice::from_ref(directory), further].concat();
-        let source = Source { volumes: &volumes, snapshot: &scratch, writers, max_freeze: job.max_freeze() };
+        let is_shared = volumes.iter().any(|volume| beside(volume, STARTED_SUFFIX).exists());
+        let ask = || replies.recv().expect("its thread ends with the process");
+        let present_writers = is_shared.then_some(&ask as &dyn Fn() -> _);
+        let source = Source { volumes: &volumes, snapshot: &scratch, writers, present_writers, max_freeze: job.max_freeze() };
         let announce = |stage| match stage {
             Stage::Freezing => report(&TransferReport::Freezing),
             Stage::Consistent(consistency) => report(&TransferReport::Exporting { consistency }),

@@ -18,7 +18,6 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
-use std::time::SystemTime;
 
 /// Options on the command line.
 #[derive(Debug, Clone, clap::Args)]
@@ -81,13 +80,10 @@ fn prepare(
     }
     let prepare_one = |volume: &PlannedVolume| {
         let directory = Path::new(&volume.directory);
-        let turn = take_turn(volume)?;
+        let _turn = take_turn(volume)?;
         create(volume)?;
         if volume.is_own {
             quota::limit(&[directory], volume.record.size_bytes).context("cannot set its quota")?;
-        }
-        if let Some(turn) = turn.as_ref().filter(|_| !volume.is_read_only) {
-            turn.set_modified(SystemTime::now())?;
         }
         match &owner {
             Some(owner) if volume.is_own && !volume.is_shared => {

@@ -14,6 +14,7 @@ use crate::blocks::{BLOCK_BYTES, identity, next_extent};
 use crate::entry::Attributes;
 use crate::error::{Context, Error, Result};
 use crate::members::{EXTENTS_MAX, RECORD_BYTES};
+use crate::partial::check_snapshot_room;
 use crate::progress::Progress;
 use crate::snapshot::{Source, Stage};
 use crate::tree::{self, Entry, Step, Unchanged};
@@ -53,12 +54,17 @@ pub fn export(source: &Source, output: &mut (dyn Write + Send), announce: &dyn F
     let roots = source.volumes.iter().map(|volume| tree::open_root(volume)).collect::<Result<Vec<_>>>()?;
     let mut write_one =
         |root: BorrowedFd, unchanged| write(root, unchanged, output, progress).map(|()| announce(Stage::Written));
-    if source.writers.is_empty() {
-        let unchanged = Some(Unchanged::from_now());
-        announce(Stage::Consistent("no task writes the volume, so it was read as it is".to_owned()));
-        return roots.iter().try_for_each(|root| write_one(root.as_fd(), unchanged));
+    let expects_writers = source.present_writers.is_some() && check_snapshot_room(&source.volumes[0], 0).is_ok();
+    if expects_writers || !source.writers.is_empty() {
+        match snapshot::take(source, &roots, announce, progress) {
+            // A volume that is too large for a snapshot can still be read while its tasks are stopped.
+            Err(_) if source.writers.is_empty() => snapshot::clean_up_snapshot(source.snapshot).of_state()?,
+            copies => return copies?.iter().try_for_each(|copy| write_one(copy.data(), None)),
+        }
     }
-    snapshot::take(source, &roots, announce, progress)?.iter().try_for_each(|copy| write_one(copy.data(), None))
+    let unchanged = Some(Unchanged::from_now());
+    announce(Stage::Consistent("no task writes the volume, so it was read as it is".to_owned()));
+    roots.iter().try_for_each(|root| write_one(root.as_fd(), unchanged))
 }
 
 fn write(root: BorrowedFd, unchanged: Option<Unchanged>, output: &mut (dyn Write + Send), progress: &Progress) -> Result<()> {

@@ -48,18 +48,18 @@ struct Sender<'a> {
 /// # Errors
 /// The volume cannot be read, it changes during the last pass, or the stream is closed.
 pub fn send(volume: &Path, is_last: bool, stream: &UnixStream, progress: &Progress) -> Result<()> {
-    send_tree(tree::open_root(volume)?.as_fd(), None, is_last, stream, progress).map(drop)
+    send_tree(tree::open_root(volume)?.as_fd(), None, is_last.then(Unchanged::from_now), stream, progress).map(drop)
 }
 
-/// Returns how long the pass has taken after its sync.
+/// Returns how long the pass has taken after its sync. `unchanged` is set in the last one.
 pub(crate) fn send_tree(
     root: BorrowedFd,
     clone_into: Option<BorrowedFd>,
-    is_last: bool,
+    unchanged: Option<Unchanged>,
     stream: &UnixStream,
     progress: &Progress,
 ) -> Result<Duration> {
-    let (mut reader, mut writer) = (stream, stream);
+    let (mut reader, mut writer, is_last) = (stream, stream, unchanged.is_some());
     let mut sender = Sender {
         root,
         clone_into,
@@ -67,7 +67,7 @@ pub(crate) fn send_tree(
         output: Output::new(&mut writer, wire::BUFFER_BYTES),
         progress,
         seed: RandomState::new().hash_one(0),
-        unchanged: is_last.then(Unchanged::from_now),
+        unchanged,
         quiet_before: i128::MIN,
         buffer: vec![0; BLOCK_BYTES],
     };

@@ -19,16 +19,19 @@ use crate::partial::Partial;
 use crate::progress::Progress;
 use crate::receive::{first_cause, keep_known, read_hello, receive_tree};
 use crate::send::send_tree;
-use crate::tree::remove_tree;
+use crate::tree::{Unchanged, remove_tree};
 
-/// Most passes before the freeze.
+/// Most passes before the freeze, and most freezes.
 const PASSES_MAX: u32 = 5;
+
+/// By how much the times of files can lag behind the clock.
+const TICK: Duration = Duration::from_millis(10);
 
 /// The file that lists the control groups which must be thawed. It is written before they are frozen.
 const FROZEN: &str = "frozen";
 
 /// What is exported.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub struct Source<'a> {
     /// The directories of the volumes, at least one.
     pub volumes: &'a [PathBuf],
@@ -36,6 +39,8 @@ pub struct Source<'a> {
     pub snapshot: &'a Path,
     /// The directories of the control groups of the tasks that write them.
     pub writers: &'a [PathBuf],
+    /// Set if writers come and go. Returns the present ones after each [`Stage::Freezing`].
+    pub present_writers: Option<&'a dyn Fn() -> Vec<PathBuf>>,
     /// How long these may be frozen.
     pub max_freeze: Duration,
 }
@@ -58,11 +63,11 @@ pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage),
     let copies = (0..roots.len()).map(|index| progress.wait_for_disk(|| Partial::for_snapshot(directory(index))));
     let copies = copies.collect::<Result<Vec<_>>>()?;
     let is_cloned = has_reflinks(&copies[0]).of_state()?;
-    let pass = |is_last, (one, other): &(UnixStream, UnixStream)| {
+    let pass = |unchanged, (one, other): &(UnixStream, UnixStream)| {
         let stop_other = |_: &Error| _ = one.shutdown(Shutdown::Both);
         let of_volume = |(root, copy): (&OwnedFd, &Partial)| {
             std::thread::scope(|scope| {
-                let send = || send_tree(root.as_fd(), is_cloned.then(|| copy.data()), is_last, one, progress);
+                let send = || send_tree(root.as_fd(), is_cloned.then(|| copy.data()), unchanged, one, progress);
                 let sending = scope.spawn(move || send().inspect_err(stop_other));
                 let received = read_hello(other).and_then(|hello| receive_tree(copy, hello, is_cloned, other, progress));
                 let received = received.and_then(|()| keep_known(copy)).inspect_err(stop_other);
@@ -75,27 +80,41 @@ pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage),
         Error::Failed(reason) => Error::Failed(format!("{reason}; {}", remedies(is_cloned))),
         other => other,
     };
-    approach(source.max_freeze, || pass(false, &UnixStream::pair().of_state()?)).map_err(with_remedy)?;
+    approach(source.max_freeze, || pass(None, &UnixStream::pair().of_state()?)).map_err(with_remedy)?;
 
     // Snapshots take turns to freeze. Otherwise that of another volume of the same task could thaw it too early.
     let turn = File::open(source.snapshot.join("..")).of_state()?;
     progress.wait_for_disk(|| turn.lock()).of_state()?;
-    announce(Stage::Freezing);
-    let (streams, started) = (UnixStream::pair().of_state()?, Instant::now());
-    let result = std::thread::scope(|scope| {
-        let (to_timer, result) = mpsc::channel();
-        let (streams, pass) = (&streams, &pass);
-        let frozen = freeze(source, started);
-        // In another thread, so that the tasks are thawed in time even if a system call takes long.
-        scope.spawn(move || to_timer.send(frozen.and_then(|()| pass(true, streams))));
-        let result = result.recv_timeout(source.max_freeze.saturating_sub(started.elapsed()));
-        let thawed = thaw(source.snapshot).map_err(|error| Error::Failed(format!("cannot thaw the volume's tasks: {error}")));
-        drop(turn);
-        streams.0.shutdown(Shutdown::Both).ok();
-        thawed.and(result.unwrap_or_else(|_: RecvTimeoutError| Err(too_slow(source))))
-    });
-    result.map_err(with_remedy)?;
-    let milliseconds = started.elapsed().as_millis();
+    let frozen_pass = || {
+        announce(Stage::Freezing);
+        let present = source.present_writers.map(|ask| ask());
+        let (streams, started) = (UnixStream::pair().of_state()?, Instant::now());
+        std::thread::scope(|scope| {
+            let (to_timer, result) = mpsc::channel();
+            let (streams, pass) = (&streams, &pass);
+            let frozen = freeze(source, present.as_deref().unwrap_or(source.writers), started);
+            // A writer that was just starting is not frozen, so the pass must notice each of its changes.
+            let unchanged = Some(Unchanged::from_now());
+            if present.is_some() {
+                std::thread::sleep(TICK);
+            }
+            // In another thread, so that the tasks are thawed in time even if a system call takes long.
+            scope.spawn(move || to_timer.send(frozen.and_then(|()| pass(unchanged, streams))));
+            let result = result.recv_timeout(source.max_freeze.saturating_sub(started.elapsed()));
+            let thawed =
+                thaw(source.snapshot).map_err(|error| Error::Failed(format!("cannot thaw the volume's tasks: {error}")));
+            streams.0.shutdown(Shutdown::Both).ok();
+            thawed.and(result.unwrap_or_else(|_: RecvTimeoutError| Err(too_slow(source)))).map(|_| started.elapsed())
+        })
+    };
+    let mut freezes = 1;
+    let milliseconds = loop {
+        match frozen_pass() {
+            Err(Error::Interrupted(_)) if source.present_writers.is_some() && freezes < PASSES_MAX => freezes += 1,
+            result => break result.map_err(with_remedy)?.as_millis(),
+        }
+    };
+    drop(turn);
     announce(Stage::Consistent(match is_cloned {
         true => format!("the volume's tasks were frozen for {milliseconds} ms, for a reflink copy"),
         false => format!(
@@ -135,14 +154,14 @@ fn has_reflinks(copy: &Partial) -> io::Result<bool> {
     Ok(rustix::fs::ioctl_ficlone(File::create(other)?, File::open(one)?).is_ok())
 }
 
-fn freeze(source @ Source { snapshot, writers, .. }: &Source, started: Instant) -> Result<()> {
-    let failed = |error: io::Error| match error.kind() {
+fn freeze(source @ Source { snapshot, .. }: &Source, writers: &[PathBuf], started: Instant) -> Result<()> {
+    let failed = |error: io::Error| match is_gone(&error) {
         // The task that replaces it would not be frozen.
-        ErrorKind::NotFound => Error::Interrupted("a task that writes the volume has terminated during the export".to_owned()),
-        _ => Error::Failed(format!("cannot freeze the volume's tasks: {error}")),
+        true => Error::Interrupted("a task that writes the volume has terminated during the export".to_owned()),
+        false => Error::Failed(format!("cannot freeze the volume's tasks: {error}")),
     };
     let mut running = Vec::new();
-    for group in *writers {
+    for group in writers {
         // What an operator has frozen stays frozen.
         if std::fs::read(group.join("cgroup.freeze")).map_err(failed)?.starts_with(b"0") {
             running.push(group);
@@ -151,7 +170,7 @@ fn freeze(source @ Source { snapshot, writers, .. }: &Source, started: Instant) 
     let list: Vec<&[u8]> = running.iter().map(|group| group.as_os_str().as_bytes()).collect();
     std::fs::write(snapshot.join(FROZEN), list.join(&0)).of_state()?;
     running.iter().try_for_each(|group| std::fs::write(group.join("cgroup.freeze"), "1")).map_err(failed)?;
-    for group in *writers {
+    for group in writers {
         while !std::fs::read_to_string(group.join("cgroup.events")).map_err(failed)?.contains("frozen 1") {
             if started.elapsed() > source.max_freeze {
                 return Err(too_slow(source));
@@ -163,7 +182,7 @@ fn freeze(source @ Source { snapshot, writers, .. }: &Source, started: Instant) 
 }
 
 fn thaw(directory: &Path) -> io::Result<()> {
-    let unless_gone = |error: io::Error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) };
+    let unless_gone = |error: io::Error| if is_gone(&error) { Ok(()) } else { Err(error) };
     let list = match std::fs::read(directory.join(FROZEN)) {
         Ok(list) => list,
         Err(error) => return unless_gone(error),
@@ -175,6 +194,11 @@ fn thaw(directory: &Path) -> io::Result<()> {
             result.and(std::fs::write(Path::new(OsStr::from_bytes(group)).join("cgroup.freeze"), "0").or_else(unless_gone));
     }
     result.and_then(|()| std::fs::remove_file(directory.join(FROZEN)))
+}
+
+/// A control group can also be removed while one of its files is open.
+fn is_gone(error: &io::Error) -> bool {
+    error.kind() == ErrorKind::NotFound || error.raw_os_error() == Some(rustix::io::Errno::NODEV.raw_os_error())
 }
 
 fn too_slow(source: &Source) -> Error {

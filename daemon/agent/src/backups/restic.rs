@@ -6,10 +6,11 @@ use crate::prepare::transfers::{Running, socket_pair};
 use crate::prober::output::Output;
 use drover_api::restic::{Access, MASTERS_REPOSITORY, Repository};
 use drover_core::model::sandbox::{self, Manager};
-use drover_core::node::unit::{EnvironmentFile, PropertyValue, SKELETON, exec};
+use drover_core::node::unit::{EnvironmentFile, PropertyValue, SKELETON, exec, volumes_directory};
 use drover_pki::client::error_chain;
 use drover_systemd::RunResult;
 use itertools::Itertools;
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::Shutdown;
@@ -81,6 +82,23 @@ impl<'a> Restic<'a> {
         let created = std::fs::File::options().write(true).create_new(true).mode(0o600).open(&restic.environment);
         let written = created.and_then(|mut created| created.write_all(file.content.as_bytes()));
         written.map(|()| restic).map_err(|error| format!("the credentials for restic cannot be written: {error}"))
+    }
+
+    /// Fails if the destination is a directory on the mount of the node's system or of its data.
+    pub(super) async fn check_apart(&self) -> Result<(), String> {
+        let facts = self.running.facts();
+        let Some(directory) = self.access.directory().filter(|_| facts.manager == Manager::System) else { return Ok(()) };
+        let paths = [directory.to_owned(), "/".to_owned(), facts.data_dir.clone(), volumes_directory(&facts.data_dir)];
+        // Before Linux 5.8 it is 0.
+        let mount_of =
+            |path: String| statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID).map_or(0, |found| found.stx_mnt_id);
+        match tokio::task::spawn_blocking(move || paths.map(mount_of)).await {
+            Ok([own, others @ ..]) if own != 0 && others.contains(&own) => Err(format!(
+                "nothing is mounted at {directory}, so the backups would be lost with this node. Mount their file system; if you \
+                 copy them elsewhere yourself, bind-mount the directory on itself"
+            )),
+            _ => Ok(()),
+        }
     }
 
     /// Runs a command without input, and drops its output.

@@ -8,16 +8,14 @@
 //!
 //! When the leader closes the reply or is lost, or the agent stops, these sockets are closed, and the program exits.
 
-use crate::freezes::Freezes;
+use crate::freezes::{Freezes, Writers};
 use crate::prepare::programs;
-use crate::prepare::volumes::STARTED_SUFFIX;
 use crate::streams::StreamOpener;
 use bytes::BytesMut;
 use drover_api::agent::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferReport};
 use drover_core::model::ids::{TaskId, VolumeId};
 use drover_core::model::sandbox::Manager;
 use drover_core::model::time::Millis;
-use drover_core::model::volume::VolumeRequest;
 use drover_core::node::unit::{Ledger, NodeFacts, PropertyValue, VolumeRecord, exec, is_volume_id, unit_name, volume_path};
 use drover_pki::batch::write_line;
 use drover_pki::client::{BodyError, ClusterClient, error_chain};
@@ -35,7 +33,7 @@ use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream as BlockingStream;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::net::unix::OwnedWriteHalf;
@@ -123,21 +121,11 @@ pub(crate) struct Running {
     pub(crate) systemd: Systemd,
     /// The name of its streams.
     pub(crate) name: String,
-    /// The tasks that may write its volumes.
-    writers: Vec<TaskId>,
-    /// When these were listed.
-    since: SystemTime,
+    writers: Arc<Writers>,
     reports: mpsc::Sender<Vec<u8>>,
 }
 
 impl TransferJob {
-    /// Whether a task has started with one of its shared volumes, which a snapshot has not frozen.
-    fn has_new_writer(&self, since: SystemTime) -> bool {
-        let further = if let TransferWork::Backup { further, .. } = &self.work { further.as_slice() } else { &[] };
-        let started_at = |volume: &PathBuf| std::fs::metadata(format!("{}{STARTED_SUFFIX}", volume.display()))?.modified();
-        further.iter().chain([&self.directory]).flat_map(started_at).any(|at| (since..=SystemTime::now()).contains(&at))
-    }
-
     /// The directory beside the volume in which it makes a copy, and which is removed afterwards.
     pub fn scratch(&self) -> Option<PathBuf> {
         let has_one = matches!(
@@ -176,16 +164,9 @@ impl Transfers {
         Self(Arc::new(Shared { opener, tree, facts, droverd, permits: Semaphore::new(TRANSFERS_MAX), freezes }))
     }
 
-    /// The tasks that may write any of these volumes.
-    pub(crate) fn writers_of(volumes: &[&VolumeId], ledger: &Ledger) -> Vec<TaskId> {
-        let writes = |request: &VolumeRequest| request.id().is_some_and(|id| volumes.contains(&id)) && request.may_write();
-        let writers = ledger.tasks.iter().filter(|(_, task)| task.spec.options.volumes.iter().any(writes));
-        writers.map(|(task, _)| task.clone()).collect_vec()
-    }
-
     /// Starts a transfer, whose streams have this name.
     pub(crate) fn start(&self, name: String, transfer: NodeTransfer, ledger: &Ledger, systemd: Option<Systemd>) {
-        self.serve(name, Self::writers_of(&[&transfer.volume], ledger), systemd, move |running| async move {
+        self.serve(name, vec![transfer.volume.clone()], ledger, systemd, move |running| async move {
             let Ok(_permit) = running.shared.permits.try_acquire() else {
                 return interrupted(format!("{TRANSFERS_MAX} transfers of volumes are in progress already"));
             };
@@ -198,11 +179,12 @@ impl Transfers {
     pub(crate) fn serve<F: Future<Output = TransferReport> + Send>(
         &self,
         name: String,
-        writers: Vec<TaskId>,
+        volumes: Vec<VolumeId>,
+        ledger: &Ledger,
         systemd: Option<Systemd>,
         work: impl FnOnce(Running) -> F + Send + 'static,
     ) {
-        let shared = Arc::clone(&self.0);
+        let (shared, writers) = (Arc::clone(&self.0), self.0.freezes.watch(volumes, ledger));
         tokio::spawn(async move {
             let (reports, lines) = mpsc::channel(4);
             let work = async {
@@ -211,7 +193,6 @@ impl Transfers {
                     systemd,
                     name: name.clone(),
                     writers,
-                    since: SystemTime::now(),
                     reports: reports.clone(),
                 };
                 let last = match systemd.map(running) {
@@ -272,8 +253,12 @@ impl Running {
 
     /// The directories of the control groups of the writers that run.
     pub(crate) async fn groups_of_writers(&self) -> Result<Vec<PathBuf>, TransferReport> {
+        self.groups_of(&self.writers.tasks.lock().await).await
+    }
+
+    async fn groups_of(&self, tasks: &[TaskId]) -> Result<Vec<PathBuf>, TransferReport> {
         let mut groups = Vec::new();
-        for task in &self.writers {
+        for task in tasks {
             let details = self.systemd.describe(&unit_name(task)).await.map_err(|error| interrupted(error_chain(&error)))?;
             let Some(group) = details.map(|details| details.control_group).filter(|group| !group.is_empty()) else { continue };
             let missing = || TransferReport::Failed { reason: "tasks cannot be frozen without cgroup v2".to_owned() };
@@ -351,7 +336,7 @@ impl Running {
         reports: &mut BufReader<UnixStream>,
         mut is_forwarded: impl FnMut(&TransferReport) -> bool,
     ) -> Option<TransferReport> {
-        let (unit, mut line, mut is_frozen) = (job.unit(), Vec::new(), false);
+        let (unit, mut line, mut frozen) = (job.unit(), Vec::new(), None);
         while reports.read_until(b'\n', &mut line).await.is_ok_and(|length| length > 0) {
             let line = std::mem::take(&mut line);
             let Ok(next) = serde_json::from_slice::<TransferReport>(&line) else {
@@ -359,17 +344,24 @@ impl Running {
                 continue;
             };
             if next == TransferReport::Freezing {
-                self.shared.freezes.record(&self.writers, &self.name, job.max_freeze());
-                is_frozen = true;
+                let tasks = if let Some(tasks) = frozen.take() { tasks } else { self.writers.tasks.lock().await };
+                self.shared.freezes.record(&tasks, &self.name, job.max_freeze());
+                let mut reply = Vec::new();
+                match self.groups_of(&tasks).await {
+                    Ok(groups) => write_line(&groups, &mut reply),
+                    Err(last) => {
+                        // This ends the program.
+                        reports.get_mut().shutdown().await.ok();
+                        return Some(last);
+                    }
+                }
+                // It may have exited.
+                reports.get_mut().write_all(&reply).await.ok();
+                frozen = Some(tasks);
                 continue;
             }
-            if !matches!(next, TransferReport::Running { .. }) && std::mem::take(&mut is_frozen) {
-                self.shared.freezes.record(&self.writers, &self.name, Duration::ZERO);
-                if job.has_new_writer(self.since) {
-                    // This ends the program.
-                    reports.get_mut().shutdown().await.ok();
-                    return Some(interrupted("a task that writes the volume has started during the snapshot"));
-                }
+            if let Some(tasks) = frozen.take_if(|_| !matches!(next, TransferReport::Running { .. })) {
+                self.shared.freezes.record(&tasks, &self.name, Duration::ZERO);
             }
             if is_forwarded(&next) {
                 self.report(&next).await;

@@ -20,6 +20,7 @@ pub(crate) use meter::has_project_quotas;
 pub use order::{STARTED_SUFFIX, VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
 pub use tree::{TreeEntry, walk_tree};
 
+use crate::freezes::Freezes;
 use crate::prepare::programs;
 use drover_api::agent::{NodeReply, VolumeUsage};
 use drover_core::model::ids::{TaskId, VolumeId};
@@ -73,6 +74,7 @@ pub(crate) struct Volumes(Arc<Shared>);
 struct Shared {
     facts: NodeFacts,
     droverd: String,
+    freezes: Freezes,
     memory: Mutex<Memory>,
     /// The containers that 0.1.0 has started, by instance, until their volumes have their host names.
     unkept_names: tokio::sync::Mutex<Vec<Vec<LastingName>>>,
@@ -102,13 +104,14 @@ struct Memory {
 type Identity = (u64, u32);
 
 impl Volumes {
-    pub(crate) fn new(facts: &NodeFacts, recorded: &Ledger) -> Self {
+    pub(crate) fn new(facts: &NodeFacts, recorded: &Ledger, freezes: Freezes) -> Self {
         let unkept_names = tokio::sync::Mutex::new(host_names::of_earlier_release(recorded, facts));
         let droverd = programs::droverd();
         let meter = Arc::new(tokio::sync::Mutex::new((Meter::default(), Instant::now())));
         Self(Arc::new(Shared {
             facts: facts.clone(),
             droverd,
+            freezes,
             memory: Mutex::default(),
             unkept_names,
             users: Default::default(),
@@ -146,6 +149,7 @@ impl Volumes {
         if volumes.is_empty() && disk_limit.is_none() {
             return Ok(());
         }
+        self.0.freezes.admit(task, spec).await;
         self.keep_names(systemd).await.map_err(StartError::Resources)?;
         tokio::task::block_in_place(|| host_names::record_start(task, spec, facts))
             .map_err(|error| StartError::Resources(format!("the node cannot record its start: {error}")))?;
@@ -160,7 +164,7 @@ impl Volumes {
         };
         let state = |volume: &PlannedVolume| Some((volume.record.clone(), user.clone(), identity_of(volume)?));
         let is_ready = |volume: &PlannedVolume| match volume.is_own {
-            // Each task needs a view, and each start of a writer is recorded.
+            // Each task needs a view.
             _ if volume.is_shared => false,
             true => state(volume).is_some_and(|state| self.memory().prepared.get(&volume.record.id) == Some(&state)),
             false => user == VolumeUser::OfImage && state(volume).is_some(),

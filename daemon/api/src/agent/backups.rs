@@ -29,6 +29,10 @@ pub enum BackupOrder {
         /// Whether it also writes a lock.
         writes: bool,
     },
+    /// Fails if the destination is a directory on the mount that has the node's volumes.
+    TestApart,
+    /// Marks the repository as [retired](crate::restic::RETIRED).
+    Retire,
     /// Sends the output of `restic snapshots --json`. If that lacks snapshots, [`Exporting`](super::TransferReport::Exporting) says so.
     List,
     /// Makes a backup.

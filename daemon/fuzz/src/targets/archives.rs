@@ -43,7 +43,13 @@ pub(super) fn volume_archive(bytes: &[u8]) {
     }
     // Without root, an export cannot read every mode.
     let mut archive = Vec::new();
-    let source = Source { volumes: &[at("volume")], snapshot: &at("snapshot"), writers: &[], max_freeze: Default::default() };
+    let source = Source {
+        volumes: &[at("volume")],
+        snapshot: &at("snapshot"),
+        writers: &[],
+        present_writers: None,
+        max_freeze: Default::default(),
+    };
     if export(&source, &mut archive, &|_| {}, &Progress::default()).is_ok() {
         let rules = ImportRules { size: None, is_privileged: true };
         import(&at("again"), rules, &mut archive.as_slice(), &Progress::default()).expect("an export can be imported");

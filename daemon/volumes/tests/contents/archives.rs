@@ -13,8 +13,13 @@ const ANYTHING: ImportRules = ImportRules { size: None, is_privileged: true };
 
 fn exported(volume: &Path, writers: &[PathBuf]) -> (Vec<u8>, String) {
     let (mut archive, sentence) = (Vec::new(), RefCell::default());
-    let source =
-        Source { volumes: &[volume.to_owned()], snapshot: &volume.with_extension("export"), writers, max_freeze: LONG };
+    let source = Source {
+        volumes: &[volume.to_owned()],
+        snapshot: &volume.with_extension("export"),
+        writers,
+        present_writers: None,
+        max_freeze: LONG,
+    };
     let announce = |stage| {
         if let Stage::Consistent(text) = stage {
             *sentence.borrow_mut() = text;
@@ -223,7 +228,13 @@ fn the_volumes_of_an_instance_have_one_moment_or_nothing_is_frozen() {
             }
             stages.borrow_mut().push(stage);
         };
-        let source = Source { volumes: &volumes, snapshot: &at("data.backup"), writers: &[at("group")], max_freeze };
+        let source = Source {
+            volumes: &volumes,
+            snapshot: &at("data.backup"),
+            writers: &[at("group")],
+            present_writers: None,
+            max_freeze,
+        };
         let result = export(&source, &mut fs::File::create(at("stream")).unwrap(), &announce, &Progress::default());
         clean_up_snapshot(source.snapshot).unwrap();
         if max_freeze.is_zero() {
@@ -235,6 +246,24 @@ fn the_volumes_of_an_instance_have_one_moment_or_nothing_is_frozen() {
             assert_eq!(imported(&at(name), ANYTHING, archive), Ok(()));
             assert_eq!(fs::read_to_string(at(name).join("row")).unwrap(), "at the freeze");
         }
+    }
+}
+
+#[test]
+fn a_snapshot_freezes_the_writers_of_its_moment() {
+    for has_writer in [true, false] {
+        let directory = directory();
+        let at = |name: &str| directory.path().join(name);
+        shell(&at("volume"), "echo early >row");
+        shell(&at("new"), "echo 0 >cgroup.freeze; echo frozen 1 >cgroup.events");
+        let (writers, later) = (Vec::from_iter(has_writer.then(|| at("exited"))), RefCell::new(vec!["new", "exits"]));
+        let ask = || vec![at(later.borrow_mut().pop().unwrap())];
+        let (volumes, snapshot, mut archive) = (&[at("volume")], &at("volume.backup"), Vec::new());
+        let source = Source { volumes, snapshot, writers: &writers, present_writers: Some(&ask), max_freeze: LONG };
+        let announce = |stage| fs::write(at("volume/row"), if stage == Stage::Freezing { "frozen" } else { "late" }).unwrap();
+        assert_eq!(export(&source, &mut archive, &announce, &Progress::default()), Ok(()));
+        assert_eq!(imported(&at("import"), ANYTHING, &archive), Ok(()));
+        assert_eq!(["import/row", "new/cgroup.freeze"].map(|name| fs::read_to_string(at(name)).unwrap()), ["frozen", "0"]);
     }
 }
 
@@ -276,8 +305,13 @@ fn an_export_without_a_snapshot_fails_if_a_task_starts_to_write() {
     }
     let directory = directory();
     shell(directory.path(), "seq 900000 >large");
-    let source =
-        Source { volumes: &[directory.path().to_owned()], snapshot: Path::new("unused"), writers: &[], max_freeze: LONG };
+    let source = Source {
+        volumes: &[directory.path().to_owned()],
+        snapshot: Path::new("unused"),
+        writers: &[],
+        present_writers: None,
+        max_freeze: LONG,
+    };
     let result = export(&source, &mut Changing(directory.path()), &|_| {}, &Progress::default());
     assert_eq!(result, Err(Error::Interrupted("a process has changed `large` while the volume was read".into())));
 }

@@ -59,5 +59,5 @@ pub enum VolumeUser {
 pub const VOLUME_SUFFIXES: [&str; 9] =
     ["", ".deleted", ".partial", ".export", ".backup", ".seeding", STARTED_SUFFIX, ".draft", ".json"];
 
-/// That of the file which each start of a writer of a shared volume touches.
+/// That of the file which the starts of the tasks of a shared volume lock.
 pub const STARTED_SUFFIX: &str = ".started";
