@@ -7,9 +7,12 @@ use crate::setup::recover;
 use crate::text;
 use drover_api::drover::Time;
 use drover_api::restic::{self, Access, MASTERS_REPOSITORY, Repository};
+use drover_pki::authority::cluster_of;
 use drover_pki::backup::Backup;
+use drover_pki::client::ClusterClient;
 use drover_pki::recovery::{Opener, Part, RecoveryKey};
 use drover_pki::sealing::SealingKey;
+use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Read, Write};
@@ -68,6 +71,10 @@ pub(crate) async fn fetch(context: &CommandContext, args: &RestoreArgs, data_dir
     })?;
     restic::unread_snapshots(&errors).iter().for_each(|warning| context.screen.notice(&format!("warning: {warning}")));
     let backups = restic::backups(&list).map_err(failed)?;
+    if at.is_none() && restic::is_retired(&list) {
+        return Err(failed(format!("the recovery key {} has been replaced, and there are newer backups", key.id()))
+            .remedy("the same command with the newest key; if that is lost, with --at and the present time"));
+    }
     let none = || {
         failed(format!(
             "{} has no backup of the masters{}",
@@ -105,9 +112,27 @@ pub(crate) async fn fetch(context: &CommandContext, args: &RestoreArgs, data_dir
         .map_err(|why| failed(why).remedy(format!("if that backup is damaged, the same command with an --at before {when}")))?;
     let mut backup = Backup::parse(state, Path::new(archive.file()))
         .map_err(|error| recover::failure("the backup cannot be used", &error))?;
+    if !args.rehearsal
+        && let Some(address) = running_master(&backup).await
+    {
+        std::fs::remove_file(&path).ok();
+        return Err(failed(format!(
+            "it still has a master at {address}, and a copy would run its jobs and write its backups too"
+        ))
+        .remedy("stop that master; or, for practice, the same command with --rehearsal"));
+    }
     backup.destination = serde_json::to_vec(&repository.access).ok();
     (backup.keys, backup.history, backup.is_rehearsal) = (keys, Some(path), args.rehearsal);
     Ok(backup)
+}
+
+/// The address of a master in a backup at which its cluster still responds.
+async fn running_master(backup: &Backup) -> Option<String> {
+    let ask = async |address: String| {
+        let authority = ClusterClient::unauthenticated(&address).authority().await.ok()?;
+        (cluster_of(&authority) == Some(backup.cluster())).then_some(address)
+    };
+    join_all(backup.masters().into_iter().map(ask)).await.into_iter().flatten().next()
 }
 
 /// A `--at`.

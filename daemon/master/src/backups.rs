@@ -7,6 +7,7 @@ pub(crate) mod listing;
 pub(crate) mod local;
 mod masters;
 pub(crate) mod operation;
+mod readers;
 pub(crate) mod steps;
 
 use crate::agents::Agents;
@@ -30,6 +31,7 @@ use drover_pki::sealing::SealingKey;
 use futures_util::future::OptionFuture;
 use itertools::Itertools;
 use operation::{Kind, Operation};
+use readers::Readers;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
@@ -65,6 +67,7 @@ pub(crate) struct Backups {
     /// One for each repository and each node that a backup or a check uses or waits for.
     turns: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
     permits: Semaphore,
+    pub(crate) readers: Readers,
     /// Held while a destination is tested and set, or keys are replaced. With the key of the last attempt that has failed, which may have made a repository.
     pub(crate) setting_up: tokio::sync::Mutex<OnceLock<RecoveryKey>>,
 }
@@ -118,9 +121,22 @@ impl Backups {
         (keys, transfers, history): (Arc<SecretKeys>, Arc<VolumeTransfers>, Arc<History>),
         (credentials, data_dir): (Credentials, PathBuf),
     ) -> Self {
-        let (operations, turns, setting_up) = Default::default();
+        let (operations, turns, readers, setting_up) = Default::default();
         let permits = Semaphore::new(RUNNING_MAX);
-        Self { consensus, agents, keys, transfers, history, credentials, data_dir, operations, turns, permits, setting_up }
+        Self {
+            consensus,
+            agents,
+            keys,
+            transfers,
+            history,
+            credentials,
+            data_dir,
+            operations,
+            turns,
+            permits,
+            readers,
+            setting_up,
+        }
     }
 
     /// The destination of a state. The error is a sentence.

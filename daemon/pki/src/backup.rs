@@ -172,6 +172,14 @@ impl Backup {
         self.authority.cluster()
     }
 
+    /// The cluster addresses of its masters.
+    pub fn masters(&self) -> Vec<String> {
+        let line = self.bytes[self.snapshot_at..].split(|byte| *byte == b'\n').nth(1).unwrap_or_default();
+        let metadata: serde_json::Value = serde_json::from_slice(line).unwrap_or_default();
+        let masters = metadata["meta"]["last_membership"]["membership"]["nodes"].as_object().into_iter().flatten();
+        masters.filter_map(|(_, master)| master["address"].as_str()).map(str::to_owned).collect()
+    }
+
     /// Whether it [has secrets](has_secrets).
     pub fn has_secrets(&self) -> bool {
         has_secrets(&self.bytes[self.snapshot_at..])

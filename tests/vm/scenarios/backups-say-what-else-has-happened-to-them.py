@@ -3,6 +3,7 @@
 goes unnoticed, or gives a restore the wrong data."""
 
 MOUNT = "/mnt/backups"
+RESTORE = f"drover cluster init --agent --restore {MOUNT} --key-file /root/recovery.key"
 DATA = {"name": "data", "path": "data"}
 
 n1.give_disk(MOUNT, 128)
@@ -13,6 +14,8 @@ note_start()
 configure(n1)
 n1.succeed("drover cluster init --agent")
 wait_whole()
+n1.succeed("mkdir /mnt/local")
+assert "nothing is mounted" in backups("init /mnt/local", fails=True)
 key = n1.succeed(f"drover backups init {MOUNT}")
 for app in ("/db", "/other"):
     deploy(sleeper(app, 1, volumes=[DATA], backup={"check": 0}))
@@ -74,7 +77,12 @@ with subtest("backups that have disappeared are a problem"):
 
 with subtest("so is a copy of the cluster that is no rehearsal, and its backups are only restored on request"):
     write_file(n2, "/root/recovery.key", key)
-    n2.succeed(f"drover cluster init --agent --restore {MOUNT} --key-file /root/recovery.key", "drover backups restore --all --yes")
+    assert "still has a master" in n2.fail(f"{RESTORE} 2>&1")
+    n1.succeed("systemctl stop droverd-master")
+    n2.succeed(RESTORE)
+    n1.succeed("systemctl start droverd-master")
+    n2.succeed("drover backups restore --all --yes")
+    wait_whole()
     write(n2, "copy")
     n2.succeed("drover backups create /db")
     out, text = restored()
@@ -82,3 +90,8 @@ with subtest("so is a copy of the cluster that is no rehearsal, and its backups 
     assert restored("--of-any-cluster")[1] == "copy"
     backups("create /db")
     assert "another copy" in backup_set("/db")["warning"] and problems("backup_disturbed")
+
+with subtest("a former recovery key does not pass for the newest"):
+    n1.succeed("drover cluster rotate --recovery-key --yes")
+    n2.succeed("systemctl stop droverd-master", "rm -r /var/lib/droverd/master")
+    assert "there are newer backups" in n2.fail(f"{RESTORE} --rehearsal 2>&1")

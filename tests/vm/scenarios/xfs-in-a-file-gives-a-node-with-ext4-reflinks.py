@@ -9,7 +9,7 @@ from lab import host
 [recipe] = re.findall(r"^```sh\n(systemctl stop droverd-agent\n.*?)^```$", (host.REPO / "docs/reference/backups.md").read_text(), re.M | re.S)
 
 start_all()
-n1.succeed("insmod /usr/lib/lab-modules/loop.ko", "mkdir /mnt/backups")
+n1.succeed("insmod /usr/lib/lab-modules/loop.ko", "mkdir /mnt/backups", "mount --bind /mnt/backups /mnt/backups")
 bring_up_with_defaults()
 
 with subtest("the commands work"):

@@ -1,7 +1,7 @@
 //! The orders with which a node makes, checks and restores a backup. Each error is a sentence.
 
 use super::listing::{Listing, new_id, set_generations, to_forget};
-use super::operation::{Kind, Operation};
+use super::operation::Operation;
 use super::{Backups, Vault, node_of};
 use crate::agents::Agents;
 use crate::clock;
@@ -20,10 +20,12 @@ use drover_core::model::volume_transfer::{Phase, Transfer};
 use drover_core::state::{ClusterState, Command};
 use drover_pki::client::{Body, empty};
 use drover_pki::recovery::Opener;
+use futures_util::TryFutureExt;
 use itertools::Itertools;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tracing::warn;
 
 /// Size limit of a list of snapshots. One takes about 700 bytes.
 const LIST_BYTES_MAX: usize = 32 << 20;
@@ -179,20 +181,12 @@ impl Backups {
                 why = self.transfers.wait_for(|now| changed_policy(state, now, subject)) => Err(why),
             },
         };
-        // A prune moves the data that a restore is about to read.
-        let is_read = || {
-            self.operations()
-                .iter()
-                .any(|other| other.kind == Kind::Restore && other.source == *subject && !other.is_finished())
-        };
+        let forget = |snapshots| self.readers.unless_read(subject, remote.order(BackupOrder::Forget { snapshots }));
         let has_leftovers = saved.is_err() && progress.borrow().bytes > LEFTOVER_BYTES_MAX;
-        if has_leftovers
-            && !is_read()
-            && let Ok(Listing { backups, warning: None, .. }) = remote.open_and_list().await
-        {
+        if has_leftovers && let Ok(Listing { backups, warning: None, .. }) = remote.open_and_list().await {
             let own = backups.iter().filter(|backup| backup.id == id && backup.is_useless());
             let snapshots = own.flat_map(Backup::snapshots).map(|snapshot| snapshot.id.clone()).collect_vec();
-            record.prune_error = remote.order(BackupOrder::Forget { snapshots }).await.err();
+            record.prune_error = forget(snapshots).await.and_then(Result::err);
         }
         let consistency = saved?.or_else(|| has_command.then(|| "cmd has written the archive".to_owned()));
         let listing = remote.list().await?.without_foreign(state);
@@ -202,6 +196,17 @@ impl Backups {
         let made = backups.iter().find(|backup| backup.id == id).and_then(|backup| backup.generation);
         let made = made.ok_or("the destination does not list the backup that it has accepted")?;
         operation.set_backup(made, consistency);
+        if *subject == BackupSubject::Masters
+            && record.generations.is_empty()
+            && let Some(former) = record.earlier.first().and_then(|(id, _)| vault.with_former(id))
+        {
+            let former = Remote::new(&self.agents, node_of(state, subject)?, former.repository_of(subject))?;
+            // The test has a short time limit.
+            let retired = former.order(BackupOrder::Test { writes: false }).and_then(|()| former.order(BackupOrder::Retire));
+            if let Err(why) = retired.await {
+                warn!("cannot mark the backups with the former recovery key as outdated, ignoring: {why}");
+            }
+        }
         // A new backup shares the data of older ones, also if that is damaged.
         let doubt = warning.or_else(|| record.check_failure.is_some().then(|| "the last check has failed".to_owned()));
         (record.saved_at, record.failure, record.prune_error) = (Some(made.at), None, doubt);
@@ -210,14 +215,15 @@ impl Backups {
         let volumes = state.volumes_to_back_up(subject);
         let hosts = volumes.iter().map(|volume| volume.id.stem()).chain([MASTERS_REPOSITORY]).collect_vec();
         let snapshots = to_forget(&backups, made, &hosts, state.backup_policy(subject).keep);
-        if !snapshots.is_empty() && record.prune_error.is_none() && !is_read() {
+        if !snapshots.is_empty() && record.prune_error.is_none() {
             // The backup counts even if the leader is lost now.
             self.record(state, record.clone()).await;
-            let forgotten = remote.order(BackupOrder::Forget { snapshots: snapshots.clone() }).await;
+            let forgotten = forget(snapshots.clone()).await;
             backups = remote.list().await.map_or(backups, |listing| listing.without_foreign(state).backups);
             // Some versions of restic exit with 0 if the destination refuses.
             let is_left = backups.iter().flat_map(Backup::snapshots).any(|snapshot| snapshots.contains(&snapshot.id));
-            record.prune_error = forgotten.err().or_else(|| is_left.then(|| "the destination has kept them".to_owned()));
+            record.prune_error = forgotten
+                .and_then(|result| result.err().or_else(|| is_left.then(|| "the destination has kept them".to_owned())));
             set_generations(record, &backups);
         }
         Ok(())

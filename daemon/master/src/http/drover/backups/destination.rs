@@ -87,6 +87,10 @@ async fn test(api: &Api, state: &ClusterState, vault: &Vault) -> Result<bool, Pr
     let remotes = remotes.collect::<Result<Vec<_>, _>>().map_err(failed)?;
     let first =
         remotes.first().ok_or_else(|| failed("nodes make the backups, and none is up that supports them".to_owned()))?;
+    // With several nodes, the others show that it is not a directory of the first alone.
+    if remotes.len() == 1 {
+        first.order(BackupOrder::TestApart).await.map_err(failed)?;
+    }
     first.order(BackupOrder::Open { may_be_empty: true }).await.map_err(failed)?;
     let (listing, tests) =
         tokio::join!(first.list(), join_all(remotes.iter().map(|remote| remote.order(BackupOrder::Test { writes: false }))));

@@ -42,6 +42,7 @@ pub(in crate::http::drover) async fn start(
     for (source, target) in pairs {
         let BackupSubject::Instance { owner, instance } = &target else { continue };
         let cannot = |why: String| ProblemResponse::conflict(format!("{target} cannot be restored")).because(why);
+        let reader = (!request.dry_run).then(|| api.backups.readers.add(&source));
         let bytes = state.backups.record_of(&source).and_then(|record| record.newest()).map_or(0, |last| last.bytes);
         let node = node_for_restore(&state, owner, *instance, request.node.as_deref(), bytes)?.clone();
         let (remote, listing) = open(api, &state, &vault, &node, &source, request.at).await.map_err(|why| match bytes {
@@ -78,7 +79,7 @@ pub(in crate::http::drover) async fn start(
         operation.start_on(&node.info.host);
         operation.set_backup(generation, (!warnings.is_empty()).then(|| warnings.join("; ")));
         replaced.iter().for_each(|one| operation.count(&one.progress));
-        planned.push((operation, remote, replaced, !backup.is_of_command));
+        planned.push((operation, reader, remote, replaced, !backup.is_of_command));
     }
     let mut response = started(&planned.iter().map(|(operation, ..)| Arc::clone(operation)).collect_vec());
     if request.dry_run {
@@ -86,9 +87,12 @@ pub(in crate::http::drover) async fn start(
         return Ok(response);
     }
     api.propose(caller, Command::Atomic(commands)).await?;
-    for (operation, remote, replaced, is_privileged) in planned {
+    for (operation, reader, remote, replaced, is_privileged) in planned {
         let backups = Arc::clone(&api.backups);
-        api.backups.spawn(&operation, async move { backups.restore(remote, replaced, is_privileged).await });
+        api.backups.spawn(&operation, async move {
+            let _reader = reader;
+            backups.restore(remote, replaced, is_privileged).await
+        });
     }
     Ok(response)
 }
