@@ -36,7 +36,7 @@ pub use findings::Finding;
 pub use input::{Input, Source};
 pub use mounts::{Origin, Secret};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 pub use volumes::{Stored, keep_volumes};
 
@@ -52,6 +52,8 @@ pub struct Translation {
     /// The names of the volumes that belong to the project, and not to one service. Each has the file or directory that must be imported
     /// before its first use, if definitions cannot carry that.
     pub volumes: BTreeMap<String, Option<PathBuf>>,
+    /// Those that stand for a path which does not exist, and so is taken for a directory.
+    pub missing: BTreeSet<String>,
     /// What differs from Compose.
     pub reports: Vec<Finding>,
     /// With any of these the project must not be applied.
@@ -103,7 +105,7 @@ pub fn translate(input: &Input) -> Translation {
         aliases::check(&project);
         let mut mounts = mounts::Mounts::new(project.clone(), &group, input, &model.variables);
         translation.apps = services::translate(&project, &mut mounts);
-        (translation.secrets, translation.volumes) = (mounts.secrets, mounts.volumes);
+        (translation.secrets, translation.volumes, translation.missing) = (mounts.secrets, mounts.volumes, mounts.missing);
     }
     translation.reports = findings.reports.take().into_iter().collect();
     translation.refusals = findings.refusals.take().into_iter().collect();

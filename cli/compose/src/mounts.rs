@@ -7,7 +7,7 @@ use crate::forms::clean;
 use crate::input::Input;
 use crate::variables::Variables;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 const SECRET_BYTES_MAX: usize = 64 << 10;
@@ -64,6 +64,7 @@ pub(crate) struct Mounts<'a> {
     /// The mounted files of the current service so far.
     content: Content,
     pub(crate) volumes: BTreeMap<String, Option<PathBuf>>,
+    pub(crate) missing: BTreeSet<String>,
     pub(crate) secrets: BTreeMap<String, Secret>,
 }
 
@@ -74,8 +75,8 @@ impl<'a> Mounts<'a> {
         let binds = all.filter(|at| at.value["type"] == "bind" && !at.member("read_only").is_true());
         let sources = binds.filter_map(|at| Some(within(&directory, Path::new(&at.member("source").word()?))));
         let written = sources.filter(|path| path.is_relative()).map(|path| (clean(&directory.join(&path)), path)).collect();
-        let (directories, content, volumes, secrets) = Default::default();
-        Self { project, group, input, variables, directory, written, directories, content, volumes, secrets }
+        let (directories, content, volumes, missing, secrets) = Default::default();
+        Self { project, group, input, variables, directory, written, directories, content, volumes, missing, secrets }
     }
 
     pub(crate) fn translate(&mut self, service: &Field<'a>, app: &mut App) -> Vec<Mount<'a>> {
@@ -194,6 +195,7 @@ impl<'a> Mounts<'a> {
             at.refuse(format!("{text} and {} would be the same volume, {name}; use a named volume for one", first.display()));
         }
         let sub_path = place.file_name().filter(|_| place.is_file()).map(|name| name.to_string_lossy().into_owned());
+        self.missing.extend((!place.exists()).then(|| name.clone()));
         if exists && content.is_none_or(|content| content.is_incomplete) {
             self.volumes.insert(name.clone(), Some(place));
         }

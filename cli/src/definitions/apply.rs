@@ -192,10 +192,11 @@ pub(crate) async fn apply_documents(
     if let Some(plan) = plan.as_ref().filter(|plan| request.asks && !plan.to_confirm.is_empty()) {
         context.confirm(&plan.to_confirm.join(".\n"), false)?;
     }
-    for pull in plan.into_iter().flat_map(|plan| plan.pulls) {
+    let plan = plan.unwrap_or_default();
+    for pull in plan.pulls {
         images::pull_before_change(context, pull, wait.timeout).await?;
     }
-    project_volumes::fill(context, documents).await?;
+    project_volumes::fill(context, documents, &plan.new_volumes).await?;
     request.attempt.as_ref().map_or(Ok(()), Attempt::begin)?;
     let protected = request.owner.protected(documents);
     let (watch, applied) = loop {

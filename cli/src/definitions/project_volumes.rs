@@ -10,6 +10,7 @@ use drover_api::routes;
 use drover_compose::{Stored, keep_volumes};
 use serde_json::Value;
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::io::{self, BufWriter};
 use std::path::Path;
 use tempfile::NamedTempFile;
@@ -41,11 +42,26 @@ pub(super) async fn keep<'a>(
     let (mut documents, group) = (documents.clone(), format!("/{}", project.name));
     let apps = documents.apps.iter_mut().filter(|(id, _)| id.rsplit_once('/').is_some_and(|(parent, _)| parent == group));
     keep_volumes(&mut apps.map(|(id, app)| (id.as_str(), app)).collect(), &|name| project.volumes.contains_key(name), &stored);
+    for Stored { app: owner, name, .. } in stored.iter().filter(|volume| project.missing.contains(volume.name)) {
+        let Some(present) = context.client.find(routes::GetApp::at(owner)).await? else { continue };
+        let Some(file) = entries(&present.json["app"]).find(|entry| entry["name"] == *name).and_then(|it| it.get("subPath"))
+        else {
+            continue;
+        };
+        // The project had a file there when it was applied.
+        let apps = documents.apps.iter_mut().filter(|(id, _)| id.starts_with(&format!("{group}/")));
+        let mounts = apps.filter_map(|(_, app)| app.get_mut("volumes")?.as_array_mut()).flatten();
+        mounts.filter(|entry| entry["name"] == *name).for_each(|entry| entry["subPath"] = file.clone());
+    }
     Ok(Cow::Owned(documents))
 }
 
-/// Imports the directories that definitions cannot carry, unless their volumes exist.
-pub(super) async fn fill(context: &CommandContext, documents: &Documents) -> Result<(), Failure> {
+/// Imports the directories that definitions cannot carry, unless their volumes exist. `planned`: the nodes of new volumes.
+pub(super) async fn fill(
+    context: &CommandContext,
+    documents: &Documents,
+    planned: &BTreeMap<String, String>,
+) -> Result<(), Failure> {
     let Some(project) = documents.project.as_ref().map(|project| &project.translation) else { return Ok(()) };
     let group = format!("/{}/", project.name);
     let apps = || documents.apps.iter().filter(|(id, _)| id.starts_with(&group));
@@ -55,13 +71,14 @@ pub(super) async fn fill(context: &CommandContext, documents: &Documents) -> Res
         if volumes.iter().any(|volume| volume.app.as_deref() == Some(owner) && volume.name == *name) {
             continue;
         }
-        // The masters do not know the definitions yet.
+        // The plan of an earlier release names no node.
         let users = connected(apps().map(|(_, app)| app).collect(), name);
         let users = || users.iter().copied();
         let is_mounted = |volume: &&Volume| users().flat_map(entries).any(|entry| entry["name"] == volume.name);
         let beside = volumes.iter().filter(is_mounted).min_by_key(|volume| volume.app.as_deref() != Some(owner));
-        let node = beside.map(|volume| volume.node.as_str()).or_else(|| users().find_map(required_host)).map(str::to_owned);
         let volume = format!("{owner}:{name}");
+        let node = planned.get(&format!("{volume}:0")).or(beside.map(|volume| &volume.node));
+        let node = node.map(String::as_str).or_else(|| users().find_map(required_host)).map(str::to_owned);
         context.screen.notice(&format!("{volume}: importing {}", source.display()));
         let archive = pack(source).map_err(|error| {
             Failure::new(Exit::Usage, format!("{} cannot be archived; no app was changed", source.display()))

@@ -28,6 +28,9 @@ pub struct Plan {
     /// Those of the warnings that an interactive client lets its user confirm.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub to_confirm: Vec<String>,
+    /// The name of the node that each new volume of an app would get, by `APP:NAME:INSTANCE`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub new_volumes: BTreeMap<String, String>,
 }
 
 /// An image that nodes need for a planned change. They may have it already.

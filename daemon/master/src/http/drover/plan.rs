@@ -63,7 +63,8 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
     let changes = apps.chain(jobs).chain(notifiers).map(|(kind, change)| planned(kind, change)).collect_vec();
     let (secrets, pulls) = (response.secrets.clone(), pulls::of_commands(state, commands));
     let warnings = response.warnings.iter().cloned().chain(effects.warning()).collect_vec();
-    Plan { api_version: ApiVersion, changes, secrets, pulls, warnings, to_confirm: losses(state, commands) }
+    let new_volumes = effects.new_volumes();
+    Plan { api_version: ApiVersion, changes, secrets, pulls, warnings, new_volumes, to_confirm: losses(state, commands) }
 }
 
 /// The apps and jobs that a command changes. They cannot be confused: the id of an app begins with a slash.

@@ -62,6 +62,14 @@ impl<'a> Effects<'a> {
         effects
     }
 
+    /// The nodes of the volumes that the changed apps create.
+    pub(super) fn new_volumes(&self) -> BTreeMap<String, String> {
+        let changes = self.dry_run.iter().flat_map(|run| run.state().volumes.changes_since(&self.state.volumes));
+        let new = changes.filter_map(|(_, before, after)| after.filter(|_| before.is_none()));
+        let own = new.filter(|volume| self.changed_apps.contains_key(volume.owner.as_str()));
+        own.map(|volume| (volume.to_string(), volume.host.clone())).collect()
+    }
+
     /// That the apps could not be placed together.
     pub(super) fn warning(&self) -> Option<String> {
         if self.dry_run.as_ref().is_some_and(DryRun::is_exhausted) {

@@ -386,3 +386,17 @@ fn a_plan_places_everything_together() {
         assert_eq!(plan.warnings, [""; 0]);
     }
 }
+
+#[test]
+fn a_plan_names_the_nodes_of_new_volumes() {
+    for host in ["n1", "n2"] {
+        let mut state = with_nodes(&[]);
+        for id in ["n1", "n2"] {
+            let info = std::sync::Arc::make_mut(&mut state.agents.get_mut(id).unwrap().info);
+            info.abilities = drover_core::model::ability::Ability::names_of_this_release();
+        }
+        let (volumes, rules) = (json!([{"name": "data", "path": "data"}]), json!([["hostname", "LIKE", host]]));
+        let request = json!({"apps": [{"id": "/db", "cmd": "x", "volumes": volumes, "constraints": rules}]});
+        assert_eq!(json!(plan(&state, &request).new_volumes), json!({"/db:data:0": host}));
+    }
+}
