@@ -9,11 +9,15 @@ use crate::clock;
 use crate::leading::{lead_once, propose_until_decided};
 use drover_api::agent::TransferProgress;
 use drover_consensus::Consensus;
-use drover_core::decide::volume_moves::{is_worth_another_pass, obstacle};
+use drover_core::decide::volume_moves::{is_worth_another_pass, obstacle, prefetches};
 use drover_core::model::agent::Agent;
-use drover_core::model::ids::VolumeId;
+use drover_core::model::event::EventKind;
+use drover_core::model::framework::Launch;
+use drover_core::model::ids::{TaskId, VolumeId};
 use drover_core::model::one_off::OneOffKind;
+use drover_core::model::resources::Allocation;
 use drover_core::model::table::Table;
+use drover_core::model::task::{TaskSpec, TaskState};
 use drover_core::model::volume::Volume;
 use drover_core::model::volume_change::VolumeChange;
 use drover_core::model::volume_transfer::{Phase, Transfer};
@@ -185,11 +189,15 @@ impl VolumeTransfers {
         let progress = volumes.iter().map(|volume| self.track(transfer.copy_of(&volume.id))).collect_vec();
         let mut pass = Pass { volumes: &volumes, transfer, progress: &progress, interruptions: 0 };
         if first.phase.allows_tasks() {
+            let mut fetched = BTreeSet::new();
+            self.prefetch(&volumes, transfer, &mut fetched).await?;
             let _permit = self.copies.acquire().await.expect("it is never closed");
             let mut sent = Vec::new();
             while is_worth_another_pass(&sent) {
                 sent.push(self.pass(&mut pass, false).await?);
             }
+            // An app may have been deployed meanwhile.
+            self.prefetch(&volumes, transfer, &mut fetched).await?;
             // A migration that is killed leaves half of its work, and is not started again.
             let has_migration = |state: &ClusterState| {
                 let mut tasks = volumes.iter().flat_map(|volume| state.tasks_of_volume(&volume.id));
@@ -207,6 +215,43 @@ impl VolumeTransfers {
         };
         self.wait_for(|state| volumes.iter().all(|volume| is_stopped(state, &volume.id)).then_some(())).await;
         self.pass(&mut pass, true).await.map(|_| ())
+    }
+
+    /// Lets the target of a move fetch what its instances need, except what is among the `fetched`.
+    async fn prefetch(&self, volumes: &[Volume], transfer: &Transfer, fetched: &mut BTreeSet<String>) -> Result<(), String> {
+        loop {
+            let next = |state: &ClusterState| {
+                let mut all = prefetches(state, volumes, &transfer.to).into_iter();
+                let next = all.find(|(_, spec)| !fetched.contains(&key_of(spec)));
+                // That of a former leader or of a rollout.
+                let is_busy = next.as_ref().is_some_and(|(app, _)| state.prefetch_on(&transfer.to, app).is_some());
+                (!is_busy).then(|| next.map(|(app, spec)| (TaskId::of_app(&app.id, &clock::new_id()), Arc::new(spec))))
+            };
+            let Some((task, spec)) = self.wait_for(next).await else { return Ok(()) };
+            let launch = Launch { task, agent: transfer.to.clone(), allocation: Allocation::default(), spec };
+            let mut events = self.consensus.events().subscribe();
+            let command = || Command::LaunchTask { launch: Box::new(launch.clone()), at: clock::now() };
+            let is_launched = propose_until_decided(&self.consensus, RETRY_PAUSE, command).await;
+            if !is_launched
+                && self.consensus.read(|state| state.tasks_of_agent(&transfer.to).any(|it| it.spec.prefetched().is_some()))
+            {
+                // Another move was faster.
+                tokio::time::sleep(RETRY_PAUSE).await;
+                continue;
+            }
+            fetched.insert(key_of(&launch.spec));
+            while is_launched && let Ok(entry) = events.next().await {
+                let terminated = entry.events.iter().find_map(|event| match &event.kind {
+                    EventKind::TaskChanged(task) if task.id == launch.task && task.state.is_terminal() => Some(task),
+                    _ => None,
+                });
+                match terminated {
+                    Some(task) if task.state == TaskState::Finished || task.kill.is_some() => break,
+                    Some(task) => return Err(format!("{} could not start there: {}", task.spec.workload.name(), task.message)),
+                    None => {}
+                }
+            }
+        }
     }
 
     /// Copies what has changed in all volumes of a move. Returns the number of bytes that were sent.
@@ -256,6 +301,11 @@ struct Pass<'a> {
     /// For each of the volumes.
     progress: &'a [watch::Sender<TransferProgress>],
     interruptions: u32,
+}
+
+/// What tells the prefetches of a move apart.
+fn key_of(prefetch: &TaskSpec) -> String {
+    format!("{:?} {:?}", prefetch.workload, prefetch.prefetched())
 }
 
 /// Where a volume is.

@@ -90,6 +90,7 @@ impl DataNodes {
 pub fn with_data<'a>(state: &'a ClusterState, app: &App) -> Vec<&'a Agent> {
     let (staying, stopping): (Vec<&Task>, Vec<&Task>) = writers(state, app).partition(|task| task.kill.is_none());
     let recorded = state.apps.get(&app.id).into_iter().flat_map(|record| &record.data_nodes);
+    let recorded = recorded.chain(state.left_data.get(&app.id).into_iter().flat_map(|(_, nodes)| nodes));
     let all = staying.into_iter().map(|task| &task.agent).chain(recorded).chain(stopping.into_iter().map(|task| &task.agent));
     let mut seen = BTreeSet::new();
     all.filter(|id| seen.insert(*id)).filter_map(|id| state.agents.get(id)).collect_vec()

@@ -7,41 +7,72 @@ use crate::model::app_spec::task_spec;
 use crate::model::container::ContainerOptions;
 use crate::model::feature::Feature;
 use crate::model::ids::{AgentId, SecretName};
-use crate::model::image::Container;
+use crate::model::image::{Container, ImageSource};
 use crate::model::job::LEASE_DEFAULT;
 use crate::model::one_off::OneOffKind;
 use crate::model::resources::Scalars;
 use crate::model::store_paths;
 use crate::model::task::{Program, Task, TaskSpec};
 use crate::model::task_options::TaskOptions;
+use crate::model::volume_transfer::MOVE_VARIABLE;
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;
+use std::collections::BTreeSet;
 
-/// The next prefetch on `agent` that the stop of an `old` instance waits for. With `everyNode` there is none: one node that cannot pull must not keep
-/// all others from being updated.
+/// The next prefetch on `agent` that the stop of an `old` instance waits for.
 pub(crate) fn missing(state: &ClusterState, record: &AppRecord, old: &Task, agent: &AgentId) -> Option<TaskSpec> {
     let (app, rollout) = (&record.app, record.rollout.as_ref()?);
     let is_supported = state.has(Feature::Prefetches) && state.agents.get(agent)?.info.can(Ability::Prefetches);
-    if !is_supported || app.every_node || !old.is_running() {
+    // The replacement of a lost instance is about to serve.
+    let serves = old.is_running() || old.app_version() == rollout.healthy;
+    if !is_supported || !serves {
         return None;
     }
+    let mut all = of_app(app, old, false).into_iter();
+    all.find(|spec| spec.prefetched().is_some_and(|what| !rollout.prefetched.contains(&(agent.clone(), what.to_owned()))))
+}
+
+/// The prefetches for the instance that follows `old`. `is_moved`: it follows its volumes to a node that may have nothing.
+pub(super) fn of_app(app: &App, old: &Task, is_moved: bool) -> Vec<TaskSpec> {
     let prefetch = |line: String, container: Option<&Container>, pull_secret| {
         let container = container.map(|it| Box::new(Container { options: ContainerOptions::default(), ..it.clone() }));
         let mut bare =
             App { container, resources: Scalars::ZERO, version: app.version, ..App::new(app.id.clone(), Program::Shell(line)) };
         (bare.options.one_off, bare.options.pull_secret) = (Some(OneOffKind::Prefetch), pull_secret);
+        if is_moved {
+            bare.env.insert(MOVE_VARIABLE.to_owned(), String::new());
+        }
         TaskSpec { lease: Some(LEASE_DEFAULT), ..task_spec(&bare, &old.id, &[], &old.host) }
     };
-    let paths = store_paths::of_app(app).difference(&store_paths::of_task(&old.spec)).join(" ");
+    let present = if is_moved { BTreeSet::new() } else { store_paths::of_task(&old.spec) };
+    let paths = store_paths::of_app(app).difference(&present).join(" ");
     let of_paths = (!paths.is_empty()).then(|| prefetch(format!(": {paths}"), None, None));
     let others = app.options.all_sidecars().filter_map(|one| Some((one.container.as_ref()?, &one.pull_secret)));
     let images = app.container.as_deref().map(|own| (own, &app.options.pull_secret)).into_iter().chain(others);
     // A node keeps an image for the secret that has pulled it.
     let has_same_secrets = pull_secrets(&app.options).eq(pull_secrets(&old.spec.options));
-    let new = images
-        .filter(|(it, _)| it.source.force_pull || !has_same_secrets || !old.spec.template().images().contains(&it.source));
-    let mut all = of_paths.into_iter().chain(new.map(|(it, secret)| prefetch(":".to_owned(), Some(it), secret.clone())));
-    all.find(|spec| spec.prefetched().is_some_and(|what| !rollout.prefetched.contains(&(agent.clone(), what.to_owned()))))
+    let new = images.filter(|(it, _)| {
+        is_moved || it.source.force_pull || !has_same_secrets || !old.spec.template().images().contains(&it.source)
+    });
+    of_paths.into_iter().chain(new.map(|(it, secret)| prefetch(":".to_owned(), Some(it), secret.clone()))).collect_vec()
+}
+
+/// The nodes that have prefetched something for this version of an app, and wait for its instance.
+pub(crate) fn nodes(state: &ClusterState, app: &App) -> Vec<AgentId> {
+    done(state, app).into_iter().flatten().map(|(agent, _)| agent).dedup().cloned().collect_vec()
+}
+
+/// Keeps an instance from asking the registry again for what its node has just prefetched.
+pub(crate) fn skip_pulls(state: &ClusterState, app: &App, agent: &AgentId, spec: &mut TaskSpec) {
+    let Some(done) = done(state, app).filter(|done| !done.is_empty()) else { return };
+    let skip = |source: &mut ImageSource| source.force_pull &= !done.contains(&(agent.clone(), source.reference.clone()));
+    spec.image.iter_mut().for_each(|image| skip(&mut image.source));
+    let TaskOptions { init, sidecars, .. } = &mut *spec.options;
+    init.iter_mut().chain(sidecars.iter_mut()).filter_map(|one| one.container.as_mut()).for_each(|it| skip(&mut it.source));
+}
+
+fn done<'a>(state: &'a ClusterState, app: &App) -> Option<&'a BTreeSet<(AgentId, String)>> {
+    Some(&state.apps.get(&app.id).filter(|record| record.app.version == app.version)?.rollout.as_ref()?.prefetched)
 }
 
 fn pull_secrets(options: &TaskOptions) -> impl Iterator<Item = Option<&SecretName>> {

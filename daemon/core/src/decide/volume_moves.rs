@@ -1,7 +1,12 @@
 //! Decisions about moves of volumes: which ones move together, when the tasks are stopped, and when a transfer cannot succeed any more.
 
-use crate::model::ids::VolumeId;
+use crate::decide::prefetches;
+use crate::model::ability::Ability;
+use crate::model::app::App;
+use crate::model::feature::Feature;
+use crate::model::ids::{AgentId, VolumeId};
 use crate::model::resources::Scalars;
+use crate::model::task::TaskSpec;
 use crate::model::volume::{Volume, VolumeOwner};
 use crate::model::volume_transfer::Phase;
 use crate::state::ClusterState;
@@ -71,6 +76,22 @@ pub fn room(state: &ClusterState, volumes: &[&Volume], used: &dyn Fn(&Volume) ->
     let disk_bytes = volumes.iter().map(beyond_definition).fold(0, u64::saturating_add);
     let instances = instances_with(state, volumes);
     instances.iter().filter_map(of_task).fold(Scalars { disk_bytes, ..Scalars::default() }, |sum, task| sum.plus(&task))
+}
+
+/// The prefetches that the target of a move must complete before the running instances of its volumes are stopped, each with its app.
+pub fn prefetches<'a>(state: &'a ClusterState, volumes: &[Volume], to: &AgentId) -> Vec<(&'a App, TaskSpec)> {
+    let is_supported =
+        state.has(Feature::Prefetches) && state.agents.get(to).is_some_and(|it| it.info.can(Ability::Prefetches));
+    let running =
+        volumes.iter().flat_map(|volume| state.tasks_of_volume(&volume.id)).filter(|task| is_supported && task.is_running());
+    let of_tasks = running.filter_map(|task| {
+        let record = state.apps.get(task.spec.instance_of()?)?;
+        // In a held rollout it returns with its own version. `apply` only launches a prefetch under the current one.
+        let own = record.versions.get(&task.app_version()?).unwrap_or(&record.app);
+        let all = prefetches::of_app(&App { version: record.app.version, ..own.clone() }, task, true);
+        Some(all.into_iter().map(|spec| (&record.app, spec)))
+    });
+    of_tasks.flatten().collect_vec()
 }
 
 /// Whether another pass while the tasks run would shorten the last one. `sent`: the bytes that each pass so far has sent.

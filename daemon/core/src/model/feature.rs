@@ -202,6 +202,10 @@ pub enum Feature {
     ErrorLimits,
     /// A node fetches what the replacement of an instance needs before that instance stops.
     Prefetches,
+    /// Agents report how many containers their bridge takes.
+    BridgeSizes,
+    /// The nodes with the data of a deleted app are kept for the next app with its id.
+    LeftData,
     /// A job that the results of its parents rule out counts for the `runOn` of its children.
     RuledOutJobs,
     /// Tasks that boot a system, the nodes that grant that, and jobs that run its services.
@@ -212,6 +216,10 @@ pub enum Feature {
     SecretTemplates,
     /// `restart = "on-failure"`.
     FinalExits,
+    /// A restart runs the `beforeDeploy` of an app that has never had instances.
+    RepeatedCommands,
+    /// Definitions keep Docker's parameters for limits and signals.
+    UnitParameters,
     /// `portVariables = false`.
     OmittedVariables,
     /// Nodes publish ports that they do not offer.
@@ -236,9 +244,10 @@ impl Feature {
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ImageArchives => 12,
-            Maintenance => 13,
+            BridgeSizes => 13,
+            Maintenance | RepeatedCommands | UnitParameters => 13,
             FinalExits | OmittedVariables | PortsOnRequest => 13,
-            SharedVolumes | VolumeCopies | UnkeptPaths | Backups | Rotations => 13,
+            LeftData | SharedVolumes | VolumeCopies | UnkeptPaths | Backups | Rotations => 13,
             NodeUpgrades | StatusChecks | Terminals => 12,
             WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,

@@ -17,6 +17,9 @@ use std::fmt;
 /// Separates the first id of a volume from the id of the transfer that has made its directory.
 const SEPARATOR: &str = "--";
 
+/// The variable that tells the prefetch for a move from one for a rollout.
+pub(crate) const MOVE_VARIABLE: &str = "DROVER_MOVE";
+
 /// What happens to a volume.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {

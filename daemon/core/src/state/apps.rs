@@ -66,11 +66,13 @@ impl ClusterState {
             self.complete_deployment(&settling.id, events);
         }
         self.leave_deployments(&deployed);
+        changes.iter().filter(|change| change.to.is_none()).for_each(|change| self.record_deleted_dependency(&change.id));
         for (change, bytes) in measured {
             self.kill_prefetches(&change.id, events);
             self.index.byte_counts.replace_app_files(self.apps.get(&change.id).map(|record| &record.app), change.to.as_ref());
             match change.to.as_ref().zip(bytes) {
                 None => {
+                    self.keep_data_nodes(&change.id, events.at);
                     let removed = self.apps.remove(&change.id);
                     removed.iter().for_each(|record| self.keep_for_groups(record, deployment.version));
                     let versions = removed.iter().flat_map(|record| record.versions.values());
@@ -92,6 +94,7 @@ impl ClusterState {
                     self.move_instances_to(&app.id, app.version, self.instances_to_keep(app));
                     self.reassign_for_backoff(app);
                     let mut record = AppRecord::redefined(self.apps.get(&change.id), app);
+                    record.data_nodes.extend(self.left_data.remove(&app.id).iter().flat_map(|left| left.1.clone()));
                     if change.ownership.is_some() {
                         record.ownership.clone_from(&change.ownership);
                     }

@@ -3,8 +3,14 @@
 use super::{ClusterState, Rejection};
 use crate::model::feature::Feature;
 use crate::model::framework::Launch;
+use crate::model::ids::AppId;
 use crate::model::task::{Reason, Task, TaskState};
+use crate::model::time::Timestamp;
 use crate::model::written_paths::WrittenPaths;
+use itertools::Itertools;
+
+/// For how many deleted apps the nodes are kept.
+const LEFT_MAX: usize = 1000;
 
 impl ClusterState {
     /// Rejects an instance of an exclusive app on an agent where another one writes: it was planned before that was launched.
@@ -15,6 +21,23 @@ impl ClusterState {
             && self.apps.get(app).is_some_and(|record| record.app.is_exclusive())
             && self.tasks_of_agent(&launch.agent).any(is_writer);
         if is_second { Err(Rejection::Stale(format!("app {app}"))) } else { Ok(()) }
+    }
+
+    /// Must be called before an app is removed.
+    pub(super) fn keep_data_nodes(&mut self, id: &AppId, at: Timestamp) {
+        let record = self.apps.get(id).filter(|record| self.has(Feature::LeftData) && record.app.is_exclusive());
+        let Some(record) = record else { return };
+        let writers = self.tasks_of_app(id).filter(|task| task.kill.is_none() && !WrittenPaths::of_task(&task.spec).is_empty());
+        let nodes = writers.map(|task| &task.agent).chain(&record.data_nodes).unique().cloned().collect_vec();
+        if nodes.is_empty() {
+            return;
+        }
+        if self.left_data.len() >= LEFT_MAX
+            && let Some(oldest) = self.left_data.iter().min_by_key(|(_, (at, _))| *at).map(|(id, _)| id.clone())
+        {
+            self.left_data.remove(&oldest);
+        }
+        self.left_data.insert(id.clone(), (at, nodes));
     }
 
     /// Must be called when the kill of a task is requested, and when it has terminated.

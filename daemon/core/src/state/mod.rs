@@ -46,6 +46,7 @@ mod rotation;
 mod ruled_out;
 mod run_policies;
 mod runs;
+mod seats;
 mod secrets;
 mod size_limit;
 mod task_groups;
@@ -94,6 +95,7 @@ pub use owners::DECLARED_KEPT;
 pub use quotas::{WEIGHT_DEFAULT, weight_milli};
 pub use removed::REMOVED_KEPT;
 pub use replaced::Replaced;
+pub use seats::Seats;
 pub use size_limit::StateSize;
 pub use version::{ClusterVersion, STATE_VERSION, TooNew, check_supported, play_next_release, supported_version};
 pub use volume_sites::{VolumeSite, VolumeWait};
@@ -115,7 +117,7 @@ use crate::model::ids::{
 };
 use crate::model::instance::Instance;
 use crate::model::job::{Job, JobRecord, Run};
-use crate::model::join_token::JoinToken;
+use crate::model::join_token::{JoinToken, Joined};
 use crate::model::network::{Addresses, NetworkSettings, Numbers, Subnet};
 use crate::model::node_upgrade::Upgrade;
 use crate::model::notice::{Alarm, Notice, Outbox};
@@ -265,6 +267,9 @@ pub struct ClusterState {
     pub backups: Backups,
     /// Join tokens that are not used up, by the SHA-256 of their secret in hex.
     pub tokens: Table<String, JoinToken>,
+    /// The machines whose join tokens had creators, by their ids, until they are removed or a rotation locks them out.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub joined: Table<String, Joined>,
     /// Principals with an API token.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub principals: Table<PrincipalName, Principal>,
@@ -506,7 +511,7 @@ impl ClusterState {
             Command::SetProblem { key, notice, at: _ } => self.set_problem(key, notice),
             Command::AcknowledgeNotices { receipt, at } => self.acknowledge_notices(receipt, *at),
             Command::PutJoinToken { hash, token, at } => self.put_join_token(hash, token, *at),
-            Command::UseJoinToken { hash, role, at } => self.use_join_token(hash, *role, *at),
+            Command::UseJoinToken { hash, role, node, at } => self.use_join_token(hash, *role, node.as_ref(), *at),
             Command::PutPrincipal { name, principal, at } => self.put_principal(name, principal, *at),
             Command::RemovePrincipal { name, at: _ } => self.remove_principal(name),
             Command::PutSecret { secret, at: _ } => self.put_secret(secret, events),

@@ -14,8 +14,9 @@ use crate::model::notice::Cause;
 use crate::model::one_off::OneOffKind;
 use crate::model::quota::unreserved_part;
 use crate::model::reservation::VolumeKey;
-use crate::model::task::{FINAL_EXIT, KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
+use crate::model::task::{KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
 use crate::model::time::Timestamp;
+use crate::model::volume_transfer::MOVE_VARIABLE;
 use std::sync::Arc;
 
 impl ClusterState {
@@ -30,7 +31,7 @@ impl ClusterState {
             return Err(Rejection::Exists(format!("task {}", launch.task)));
         }
         let agent = self.agents.get(&launch.agent).ok_or_else(|| Rejection::NotFound(format!("agent {}", launch.agent)))?;
-        if !(agent.is_schedulable() || agent.is_up() && self.fills_node(launch)) {
+        if !(agent.is_schedulable() || agent.is_up() && (self.fills_node(launch) || launch.spec.prefetched().is_some())) {
             let why = if agent.is_up() { "cordoned" } else { "unreachable" };
             return Err(Rejection::LimitReached(format!("agent {} is {why}", launch.agent)));
         }
@@ -120,6 +121,8 @@ impl ClusterState {
         }
         self.start_status_updates(&task);
         self.record_one_off(&task, events);
+        self.record_seat(&task);
+        self.use_prefetches(&task);
         self.record_volumes(&task, at);
         self.take_address(&task);
         self.insert_task(task);
@@ -146,7 +149,7 @@ impl ClusterState {
                     };
                 }
                 let is_old = self.check_held(record, *version)?;
-                if record.app.version != *version && !is_old {
+                if record.app.version != *version && (!is_old || record.is_updated(&launch.spec, &launch.agent)) {
                     return Err(Rejection::Stale(format!("app {id}")));
                 }
                 if record.app.every_node {
@@ -417,8 +420,8 @@ impl ClusterState {
         }
         let is_final = state == TaskState::Finished && self.record_finish(&task);
         task.state = state;
-        task.reason = reason;
-        task.message = if is_final { FINAL_EXIT } else { message }.to_owned();
+        task.reason = if is_final { Reason::FinalExit } else { reason };
+        task.message = if is_final { "finished, and is not started again" } else { message }.to_owned();
         task.exit = status.and_then(|status| status.exit);
         let at = status.map_or(events.at, |status| status.at);
         let counts_by_agent = self.has(Feature::FailuresByAgent);
@@ -426,7 +429,10 @@ impl ClusterState {
         let implicates_agent = counts_by_agent && implicates_agent(&task);
         self.raise_generation(&task.agent);
         self.record_data_node(&task);
+        self.record_seat(&task);
         match &task.spec.workload {
+            // Its result only concerns the move.
+            Workload::App { .. } if task.spec.prefetched().is_some() && task.spec.env.get(MOVE_VARIABLE).is_some() => {}
             // A prefetch that fails counts like an instance that does, with the same back-off.
             Workload::App { .. }
                 if task

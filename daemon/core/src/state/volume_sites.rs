@@ -32,7 +32,7 @@ pub struct VolumeSite<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "the names of the fields explain them; each variant is documented")]
 pub enum VolumeWait {
-    /// The node with the volume does not answer, or has stopped. `backup`: the name and the time of its last one.
+    /// The node with the volume does not answer, or has stopped. `backup`: the argument that restores its last one, and its time.
     Unreachable { volume: String, host: String, backup: Option<(String, Timestamp)> },
     /// An operator has removed the node with the volume.
     Removed { volume: String, host: String, backup: Option<(String, Timestamp)> },
@@ -109,7 +109,9 @@ impl ClusterState {
 
     fn last_backup_of(&self, volume: &Volume) -> Option<(String, Timestamp)> {
         let subject = BackupSubject::Instance { owner: volume.owner.clone(), instance: volume.instance };
-        Some((subject.to_string(), self.backups.record_of(&subject)?.newest()?.at))
+        // Apps that share volumes only start when all these are back.
+        let is_tied = self.requests_of(&volume.owner).iter().any(|request| request.is_shared);
+        Some((if is_tied { "--all".to_owned() } else { subject.to_string() }, self.backups.record_of(&subject)?.newest()?.at))
     }
 
     /// The decision that a copy needs.
@@ -271,7 +273,7 @@ impl<'a> VolumeSite<'a> {
 }
 
 impl VolumeWait {
-    /// The name and the time of the last backup of a volume whose node is lost.
+    /// The `backup` of a volume whose node is lost.
     pub fn backup(&self) -> Option<&(String, Timestamp)> {
         if let Self::Unreachable { backup, .. } | Self::Removed { backup, .. } = self { backup.as_ref() } else { None }
     }

@@ -90,6 +90,17 @@ fn a_backup_is_due_at_the_slot_after_the_last_one() {
 }
 
 #[test]
+fn a_lost_volume_that_is_shared_is_restored_with_the_others() {
+    for (is_shared, expected) in [(false, "restore /db:0`"), (true, "restore --all`")] {
+        let mut state = cluster(BackupPolicy::default());
+        record(&mut state, saved(db(), &[110]));
+        state.apps.get_mut("/db").unwrap().app.options.volumes[0].is_shared = is_shared;
+        let site = state.volume_site(db().owner().unwrap(), &state.apps["/db"].app.options.volumes, 0, &|_| false);
+        assert!(site.wait.unwrap().way_out().unwrap().contains(expected));
+    }
+}
+
+#[test]
 fn an_imported_volume_is_due_like_a_new_one() {
     let mut state = cluster(BackupPolicy::default());
     let transfer = Transfer { id: "t".into(), to: AgentId::new("a"), host: "n1".into(), since: minute(200), is_first: false };

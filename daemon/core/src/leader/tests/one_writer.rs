@@ -222,6 +222,22 @@ fn a_second_writer_from_an_outdated_decision_is_rejected() {
 }
 
 #[test]
+fn an_app_that_is_deleted_and_defined_again_returns_to_its_data() {
+    for (version, host) in [(ClusterVersion::NEWEST, "b1"), (ClusterVersion(12), "a1")] {
+        let mut sim = database();
+        sim.state.version = version;
+        sim.edit(Edit::Remove);
+        sim.settle();
+        sim.pass_with_decisions(2);
+        assert!(sim.state.tasks.is_empty());
+        sim.put(writer);
+        sim.settle();
+        assert_eq!(sim.hosts(), [host]);
+        assert!(sim.state.left_data.is_empty());
+    }
+}
+
+#[test]
 fn an_older_cluster_version_records_no_nodes() {
     let mut sim = database();
     sim.state.version = ClusterVersion(11);

@@ -128,6 +128,9 @@ fn left_behind(state: &ClusterState, before: &App, after: Option<&App>) -> Optio
     nodes.retain(|agent| was_allowed(agent));
     nodes.truncate(before.instances.max(1) as usize);
     let why = match after {
+        None if before.is_exclusive() && state.has(Feature::LeftData) => {
+            "a renamed app only finds it with a constraint on hostname"
+        }
         None => "a new or renamed app only finds it with a constraint on hostname",
         Some(after) if before.is_exclusive() && !after.is_exclusive() => "it no longer stays on the nodes that have it",
         Some(after) if (1..nodes.len()).contains(&(after.instances as usize)) && after.is_exclusive() => {

@@ -75,8 +75,10 @@ pub(super) fn start_move<'a>(
     let volume = writable(state, request.grant, request.volume)?;
     reject_copy(state, volume)?;
     let mut volumes = companions(state, &volume.owner, volume.instance);
-    volumes.retain(|other| other.agent == volume.agent);
-    let wanted = request.node.map(|node| find_node(state, node)).transpose()?;
+    // After the loss of a node they can be apart, and their tasks wait until they are together.
+    let apart = volumes.extract_if(.., |other| other.agent != volume.agent).collect_vec();
+    let beside = apart.iter().filter_map(|other| state.agents.get(&other.agent)).find(|agent| agent.is_up());
+    let wanted = request.node.map(|node| find_node(state, node)).transpose()?.or(beside);
     if wanted.is_some_and(|wanted| wanted.info.id == volume.agent) {
         return Err(ProblemResponse::conflict(format!("{volume} is on {} already", volume.host)));
     }
@@ -182,7 +184,10 @@ pub(in crate::http::drover) fn node_for_restore<'a>(
     }
     let stand_in = unplaced(state, VolumeId::new(""), (owner.clone(), "", instance), Timestamp(0));
     let volumes = if own.is_empty() { vec![&stand_in] } else { own };
-    choose_node(state, &volumes, &room(state, &volumes, &|_| bytes / volumes.len() as u64), wanted, None).map_err(|why| {
+    let used = |volume: &Volume| if volumes.contains(&volume) { bytes / volumes.len() as u64 } else { 0 };
+    let choose = |volumes: &[&Volume]| choose_node(state, volumes, &room(state, volumes, &used), wanted, None);
+    // The others are lost too, and have to follow.
+    choose(&[&volumes[..], &others].concat()).or_else(|_| choose(&volumes)).map_err(|why| {
         cannot(why).remedy(format!("add a node that fits, or apply {owner} with constraints and resources that do"))
     })
 }

@@ -108,6 +108,16 @@ fn requests_about_volumes_get_a_node_or_the_reason() {
 }
 
 #[test]
+fn a_volume_that_is_apart_moves_to_the_others() {
+    let mut state = state();
+    // It has no volumes, which makes it the best node otherwise.
+    assert_eq!(state.apply(&Command::CordonAgent { agent: AgentId::new("n3"), cordon: None, at: NOW }).result, Ok(()));
+    check(&state, &Grant::Admin, "move /shop/db:log", "to n3");
+    state.volumes.get_mut("id0-t0--t0").unwrap().agent = AgentId::new("n2");
+    check(&state, &Grant::Admin, "move /shop/db:log", "ok /shop/db:log:0 to n2");
+}
+
+#[test]
 fn a_lost_volume_only_goes_to_a_node_that_reports_its_directory() {
     let mut state = state();
     let reattach = |state: &ClusterState, node| {
