@@ -21,7 +21,7 @@ pub(crate) fn check(documents: &Documents, plan: &Plan, force: bool) -> Result<(
     Err(Failure { because, ..failure })
 }
 
-fn losses(Varying { names, shared, naming }: &Varying, changes: &[PlannedChange]) -> Vec<String> {
+fn losses(Varying { names, shared, naming, overridden }: &Varying, changes: &[PlannedChange]) -> Vec<String> {
     let varying = || changes.iter().filter_map(|change| Some((change, names.get(&change.name)?)));
     let is_new_copy = varying().next().is_some() && varying().all(|(change, _)| change.change == ChangeKind::Create);
     let patterns: BTreeSet<_> = varying().map(|(change, pattern)| (change.kind == SubjectKind::App, pattern)).collect();
@@ -46,8 +46,12 @@ fn losses(Varying { names, shared, naming }: &Varying, changes: &[PlannedChange]
             (ChangeKind::Update, Some(group)) => Some(format!("{group} would lose its job {name}")),
             (ChangeKind::Update, _) if is_new_copy => Some(format!("{name} exists, and would be changed for a new copy")),
             (ChangeKind::Update, _) => {
-                let mut used = shared.get(name)?.iter().filter_map(|variable| naming.get_key_value(variable));
-                let (variable, value) = used.find(|(_, value)| fields.iter().any(|field| gains(field, value)))?;
+                let mut used = shared.get(name)?.iter().filter_map(|variable| naming.get_key_value(variable)).peekable();
+                let (variable, value) = match used.peek() {
+                    Some(_) => used.find(|(_, value)| fields.iter().any(|field| gains(field, value)))?,
+                    // Nothing in it shows its copy, so it belongs to the one with the default names.
+                    None => naming.iter().find(|(variable, _)| overridden.contains(*variable))?,
+                };
                 Some(format!("{name} has this name in every copy, and would be changed for {variable}={value}"))
             }
             _ => None,
@@ -76,7 +80,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let text = r#"vars = { env = "staging", tag = "2" }
             apps = [{ id = "/${var.env}/db", env.name = "${var.tag}" }]
-            jobs = [{ name = "dump", cmd = "dump ${var.env}" }, { name = "backup", cmd = "backup:${var.tag} ${var.env}" }]"#;
+            jobs = [{ name = "mail", cmd = "mail:${var.tag}" }, { name = "dump", cmd = "dump ${var.env}" }, { name = "backup", cmd = "backup:${var.tag} ${var.env}" }]"#;
         std::fs::write(&file, text).unwrap();
         let varying = crate::definitions::documents::read(&[file.path().to_owned()], false, false).0.varying.unwrap();
         let change = |(name, change): (&str, &str)| {
@@ -95,6 +99,7 @@ mod tests {
             ("update", ("backup", "update"), false),
             ("update", ("moved", "update"), true),
             ("none", ("dump", "update"), true),
+            ("none", ("mail", "update"), false),
             ("none", ("/staging/cache", "remove"), false),
             ("none", ("/staging/old/cache", "remove"), false),
             ("none", ("/shop/db", "remove"), true),
@@ -103,6 +108,10 @@ mod tests {
             let changes: Vec<PlannedChange> =
                 serde_json::from_value(Value::from_iter([("/staging/db", own), other].map(change))).unwrap();
             assert_eq!(losses(&varying, &changes).len(), usize::from(is_loss), "{own}, {other:?}");
+        }
+        let changes: Vec<PlannedChange> = serde_json::from_value(json!([change(("mail", "update"))])).unwrap();
+        for (variable, count) in [("tag", 0), ("env", 1)] {
+            assert_eq!(losses(&Varying { overridden: [variable.to_owned()].into(), ..varying.clone() }, &changes).len(), count);
         }
     }
 }

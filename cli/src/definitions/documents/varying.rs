@@ -11,6 +11,8 @@ pub(crate) struct Varying {
     pub(crate) shared: BTreeMap<String, BTreeSet<String>>,
     /// The variables that are in an id or a name, with their values.
     pub(crate) naming: BTreeMap<String, String>,
+    /// The variables whose value is not their default.
+    pub(crate) overridden: BTreeSet<String>,
 }
 
 /// The form of an id or a name, without outer slashes.
