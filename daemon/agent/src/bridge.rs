@@ -4,6 +4,7 @@
 //! ```text
 //!  the task's own unit: `droverd image run` records the connection in CONNECTIONS, and then makes it
 //!  a connection whose unit has stopped ─▶ droverd-bridge-collect.service: `droverd image disconnect`
+//!  any connection ─▶ droverd-bridge-heal.service: `droverd image heal-bridge`, which outlives the agent
 //! ```
 
 use crate::prepare::programs;
@@ -34,6 +35,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(30);
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 const UNIT: &str = "droverd-bridge-collect.service";
+const HEALER: &str = "droverd-bridge-heal.service";
 
 /// `[agent.images.bridge]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +58,13 @@ pub struct BridgeSettings {
     pub mtu: u32,
     /// The name servers of containers; empty: those of the node that a container can reach.
     pub name_servers: Vec<IpAddr>,
+}
+
+impl BridgeSettings {
+    /// The number of addresses for containers: all but those of the network, the node and broadcasts.
+    pub(crate) fn addresses(&self) -> Option<u32> {
+        u32::MAX.checked_shr(self.subnet.split_once('/')?.1.parse().ok()?)?.checked_sub(2)
+    }
 }
 
 impl Default for BridgeSettings {
@@ -99,6 +108,9 @@ pub(crate) struct Collector {
     properties: Arc<[(String, PropertyValue)]>,
     /// When the next search is due. Locked while the unit runs.
     due: Arc<Mutex<Instant>>,
+    /// The same two for the [`HEALER`].
+    healer: Arc<[(String, PropertyValue)]>,
+    healer_due: Arc<Mutex<Instant>>,
 }
 
 impl Collector {
@@ -106,17 +118,39 @@ impl Collector {
     pub(crate) fn new(droverd: &str, runtime: &str, slice: &str) -> Self {
         use PropertyValue as V;
         let text = |text: &str| V::Text(text.to_owned());
-        let argv = [droverd, "image", "--runtime", runtime, "disconnect"].map(str::to_owned).into();
-        let own = vec![
-            ("ExecStart", exec(argv)),
-            // CAP_NET_ADMIN and CAP_NET_RAW, for iptables.
-            ("CapabilityBoundingSet", V::U64(1 << 12 | 1 << 13)),
-            ("NoNewPrivileges", V::Bool(true)),
-            ("ProtectHome", text("yes")),
-            ("ProtectSystem", text("full")),
-        ];
-        let properties = programs::oneshot("drover: network of stopped containers", slice, TIMEOUT, own).into();
-        Self { properties, due: Arc::new(Mutex::new(Instant::now())) }
+        let own = |action: &str| {
+            vec![
+                ("ExecStart", exec([droverd, "image", "--runtime", runtime, action].map(str::to_owned).into())),
+                // CAP_NET_ADMIN and CAP_NET_RAW, for iptables.
+                ("CapabilityBoundingSet", V::U64(1 << 12 | 1 << 13)),
+                ("NoNewPrivileges", V::Bool(true)),
+                ("ProtectHome", text("yes")),
+                ("ProtectSystem", text("full")),
+            ]
+        };
+        let properties = programs::oneshot("drover: network of stopped containers", slice, TIMEOUT, own("disconnect")).into();
+        let mut healer = programs::oneshot("drover: rules of the bridge", slice, TIMEOUT, own("heal-bridge"));
+        healer.retain(|(name, _)| name != "Type");
+        healer.push(("Environment".to_owned(), V::Texts(vec![format!("PATH={}", programs::DIRECTORIES.join(":"))])));
+        let [due, healer_due] = [(); 2].map(|()| Arc::new(Mutex::new(Instant::now())));
+        Self { properties, due, healer: healer.into(), healer_due }
+    }
+
+    /// Starts the unit that restores the rules of the bridge, if that has containers.
+    pub(crate) fn heal_if_due(&self, systemd: &Systemd) {
+        let is_used = || Path::new(CONNECTIONS).read_dir().is_ok_and(|mut entries| entries.next().is_some());
+        let due = Arc::clone(&self.healer_due).try_lock_owned().ok();
+        let Some(mut due) = due.filter(|due| **due <= Instant::now() && is_used()) else { return };
+        let (properties, systemd) = (Arc::clone(&self.healer), systemd.clone());
+        tokio::spawn(async move {
+            match systemd.run_service(HEALER, &properties, [None; 3]).await {
+                Ok(RunResult::Succeeded) => return,
+                Ok(RunResult::Cancelled(_) | RunResult::Exists) => {}
+                Ok(RunResult::Failed(_)) => warn!("cannot restore the rules of the bridge: see `journalctl --unit={HEALER}`"),
+                Err(error) => warn!("cannot run {HEALER}, trying again later: {}", error_chain(&error)),
+            }
+            *due = Instant::now() + RETRY_DELAY;
+        });
     }
 
     pub(crate) fn collect_if_due(&self, systemd: &Systemd) {

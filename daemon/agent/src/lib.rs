@@ -43,6 +43,7 @@
 //! * A log stream (`logs`) is a blocking reader and a sender, at most 64. All of them share one connection to the
 //!   leader (`streams`).
 
+mod asked_topics;
 mod backups;
 mod bridge;
 mod certificates;
@@ -69,6 +70,7 @@ mod session;
 mod simulated;
 mod streams;
 
+pub use asked_topics::Asker;
 pub use bridge::{BridgeConfig, BridgeSettings, CONNECTIONS, NodeBridge, of_stopped_containers};
 pub use certificates::certificates_directory;
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides};
@@ -88,7 +90,7 @@ pub use prepare::volumes::{STARTED_SUFFIX, TreeEntry, VOLUME_SUFFIXES, VolumeOrd
 #[doc(hidden)]
 pub use prober::check_tasks;
 pub use services::{Discovery, SERVICES_CONFIRMED};
-pub use services_file::ServicesReader;
+pub use services_file::{ServicesReader, names_directory};
 #[doc(hidden)]
 pub use simulated::{SimulationTotals, simulate};
 
@@ -189,6 +191,7 @@ pub async fn run(
     let of_edge = nodes.clone().filter(|_| is_edge);
     let network = network::Network::start(&config.network, &resources.ports_on_request, id.clone(), &facts, nodes.clone());
     let address = machine::address::follow(config.address, masters, learned.subscribe(), nodes, stop_helpers.clone()).await;
+    let bridge = config.images.as_ref().and_then(|images| images.bridge.as_ref());
     let mut info = AgentInfo {
         id,
         host: config.name.clone(),
@@ -212,6 +215,7 @@ pub async fn run(
         runs_images: images.is_some(),
         supports_container_options: images.is_some(),
         has_bridge: facts.images.as_ref().is_some_and(|images| images.has_bridge),
+        bridge_addresses: bridge.and_then(|bridge| bridge.settings.addresses()).filter(|count| *count < config.limits.tasks),
         abilities: Ability::names_of_this_release(),
         network: network.report(),
     };

@@ -110,6 +110,8 @@ pub struct Scheduler {
     released_ports: Arc<ReleasedPorts>,
     /// The agents that probably have the Nix store paths and images of recently launched tasks.
     fetch_locations: FetchLocations,
+    /// See [`Scheduler::set_full_disks`].
+    full_disks: Arc<BTreeSet<AgentId>>,
 
     /// The state at the last decision.
     last_state: Baseline,
@@ -210,6 +212,7 @@ impl Scheduler {
             edges: (Arc::default(), 0),
             released_ports: Arc::default(),
             fetch_locations: FetchLocations::default(),
+            full_disks: Arc::default(),
             last_state: Baseline::default(),
             recheck: Changes::default(),
             agenda: Agenda::default(),
@@ -247,6 +250,7 @@ impl Scheduler {
             edges: self.edges.clone(),
             released_ports: Arc::clone(&self.released_ports),
             fetch_locations: self.fetch_locations.clone(),
+            full_disks: Arc::clone(&self.full_disks),
             ..new
         }
     }
@@ -291,6 +295,11 @@ impl Scheduler {
     /// What an operator has to do about the cluster network, as of the last decision.
     pub fn network_warnings(&self) -> &[String] {
         &self.subnets.warnings
+    }
+
+    /// Sets the agents that have reported a nearly full disk. They only get the tasks that no other agent takes.
+    pub fn set_full_disks(&mut self, agents: BTreeSet<AgentId>) {
+        self.full_disks = Arc::new(agents);
     }
 
     /// Records that an agent pulls an image on request. Tasks with this image then prefer the agent.

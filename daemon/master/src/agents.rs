@@ -15,9 +15,10 @@ pub(crate) mod query;
 mod session;
 pub(crate) mod transfers;
 mod usage;
+mod used_services;
 mod volumes;
 
-pub(crate) use usage::{Reports, UsageOfNodes};
+pub(crate) use usage::{Reports, UsageOfNodes, percent, percent_of};
 
 use crate::clock;
 use crate::rush::Rush;
@@ -212,7 +213,7 @@ impl Agents {
             transfers: Mutex::default(),
             edges: watch::Sender::default(),
             down_edges: watch::Sender::default(),
-            service_publisher: Arc::default(),
+            service_publisher: Arc::new(ServicePublisher::new(u64::MAX)),
             usage: Reports::default(),
             queries: Semaphore::new(QUERIES_MAX),
             pulls: Mutex::default(),
@@ -221,6 +222,11 @@ impl Agents {
             line_bytes_max,
             agents_max,
         }
+    }
+
+    /// Agents only get the services that they use if whole copies for all would have more bytes.
+    pub(crate) fn with_whole_copies_max(self, bytes: u64) -> Self {
+        Self { service_publisher: Arc::new(ServicePublisher::new(bytes)), ..self }
     }
 
     /// Records for the scheduler that an agent has pulled an image on request.

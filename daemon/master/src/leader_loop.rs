@@ -16,13 +16,16 @@ use drover_core::model::task::Workload;
 use drover_core::state::{ClusterState, Command, RunOutcome, weight_milli};
 use itertools::Itertools;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{Level, info, warn};
 
 /// This many routine commands of one decision are logged as one line.
 const SUMMARISED_MIN: usize = 100;
+
+/// How often the scheduler learns which disks are nearly full. That takes time for each agent.
+const DISKS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The leader loop, with the data that it uses in addition to the log.
 pub(crate) struct LeaderLoop {
@@ -81,6 +84,7 @@ impl LeaderLoop {
         let mut applied = self.consensus.applied();
         let mut agent_connected = self.agents.agent_connected();
         let mut edges = self.agents.follow_edges();
+        let mut disks_read_at = Instant::now();
         loop {
             // Leadership may have been lost and regained while this master waited for its proposals. Then start again.
             if !matches!(*leadership.borrow_and_update(), Leadership { is_me: true, term: current, .. } if current == term) {
@@ -93,6 +97,10 @@ impl LeaderLoop {
             // A separate statement, so that the edges are not locked during the decision.
             let current_edges = Arc::clone(&edges.borrow_and_update());
             framework_calls.pass_to(&mut scheduler);
+            if disks_read_at.elapsed() >= DISKS_INTERVAL {
+                disks_read_at = Instant::now();
+                scheduler.set_full_disks(self.agents.usage().full_disks(self.config.limits.disk_warning as u64));
+            }
             let mut decision = self.decide(&mut scheduler, current_edges);
             if network_warnings != scheduler.network_warnings() {
                 network_warnings = scheduler.network_warnings().to_vec();

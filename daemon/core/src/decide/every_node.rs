@@ -35,7 +35,7 @@ impl<'a> NodeFit<'a> {
     /// Why an instance does not fit on a node after those that the app has there have terminated. Empty if it does.
     pub fn reasons(&self, agent: &Agent) -> Vec<NoMatchReason> {
         let own = self.state.instances_on(&agent.info.id, &self.app.id);
-        let is_other = |task: &&Task| own.iter().all(|instance| *instance.id() != task.id);
+        let is_other = |task: &&Task| task.spec.prefetched().is_none() && own.iter().all(|instance| *instance.id() != task.id);
         let mut reasons = self.reasons_beside(agent, self.state.tasks_of_agent(&agent.info.id).filter(is_other).collect_vec());
         if own.iter().any(|instance| instance.task().spec.cluster_address().is_some()) {
             reasons.retain(|reason| !matches!(reason, NoMatchReason::Network(NoAddress::SubnetFull(_))));

@@ -17,7 +17,7 @@ use crate::model::resources::{Allocation, Pools, Ports, Scalars};
 use crate::model::sandbox;
 use crate::model::store_paths::{self, StorePath};
 use crate::model::template::Template;
-use crate::state::VolumeWait;
+use crate::state::{Seats, VolumeWait};
 use itertools::Itertools;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,6 +72,8 @@ pub struct Requirements {
     pub data_nodes: Option<DataNodes>,
     /// Where its volumes let it run. `None`: it has none, or they are not considered.
     pub volumes: Option<VolumePlaces>,
+    /// The seats that its rollout lets it take; `None`: all.
+    pub seats: Option<Seats>,
     /// Where it can run its service, if that is one of an app. Only a drain keeps it from such a node, as with `every_node`.
     pub service: Option<ServicePlaces>,
     /// The only agent that may take it: that of a run of a job with `everyNode`.
@@ -103,6 +105,7 @@ impl Requirements {
             preferred_agents: BTreeSet::new(),
             data_nodes: None,
             volumes: None,
+            seats: None,
             service: None,
             node: None,
             every_node: false,
@@ -138,6 +141,7 @@ impl Requirements {
 
     fn data_allows(&self, agent: &Agent) -> bool {
         self.node.as_ref().is_none_or(|node| *node == agent.info.id)
+            && self.seats.as_ref().is_none_or(|seats| seats.allows_node(&agent.info.id))
             && self.data_nodes.as_ref().is_none_or(|nodes| nodes.allows(&agent.info.id))
             && self.volumes.as_ref().is_none_or(|places| places.allows(&agent.info.id))
             && self.service.as_ref().is_none_or(|places| places.instances.contains_key(&agent.info.id))
@@ -401,6 +405,10 @@ pub fn no_match_reasons(
         let (rule, why) = (format!("app {}", places.app), "its system does not run on this node".to_owned());
         reasons.push(NoMatchReason::Constraint { rule, why, excludes: true });
     }
+    if requirements.seats.as_ref().is_some_and(|seats| !seats.allows_node(&agent.info.id)) {
+        let (rule, why) = ("of its rollout".to_owned(), "this node is kept for another version until it continues".to_owned());
+        reasons.push(NoMatchReason::Constraint { rule, why, excludes: false });
+    }
     if let Some(nodes) = &requirements.data_nodes {
         reasons.extend(nodes.is_held(&agent.info.id).then_some(NoMatchReason::DataHeld));
         reasons.extend(nodes.elsewhere(&agent.info.id).map(|hosts| NoMatchReason::DataElsewhere { hosts: hosts.to_owned() }));
@@ -426,6 +434,9 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
     reasons.extend(agent.info.lacks(&requirements.abilities).map(NoMatchReason::Lacks));
     if requirements.abilities.contains(&Ability::ClusterNetwork) {
         reasons.extend(agent.no_address().map(NoMatchReason::Network));
+    }
+    if agent.info.bridge_addresses == Some(0) && requirements.abilities.contains(&Ability::Bridge) {
+        reasons.push(NoMatchReason::Network(NoAddress::BridgeFull));
     }
     if !requirements.store_paths.is_empty() && agent.info.has_nix == Some(false) {
         reasons.push(NoMatchReason::Nix);
@@ -469,10 +480,11 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
 }
 
 /// The rank of an agent for a task; the smallest is the best. Compared in this order: recent repeated failures of the same app
-/// or job there, its number of tasks there, its recent failures there, and the utilization of the agent.
+/// or job there, a nearly full disk, its number of tasks there, its recent failures there, and the utilization of the agent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rank {
     repeated_failures: u32,
+    has_full_disk: bool,
     tasks: u32,
     failures: u32,
     utilization: u64,
@@ -486,10 +498,16 @@ impl Rank {
         let penalty = if requirements.preferred_agents.contains(id) { 0 } else { requirements.fetch_penalty() };
         Self {
             repeated_failures: counts.repeated_failures(id),
+            has_full_disk: false,
             tasks,
             failures: counts.failures(id),
             utilization: utilization(agent, free) + penalty,
         }
+    }
+
+    /// Adds whether the agent has reported a nearly full disk.
+    pub(crate) fn with_disk(self, has_full_disk: bool) -> Self {
+        Self { has_full_disk, ..self }
     }
 
     /// The best possible rank of an agent with this utilization that is not one of [`Requirements::preferred_agents`].

@@ -86,10 +86,7 @@ fn is_awaited(state: &ClusterState, plan: &Plan, record: &AppRecord) -> bool {
 /// Whether a version before this time has the same program, whatever values its secrets had.
 fn was_defined_before(state: &ClusterState, app: &App, at: Timestamp) -> bool {
     let versions = state.apps.get(&app.id).into_iter().flat_map(|record| record.versions.values());
-    versions.filter(|earlier| earlier.version < at).cloned().any(|mut earlier| {
-        state.fill_in_secrets(&mut earlier.options);
-        earlier.runs_same_program(app)
-    })
+    versions.filter(|earlier| earlier.version < at).any(|earlier| state.has_program_of(earlier, app))
 }
 
 /// Whether one of these apps depends on `id` after the plan, also through groups and other apps.

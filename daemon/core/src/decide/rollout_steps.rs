@@ -16,7 +16,7 @@ use crate::model::health::{Verdict, replace_output};
 use crate::model::ids::{AppId, DeploymentId, TaskId};
 use crate::model::instance::Instance;
 use crate::model::one_off::{OneOff, OneOffKind, OneOffState};
-use crate::model::rollout::{Held, NOT_UPDATED, Rollout, RolloutFailure, RolloutPhase, RolloutStep};
+use crate::model::rollout::{Held, NOT_UPDATED, Rollout, RolloutFailure, RolloutPhase, RolloutStep, SeatUse};
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppRecord, ClusterState, Command};
 use itertools::Itertools;
@@ -55,7 +55,8 @@ pub(crate) fn decide(
         Next::Unprepared(reason, task) => {
             // If that replaces no instance, the definition is restored. Otherwise each scaling would run the command again.
             let stays = |it: Instance<'_>| it.version() <= rollout.healthy || is_current(app, it);
-            (reason, task, app.rollout.rollback || state.instances_of_app(&app.id).all(stays))
+            let is_untouched = !rollout.seats.values().contains(&SeatUse::Updated);
+            (reason, task, app.rollout.rollback || (is_untouched && state.instances_of_app(&app.id).all(stays)))
         }
         Next::TooManyErrors(errors) => (errors.to_string(), Some(errors.worst), app.rollout.rollback),
         Next::Fail(mut reason) => {
@@ -190,8 +191,21 @@ fn next(
     match state.unprepared_dependency(record) {
         _ if rollout.phase == RolloutPhase::Failed => {}
         Some(other) => return Next::Unprepared(format!("{NOT_UPDATED} the beforeDeploy of {other} has not succeeded"), None),
+        None if rollout.waits
+            && let Some(other) = state.restored_dependency(record) =>
+        {
+            let remedy = "repair that, or repeat this change if it does not need it";
+            return Next::Unprepared(format!("{NOT_UPDATED} the last beforeDeploy of {other} has failed; {remedy}"), None);
+        }
         None if state.is_wait_over(record) => return Next::Step(RolloutStep::EndWait),
         None => {}
+    }
+    // This gives the seats of lost instances to the new version.
+    if state.lost_seats(record) > 0
+        && state.definition_of_lost(&app.id).is_some()
+        && let up @ 1.. = count_new(state, record, &|settling, it| settling.has_come_up(it, clock))
+    {
+        return Next::Step(RolloutStep::Progress(up));
     }
     // Canaries also get requests during a pause.
     if let Some(errors) = errors.take_if(|errors| errors.exceeds_limit(false)) {
@@ -267,7 +281,7 @@ fn kept(state: &ClusterState, record: &AppRecord, now: Timestamp) -> Held {
         _ => {
             let up = count_new(state, record, &|settling, it| settling.has_come_up(it, now));
             let count = record.healthy_count().min(record.app.instances);
-            match state.present_instances(record).old.min(count) {
+            match (state.present_instances(record).old + state.lost_seats(record)).min(count) {
                 // If a secret keeps the definition from being restored, at least its instances return.
                 _ if up == 0 && record.app.rollout.rollback && record.fallback().is_some() => Held { new: 0, old: count },
                 0 => Held { new: record.app.instances, old: 0 },

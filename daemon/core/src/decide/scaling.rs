@@ -15,6 +15,7 @@
 use crate::decide::data_nodes;
 use crate::decide::draining::{self, DRAINED, kill_drained};
 use crate::decide::settling::{Settling, is_current};
+use crate::model::agent::Agent;
 use crate::model::app::{Backoff, Failures};
 use crate::model::clock::Clock;
 use crate::model::deployment::Deployment;
@@ -71,7 +72,7 @@ pub(crate) enum Replacement {
     /// The same, but its replacement can only run on its node, and must fit there. Otherwise the app would be down until an operator
     /// notices it.
     InPlace,
-    /// The same for the only instance of an app that allows none to be up. Its replacement must fit on any node.
+    /// The same in an app that allows none to be up, until a new instance runs. Its replacement must fit on any node.
     Only,
     /// It leaves its node, and its replacement has been launched or it has never served.
     Moved,
@@ -202,9 +203,13 @@ impl<'a> Planner<'a, '_> {
             let mut records = deployment.current_actions().iter().filter_map(|action| state.apps.get(&action.app));
             records.all(|other| other.app.instances == 0)
         };
-        let is_waiting =
-            || state.deployments_of(&app.id).any(|it| it.is_waiting(&app.id) && (app.instances > 0 || only_stops(it)));
+        // If the stop is newer than the deployment, the steps are in the order of a start.
+        let delays = |it: &Deployment| app.instances > 0 || (it.version >= app.version && only_stops(it));
+        let is_waiting = || state.deployments_of(&app.id).any(|it| it.is_waiting(&app.id) && delays(it));
         let mut plan = Plan::default();
+        if self.awaits_dependents() {
+            return plan;
+        }
         // What the app waits for may need the volume.
         if held.is_some() || is_waiting() {
             for instance in state.instances_of_app(&app.id).filter(|it| !it.is_being_killed()) {
@@ -242,6 +247,28 @@ impl<'a> Planner<'a, '_> {
             }
         }
         plan
+    }
+
+    /// Whether a change has stopped the app together with one that depends on it and still runs, and has no steps that order them.
+    fn awaits_dependents(self) -> bool {
+        let (state, app) = (self.state, &self.record.app);
+        let has_all_apps =
+            |it: &Deployment| it.version == app.version && it.steps.iter().map(Vec::len).sum::<usize>() >= it.originals.len();
+        if app.instances > 0
+            || app.every_node
+            || !state.tasks_of_app(&app.id).any(Task::is_running)
+            || (self.record.held().is_none() && state.deployments_of(&app.id).any(has_all_apps))
+        {
+            return false;
+        }
+        let stopped = state.apps.values().filter(|other| other.app.instances == 0 && other.app.version == app.version);
+        stopped.filter(|other| other.app.id != app.id && state.depends_on(&other.app, app.id.as_str())).any(|other| {
+            let id = &other.app.id;
+            // Otherwise each could wait for the other.
+            let comes_later = |it: &Deployment| it.version >= app.version && it.is_waiting(id);
+            (other.held().is_some() || !state.deployments_of(id).any(comes_later))
+                && state.tasks_of_app(id).any(|task| state.agents.get(&task.agent).is_some_and(Agent::is_up))
+        })
     }
 
     fn plan_held(self, plan: &mut Plan<'a>, is_member: impl Fn(Instance<'a>) -> bool, wanted: &Wanted) {
@@ -291,16 +318,19 @@ impl<'a> Planner<'a, '_> {
         // Their replacements may fit on no other agent, so they stay at least until these have been launched.
         let remaining = instances.new.len().min(count) + instances.old.len() - outdated.len();
         let (moved, moving) = leaving.split_at(remaining.saturating_sub(count).min(leaving.len()));
-        for instance in outdated {
+        let surplus = instances.old.len().saturating_sub(count);
+        let has_new_running = instances.new.iter().any(|new| new.is_running());
+        for (index, instance) in outdated.into_iter().enumerate() {
             let is_bound = match app.has_own_volumes() {
                 true => instance.number().is_some(),
                 false => instances.new.len() + instances.old.len() <= count && data_nodes::returns(state, app, instance.task()),
             };
-            let is_only = count == 1 && instances.old.len() == 1 && instances.is_up(instance) && record.fallback().is_some();
+            let is_only =
+                limits.min_healthy == 0 && index >= surplus && instances.is_up(instance) && record.fallback().is_some();
             let replacement = match is_bound {
                 true => Replacement::InPlace,
                 false if is_only && instances.new.is_empty() => Replacement::Only,
-                false if is_only && !instances.new.iter().any(|new| new.is_running()) => continue,
+                false if is_only && !has_new_running => continue,
                 false => Replacement::Outdated,
             };
             group.replace([instance], replacement);
@@ -318,7 +348,9 @@ impl<'a> Planner<'a, '_> {
             self.replace_unhealthy(plan, &instances, &mut group, count.saturating_sub(instances.present()));
         }
 
-        let new_max = instances.new_max(count, limits.max_capacity).min(limits.max_capacity - needed);
+        // Seats keep the places of lost instances by themselves.
+        let kept_free = if app.has_seats() { 0 } else { needed };
+        let new_max = instances.new_max(count, limits.max_capacity).min(limits.max_capacity - kept_free);
         let missing = new_max.saturating_sub(instances.new.len());
         if wanted.may_launch {
             let unreplaced = count.saturating_sub(instances.new.len() + instances.old.len() + missing);
@@ -346,8 +378,15 @@ impl<'a> Planner<'a, '_> {
     }
 
     fn replace_lost(self, plan: &mut Plan<'a>, instances: &Instances<'_>, needed: usize) {
-        // The new version gets the first try at the place of one that terminates.
-        let lost = needed.saturating_sub(instances.old.len() + instances.old_killed);
+        let (state, app) = (self.state, &self.record.app);
+        let lost = match state.definition_of_lost(&app.id) {
+            Some(_) if app.has_seats() => {
+                let vacant = (app.instances as usize).saturating_sub(instances.old.len() + instances.new.len());
+                vacant.min(state.lost_seats(self.record) as usize)
+            }
+            // The new version gets the first try at the place of one that terminates.
+            _ => needed.saturating_sub(instances.old.len() + instances.old_killed),
+        };
         // One that is resized fails as a new instance.
         let is_resized = lost > 0 && self.record.fallback().is_some_and(|healthy| healthy.grows_into(&self.record.app));
         let of_new = is_resized.then(|| self.back_off(self.record.failures)).flatten();

@@ -9,7 +9,7 @@ use crate::model::ids::{AgentId, VolumeId};
 use crate::model::task::{Task, TaskSpec};
 use crate::model::template::Template;
 use crate::model::volume::{BoundVolume, INSTANCE_VARIABLE, Volume, VolumeOwner, VolumeRequest};
-use crate::state::{ClusterState, VolumeWait};
+use crate::state::{ClusterState, Seats, VolumeWait};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The places of the missing tasks.
@@ -90,6 +90,20 @@ impl VolumePlaces {
         }
         places.hosts = names(&Vec::from_iter(agents.into_iter().filter_map(|id| state.agents.get(id))));
         Some(places)
+    }
+
+    /// Removes the places that a rollout keeps for another version.
+    pub fn limit_to(&mut self, seats: &Seats) {
+        self.fresh.retain(|place| seats.allows_number(place.number));
+        self.returning.retain(|agent, places| {
+            for place in places.iter().filter(|place| !seats.allows_number(place.number)) {
+                let (volume, phase) =
+                    (format!("of instance {}", place.number), "is kept for another version until the rollout continues");
+                self.waits.push((Some(agent.clone()), VolumeWait::Busy { volume, phase: phase.to_owned() }));
+            }
+            places.retain(|place| seats.allows_number(place.number));
+            !places.is_empty()
+        });
     }
 
     /// Whether the next task may run on this node.

@@ -20,6 +20,9 @@ use std::borrow::Cow;
 use std::ops::Bound;
 use std::sync::Arc;
 
+/// While an agent has this many more free ports than a hold needs, no dynamic ones are held: another task may request them by number.
+const SPARE_PORTS: usize = 100;
+
 /// The free resources of all agents.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct AgentCapacities {
@@ -35,6 +38,7 @@ pub(super) struct AgentCapacities {
 /// The free resources of an agent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct AgentCapacity {
+    /// Its `bridge_addresses` are the free ones.
     pub(super) agent: Arc<Agent>,
     pub(super) free: Arc<Pools>,
     /// The resources that are offered to frameworks. They do not count as free.
@@ -62,7 +66,11 @@ struct Held {
 
 impl AgentCapacity {
     /// `known`: its offers and holds continue.
-    fn new(state: &ClusterState, agent: Arc<Agent>, known: Option<&Self>) -> Self {
+    fn new(state: &ClusterState, mut agent: Arc<Agent>, known: Option<&Self>) -> Self {
+        if agent.info.bridge_addresses.is_some() {
+            let id = agent.info.id.clone();
+            state.tasks_of_agent(&id).for_each(|task| take_bridge_address(&mut agent, &task.spec));
+        }
         let (offered, held) = known.map(|known| (known.offered.clone(), known.held.clone())).unwrap_or_default();
         let id = &agent.info.id;
         // No task fits on an unreachable agent anyway. Then the resources that its tasks use are not an additional reason.
@@ -134,6 +142,19 @@ impl AgentCapacity {
             held.tasks = self.free_task_count.min(*tasks);
             Arc::make_mut(&mut self.free).remove(&held.resources);
             self.free_task_count -= held.tasks;
+        }
+        // These come last, so that they are not the fixed ports of another hold.
+        for Held { hold, resources, .. } in self.held.iter_mut().filter(|held| is_up && held.hold.dynamic_ports > 0) {
+            let (offered, used) = (self.free.offered_to(&hold.role), &self.agent.info.used_ports);
+            let accepted = offered.only(|pool| hold.accepted_roles.is_empty() || hold.accepted_roles.contains(pool.role()));
+            let open =
+                accepted.ports.values().fold(Ports::default(), |all, ports| all.plus(ports)).minus(&used.tcp).minus(&used.udp);
+            if open.len() < hold.dynamic_ports + SPARE_PORTS {
+                let last = open.iter().skip(open.len().saturating_sub(hold.dynamic_ports));
+                let taken = ports_among(&accepted, &Ports::from_ranges(last.map(|port| (port, port))));
+                Arc::make_mut(&mut self.free).remove(&taken);
+                resources.add(&taken);
+            }
         }
     }
 
@@ -324,6 +345,7 @@ impl AgentCapacities {
             if let Some(Held { hold, .. }) = capacity.held.iter_mut().find(|held| Some(&held.hold.app) == held_for) {
                 hold.scalars = hold.scalars.minus(&allocation.total());
                 hold.tasks = hold.tasks.saturating_sub(1);
+                hold.dynamic_ports = hold.dynamic_ports.saturating_sub(allocation.ports.len().saturating_sub(hold.ports.len()));
             }
             Arc::make_mut(&mut capacity.free).subtract(allocation);
             capacity.free_task_count = capacity.free_task_count.saturating_sub(1);
@@ -344,6 +366,11 @@ impl AgentCapacities {
 
     /// Marks the address of a task as used that is about to be launched on the agent, if it has one.
     pub(super) fn record_address(&mut self, id: &AgentId, spec: &TaskSpec) {
+        if spec.is_on_bridge()
+            && let Some(capacity) = self.by_id.get_known_mut(id)
+        {
+            take_bridge_address(&mut capacity.agent, spec);
+        }
         if let Some(address) = spec.cluster_address()
             && let Some(capacity) = self.by_id.get_known_mut(id)
             && let Some(addresses) = &mut Arc::make_mut(&mut capacity.agent).addresses
@@ -388,6 +415,12 @@ impl AgentCapacities {
             self.total.add(&capacity.total);
         }
         self.by_id.insert(id.clone(), capacity);
+    }
+}
+
+fn take_bridge_address(agent: &mut Arc<Agent>, spec: &TaskSpec) {
+    if let Some(free) = agent.info.bridge_addresses.filter(|_| spec.is_on_bridge()) {
+        Arc::make_mut(&mut Arc::make_mut(agent).info).bridge_addresses = Some(free.saturating_sub(1));
     }
 }
 

@@ -32,6 +32,8 @@ pub(super) struct Hold {
     pub(super) accepted_roles: BTreeSet<Role>,
     pub(super) scalars: Scalars,
     pub(super) ports: Ports,
+    /// Number of further ports, which may be any.
+    pub(super) dynamic_ports: usize,
     pub(super) tasks: u32,
 }
 
@@ -53,7 +55,8 @@ pub(super) fn holds_of(state: &ClusterState, app: &App) -> BTreeMap<AgentId, Hol
         return holds;
     }
     let room = app.template().room();
-    let fixed = port_requests(app).into_iter().filter_map(|request| match request {
+    let requests = port_requests(app);
+    let fixed = requests.iter().filter_map(|request| match *request {
         PortRequest::Fixed { port, .. } => Some((port, port)),
         PortRequest::Dynamic => None,
     });
@@ -73,9 +76,12 @@ pub(super) fn holds_of(state: &ClusterState, app: &App) -> BTreeMap<AgentId, Hol
             accepted_roles: app.accepted_roles.clone(),
             scalars: Scalars::ZERO,
             ports: ports.clone(),
+            dynamic_ports: 0,
             tasks: 0,
         });
         hold.scalars = hold.scalars.plus(&room.minus(&stopping.map_or(Scalars::ZERO, |task| task.allocation.total())));
+        hold.dynamic_ports +=
+            requests.len().saturating_sub(stopping.map_or(0, |task| task.allocation.ports.len()).max(ports.len()));
         hold.tasks += u32::from(stopping.is_none());
     }
     holds

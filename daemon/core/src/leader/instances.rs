@@ -43,7 +43,7 @@ impl Scheduler {
             let mut missing: BTreeMap<AgentId, TaskSpec> = BTreeMap::new();
             for mut group in plan.groups {
                 let mut movable = self.movable(state, &app, &group, &mut taken, now);
-                let mut unhealthy = None;
+                let (mut unhealthy, mut together) = (None, Vec::new());
                 for (instance, fate) in group.fates {
                     let is_due = match fate {
                         Fate::Resize(_) | Fate::Stop(_) | Fate::Replace(Replacement::Outdated | Replacement::Moved) => true,
@@ -71,8 +71,11 @@ impl Scheduler {
                     if is_due && matches!(fate, Fate::Replace(_)) {
                         group.budget.record_kill();
                     }
-                    commands.extend(is_due.then(|| fate.command(state, instance, now)));
+                    let list = if fate == Fate::Replace(Replacement::Only) { &mut together } else { &mut commands };
+                    list.extend(is_due.then(|| fate.command(state, instance, now)));
                 }
+                // Such an app may not bear two versions at a time, so its instances do not stop one by one.
+                commands.extend(together.into_iter().filter(|_| missing.is_empty()));
             }
             for (agent, spec) in missing.into_iter().filter(|_| plan.may_prefetch) {
                 if state.prefetch_on(&agent, &state.apps[&app].app).is_none() {

@@ -19,6 +19,7 @@ use crate::state::{ClusterState, Command};
 use itertools::Itertools;
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 /// Upper limit for the size of a `LaunchTask` command without the values of its launch, in bytes of JSON.
 const COMMAND_BYTES: u64 = 100;
@@ -123,8 +124,7 @@ impl Scheduler {
                     reserved.iter().any(|free| free.contains(&wanted))
                 }
             };
-            let has_hold =
-                matches!(&position.key, LaunchKey::App(id) | LaunchKey::OneOff(id, _) if self.held_on.contains_key(id));
+            let has_hold = matches!(&position.key, LaunchKey::App(id) | LaunchKey::Lost(id) | LaunchKey::OneOff(id, _) if self.held_on.contains_key(id));
             let launch = if may_fit || has_hold { request.launch(&mut self.capacities, new_id) } else { None };
             let Some(launch) = launch else {
                 if request.uses_unreserved {
@@ -258,7 +258,14 @@ impl Scheduler {
             && let Some(nodes) = self.due_nodes.get(id)
         {
             request.due_nodes.clone_from(nodes);
+        } else if let (LaunchKey::Lost(id), Some(seats)) = (key, &request.requirements.seats) {
+            let open = state.open_nodes(id).map(|agent| &agent.info.id);
+            let is_due = |node: &&AgentId| {
+                seats.allows_node(node) && state.is_node_of(id, node) && state.instances_on(node, id).is_empty()
+            };
+            request.due_nodes = open.filter(is_due).cloned().collect();
         }
+        request.full_disks = Some(Arc::clone(&self.full_disks));
         request.count_other_runs(self.proposed_launches.values().map(|launch| (&launch.workload, &launch.agent)));
         Some(request)
     }
@@ -272,7 +279,6 @@ mod tests {
     use crate::model::ids::TaskId;
     use crate::model::resources::{Allocation, Pool};
     use crate::model::task::Program;
-    use std::sync::Arc;
 
     #[test]
     fn the_size_of_the_commands_is_not_underestimated() {

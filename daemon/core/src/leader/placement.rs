@@ -7,6 +7,7 @@ use super::launch::{LaunchKey, definition_of, role_of_app, role_of_jobs};
 use super::quotas::Quotas;
 use crate::decide::data_nodes::{DataNodes, with_data};
 use crate::decide::matcher::{NoMatchReason, Offered, Rank, Requirements, allocate, count_tasks, fits, no_match_reasons};
+use crate::decide::prefetches;
 use crate::decide::released_ports::ReleasedPorts;
 use crate::decide::runs;
 use crate::decide::service_places::ServicePlaces;
@@ -52,6 +53,10 @@ pub(super) struct LaunchRequest<'a> {
     returning: VecDeque<AgentId>,
     /// With `everyNode`, the nodes that get an instance now and have not been tried.
     pub(super) due_nodes: BTreeSet<AgentId>,
+    /// The nodes that have fetched what the instances need, and have not been tried.
+    prefetched: Vec<AgentId>,
+    /// The nodes with a nearly full disk.
+    pub(super) full_disks: Option<Arc<BTreeSet<AgentId>>>,
     search: Search,
 }
 
@@ -136,14 +141,16 @@ impl<'a> LaunchRequest<'a> {
                 let (app, current) = (definition_of(state, key)?, &state.apps.get(id)?.app);
                 let data_nodes = DataNodes::of(state, app, &is_gone);
                 let is_own_gone = |task: &Task| task.spec.workload.name() == id.as_str() && is_gone(task);
-                let volumes =
+                let mut volumes =
                     volume_places(state, &VolumeOwner::App(id.clone()), app.template(), current.instances, &is_own_gone);
+                let seats = state.seats_for(app);
+                volumes.iter_mut().zip(&seats).for_each(|(places, seats)| places.limit_to(seats));
                 let mut requirements = Requirements::of_app(app, data_nodes, Arc::clone(released_ports)).of_instance(current);
                 if app.every_node && !current.every_node {
                     let unique = Constraint { field: "hostname".to_owned(), operator: Operator::Unique, value: None };
                     requirements.constraints.push(CompiledConstraint::new(&unique));
                 }
-                (Source::App(app), role_of_app(app), Requirements { volumes, ..requirements })
+                (Source::App(app), role_of_app(app), Requirements { volumes, seats, ..requirements })
             }
             LaunchKey::Run(id) => {
                 let run = state.runs.get(id)?;
@@ -173,6 +180,10 @@ impl<'a> LaunchRequest<'a> {
         let counts = count_tasks(&requirements, offered, placed, |id| state.agents.get(id), failures_by_agent);
         let (launched_on, search) = (BTreeMap::new(), Search::new(&requirements));
         let returning = requirements.volumes.iter().flat_map(VolumePlaces::returning).cloned().collect();
+        let prefetched = match source {
+            Source::App(app) if !app.stays_on_its_nodes() => prefetches::nodes(state, app),
+            _ => Vec::new(),
+        };
         Some(Self {
             role,
             requirements,
@@ -184,6 +195,8 @@ impl<'a> LaunchRequest<'a> {
             launched_on,
             returning,
             due_nodes: BTreeSet::new(),
+            prefetched,
+            full_disks: None,
             search,
         })
     }
@@ -239,6 +252,7 @@ impl<'a> LaunchRequest<'a> {
         };
         let tasks = placed + self.launched_on.get(id).copied().unwrap_or(0);
         Rank::new(&self.requirements, &self.counts, tasks, &capacity.agent, &self.usable(capacity).0)
+            .with_disk(self.full_disks.as_ref().is_some_and(|full| full.contains(id)))
     }
 
     /// Launches one task on the best agent. `None`: no agent takes it.
@@ -255,7 +269,8 @@ impl<'a> LaunchRequest<'a> {
         let (task, mut spec) = match &self.source {
             Source::App(app) => {
                 let task = TaskId::of_app(&app.id, &new_id());
-                let spec = app_spec::task_spec(app, &task, &allocation.ports, host);
+                let mut spec = app_spec::task_spec(app, &task, &allocation.ports, host);
+                prefetches::skip_pulls(self.state, app, &id, &mut spec);
                 (task, spec)
             }
             Source::Run(job, run) => {
@@ -325,6 +340,12 @@ impl<'a> LaunchRequest<'a> {
         if self.requirements.volumes.as_ref().is_some_and(|places| !places.has_fresh()) {
             return None;
         }
+        while let Some(id) = self.prefetched.pop() {
+            let is_vacant = matches!(self.source, Source::App(app) if self.state.active_count_on(&id, app) == 0);
+            if is_vacant && capacities.get(&id).is_some_and(|capacity| self.fits_on(capacity)) {
+                return Some(id);
+            }
+        }
         let mut last_added: Option<AgentId> = None;
         loop {
             let next = capacities.next_after(&self.search.last_examined);
@@ -385,6 +406,7 @@ pub(super) fn reasons_against(
     let free = free.offered_to(&request.role);
     let mut reasons = no_match_reasons(&request.requirements, &request.counts, &capacity.agent, &free, 1);
     name_network_reasons(state, task.spec.cluster_address().is_some(), &mut reasons);
+    reasons.retain(|reason| *reason != NoMatchReason::Network(NoAddress::BridgeFull) || !task.spec.is_on_bridge());
     let (wanted, released) = (&request.requirements.scalars, unreserved_part(&task.allocation.scalars));
     let unreserved = capacities.unreserved().plus(&released);
     let is_reserved = free.usable_by(&request.role).minus(&unreserved_part(&free.scalars)).contains(wanted);

@@ -51,6 +51,7 @@ mod quotas;
 mod rebalance;
 mod replacing;
 mod resizes;
+mod seats;
 mod services;
 mod settling;
 mod silences;

@@ -74,6 +74,9 @@ pub struct AgentInfo {
     /// Whether it can connect containers to a bridge.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_bridge: bool,
+    /// How many containers that bridge takes, if these are fewer than `tasks_max`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bridge_addresses: Option<u32>,
     /// The names of its newer [abilities](crate::model::ability). Masters keep those that they do not know.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub abilities: BTreeSet<String>,
@@ -108,6 +111,7 @@ impl AgentInfo {
             runs_images: false,
             supports_container_options: false,
             has_bridge: false,
+            bridge_addresses: None,
             abilities: BTreeSet::new(),
             network: None,
         }

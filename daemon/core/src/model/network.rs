@@ -62,7 +62,7 @@ pub struct NodeNetwork {
     pub problem: Option<String>,
 }
 
-/// Why a task cannot get an address on a node that supports the cluster network.
+/// Why a task cannot get an address on a node that supports its network.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NoAddress {
     /// The leader has not given the node a subnet yet.
@@ -73,17 +73,20 @@ pub enum NoAddress {
     Problem(String),
     /// Tasks have all addresses of the node's subnet.
     SubnetFull(Subnet),
+    /// Containers have all addresses of the node's bridge.
+    BridgeFull,
 }
 
 impl fmt::Display for NoAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("cluster network: ")?;
+        f.write_str(if *self == Self::BridgeFull { "bridge network: " } else { "cluster network: " })?;
         match self {
             Self::NoSubnet => f.write_str("the node has no subnet yet"),
             Self::RangeFull(range) => write!(
                 f,
                 "other nodes have all subnets of {range}; remove nodes that are gone, or set a larger range in [master.network]"
             ),
+            Self::BridgeFull => f.write_str("all its addresses are taken; set a larger subnet in [agent.images.bridge]"),
             Self::Problem(problem) => f.write_str(problem),
             Self::SubnetFull(subnet) => write!(f, "all {} addresses of its subnet {subnet} are taken", subnet.task_count()),
         }

@@ -8,7 +8,8 @@
 //! ```
 //! A rollout belongs to its app, so it continues when its deployment is cancelled or replaced.
 
-use crate::model::ids::{AgentId, DeploymentId, TaskId};
+use crate::model::ids::{AgentId, AppId, DeploymentId, TaskId};
+use crate::model::table::Table;
 use crate::model::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -68,7 +69,7 @@ pub struct Rollout {
     pub is_scaled: bool,
     /// The time of the last progress. In [`RolloutPhase::CanaryUp`], since when the canaries have been up.
     pub since: Timestamp,
-    /// The highest number of new instances that were up together. Only counted with a deadline.
+    /// The highest number of new instances that were up together. Only counted with a deadline, or if a seat is lost.
     pub up: u32,
     /// How often the canaries were up and then failed.
     pub breaks: u32,
@@ -76,9 +77,24 @@ pub struct Rollout {
     pub old_failures: u32,
     /// Time of the last of these.
     pub old_failed_at: Timestamp,
-    /// What nodes have [prefetched](crate::model::task::TaskSpec::prefetched) for the new version.
+    /// What nodes have [prefetched](crate::model::task::TaskSpec::prefetched) for the new instances that they have yet to get.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub prefetched: BTreeSet<(AgentId, String)>,
+    /// What has happened in the [seats](crate::state::Seats) of an app that stops first, by the number of the instance or the id of the agent.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub seats: Table<String, SeatUse>,
+    /// A dependency that was deleted while this rollout has waited for its `beforeDeploy`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted_dependency: Option<AppId>,
+}
+
+/// What has happened in a seat during a rollout.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SeatUse {
+    /// A newer version than the healthy one was launched there.
+    Updated,
+    /// Its old instance has failed or was drained, and has no replacement yet.
+    Lost,
 }
 
 /// How far a rollout is.

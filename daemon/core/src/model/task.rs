@@ -140,6 +140,8 @@ pub enum Reason {
     AgentGone,
     /// Its agent is drained: it was killed so that it runs on another one.
     AgentDraining,
+    /// It is an instance that has finished, and is not replaced. Only masters know that.
+    FinalExit,
 }
 
 /// Exit status of a main process.
@@ -354,9 +356,6 @@ pub struct TaskSpec {
     pub options: Sparse<TaskOptions>,
 }
 
-/// The message by which clients recognise the exit of an instance that is not replaced.
-pub const FINAL_EXIT: &str = "finished, and is not started again";
-
 /// Default time between SIGTERM and SIGKILL (`taskKillGracePeriodSeconds`).
 pub const KILL_GRACE_DEFAULT: Millis = Millis::from_secs(10);
 
@@ -437,6 +436,11 @@ impl TaskSpec {
             Workload::App { app, .. } if self.options.one_off.is_none() => Some(app),
             _ => None,
         }
+    }
+
+    /// Whether it takes an address of its node's bridge.
+    pub fn is_on_bridge(&self) -> bool {
+        self.image.as_ref().is_some_and(|image| matches!(image.options.network, crate::model::container::Network::Bridge(_)))
     }
 
     /// Its address on the cluster network, if it is on that.

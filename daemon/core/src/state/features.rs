@@ -6,6 +6,7 @@
 use super::version::{ClusterVersion, STATE_VERSION};
 use super::{ClusterState, Command};
 use crate::model::agent::{AgentInfo, UsedPorts};
+use crate::model::certificate::CertificateChange;
 use crate::model::feature::{Feature, Newest};
 use crate::model::framework::Launch;
 use crate::model::job::{Job, Trigger};
@@ -62,6 +63,11 @@ impl Command {
             Self::SetNetwork { .. } | Self::AssignSubnet { .. } => used.add(Feature::ClusterNetwork),
             Self::ChangeKeys { .. } => used.add(Feature::Rotations),
             Self::ChangeBackups { .. } => used.add(Feature::Backups),
+            Self::ChangeCertificates { change: CertificateChange::SetHost { to: Some(to), .. }, .. }
+                if !to.to_revoke.is_empty() =>
+            {
+                used.add(Feature::Rotations)
+            }
             Self::ChangeCertificates { .. } => used.add(Feature::Certificates),
             Self::SetBounds { bounds, .. } => used.add_if(bounds.state_bytes.is_some(), Feature::StateSizeLimit),
             Self::ChangeApps { changes, deployment, .. } => {
@@ -82,7 +88,7 @@ impl Command {
                     used.add_if(app.every_node, Feature::EveryNode);
                     used.add_if(app.backoff.is_success_final, Feature::FinalExits);
                     used.add_if(app.omits_port_variables, Feature::OmittedVariables);
-                    used.add_if(app.has_stable_address, Feature::AppAddresses);
+                    used.add_if(app.has_stable_address || !app.aliases.is_empty(), Feature::AppAddresses);
                     used.add_if(!crate::is_default(&app.backup), Feature::Backups);
                     used.add_if(app.pod.is_some(), Feature::Pods);
                     used.add_if(!crate::is_default(&app.notify), Feature::Notifiers);
@@ -112,6 +118,7 @@ impl Command {
                 used.add_if(status.usage.is_some_and(|usage| usage.has_io()), Feature::RunRecords);
                 used.add_if(status.restarts.is_some() || status.is_provisional, Feature::Restarts);
                 used.add_if(status.reason == Reason::AgentDraining, Feature::Drains);
+                used.add_if(status.reason == Reason::FinalExit, Feature::FinalExits);
             }
             Self::SetOwners { .. } => used.add(Feature::Owners),
             Self::PutJob { job, ownership, .. } => {
@@ -151,6 +158,7 @@ impl Command {
                 used.add_if(!principal.creators.is_empty(), Feature::TokenCreators);
             }
             Self::PutJoinToken { token, .. } => used.add_if(!token.creators.is_empty(), Feature::TokenCreators),
+            Self::UseJoinToken { node, .. } => used.add_if(node.is_some(), Feature::TokenCreators),
             Self::RecordExec { .. } => used.add(Feature::Exec),
             Self::RemovePrincipal { .. } => used.add(Feature::Principals),
             Self::PutSecret { .. } | Self::RemoveSecret { .. } => used.add(Feature::Secrets),
@@ -173,8 +181,7 @@ impl Command {
             | Self::ExpungeTask { .. }
             | Self::RetryRun { .. }
             | Self::FinishRun { .. }
-            | Self::MarkJobSuccess { .. }
-            | Self::UseJoinToken { .. } => {}
+            | Self::MarkJobSuccess { .. } => {}
         }
     }
 }
@@ -206,7 +213,8 @@ fn add_launch(Launch { spec, allocation, .. }: &Launch, used: &mut Newest) {
 type Remove = fn(&mut AgentInfo);
 
 /// The parts of what an agent reports that need a feature, the newest first.
-const AGENT_PARTS: [(Feature, Remove); 18] = [
+const AGENT_PARTS: [(Feature, Remove); 19] = [
+    (Feature::BridgeSizes, |info| info.bridge_addresses = None),
     (Feature::PortsOnRequest, |info| info.resources.ports_on_request = Ports::default()),
     (Feature::Systems, |info| info.permissions.iter_mut().for_each(|granted| granted.systems.clear())),
     (Feature::ClusterNetwork, |info| info.network = None),

@@ -3,6 +3,7 @@
 use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
 use crate::model::app::App;
 use crate::model::event::EventKind;
+use crate::model::feature::Feature;
 use crate::model::ids::{AgentId, AppId, TaskId};
 use crate::model::one_off::{ONE_OFFS_MAX, OneOff, OneOffCommand, OneOffKind, OneOffState};
 use crate::model::rollout::RolloutPhase;
@@ -37,8 +38,19 @@ impl AppRecord {
 
     /// Whether the `beforeDeploy` of `app` has yet to succeed. A rollback only runs one that never has: the data has usually been
     /// migrated beyond what the earlier version knows.
-    fn needs_preparation(&self, app: &App, is_rollback: bool) -> bool {
+    fn needs_preparation(&self, state: &ClusterState, app: &App, is_rollback: bool) -> bool {
         let is_prepared = |other: &App| !self.unprepared.contains(&other.version);
+        // A restart repeats a command that is all that its app runs. Undoing the restart does not.
+        if state.has(Feature::RepeatedCommands)
+            && app.last_config_change_at != self.app.last_config_change_at
+            && self.versions.values().chain([app]).all(|other| other.instances == 0 && !other.every_node)
+            && app.same_config(&self.app)
+        {
+            return !self
+                .versions
+                .values()
+                .any(|other| other.last_config_change_at == app.last_config_change_at && is_prepared(other));
+        }
         if is_rollback {
             let same = || self.versions.values().filter(|other| app.prepares_like(other));
             return same().next().is_some() && !same().any(is_prepared);
@@ -79,7 +91,8 @@ impl ClusterState {
     pub fn before_deploy_of(&self, change: &AppChange) -> Option<App> {
         let app = change.to.as_ref()?;
         let command = app.before_deploy.as_ref()?;
-        let is_due = |before: &AppRecord| before.needs_preparation(app, change.notifies_rollback) && !before.is_preparing(app);
+        let is_due =
+            |before: &AppRecord| before.needs_preparation(self, app, change.notifies_rollback) && !before.is_preparing(app);
         self.apps.get(&app.id).is_none_or(is_due).then(|| self.define_one_off(app, OneOffKind::BeforeDeploy, command))
     }
 
@@ -91,11 +104,33 @@ impl ClusterState {
 
     /// The tasks that fetch something for the rollout of an app.
     pub fn prefetches_of<'a>(&'a self, id: &'a AppId) -> impl Iterator<Item = &'a Task> {
+        self.tasks_of_rollout(id, OneOffKind::Prefetch)
+    }
+
+    /// The `beforeDeploy` of a deleted app with the same id, until it has terminated.
+    pub fn former_before_deploy<'a>(&'a self, record: &'a AppRecord) -> Option<&'a Task> {
+        self.tasks_of_rollout(&record.app.id, OneOffKind::BeforeDeploy).find(|task| record.one_off(&task.id).is_none())
+    }
+
+    /// Must be called when a task is launched. What a node has prefetched counts until its last old instance is replaced.
+    pub(super) fn use_prefetches(&mut self, task: &Task) {
+        let Some(record) = task.spec.instance_of().and_then(|id| self.apps.get(id)) else { return };
+        let is_new = |task: &Task| task.app_version() >= Some(record.app.last_config_change_at);
+        if record.rollout.as_ref().is_some_and(|rollout| !rollout.prefetched.is_empty())
+            && is_new(task)
+            && self.instances_on(&task.agent, &record.app.id).iter().all(|it| is_new(it.task()))
+            && let Some(rollout) = self.apps.get_mut(task.spec.workload.name()).and_then(|record| record.rollout.as_mut())
+        {
+            rollout.prefetched.retain(|(agent, _)| *agent != task.agent);
+        }
+    }
+
+    fn tasks_of_rollout<'a>(&'a self, id: &'a AppId, kind: OneOffKind) -> impl Iterator<Item = &'a Task> {
         let has_rollout = self.apps.get(id).is_some_and(|record| record.rollout.is_some());
         let prefix = TaskId::of_app(id, "");
         let tasks = self.tasks.range::<TaskId>(prefix.clone()..).map(|(_, task)| task);
         let similar = tasks.take_while(move |task| has_rollout && task.id.as_str().starts_with(prefix.as_str()));
-        similar.filter(move |task| task.spec.prefetched().is_some() && task.spec.workload.name() == id.as_str())
+        similar.filter(move |task| task.spec.options.one_off == Some(kind) && task.spec.workload.name() == id.as_str())
     }
 
     fn define_one_off(&self, app: &App, kind: OneOffKind, command: &OneOffCommand) -> App {
@@ -108,7 +143,7 @@ impl ClusterState {
         let (app, before) = (&record.app, self.apps.get(&change.id));
         record.unprepared.retain(|version| record.versions.contains_key(version));
         let Some(command) = &app.before_deploy else { return };
-        if before.is_some_and(|before| !before.needs_preparation(app, change.notifies_rollback)) {
+        if before.is_some_and(|before| !before.needs_preparation(self, app, change.notifies_rollback)) {
             return;
         }
         record.unprepared.push(app.version);

@@ -3,7 +3,7 @@
 use super::{AppChange, AppRecord, ClusterState};
 use crate::model::app::{App, Failures};
 use crate::model::feature::Feature;
-use crate::model::rollout::{Held, Rollout, RolloutPhase};
+use crate::model::rollout::{Held, Rollout, RolloutPhase, SeatUse};
 use crate::model::time::Timestamp;
 use std::collections::BTreeSet;
 
@@ -60,6 +60,8 @@ impl ClusterState {
             && continued.is_none_or(|rollout| rollout.phase.has_canaries());
         let is_undone = change.notifies_rollback || healthy.is_some_and(|healthy| keeps_instances(healthy) || returns(healthy));
         let stays_paused = is_firm && !is_undone && unfinished.is_some_and(|rollout| rollout.paused.is_some());
+        let seats = unfinished.filter(|_| !is_undone).into_iter().flat_map(|rollout| &rollout.seats);
+        let seats = seats.filter(|(_, used)| continued.is_some() || **used == SeatUse::Updated);
         let rollout = Rollout {
             healthy: healthy.map(|healthy| healthy.version),
             phase: if has_canaries { RolloutPhase::Canary } else { RolloutPhase::Replacing },
@@ -77,6 +79,8 @@ impl ClusterState {
             old_failures: 0,
             old_failed_at: Timestamp::default(),
             prefetched: BTreeSet::new(),
+            seats: seats.map(|(seat, used)| (seat.clone(), *used)).collect(),
+            deleted_dependency: None,
         };
         record.rollout = Some(Box::new(rollout));
         let Some(before) = before else { return };

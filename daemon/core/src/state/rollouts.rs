@@ -131,18 +131,19 @@ impl ClusterState {
     pub fn launches_old(&self, record: &AppRecord) -> bool {
         let Some(held) = record.held().filter(|held| held.old > 0 && record.healthy_version().is_some()) else { return false };
         let (active, present) = (self.count_instances(record, Instance::is_active), self.present_instances(record));
-        // An unreachable old instance may come back, and must not delay a canary.
-        active.new >= held.new || present.old < held.old
+        let lacks_new = || self.instances_of_app(&record.app.id).filter(|it| record.is_new(*it)).count() < held.new as usize;
+        // An unreachable old instance may come back, and must not delay a canary. Nor must one that cannot be launched.
+        active.new >= held.new || (present.old < held.old && !(lacks_new() && self.are_old_seats_closed(record)))
     }
 
-    /// The definition that replaces lost old instances while a rollout is not held. An app that stops first has none: the new version may
-    /// have converted the data that the old one would get.
+    /// The definition that replaces lost old instances while a rollout is not held. An app with [seats](super::Seats) has none once a new instance has come up.
     pub fn definition_of_lost(&self, id: &AppId) -> Option<&App> {
         let record = self.apps.get(id)?;
         let has_values = |app: &App| app.options.secrets().all(|secret| self.sealed_value(secret).is_some());
-        record
-            .fallback()
-            .filter(|app| record.held().is_none() && !app.stops_first() && !record.app.stops_first() && has_values(app))
+        let healthy =
+            record.fallback().filter(|app| record.held().is_none() && record.app.falls_back_to(app) && has_values(app))?;
+        let is_over = record.app.has_seats() && (record.rollout.as_ref()?.up > 0 || record.has_failed_rollout());
+        (!is_over).then_some(healthy)
     }
 
     /// The instances for [`RolloutStep::KeepEqual`]. None while the rollout is held, because it counts them as old ones.
@@ -270,7 +271,7 @@ impl ClusterState {
             }
             RolloutStep::Pause if !is_paused => {
                 let present = self.present_instances(record);
-                let old = record.held().map_or(present.old, |held| held.old);
+                let old = record.held().map_or(present.old + self.lost_seats(record), |held| held.old);
                 // An instance that has been stopped for its replacement still gets it.
                 let count = rollout.kept.new.saturating_add(rollout.kept.old).min(record.app.instances);
                 rollout.paused = Some(Held { new: present.new.max(count.saturating_sub(old)), old });
@@ -284,6 +285,10 @@ impl ClusterState {
             }
             RolloutStep::FailRollout { failure, kept } => {
                 (rollout.phase, rollout.kept, rollout.paused) = (RolloutPhase::Failed, *kept, None);
+                // A secret keeps the definition from being restored, so only its instances return.
+                if record.app.rollout.rollback && kept.new == 0 {
+                    rollout.seats.clear();
+                }
                 (if failure.restored.is_some() { "rolled-back" } else { "failed" }, failure.summary())
             }
             _ => return Err(stale()),

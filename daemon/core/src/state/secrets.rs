@@ -33,8 +33,9 @@ impl ClusterState {
     pub fn users_of_secret(&self, name: &SecretName) -> (Vec<&App>, Vec<&Job>) {
         let names_it = |options: &TaskOptions| options.secrets().any(|secret| secret.name == *name);
         // A rollout may launch or restore the version before.
-        let may_use =
-            |record: &&AppRecord| record.pinned_version().into_iter().chain([&record.app]).any(|app| names_it(&app.options));
+        let may_use = |record: &&AppRecord| {
+            record.pinned_version().or(record.fallback()).into_iter().chain([&record.app]).any(|app| names_it(&app.options))
+        };
         let apps = self.apps.values().filter(may_use).map(|record| &record.app);
         let jobs = self.jobs.values().map(|entry| &entry.job).filter(|job| names_it(&job.options));
         (apps.collect_vec(), jobs.collect_vec())

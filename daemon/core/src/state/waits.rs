@@ -4,6 +4,7 @@
 //! New code waits in the same way for the `beforeDeploy` of a dependency that an earlier request has started.
 
 use super::{AppRecord, ClusterState, EventSink, Rejection};
+use crate::model::app::App;
 use crate::model::deployment::Deployment;
 use crate::model::feature::Feature;
 use crate::model::ids::{AppId, DeploymentId};
@@ -89,10 +90,44 @@ impl ClusterState {
         let is_earlier = |one: &OneOff| waits || one.queued_at < record.app.last_config_change_at;
         self.needed_dependency(record, |other| other.preparation().is_some_and(is_earlier) && !other.has_failed_rollout())
             .is_some()
+            || self.restored_dependency(record).is_some()
+    }
+
+    /// A dependency that had been restored after a failed `beforeDeploy` when the app got its new code. That code may not need the migration, so
+    /// it starts if it is requested again.
+    pub(crate) fn restored_dependency<'a>(&'a self, record: &'a AppRecord) -> Option<&'a AppId> {
+        let app = &record.app;
+        self.needed_dependency(record, |other| {
+            let Some((failure, one)) = other.failed_rollout.as_deref().zip(other.last_before_deploy()) else { return false };
+            let counts = |it: &&App| it.version < app.version && (it.version > failure.at || record.is_proven(it.version));
+            let was_repeated = || other.versions.get(&failure.version).is_some_and(|failed| failed.same_config(&other.app));
+            failure.restored.is_some()
+                && !was_repeated()
+                && failure.task.as_ref() == Some(&one.task)
+                && failure.at < app.last_config_change_at
+                && !record.versions.values().filter(counts).any(|earlier| self.has_program_of(earlier, app))
+        })
+    }
+
+    /// Must be called before a change that deletes an app.
+    pub(super) fn record_deleted_dependency(&mut self, id: &AppId) {
+        if self.apps.get(id).and_then(AppRecord::preparation).is_none() {
+            return;
+        }
+        let waiting = self.apps.values().filter(|record| record.rollout.as_ref().is_some_and(|rollout| rollout.waits));
+        let waiting = waiting.filter(|record| self.needed_dependency(record, |other| other.app.id == *id).is_some());
+        for app in waiting.map(|record| record.app.id.clone()).collect_vec() {
+            if let Some(rollout) = self.apps.get_mut(&app).and_then(|record| record.rollout.as_mut()) {
+                rollout.deleted_dependency = Some(id.clone());
+            }
+        }
     }
 
     /// A dependency whose `beforeDeploy` has failed or was taken back while the app has waited for it.
     pub(crate) fn unprepared_dependency<'a>(&'a self, record: &'a AppRecord) -> Option<&'a AppId> {
+        if let Some(deleted) = &record.rollout.as_ref()?.deleted_dependency {
+            return Some(deleted);
+        }
         let (app, since) = (&record.app, record.rollout.as_ref().filter(|rollout| rollout.waits)?.since);
         self.needed_dependency(record, |other| {
             let is_taken_back = || {
@@ -122,11 +157,15 @@ impl ClusterState {
             // Those of its own request precede it in their deployment.
             unvisited.extend(others.filter(|other| other.app.last_config_change_at != app.last_config_change_at));
         };
-        let is_same = record.healthy_version().cloned().is_some_and(|mut healthy| {
-            self.fill_in_secrets(&mut healthy.options);
-            healthy.runs_same_program(app)
-        });
+        let is_same = record.healthy_version().is_some_and(|healthy| self.has_program_of(healthy, app));
         (!is_same).then_some(&found.app.id)
+    }
+
+    /// Whether an earlier version has the program of `app`, whatever values its secrets had.
+    pub(crate) fn has_program_of(&self, earlier: &App, app: &App) -> bool {
+        let mut earlier = earlier.clone();
+        self.fill_in_secrets(&mut earlier.options);
+        earlier.runs_same_program(app)
     }
 
     /// Whether a rollout only waits for [`RolloutStep::EndWait`].

@@ -1,14 +1,14 @@
 //! The resource usage of tasks, from the last report of each agent. The leader keeps it in memory while the agent's session is open.
 
 use drover_api::agent::{CgroupUsage, NodeCondition, UsageReport, VolumeUsage};
-use drover_api::drover::Use;
+use drover_api::drover::{FileSystem, Use};
 use drover_core::model::ids::{AgentId, TaskId, VolumeId};
 use drover_core::model::json::json_bytes;
 use drover_core::model::task::Task;
 use drover_core::model::volume::Volume;
 use drover_core::node::unit::is_volume_id;
 use drover_core::state::ClusterState;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The resource usage on all connected agents. Cheap to clone: the values are shared.
@@ -58,6 +58,21 @@ impl UsageOfNodes {
     pub(crate) fn condition_of(&self, agent: &AgentId) -> Option<&NodeCondition> {
         self.0.get(agent)?.condition.as_ref()
     }
+
+    /// The agents with a disk of which at least `limit` percent are used.
+    pub(crate) fn full_disks(&self, limit: u64) -> BTreeSet<AgentId> {
+        let is_full = |condition: &NodeCondition| condition.file_systems.iter().any(|disk| percent_of(disk) >= limit);
+        self.0.iter().filter(|(_, node)| node.condition.as_ref().is_some_and(is_full)).map(|(id, _)| id.clone()).collect()
+    }
+}
+
+/// The used part of a disk's space or inodes, whichever is larger.
+pub(crate) fn percent_of(disk: &FileSystem) -> u64 {
+    percent(disk.used_bytes, disk.total_bytes).max(percent(disk.used_inodes, disk.total_inodes))
+}
+
+pub(crate) fn percent(used: u64, total: u64) -> u64 {
+    used.saturating_mul(100).checked_div(total).unwrap_or(0).min(100)
 }
 
 fn sum(all: impl Iterator<Item = Use>) -> Option<Use> {

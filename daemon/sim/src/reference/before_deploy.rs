@@ -6,7 +6,7 @@ use drover_core::model::ids::TaskId;
 use drover_core::model::one_off::OneOffKind;
 use drover_core::model::task::Workload;
 use drover_core::state::{ClusterState, Command};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The commands that were requested, launched and successful, each by the definition of its app.
 #[derive(Debug, Default)]
@@ -14,8 +14,6 @@ pub(crate) struct BeforeDeploys {
     /// One for each request whose command has not been started.
     requested: Vec<App>,
     launched: BTreeMap<TaskId, App>,
-    /// The tasks that the next command waits for. It does not wait for one of a deleted app.
-    awaited: BTreeSet<TaskId>,
     /// The definitions whose instances may start: they have no command, or it has succeeded.
     prepared: Vec<App>,
     /// Numbers of started and of successful commands.
@@ -31,18 +29,24 @@ impl BeforeDeploys {
                     let previous = before.apps.get(&app.id).filter(|record| !record.has_failed_rollout());
                     match app.before_deploy {
                         None => self.prepared.push(app.clone()),
+                        // A restart of an app without instances may repeat its command.
+                        Some(_)
+                            if app.instances == 0
+                                && app.last_config_change_at == app.version
+                                && previous.is_some_and(|record| record.app.same_config(app)) =>
+                        {
+                            self.requested.push(app.clone())
+                        }
                         Some(_) if previous.is_some_and(|record| record.app.prepares_like(app)) => {}
                         Some(_) => self.requested.push(app.clone()),
                     }
                 }
-                self.awaited.retain(|task| after.apps.contains_key(&self.launched[task].id));
             }
             Command::LaunchTask { launch, .. } => {
                 if let (Workload::App { app, .. }, Some(OneOffKind::BeforeDeploy)) =
                     (&launch.spec.workload, launch.spec.options.one_off)
                 {
                     self.launched.insert(launch.task.clone(), after.apps[app].app.clone());
-                    self.awaited.insert(launch.task.clone());
                 }
             }
             _ => {}
@@ -79,7 +83,7 @@ impl BeforeDeploys {
     /// A unit was started for `task`. `all`: the tasks whose units run, on all machines that can enforce a lease.
     pub(crate) fn an_app_runs_one_at_a_time(&self, task: &TaskId, all: &[&TaskId]) -> Result<(), Violation> {
         let Some(app) = self.launched.get(task) else { return Ok(()) };
-        let awaited = all.iter().filter(|other| self.awaited.contains(**other) && self.launched[**other].id == app.id);
+        let awaited = all.iter().filter(|other| self.launched.get(**other).is_some_and(|other| other.id == app.id));
         match awaited.collect::<Vec<_>>() {
             both if both.len() > 1 => Err(("an app runs one beforeDeploy at a time", format!("{both:?}"))),
             _ => Ok(()),

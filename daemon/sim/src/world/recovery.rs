@@ -538,9 +538,12 @@ fn fits_a_task(state: &ClusterState, app: &App, holder: &str, node: Option<&Agen
         app.constraints.is_empty() || tasks_on_reachable_agents(state, &app.id).all(|task| task.agent != agent.info.id)
     };
     let data_nodes = DataNodes::of(state, app, |_| false);
-    let places = VolumePlaces::of(state, &VolumeOwner::App(app.id.clone()), app.template(), app.instances, &|_| false);
+    let mut places = VolumePlaces::of(state, &VolumeOwner::App(app.id.clone()), app.template(), app.instances, &|_| false);
+    let seats = state.seats_for(app).filter(|_| app.options.one_off.is_none());
+    places.iter_mut().zip(&seats).for_each(|(places, seats)| places.limit_to(seats));
     let is_free = |agent: &Agent| {
         is_alone(agent)
+            && seats.as_ref().is_none_or(|seats| seats.allows_node(&agent.info.id))
             && node.is_none_or(|node| node.info.id == agent.info.id)
             && places.as_ref().is_none_or(|places| places.allows(&agent.info.id))
             && data_nodes.as_ref().is_none_or(|nodes| nodes.allows(&agent.info.id))

@@ -10,11 +10,12 @@ use super::{Group, NOT_STARTED, Plan, Planner, REPLACED, Replacement, number};
 use crate::decide::every_node::NodeFit;
 use crate::decide::settling::{Settling, is_current};
 use crate::model::agent::Agent;
-use crate::model::app::{App, Failures};
+use crate::model::app::App;
 use crate::model::failures_by_agent::FailuresByAgent;
 use crate::model::health::Verdict;
 use crate::model::ids::AgentId;
 use crate::model::instance::Instance;
+use crate::model::time::Timestamp;
 use crate::state::ClusterState;
 use itertools::Itertools;
 use std::collections::BTreeSet;
@@ -65,15 +66,18 @@ impl<'a> Planner<'a, '_> {
         let Self { state, record, clock, .. } = self;
         let (app, held) = (&record.app, record.held());
         let nodes = Nodes::of(state, app);
+        let seats = state.definition_to_launch(&app.id).and_then(|next| state.seats_for(next));
+        let mut vacant = nodes.vacant.clone();
+        vacant.retain(|agent| seats.as_ref().is_none_or(|seats| seats.allows_node(&agent.info.id)));
         match held {
-            None => self.launch_on(plan, &nodes.vacant),
+            None => self.launch_on(plan, &vacant),
             Some(_) if state.launches_old(record) => match self.back_off(record.old_failures()) {
-                None => self.launch_on(plan, &nodes.vacant),
+                None => self.launch_on(plan, &vacant),
                 until => plan.wake(until),
             },
             Some(held) => {
                 let missing = held.new.saturating_sub(state.present_instances(record).new) as usize;
-                self.launch_on(plan, &nodes.vacant[..missing.min(nodes.vacant.len())]);
+                self.launch_on(plan, &vacant[..missing.min(vacant.len())]);
             }
         }
         let (misplaced, misplaced_old): (Vec<Instance<'_>>, Vec<Instance<'_>>) =
@@ -98,6 +102,7 @@ impl<'a> Planner<'a, '_> {
         }
         let instances = Instances::among(state, app, examined.into_iter(), clock);
         plan.wake(instances.wake_at);
+        self.replace_lost(plan, &instances, 0);
         plan.is_settled = state.open_nodes(&app.id).next().is_none();
         group.stop(instances.overdue.iter().copied(), NOT_STARTED);
         if !replaces {
@@ -121,7 +126,15 @@ impl<'a> Planner<'a, '_> {
         if held.is_none() && in_wave == 0 && replaceable.peek().is_none() && (come_up > 0 || app.instances == 0) {
             group.stop(misplaced_old, REPLACED);
         }
-        group.replace(replaceable.take(group.budget.replaced_max().saturating_sub(in_wave)), Replacement::InPlace);
+        // A node whose prefetch fails keeps its instance, and its place in the wave.
+        let back_off = self.back_off_by_node();
+        plan.may_prefetch = true;
+        for instance in replaceable.take(group.budget.replaced_max().saturating_sub(in_wave)) {
+            match back_off(instance.agent()) {
+                None => group.replace([instance], Replacement::InPlace),
+                until => plan.wake(until),
+            }
+        }
 
         // If an instance is up, the checks work, and a node on which it fails again and again has a problem of its own.
         let has_one_up = instances.new.iter().any(|&instance| instances.is_up(instance));
@@ -136,15 +149,18 @@ impl<'a> Planner<'a, '_> {
 
     /// Each node has a back-off of its own. If the app fails on more nodes than the state remembers, they are not the cause, and
     /// share that of the app.
-    fn launch_on(self, plan: &mut Plan<'a>, vacant: &[&Agent]) {
+    fn back_off_by_node(self) -> impl Fn(&AgentId) -> Option<Timestamp> {
         let record = self.record;
         let convert = |at| self.clock.start(record.app.id.as_str(), at);
         let recent = record.failures_by_agent.recent_by(convert, self.clock.now, record.app.backoff.max);
         let is_everywhere = recent.len() >= FailuresByAgent::AGENTS_MAX;
-        let mut delayed = Vec::new();
+        move |id| self.back_off(if is_everywhere { record.failures } else { recent.get(id).copied().unwrap_or_default() })
+    }
+
+    fn launch_on(self, plan: &mut Plan<'a>, vacant: &[&Agent]) {
+        let (back_off, mut delayed) = (self.back_off_by_node(), Vec::new());
         for id in vacant.iter().map(|agent| &agent.info.id) {
-            let failures: Failures = if is_everywhere { record.failures } else { recent.get(id).copied().unwrap_or_default() };
-            match self.back_off(failures) {
+            match back_off(id) {
                 Some(until) => delayed.push(until),
                 None => _ = plan.due_nodes.insert(id.clone()),
             }

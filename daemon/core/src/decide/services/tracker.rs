@@ -15,6 +15,7 @@ use crate::model::app::{App, PortDefinition};
 use crate::model::certificate::HostRecord;
 use crate::model::clock::Clock;
 use crate::model::container::Network;
+use crate::model::deployment::{Action, ActionKind};
 use crate::model::event::{Event, EventKind};
 use crate::model::health::Probe;
 use crate::model::ids::{AgentId, AppId, JobName, TaskId};
@@ -224,6 +225,10 @@ impl ChangedObjects {
         self.definitions.0.insert(app.clone());
     }
 
+    fn add_deleted<'a>(&mut self, actions: impl Iterator<Item = &'a Action>) {
+        actions.filter(|action| action.kind == ActionKind::StopApplication).for_each(|action| self.add_definition(&action.app));
+    }
+
     /// Adds what an event may have changed. When an agent becomes unreachable, stops or gets another address, each of
     /// its tasks has an event too.
     pub fn add(&mut self, event: &Event) {
@@ -240,10 +245,10 @@ impl ChangedObjects {
             }
             EventKind::AgentChanged { agent, .. } => drop(self.agents.insert(agent.clone())),
             EventKind::NetworkChanged { node, .. } => self.agents.extend(node.iter().map(|(agent, _)| agent.clone())),
+            EventKind::DeploymentStepSucceeded(it) => self.add_deleted(it.steps.get(it.current + 1).into_iter().flatten()),
+            EventKind::DeploymentFailed(it) => self.add_deleted(it.remaining_actions()),
             EventKind::DeploymentStarted(_)
-            | EventKind::DeploymentStepSucceeded(_)
             | EventKind::DeploymentSucceeded(_)
-            | EventKind::DeploymentFailed(_)
             | EventKind::OneOffQueued { .. }
             | EventKind::AgentCordoned { .. }
             | EventKind::UpgradeChanged { .. }
@@ -290,7 +295,7 @@ fn is_joining(state: &ClusterState, agent: &Agent) -> bool {
 fn address_of(state: &ClusterState, task: &Task) -> Option<TaskAddress> {
     let launched = task.spec.options.network.as_ref()?;
     let options = match &task.spec.workload {
-        Workload::App { app, .. } => state.apps.get(app).map(|record| &record.app.options),
+        Workload::App { app, .. } => serving_definition(state, app).map(|app| &app.options),
         Workload::Run { job, .. } => state.jobs.get(job).map(|record| &*record.job.options),
         Workload::Framework { .. } => Some(&*task.spec.options),
     };
@@ -302,15 +307,22 @@ fn address_of(state: &ClusterState, task: &Task) -> Option<TaskAddress> {
     Some(TaskAddress { address: launched.address?, scope: task.spec.network_scope(), reachable_from, is_instance, number })
 }
 
+/// The current definition of an app, or the last one of a deleted app whose instances wait for the stop of its dependents.
+fn serving_definition<'a>(state: &'a ClusterState, id: &'a AppId) -> Option<&'a App> {
+    let last = || state.deployments_of(id).find(|it| it.is_waiting(id))?.originals.get(id)?.as_ref();
+    state.apps.get(id).map(|record| &record.app).or_else(|| last().filter(|_| state.instance_count_of_app(id) > 0))
+}
+
 fn name_of(state: &ClusterState, id: &AppId) -> AppName {
     let address = state.app_addresses.get(id).copied();
-    let Some(AppRecord { app, .. }) = state.apps.get(id) else { return AppName { address, ..AppName::default() } };
+    let Some(app) = serving_definition(state, id) else { return AppName { address, ..AppName::default() } };
     let network = app.options.network.as_ref();
     let is_single = network.is_some() && app.instances <= 1 && !app.every_node;
     AppName {
         address,
         is_stable: is_single || app.has_stable_address,
         is_single,
+        aliases: app.aliases.clone(),
         numbered: app.options.volumes.iter().any(|volume| volume.is_own()).then_some(app.instances),
         reachable_from: network.map(|network| network.reachable_from.clone()).unwrap_or_default(),
     }

@@ -491,3 +491,71 @@ fn the_history_keeps_the_versions_that_are_in_use() {
     }
     assert_eq!(history(&sim), ["v1", "v2", "v5"].map(run));
 }
+
+fn migrate(sim: &mut Sim) {
+    let migration = Box::new(OneOffCommand { program: run("m"), timeout: Millis(1) });
+    update(sim, "/web", false, |app| (app.program, app.before_deploy) = (run("v2"), Some(migration)));
+}
+
+#[test]
+fn new_code_after_a_failed_migration_only_starts_if_it_is_requested_again() {
+    let mut sim = running(&["/web", "/worker"]);
+    migrate(&mut sim);
+    assert!(terminate(&mut sim, |task| task.spec.program == run("m"), TaskState::Failed));
+    for expected in [[2, 0], [0, 2]] {
+        update(&mut sim, "/worker", false, |app| app.program = run("v2"));
+        assert_eq!(counts(&sim, "/worker"), expected);
+        assert!(sim.state.deployments.is_empty());
+    }
+}
+
+#[test]
+fn new_code_does_not_start_if_its_dependency_is_deleted_during_the_migration() {
+    let mut sim = running(&["/web", "/worker"]);
+    migrate(&mut sim);
+    update(&mut sim, "/worker", false, |app| app.program = run("v2"));
+    propose(&mut sim, [(id("/web"), Edit::Remove)], true);
+    sim.pass_with_decisions(1);
+    assert_eq!((counts(&sim, "/worker"), sim.state.deployments.len()), ([2, 0], 0));
+}
+
+#[test]
+fn a_migration_waits_for_that_of_a_deleted_app() {
+    let mut sim = Sim::new(&["a1"]);
+    migrate(&mut sim);
+    let former = sim.state.tasks.keys().cloned().collect_vec();
+    sim.cut.insert(AgentId::new("a1"));
+    propose(&mut sim, [(id("/web"), Edit::Remove)], true);
+    sim.settle();
+    migrate(&mut sim);
+    assert_eq!(sim.state.tasks.keys().cloned().collect_vec(), former);
+    sim.cut.clear();
+    sim.settle();
+    release(&mut sim, Hold::Migration);
+    assert_eq!(counts(&sim, "/web"), [0, 3]);
+}
+
+#[test]
+fn a_secret_stays_until_a_version_without_it_has_come_up() {
+    let mut sim = running(&["/web"]);
+    let name = sim.state.secrets.keys().next().unwrap().clone();
+    update(&mut sim, "/web", false, |app| (app.options.secret_env, app.settling) = (BTreeMap::new(), Some(Millis(500))));
+    assert_eq!(sim.state.users_of_secret(&name).0.len(), 1);
+    sim.pass_with_decisions(1);
+    assert_eq!(sim.state.users_of_secret(&name).0.len(), 0);
+}
+
+#[test]
+fn dependents_stop_first_during_a_deployment() {
+    let mut unheld = running(&["/web", "/worker"]);
+    let edits = ["/web", "/worker"].map(|app| edited(&unheld, app, |app| app.resources.cpus_milli = 100_000));
+    propose(&mut unheld, edits, false);
+    for mut sim in HOLDS.map(held).into_iter().chain([unheld]) {
+        let edits = ["/web", "/worker"].map(|app| edited(&sim, app, |app| app.instances = 0));
+        propose(&mut sim, edits, false);
+        sim.decide_and_apply();
+        assert!(sim.state.tasks_of_app(&id("/web")).all(Task::is_running));
+        sim.settle();
+        assert_eq!(["/web", "/worker"].map(|app| counts(&sim, app)), [[0, 0]; 2]);
+    }
+}

@@ -282,3 +282,27 @@ fn apps_get_addresses_with_the_cluster_version_once_no_node_is_in_their_range() 
         assert_eq!(address_of_app(&sim, "/web"), Some(51));
     }
 }
+
+#[test]
+fn a_deleted_app_stays_reachable_until_its_dependents_have_stopped() {
+    use crate::decide::services::{ChangedObjects, Tracker};
+    let mut sim = cluster(&["a1"]);
+    let apps = ["/data/db", "/shop/web"];
+    apps.into_iter().for_each(|path| run(&mut sim, path, 1));
+    let shop = sim.state.tasks.values().last().unwrap().spec.network_scope();
+    sim.put_app(apps[0], |app| app.options.network.as_mut().unwrap().reachable_from = vec![shop], true);
+    sim.put_app(apps[1], |app| app.dependencies = [apps[0].to_owned()].into(), true);
+    sim.settle();
+    let (edits, deployment) =
+        (apps.map(|path| (AppId::parse(path).unwrap(), Edit::Remove)).into(), DeploymentId::new("delete"));
+    let request = change::Request { edits, force: false, kill_first: BTreeSet::new(), deployment, now: sim.now };
+    assert_eq!(sim.apply(change::plan(&sim.state, request).unwrap().command()).result, Ok(()));
+    let mut tracker = Tracker::new(&sim.state, sim.now);
+    let is_open = |tracker: &Tracker| tracker.services().addresses.values().any(|task| !task.reachable_from.is_empty());
+    assert!(is_open(&tracker));
+    let mut changed = ChangedObjects::default();
+    let advance = Command::AdvanceDeployment { id: DeploymentId::new("delete"), from_step: 0, at: sim.now };
+    sim.apply(advance).events.iter().for_each(|event| changed.add(event));
+    tracker.update(&sim.state, changed, sim.now);
+    assert!(!is_open(&tracker));
+}

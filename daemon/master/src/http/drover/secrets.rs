@@ -193,7 +193,7 @@ pub(super) async fn delete(api: &Api, caller: &Caller, name: &str) -> Result<Sec
         }
         Err(ProblemResponse::conflict(format!("the secret {name} is in use"))
             .because(format!("it is named by {}", users.join(", ")))
-            .remedy("remove it from these definitions first"))
+            .remedy("remove it from these definitions first, and wait until their new versions are up"))
     };
     api.decide_exclusively(caller, decide).await?;
     Ok(list(api))

@@ -189,6 +189,9 @@ fn one_off_wait(state: &ClusterState, queue: &LaunchQueue, record: &AppRecord, n
         return Some(format!("{} is on {}, which does not answer, and may still run there", task.id, task.host));
     }
     let task = &record.one_offs.iter().find(|one| record.may_launch(one))?.task;
+    if let Some(former) = state.former_before_deploy(record) {
+        return Some(format!("it waits until {} of the deleted app has stopped on {}", former.id, former.host));
+    }
     match ExplainedLaunch::find(state, queue, LaunchKey::OneOff(record.app.id.clone(), task.clone()), now) {
         Some(launch) => Some(format!("{task} waits for a node: {}", launch.explanation())),
         None => drover_core::decide::one_off_steps::dependency_down(state, &record.app, now.into())

@@ -1,8 +1,8 @@
-//! The problems that agents measure: full disks and volumes, a lack of memory, and a firewall that leaves tasks no way out.
+//! The problems that agents measure: full disks and volumes, a lack of memory, taken ports, and a firewall that leaves tasks no way out.
 
 use super::problem_list::{Kind, Problems, warning};
 use super::words::{self, sentence};
-use crate::agents::UsageOfNodes;
+use crate::agents::{UsageOfNodes, percent, percent_of};
 use drover_api::agent::NodeCondition;
 use drover_api::drover::{FileSystem, Severity, SubjectKind, Warning};
 use drover_core::model::volume::{Volume, VolumeOwner};
@@ -22,7 +22,7 @@ pub(super) fn add(state: &ClusterState, usage: &UsageOfNodes, limit: u64, proble
     for (id, agent) in state.agents.iter() {
         let host = agent.info.host.as_str();
         let Some(condition) = usage.condition_of(id) else {
-            for kind in [Kind::DiskFull, Kind::NodeCutOff, Kind::NodeLacksMemory] {
+            for kind in [Kind::DiskFull, Kind::NodeCutOff, Kind::PortTaken, Kind::NodeLacksMemory] {
                 problems.keep_open(kind, Some(host));
             }
             continue;
@@ -86,6 +86,19 @@ fn add_findings(host: &str, condition: &NodeCondition, problems: &mut Problems) 
             ..warning(SubjectKind::Node, host, Severity::Error, format!("the tasks of node {host} have no way out"))
         })
     });
+    problems.add(Kind::PortTaken, Vec::from_iter(condition.taken_ports.as_ref()), |ports| {
+        Some(Warning {
+            because: Some("A program of the node listens there, and gets the clients.".to_owned()),
+            next: Some("Stop that program, or give the app another port.".to_owned()),
+            remedy: Some(format!("ss -lntup   # on {host}")),
+            ..warning(
+                SubjectKind::Node,
+                host,
+                Severity::Error,
+                format!("node {host} does not publish ports of its tasks: {ports:.200}"),
+            )
+        })
+    });
     problems.add(Kind::NodeLacksMemory, Vec::from_iter(condition.memory_shortage.as_ref()), |reason| {
         Some(Warning {
             because: Some(sentence(reason)),
@@ -131,12 +144,4 @@ fn describe(disk: &FileSystem) -> String {
         false => ("inodes", disk.total_inodes.saturating_sub(disk.used_inodes).to_string()),
     };
     format!("The file system of {} has used {} % of its {what}; {free} are free.", disk.path, percent_of(disk))
-}
-
-fn percent_of(disk: &FileSystem) -> u64 {
-    percent(disk.used_bytes, disk.total_bytes).max(percent(disk.used_inodes, disk.total_inodes))
-}
-
-fn percent(used: u64, total: u64) -> u64 {
-    used.saturating_mul(100).checked_div(total).unwrap_or(0).min(100)
 }

@@ -1,0 +1,242 @@
+//! Instances that stop before their replacements start: which version gets their place, and what that finds there.
+
+use super::*;
+use crate::decide::rollout_steps;
+use crate::model::container::{ContainerOptions, Network};
+use crate::model::image::{Container, ContainerKind, ImageSource};
+use crate::model::network::NoAddress;
+use crate::model::rollout::RolloutStep;
+use crate::model::volume::VolumeRequest;
+
+fn with_volume(app: &mut App) {
+    app.options.volumes = vec![VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() }];
+}
+
+fn with_path(app: &mut App) {
+    app.properties.insert("ReadWritePaths".into(), "/srv/data".into());
+    app.constraints = vec![Constraint { field: "hostname".into(), operator: Operator::Unique, value: None }];
+}
+
+fn on_every_node(app: &mut App) {
+    app.every_node = true;
+}
+
+fn without_minimum(app: &mut App) {
+    app.upgrade = UpgradeStrategy { min_health_milli: 0, max_over_milli: 0 };
+}
+
+fn with_image(app: &mut App, network: Network) {
+    let (source, options) =
+        (ImageSource { force_pull: true, ..ImageSource::new("db") }, ContainerOptions { network, ..Default::default() });
+    app.container = Some(Box::new(Container { source, kind: ContainerKind::Docker, options }));
+}
+
+fn cluster(hosts: &[&str], edit: impl Fn(&mut AgentInfo)) -> Sim {
+    let mut sim = Sim::new(hosts);
+    for host in hosts {
+        let mut info = AgentInfo { runs_images: true, ..sim.state.agents[*host].info.as_ref().clone() };
+        edit(&mut info);
+        assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
+    }
+    sim
+}
+
+fn change(sim: &mut Sim, edit: impl FnOnce(&mut App)) {
+    sim.pass(1000);
+    sim.put(edit);
+    sim.settle();
+}
+
+/// An app of `v1` on two nodes, whose instances take 20 s to come up.
+fn running(kind: fn(&mut App), instances: u32) -> Sim {
+    let mut sim = cluster(&["a1", "b1"], |_| {});
+    change(&mut sim, |app| {
+        (app.program, app.instances, app.settling) = (Program::Shell("v1".into()), instances, Some(Millis(20_000)));
+        app.backoff.factor_milli = 1000;
+        kind(app);
+    });
+    sim.pass_with_decisions(20);
+    sim
+}
+
+/// The instance on `a1` has just been replaced by `v2`.
+fn half_updated(kind: fn(&mut App)) -> Sim {
+    let mut sim = running(kind, 2);
+    change(&mut sim, |app| app.program = Program::Shell("v2".into()));
+    assert_eq!(placed(&sim), "a1:v2 b1:v1");
+    sim
+}
+
+fn pause(sim: &mut Sim) {
+    assert_eq!(sim.apply(rollout_steps::command(&sim.state.apps["/web"], RolloutStep::Pause, sim.now)).result, Ok(()));
+}
+
+fn placed(sim: &Sim) -> String {
+    let name = |task: &Task| match &sim.state.apps[task.spec.workload.name()].versions[&task.app_version().unwrap()].program {
+        Program::Shell(line) => format!("{}:{line}", task.host),
+        Program::Argv(_) => unreachable!(),
+    };
+    sim.state.tasks.values().filter(|task| task.spec.instance_of().is_some()).map(name).sorted().join(" ")
+}
+
+fn terminate(sim: &mut Sim, is_it: impl Fn(&Task) -> bool, state: TaskState) {
+    let tasks = sim.state.tasks.values().filter(|task| is_it(task)).cloned().collect_vec();
+    assert!(!tasks.is_empty());
+    tasks.iter().for_each(|task| sim.report(&task.agent, &task.id, task.seq + 1, state));
+    sim.pass_with_decisions(2);
+}
+
+fn is_prefetch(task: &Task) -> bool {
+    task.spec.prefetched().is_some()
+}
+
+#[test]
+fn each_version_of_a_paused_rollout_returns_to_its_own_data() {
+    for kind in [with_volume, with_path] {
+        let mut sim = half_updated(kind);
+        pause(&mut sim);
+        terminate(&mut sim, |_| true, TaskState::Failed);
+        assert_eq!(placed(&sim), "a1:v2 b1:v1");
+        [0, 2].into_iter().for_each(|count| change(&mut sim, |app| app.instances = count));
+        assert_eq!(placed(&sim), "a1:v2 b1:v1");
+    }
+}
+
+#[test]
+fn a_new_instance_does_not_wait_for_an_old_one_whose_node_is_drained() {
+    for kind in [with_volume, with_path] {
+        let mut sim = half_updated(kind);
+        pause(&mut sim);
+        sim.drain("b1", Some(Millis(60_000)));
+        sim.settle();
+        terminate(&mut sim, |_| true, TaskState::Failed);
+        assert_eq!(placed(&sim), "a1:v2");
+    }
+}
+
+#[test]
+fn a_crashed_old_instance_keeps_its_version_until_a_new_one_has_come_up() {
+    for kind in [with_volume, with_path, on_every_node] {
+        let mut sim = half_updated(kind);
+        terminate(&mut sim, |task| task.host == "b1", TaskState::Failed);
+        assert_eq!(placed(&sim), "a1:v2 b1:v1");
+        terminate(&mut sim, |_| true, TaskState::Failed);
+        assert_eq!(placed(&sim), "a1:v2 b1:v1");
+        sim.pass_with_decisions(45);
+        assert_eq!((placed(&sim).as_str(), sim.state.deployments.len()), ("a1:v2 b1:v2", 0));
+    }
+}
+
+#[test]
+fn an_old_instance_that_keeps_crashing_gets_the_new_version() {
+    let mut sim = half_updated(with_volume);
+    (0..6).for_each(|_| terminate(&mut sim, |task| task.host == "b1", TaskState::Failed));
+    assert_eq!(placed(&sim), "a1:v2 b1:v2");
+}
+
+#[test]
+fn a_drained_old_instance_returns_with_the_new_version_once_that_has_come_up() {
+    for (seconds, expected) in [(10, "a1:v2 b1:v1"), (25, "a1:v2 b1:v2")] {
+        let mut sim = half_updated(with_volume);
+        sim.drain("b1", Some(Millis(1000)));
+        sim.pass_with_decisions(seconds);
+        assert_eq!(placed(&sim), "a1:v2");
+        sim.drain("b1", None);
+        sim.decide_and_apply();
+        assert_eq!(placed(&sim), expected);
+    }
+}
+
+fn deploy_image(sim: &mut Sim) {
+    change(sim, |app| {
+        app.program = Program::Shell("v2".into());
+        with_image(app, Network::Host);
+    });
+}
+
+#[test]
+fn an_only_instance_restarts_with_its_version_while_the_new_image_is_missing() {
+    let mut sim = running(with_volume, 1);
+    deploy_image(&mut sim);
+    terminate(&mut sim, |task| !is_prefetch(task), TaskState::Failed);
+    assert_eq!(placed(&sim), "a1:v1");
+    terminate(&mut sim, is_prefetch, TaskState::Finished);
+    assert_eq!(placed(&sim), "a1:v2");
+}
+
+#[test]
+fn no_instance_stops_before_the_pull_and_its_replacement_does_not_pull_again() {
+    let pulls =
+        |sim: &Sim| sim.state.tasks.values().any(|task| task.spec.image.as_ref().is_some_and(|it| it.source.force_pull));
+    for (kind, after) in
+        [with_volume, on_every_node, without_minimum].into_iter().zip(["a1:v2 b1:v1", "a1:v2 b1:v1", "a1:v2 b1:v2"])
+    {
+        let mut sim = running(kind, 2);
+        deploy_image(&mut sim);
+        terminate(&mut sim, is_prefetch, TaskState::Failed);
+        assert_eq!(placed(&sim), "a1:v1 b1:v1");
+        terminate(&mut sim, is_prefetch, TaskState::Finished);
+        assert_eq!((placed(&sim).as_str(), pulls(&sim)), (after, false));
+        terminate(&mut sim, |task| task.host == "a1", TaskState::Failed);
+        assert!(pulls(&sim), "a later start asks the registry");
+    }
+}
+
+#[test]
+fn instances_without_a_minimum_stay_if_no_replacement_fits() {
+    let mut sim = running(without_minimum, 2);
+    change(&mut sim, |app| app.resources.cpus_milli = 100_000);
+    assert_eq!(placed(&sim), "a1:v1 b1:v1");
+}
+
+#[test]
+fn a_replacement_gets_the_node_that_has_fetched_its_image() {
+    let mut sim = running(without_minimum, 1);
+    deploy_image(&mut sim);
+    sim.scheduler.record_pull("db".into(), &AgentId::new("b1"));
+    terminate(&mut sim, is_prefetch, TaskState::Finished);
+    assert_eq!(placed(&sim), "a1:v2");
+}
+
+#[test]
+fn a_dynamic_port_is_held_for_an_instance_with_a_volume() {
+    let mut sim =
+        cluster(&["a1"], |info| info.resources = unreserved(info.resources.total(), Ports::from_ranges([(31000, 31001)])));
+    change(&mut sim, |app| {
+        app.instances = 1;
+        with_volume(app);
+    });
+    sim.put_app("/other", |app| app.program = Program::Shell("other".into()), false);
+    sim.settle();
+    let task = sim.state.tasks.values().find(|task| task.spec.instance_number().is_some()).unwrap().clone();
+    sim.report(&task.agent, &task.id, task.seq + 1, TaskState::Failed);
+    sim.settle();
+    sim.pass_with_decisions(2);
+    assert_eq!(placed(&sim), "a1:exec web a1:other");
+}
+
+#[test]
+fn a_full_bridge_gets_no_container() {
+    let mut sim = cluster(&["a1"], |info| {
+        (info.supports_container_options, info.has_bridge, info.bridge_addresses) = (true, true, Some(2))
+    });
+    change(&mut sim, |app| {
+        app.ports.clear();
+        with_image(app, Network::Bridge(Default::default()));
+    });
+    for _ in 0..2 {
+        assert_eq!(sim.state.tasks.len(), 2);
+        assert_eq!(sim.waiting().1[&AgentId::new("a1")], [NoMatchReason::Network(NoAddress::BridgeFull)]);
+        terminate(&mut sim, |_| true, TaskState::Failed);
+    }
+}
+
+#[test]
+fn a_nearly_full_disk_only_gets_what_fits_nowhere_else() {
+    let mut sim = Sim::new(&["a1", "b1"]);
+    sim.scheduler.set_full_disks([AgentId::new("a1")].into());
+    change(&mut sim, |app| (app.instances, app.resources.cpus_milli) = (2, 2000));
+    assert_eq!(sim.hosts(), ["b1", "b1"]);
+    change(&mut sim, |app| app.instances = 3);
+    assert_eq!(sim.hosts(), ["a1", "b1", "b1"]);
+}
