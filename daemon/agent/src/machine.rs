@@ -4,6 +4,7 @@ pub(crate) mod address;
 pub(crate) mod condition;
 pub(crate) mod facts;
 pub(crate) mod findings;
+pub(crate) mod node_sockets;
 pub(crate) mod ports;
 pub(crate) mod slices;
 pub(crate) mod upgrade;

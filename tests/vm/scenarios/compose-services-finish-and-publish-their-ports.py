@@ -10,12 +10,13 @@ services = {
         "image": TOOLS,
         "command": ["sh", "-c", "echo ran >> /data/seeded"],
         "volumes": ["data:/data"],
+        "healthcheck": {"test": "false"},
         "depends_on": {"once": {"condition": "service_completed_successfully"}},
     },
     "web": {
         "image": TOOLS,
         "command": ["sh", "-c", SERVER],
-        "ports": ["8080:80", "80:80", "443:443/udp"],
+        "ports": ["8080:80", "8082:80", "80:80", "443:443/udp"],
         "healthcheck": {"test": "wget -q -O- http://web/env", "interval": "1s"},
         "depends_on": ["seed"],
     },
@@ -74,6 +75,7 @@ with subtest("after a new leader and a reboot, only the server runs again, altho
 with subtest("a restart runs the seed again"):
     drover_on(master, "apps restart /shop/seed")
     has_seeded(2)
+    t.assertIn("beforeDeploy of /shop/once", "".join(drover_on(master, "apps restart /shop/once")))
 
 with subtest("no service takes the port of drover, of a task, or of a program that has just started"):
     t.assertIn("7071 kept for drover", compose("plan", "other", on_port(7071), 1))
@@ -85,8 +87,14 @@ with subtest("no service takes the port of drover, of a task, or of a program th
     t.assertEqual(running("/other/web"), [])
     master.succeed(f"curl --silent --fail {node.name}:8081/os-release")
 
-with subtest("a program of the node that starts later gets its port"):
+with subtest("a program of the node that starts later gets its port, which is a problem, and a task does not"):
+    rival = {"id": "/rival", "cmd": "exec busybox httpd -f -p 8082 -h /etc", "cpus": 0.1, "mem": 32}
+    api(master, "POST", "/v2/apps", rival)
+    node.wait_until_succeeds("ss -Hltn sport = 8082 | grep .", timeout=SOON)
     node.succeed("systemd-run --unit late busybox httpd -f -p 8080 -h /etc")
     master.wait_until_succeeds(f"curl --silent --fail {node.name}:8080/os-release", timeout=SOON)
+    eventually("only that port is reported", lambda: 'ports of its tasks: 8080"' in json.dumps(status()["warnings"]))
+    variables(8082)
     node.succeed("systemctl stop late")
     variables()
+    eventually("the problem is over", lambda: "ports of its tasks" not in json.dumps(status()["warnings"]))

@@ -1,4 +1,4 @@
-//! Watches what the leader needs for the problems of this node: its disks, its firewall and its memory.
+//! Watches what the leader needs for the problems of this node: its disks, its firewall, its ports and its memory.
 
 use crate::config::AgentConfig;
 use drover_api::agent::{MEMORY_SHORTAGE_FILE, NodeCondition};
@@ -24,6 +24,7 @@ impl ConditionWatch {
         let mut directories = vec![config.data_dir.clone(), volumes.clone(), PathBuf::from(&facts.state_root)];
         directories.extend(config.images.as_ref().map(|images| images.settings.directory.clone()));
         let shortage_file = config.data_dir.join("agent").join(MEMORY_SHORTAGE_FILE);
+        let ports_file = Path::new(&facts.runtime).join("network").join(super::findings::TAKEN_PORTS);
         let (sender, receiver) = watch::channel(None::<NodeCondition>);
         std::thread::spawn(move || {
             while !sender.is_closed() {
@@ -31,6 +32,7 @@ impl ConditionWatch {
                     file_systems: file_systems(&directories, &volumes),
                     cut_off: drover_network::cut_off(),
                     memory_shortage: std::fs::read_to_string(&shortage_file).ok(),
+                    taken_ports: std::fs::read_to_string(&ports_file).ok(),
                 };
                 let has_changed = sender.borrow().clone().map(rounded) != Some(rounded(condition.clone()));
                 if has_changed {

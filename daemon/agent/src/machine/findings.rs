@@ -4,6 +4,9 @@ use std::io;
 use std::path::Path;
 use tracing::warn;
 
+/// The finding with the ports that are not published, in the runtime directory of the network.
+pub(crate) const TAKEN_PORTS: &str = "taken-ports";
+
 /// Writes a finding to its file. The file only exists while there is one.
 pub(crate) fn save(file: &Path, finding: Option<&str>) {
     let saved = match finding {

@@ -6,6 +6,8 @@ use super::plan::{Tasks, plan};
 use super::resolv_conf::ResolvConfs;
 use super::resolver::{self, Resolver};
 use super::router;
+use crate::machine::findings;
+use crate::machine::node_sockets::ports_of_node;
 use crate::machine::ports::listening_sockets;
 use crate::prepare::programs;
 use crate::services_file;
@@ -19,6 +21,7 @@ use drover_core::node::unit::{NodeFacts, container_name};
 use drover_network::{Plan, Protocol, ROUTER_NAMESPACE, Status, Transport};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
+use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -26,6 +29,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tracing::{info, warn};
+
+/// Most ports that the problem of a node names.
+const PORTS_NAMED_MAX: usize = 20;
 
 /// Time between two looks at the node's `resolv.conf` and the router's status, if nothing else happens.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -72,6 +78,7 @@ pub(super) struct Keeper {
     config: NetworkConfig,
     task_slice: String,
     router: Daemon,
+    guard: Daemon,
     resolver: Resolver,
     resolv_confs: ResolvConfs,
     /// Set while the resolver is missing.
@@ -107,6 +114,7 @@ impl Keeper {
             config: config.clone(),
             task_slice: facts.task_slice.clone(),
             router: router::router(config, &droverd, &runtime.join(PLAN), &directory.join(PRIVATE_KEY))?,
+            guard: router::guard(config, &droverd)?,
             resolver: Resolver::new(&droverd, &services, &config.resolver_arguments),
             resolv_confs: ResolvConfs::new(&facts.runtime, &config.domain),
             plan: fs::read(runtime.join(PLAN)).ok().and_then(|text| serde_json::from_slice(&text).ok()),
@@ -229,6 +237,8 @@ impl Keeper {
             fs::remove_file(self.runtime.join(router::TUNNEL)).ok();
         }
         if status.has_router {
+            // Only now, so that an upgrade does not replace both together.
+            self.ensure(self.guard.clone(), systemd).await?;
             self.ensure(self.resolver.at(subnet.router(), Path::new(ROUTER_NAMESPACE)), systemd).await?;
         }
         Ok(status)
@@ -242,9 +252,16 @@ impl Keeper {
         let mut new = new.ok_or("the leader has sent no valid settings for it")?;
         self.conflicts = self.find_conflicts(&new).map_err(|error| format!("cannot read the ports in use: {error}"))?;
         new.tasks.retain(|name, _| !self.conflicts.contains_key(name));
+        let mut taken = BTreeSet::new();
         for task in new.tasks.values_mut() {
-            task.ports.retain(|port| !self.yielded.contains(&(port.protocol, port.host_port)));
+            taken.extend(
+                task.ports
+                    .extract_if(.., |port| self.yielded.contains(&(port.protocol, port.host_port)))
+                    .map(|port| port.host_port),
+            );
         }
+        let taken = Some(taken.iter().take(PORTS_NAMED_MAX).join(", ")).filter(|ports| !ports.is_empty());
+        findings::save(&self.runtime.join(findings::TAKEN_PORTS), taken.as_deref());
         if self.plan.as_ref() != Some(&new) {
             fs::create_dir_all(&self.runtime).map_err(|error| format!("cannot create {}: {error}", self.runtime.display()))?;
             new.write(&self.runtime.join(PLAN)).map_err(|error| error.to_string())?;
@@ -254,12 +271,22 @@ impl Keeper {
     }
 
     /// A published port has no socket, so a program of the node can bind it later, as after a reboot. It must still get its clients.
+    /// Another task that binds it gets none.
     fn yield_ports(&mut self) -> std::io::Result<()> {
         let published = self.plan.iter().flat_map(|plan| plan.tasks.values()).flat_map(|task| &task.ports);
         let requested =
             published.map(|port| (port.protocol, port.host_port)).filter(|(_, port)| self.on_request.contains(*port));
         let watched: BTreeSet<(Protocol, u16)> = requested.chain(self.yielded.iter().copied()).collect();
-        let used = if watched.is_empty() { watched } else { &watched & &listening_sockets()? };
+        let mut used = if watched.is_empty() { watched } else { &watched & &listening_sockets()? };
+        for protocol in used.iter().map(|socket| socket.0).dedup().collect_vec() {
+            match ports_of_node(protocol, &self.task_slice) {
+                Ok(ports) => used.retain(|socket| socket.0 != protocol || ports.contains(&socket.1)),
+                Err(error) if !used.is_subset(&self.yielded) => {
+                    warn!("cannot find the owner of a socket, assuming the node: {error}")
+                }
+                Err(_) => {}
+            }
+        }
         for (_, port) in used.difference(&self.yielded) {
             warn!("a task's port {port} is not published while another program listens on it");
         }
@@ -313,7 +340,7 @@ pub(super) async fn remove(runtime: &Path, systemd: &Systemd) -> Result<(), Stri
     {
         warn!("{error}; `droverd network remove` removes the links and the rules");
     }
-    for unit in [resolver::SOCKET, resolver::SERVICE, router::SERVICE, router::TUNNEL] {
+    for unit in [resolver::SOCKET, resolver::SERVICE, router::SERVICE, router::GUARD, router::TUNNEL] {
         stop(unit, systemd).await.map_err(|error| format!("cannot stop {unit}: {}", error_chain(&error)))?;
     }
     fs::remove_dir_all(runtime).map_err(|error| format!("cannot remove {}: {error}", runtime.display()))

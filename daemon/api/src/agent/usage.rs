@@ -43,6 +43,9 @@ pub struct NodeCondition {
     /// Why it cannot keep the reservations of memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_shortage: Option<String>,
+    /// Which ports of tasks it does not publish, because its own programs listen on them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub taken_ports: Option<String>,
 }
 
 /// What a volume uses of its node's disk.

@@ -56,6 +56,7 @@ kinds! {
     CallbackMissing "callback_missing" IfItLasts,
     NodeLost "node_lost" Never,
     NodeCutOff "node_cut_off" IfItLasts,
+    PortTaken "port_taken" IfItLasts,
     NodeLacksMemory "node_lacks_memory" IfItLasts,
     NodeOnLoopback "node_on_loopback" IfItLasts,
     NodeCordoned "node_cordoned" IfItLasts,

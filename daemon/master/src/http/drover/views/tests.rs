@@ -694,6 +694,7 @@ fn what_agents_measure_leads_to_problems() {
         (disk(0, 0, true), 100, false, "volume /db:data:0 is full"),
         (disk(100, 0, false), 90, false, "the disk of node n1 is full; volume /db:data:0 is nearly full"),
         (json!({"cutOff": ["a", "b"]}), 0, false, "the tasks of node n1 have no way out"),
+        (json!({"takenPorts": "80"}), 0, false, "node n1 does not publish ports of its tasks: 80"),
         (json!({"memoryShortage": "a"}), 0, false, "node n1 has less memory than its tasks have reserved"),
     ] {
         let (mut state, reports) = (state.clone(), Reports::default());
