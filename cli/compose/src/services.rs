@@ -31,6 +31,9 @@ pub(crate) fn translate<'a>(project: &Field<'a>, mounts: &mut Mounts<'a>) -> BTr
         project.member("services").refuse("there is no service, or each needs a --profile");
     }
     check_networks(project, &services);
+    if services.values().any(|service| !service.app.0["routes"].is_null()) {
+        services.values().for_each(|service| traefik::check_entry_points(&service.at, &service.app));
+    }
     find_one_offs(&mut services);
     check_order(&services);
     services.values().for_each(check_proxy);

@@ -18,6 +18,9 @@ const DEPTH_MAX: usize = 16;
 
 const SECURE_ENTRY_POINTS: [&str; 3] = ["websecure", "https", "web-secure"];
 
+const TLS_OPTIONS: &str = "TLS options can demand client certificates, which edges do not check; if these do, give the routers a basicauth \
+                           middleware. Then replace this with tls=true in the routers";
+
 /// The labels that start with `traefik.`, by the rest of their names in lower case.
 type Labels<'a> = BTreeMap<String, Field<'a>>;
 
@@ -44,6 +47,22 @@ pub(crate) fn middlewares<'a>(project: &Field<'a>) -> Middlewares<'a> {
     let mut all = Middlewares::default();
     project.member("services").members().iter().for_each(|(_, service)| all.add(&labels(service).0));
     all
+}
+
+/// What a service of Traefik sets for an entry point protects all its routers, and their routes would lack it.
+pub(crate) fn check_entry_points(service: &Field<'_>, app: &App) {
+    let arguments = app.0["args"].as_array().into_iter().flatten().filter_map(|word| word.as_str()?.strip_prefix("--"));
+    let variables = app.0["env"].as_object().into_iter().flatten().filter_map(|(name, _)| name.strip_prefix("TRAEFIK_"));
+    for (key, setting) in arguments.map(|word| ("command", word)).chain(variables.map(|name| ("environment", name))) {
+        let name = setting.split(['=', '[']).next().unwrap_or_default();
+        match name.to_ascii_lowercase().split(['.', '_']).collect::<Vec<_>>()[..] {
+            ["entrypoints", .., "http", "middlewares"] => {
+                service.member(key).refuse(format!("{name}: routes do not get these; move them to the labels of each router"))
+            }
+            ["entrypoints", .., "http", "tls", "options"] => service.member(key).refuse(format!("{name}: {TLS_OPTIONS}")),
+            _ => {}
+        }
+    }
 }
 
 pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app: &mut App) {
@@ -109,6 +128,7 @@ pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app:
                     label.refuse("every edge serves a route, on its ports 80 and 443; if that is right, name web or websecure");
                 }
             }
+            ["http", "routers", _, "tls", "options"] => label.refuse(TLS_OPTIONS),
             ["enable"]
             | ["docker" | "swarm", "network"]
             | ["http", "routers", _, "service" | "tls" | "middlewares"]

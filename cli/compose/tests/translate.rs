@@ -147,6 +147,7 @@ fn keys_are_translated() {
         ("deploy: {restart_policy: {delay: 1s}}", json!({"restart": null})),
         ("deploy: {mode: replicated-job}", json!({"restart": null, "beforeDeploy": {"args": []}})),
         ("command: [sh, -c, 'serve $$PORT']", json!({"portDefinitions": []})),
+        ("container_name: My_DB, hostname: my-db, networks: {default: {aliases: [sql]}}", json!({"aliases": ["my-db", "sql"]})),
         ("network_mode: host", json!({"network": "host", "portDefinitions": []})),
         ("healthcheck: {test: [NONE]}", json!({"healthChecks": null})),
         ("deploy: {mode: global}", json!({"everyNode": true, "instances": null})),
@@ -196,8 +197,8 @@ fn no_key_is_dropped_silently() {
         ("logging: {driver: syslog}", "logging"),
         ("build: .", "build"),
         ("restart: 'on-failure:3'", "restart"),
-        ("container_name: other", "container_name"),
-        ("hostname: other", "hostname"),
+        ("container_name: other.example", "container_name"),
+        ("hostname: other.example", "hostname"),
         ("command: a && b", "command"),
         ("ports: ['127.0.0.1:80:80']", "ports[0]"),
         ("volumes: ['./conf/a.ini:/a']", "volumes[0]"),
@@ -225,6 +226,7 @@ fn no_key_is_dropped_silently() {
         ("env_file: /dev/zero", "env_file[0]: /dev/zero: it is not a file"),
         ("extends: web", "extends: leads back to itself"),
         ("labels: [traefik.http.routers.a.entrypoints=vpn]", "labels.traefik.http.routers.a.entrypoints: every edge"),
+        ("labels: [traefik.http.routers.a.tls.options=m@file]", "labels.traefik.http.routers.a.tls.options: TLS options"),
         ("depends_on: [db]", "depends_on.db: there is no service db"),
         ("depends_on: [web]", "depends_on: waits for itself"),
         ("volumes: ['other:/a']", "volumes[0]: the volume other is not declared"),
@@ -240,6 +242,18 @@ fn no_key_is_dropped_silently() {
         assert!(refusals.starts_with(&format!("services.web.{refusal}")) && refusals.lines().count() == 1, "{refusals}");
     }
     assert_eq!(web("pid: host, ipc: host, cpus: many").refusals.len(), 3);
+}
+
+#[test]
+fn no_route_loses_what_protects_its_entry_point() {
+    for setting in
+        ["command: --entryPoints.web.http.middlewares=auth", "environment: [TRAEFIK_ENTRYPOINTS_WEB_HTTP_TLS_OPTIONS=m]"]
+    {
+        assert_eq!(lines(&web(setting).refusals), "");
+        let refusals =
+            lines(&web(&format!("{setting}, expose: [80], labels: ['traefik.http.routers.a.rule=Host(`a`)']")).refusals);
+        assert!(refusals.to_lowercase().contains(": entrypoints"), "{refusals}");
+    }
 }
 
 #[test]
