@@ -19,16 +19,16 @@ pub struct Cluster<'a> {
     /// The outstanding offers. Only the leader knows them.
     pub offers: &'a [Arc<Offer>],
     /// The latest tasks and executors that have terminated, the newest first.
-    pub ended: &'a [Ended],
+    pub ended: &'a [Ended<'a>],
     /// The masters.
     pub server: &'a ServerInfo,
 }
 
 /// A task that has terminated, and is no longer in the state.
 #[derive(Debug, Clone)]
-pub struct Ended {
+pub struct Ended<'a> {
     /// The task with its last status.
-    pub task: Task,
+    pub task: &'a Task,
     /// The time of that status.
     pub at: Timestamp,
 }

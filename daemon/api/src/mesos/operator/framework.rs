@@ -24,7 +24,7 @@ pub(super) struct FrameworkRow<'a> {
     pub(super) executors: Vec<&'a Task>,
     pub(super) offers: Vec<&'a Offer>,
     /// Those of all frameworks.
-    ended: &'a [Ended],
+    ended: &'a [Ended<'a>],
 }
 
 impl<'a> FrameworkRow<'a> {
@@ -167,7 +167,7 @@ impl<'a> From<FrameworkRow<'a>> for Framework<'a> {
         let is_multi_role = row.framework.has(Capability::MultiRole);
         let FrameworkRow { state, framework, tasks, executors, offers, ended } = row;
         let is_own = |task: &&Task| !task.spec.is_executor() && task.spec.workload.framework() == framework.id;
-        let completed = ended.iter().rev().map(|end| &end.task).filter(is_own).collect_vec();
+        let completed = ended.iter().rev().map(|end| end.task).filter(is_own).collect_vec();
         let framework::Framework { info, registered_at, subscribed_at, disconnected, .. } = framework;
         let (unreachable, tasks) = tasks.into_iter().partition(|task| task.state == TaskState::Unreachable);
         Self {

@@ -50,7 +50,7 @@ pub fn sandboxes<'a>(cluster: Cluster<'a>, agents: impl IntoIterator<Item = &'a 
 
 /// The tasks and executors of an agent, with those that have terminated.
 pub(super) fn tasks_of<'a>(cluster: Cluster<'a>, agent: &'a Agent) -> Vec<&'a Task> {
-    let ended = cluster.ended.iter().rev().map(|end| &end.task).filter(|task| task.agent == agent.info.id);
+    let ended = cluster.ended.iter().rev().map(|end| end.task).filter(|task| task.agent == agent.info.id);
     cluster.state.tasks_of_agent(&agent.info.id).chain(ended).collect()
 }
 

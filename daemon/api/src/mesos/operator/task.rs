@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone)]
 pub(super) struct TaskList<'a> {
     pub(super) state: &'a ClusterState,
-    pub(super) ended: &'a [Ended],
+    pub(super) ended: &'a [Ended<'a>],
     pub(super) tasks: Vec<&'a task::Task>,
 }
 
@@ -136,7 +136,7 @@ pub(super) fn wire_labels(labels: Vec<Label<&str>>) -> Option<Labels> {
 
 impl<'a> Task<'a> {
     /// Gives the last status of a terminated task its time.
-    pub(super) fn with_end(mut self, ended: &[Ended], task: &task::Task) -> Self {
+    pub(super) fn with_end(mut self, ended: &[Ended<'_>], task: &task::Task) -> Self {
         if task.state.is_terminal()
             && let Some(end) = ended.iter().find(|end| end.task.id == task.id)
             && let Some(last) = self.statuses.last_mut()

@@ -128,7 +128,11 @@ async fn view<T: Send + 'static>(
     let (server, api, agent) = (server_info(api).await, Arc::clone(api), agent.clone());
     let compute = move || {
         api.read(|state| {
-            Some(view(Cluster { state, offers: &[], ended: &ended(&api, state), server: &server }, state.agents.get(&agent)?))
+            let entries = api.consensus.events().kept();
+            Some(view(
+                Cluster { state, offers: &[], ended: &ended(&entries, state), server: &server },
+                state.agents.get(&agent)?,
+            ))
         })
     };
     let found = tokio::task::spawn_blocking(compute).await.expect("views do not panic");

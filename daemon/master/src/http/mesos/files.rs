@@ -11,7 +11,6 @@ mod locate;
 #[cfg(test)]
 mod tests;
 
-use super::ended::ended;
 use crate::agents::query::NoReply;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
@@ -107,7 +106,7 @@ pub(super) async fn handle_call(
 }
 
 fn find(api: &Api, caller: &Caller, node: Option<&AgentId>, path: &str) -> Result<Location, Rejected> {
-    api.read(|state| locate(state, || ended(api, state), node, &caller.grant, path))
+    api.read(|state| locate(state, || api.consensus.events().kept(), node, &caller.grant, path))
 }
 
 /// A task decides how long its files take, so one token must not use up the downloads, or the queries to agents.

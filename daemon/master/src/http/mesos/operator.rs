@@ -49,7 +49,8 @@ pub(super) async fn handle(api: &Arc<Api>, route: Mesos, head: &Parts) -> Respon
     let respond = move || {
         let (offers, (_, state)) = (api.frameworks.offers(), api.consensus.copy());
         let has_tasks = matches!(route, Mesos::State | Mesos::StateJson | Mesos::Frameworks | Mesos::Tasks | Mesos::Sandboxes);
-        let ended = if has_tasks { ended(&api, &state) } else { Vec::new() };
+        let entries = if has_tasks { api.consensus.events().kept() } else { Vec::new() };
+        let ended = ended(&entries, &state);
         view(Cluster { state: &state, offers: &offers, ended: &ended, server: &server }, &parameters)
     };
     tokio::task::spawn_blocking(respond).await.expect("views do not panic").into()
@@ -109,15 +110,14 @@ fn find<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a str> {
 
 /// The tasks that `/tasks` returns: the newest first, unless `order` is `asc`. As in Mesos, a negative `limit` means all, and
 /// numbers that cannot be read are ignored.
-fn select_tasks<'a>(state: &'a ClusterState, ended: &'a [Ended], parameters: &Parameters) -> Vec<&'a Task> {
+fn select_tasks<'a>(state: &'a ClusterState, ended: &'a [Ended<'a>], parameters: &Parameters) -> Vec<&'a Task> {
     let (id, framework) = (find(parameters, "task_id"), find(parameters, "framework_id"));
     let is_requested = |task: &&Task| {
         !task.spec.is_executor()
             && id.is_none_or(|id| task_id(task) == id)
             && framework.is_none_or(|id| task.spec.workload.framework().as_str() == id)
     };
-    let mut tasks: Vec<&Task> =
-        state.tasks.values().chain(ended.iter().map(|end| &end.task)).filter(is_requested).collect_vec();
+    let mut tasks: Vec<&Task> = state.tasks.values().chain(ended.iter().map(|end| end.task)).filter(is_requested).collect_vec();
     tasks.sort_by(|a, b| (b.staged_at, &b.id).cmp(&(a.staged_at, &a.id)));
     if find(parameters, "order") == Some("asc") {
         tasks.reverse();

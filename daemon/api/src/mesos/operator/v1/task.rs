@@ -28,7 +28,7 @@ pub(super) struct Tasks<'a> {
 impl<'a> Tasks<'a> {
     pub(super) fn new(cluster: Cluster<'a>) -> Self {
         let ended = cluster.ended.iter().rev().filter(|end| !end.task.spec.is_executor());
-        let completed_tasks = ended.map(|end| Task::listed(cluster, &end.task)).collect_vec();
+        let completed_tasks = ended.map(|end| Task::listed(cluster, end.task)).collect_vec();
         let list = |is_unreachable| TaskList { state: cluster.state, is_unreachable };
         Self { tasks: list(false), unreachable_tasks: list(true), completed_tasks }
     }

@@ -6,8 +6,10 @@
 //! ```
 //! A terminated task has the first path while the masters list it, and the second with its node.
 
+use crate::http::mesos::ended::ended;
 use drover_api::agent::{FileQuery, NodeQuery, names_in};
-use drover_api::mesos::operator::{Ended, task_id};
+use drover_api::mesos::operator::task_id;
+use drover_consensus::EntryEvents;
 use drover_core::model::agent::Agent;
 use drover_core::model::ids::{AgentId, FrameworkId, TaskId};
 use drover_core::model::principal::Grant;
@@ -16,6 +18,7 @@ use drover_core::requests::access::{Object, Verb, check};
 use drover_core::state::ClusterState;
 use hyper::StatusCode;
 use itertools::Itertools;
+use std::sync::Arc;
 
 /// A file in a sandbox.
 #[derive(Debug, PartialEq, Eq)]
@@ -52,7 +55,7 @@ impl Rejected {
 /// Finds the file with this path for a caller with this grant. `node`: the agent that a path without one means.
 pub(super) fn locate(
     state: &ClusterState,
-    ended: impl FnOnce() -> Vec<Ended>,
+    events: impl FnOnce() -> Vec<Arc<EntryEvents>>,
     node: Option<&AgentId>,
     grant: &Grant,
     path: &str,
@@ -68,7 +71,7 @@ pub(super) fn locate(
         names => (node.and_then(|node| state.agents.get(node)), names),
     };
     let is_there = |task: &&Task| agent.is_none_or(|agent| agent.info.id == task.agent);
-    let terminated;
+    let entries;
     let (task, names) = match names {
         ["tasks", id, rest @ ..] => match (state.tasks.get(*id).filter(is_there), agent) {
             (Some(task), _) => (task, rest),
@@ -83,14 +86,15 @@ pub(super) fn locate(
             match found[..] {
                 [task] => (task, rest),
                 [] => {
-                    terminated = ended();
+                    entries = events();
+                    let terminated = ended(&entries, state);
                     let is_meant = |task: &&Task| {
                         task.spec.runs_in().is_none()
                             && task_id(task) == *id
                             && task.spec.workload.framework().as_str() == *framework
                     };
                     let missing = || Rejected::not_found(format!("framework {framework:?} runs no executor or task {id:?}"));
-                    (terminated.iter().map(|end| &end.task).filter(is_there).find(is_meant).ok_or_else(missing)?, rest)
+                    (terminated.iter().map(|end| end.task).filter(is_there).find(is_meant).ok_or_else(missing)?, rest)
                 }
                 _ => return Err(Rejected::invalid(&[format!("{id:?} runs more than once: start the path with /slaves/NODE")])),
             }

@@ -86,7 +86,9 @@ async fn respond(api: &Arc<Api>, headers: &HeaderMap, read: Read, encoding: Enco
             // With many tasks this takes long, so other requests must not wait for it.
             let compute = move || {
                 let (offers, (_, state)) = (api.frameworks.offers(), api.consensus.copy());
-                let ended = if matches!(read, Read::State | Read::Tasks) { ended(&api, &state) } else { Vec::new() };
+                let entries =
+                    if matches!(read, Read::State | Read::Tasks) { api.consensus.events().kept() } else { Vec::new() };
+                let ended = ended(&entries, &state);
                 encode(read, Cluster { state: &state, offers: &offers, ended: &ended, server: &server }, encoding)
             };
             let body = tokio::task::spawn_blocking(compute).await.expect("views do not panic");
