@@ -1,27 +1,22 @@
 //! Options of `docker run` and volumes of Docker that drover has in another form. They are translated when a definition is read, so
 //! the grants of nodes apply to the result (docs/reference/images.md#parameters).
 
+use crate::read::{Dialect, JsonField};
 use crate::template::volumes::check_name;
-use drover_core::model::container::{ContainerOptions, EXTERNAL_VOLUMES, HostVolume, ITEMS_MAX, Parameter, parse_size};
-use drover_core::model::sandbox::check_with_image;
-use std::collections::BTreeMap;
+use crate::validation::ValidationErrors;
+use drover_core::model::container::{ContainerOptions, EXTERNAL_VOLUMES, HostVolume, ITEMS_MAX, Parameter};
 
 /// Options without an effect, each with the reason.
 const IDLE: &[(&[&str], &str)] = &[
     (&["c", "cpu-shares"], "`cpus` is the share of a task"),
-    (&["cpu-period"], "it only gives cpu-quota its unit"),
     (&["group-add"], "a task has the groups of its user in the image"),
     (&["log-driver", "log-opt"], "all output goes to the journal"),
     (&["name"], "a container has the name of its task"),
     (&["restart", "rm"], "a task that exits is replaced by a new one"),
 ];
 
-/// The kernel's limit of processes, in place of none.
-const TASKS_MAX: &str = "4194304";
-
 /// What an option stands for.
 enum Meaning {
-    Property(String, String),
     Volume(HostVolume),
     Nothing(&'static str),
 }
@@ -34,28 +29,36 @@ pub(crate) fn volume_path(name: &str) -> Result<String, String> {
     check_name(name).map(|()| format!("{EXTERNAL_VOLUMES}/{name}/data"))
 }
 
-/// Adds what the parameters of a container stand for to its volumes and to `properties`. Returns the index of each such parameter, in
-/// their order, with what has become of it or its error. The caller removes them. Without `properties`, those that need them stay.
-pub(crate) fn translate(
-    options: &mut ContainerOptions,
-    mut properties: Option<&mut BTreeMap<String, String>>,
-    mem_bytes: u64,
-) -> Vec<(usize, Result<String, String>)> {
+/// Marathon's and Chronos' APIs [`translate`] with a warning. `at` is the app or job. A label takes the place of each such parameter, so
+/// that the errors of the others have their positions. The caller then passes the result to [`remove`].
+pub(crate) fn tolerate(options: &mut ContainerOptions, at: &JsonField<'_>, errors: &mut ValidationErrors) -> Vec<usize> {
+    let mut dropped = Vec::new();
+    for (index, result) in if at.is_own() { Vec::new() } else { translate(options) } {
+        let path = match at.is_job() {
+            true => Dialect::Chronos.item_path("/container/parameters", index),
+            false => Dialect::Marathon.item_path("/container/docker/parameters", index),
+        };
+        match result {
+            Ok(what) => at.tolerate_below(&path, errors, what),
+            Err(why) => errors.push(&format!("{}{path}", at.path), why),
+        }
+        options.parameters[index].key = "label".to_owned();
+        dropped.push(index);
+    }
+    dropped
+}
+
+/// Removes the labels of [`tolerate`].
+pub(crate) fn remove(options: &mut ContainerOptions, dropped: &[usize]) {
+    dropped.iter().rev().for_each(|index| drop(options.parameters.remove(*index)));
+}
+
+/// Adds what the parameters of a container stand for to its volumes. Returns the index of each such parameter, in their order, with what
+/// has become of it or its error. The caller removes them.
+pub(crate) fn translate(options: &mut ContainerOptions) -> Vec<(usize, Result<String, String>)> {
     let ContainerOptions { parameters, volumes, .. } = options;
-    let period = parameters.iter().rfind(|one| one.key == "cpu-period").map_or("100000", |one| &one.value);
-    let has_unit = properties.is_some();
     let mut add = |meaning| match meaning {
         Meaning::Nothing(why) => Ok(format!("has no effect: {why}")),
-        Meaning::Property(name, value) => {
-            let property = BTreeMap::from([(name.clone(), value)]);
-            if let Some(error) = check_with_image(&property, None).pop() {
-                return Err(format!("stands for the unit property {name:.32}, which {}", error.why));
-            }
-            if let Some(properties) = &mut properties {
-                properties.extend(property);
-            }
-            Ok(format!("is stored as {name} in `unit`"))
-        }
         Meaning::Volume(volume) => {
             let alone = ContainerOptions { volumes: vec![volume], ..ContainerOptions::default() };
             alone.check().pop().map_or(Ok(()), |(_, why)| Err(why))?;
@@ -65,37 +68,15 @@ pub(crate) fn translate(
     };
     // A longer list is an error of its own.
     let all = parameters.iter().enumerate().take(ITEMS_MAX);
-    let all = all.filter_map(|(index, one)| Some((index, meaning(one, period, mem_bytes).transpose()?)));
-    let all = all.filter(|(_, meaning)| has_unit || !matches!(meaning, Ok(Meaning::Property(..))));
+    let all = all.filter_map(|(index, one)| Some((index, meaning(one).transpose()?)));
     all.map(|(index, meaning)| (index, meaning.and_then(&mut add))).collect()
 }
 
 /// `None`: the container keeps it.
-fn meaning(Parameter { key, value }: &Parameter, period: &str, mem_bytes: u64) -> Result<Option<Meaning>, String> {
-    let property = |name: &str, value: &str| Meaning::Property(name.to_owned(), value.to_owned());
-    let number = |text: &str| text.parse::<f64>().map_err(|_| format!("needs a number in place of {text:.32}"));
-    let quota = |cpus: f64| property("CPUQuota", &format!("{}%", (cpus * 100.0).round()));
+fn meaning(Parameter { key, value }: &Parameter) -> Result<Option<Meaning>, String> {
     Ok(Some(match (key.as_str(), value.as_str()) {
         ("log-driver", "journald") => return Ok(None),
         ("ipc", "" | "private" | "shareable") => Meaning::Nothing("each container has its own IPC namespace"),
-        ("cpus" | "cpu-quota", "0" | "-1") | ("memory-swap", "0") => Meaning::Nothing("it sets no limit"),
-        ("cpus", _) => quota(number(value)?),
-        ("cpu-quota", _) => quota(number(value)? / number(period)?),
-        ("memory-swap", "-1") => property("MemorySwapMax", "infinity"),
-        ("memory-swap", _) => {
-            // Docker's value includes the memory.
-            let total = parse_size(value).ok_or("must have a size such as 256m, or -1, as its value")?;
-            property("MemorySwapMax", &total.saturating_sub(mem_bytes).to_string())
-        }
-        ("pids-limit", "0" | "-1") => property("TasksMax", TASKS_MAX),
-        ("pids-limit", _) => property("TasksMax", value),
-        ("stop-signal", _) => property("KillSignal", &value.to_ascii_uppercase()),
-        ("ulimit", _) => match value.split_once('=').ok_or("must have the value NAME=SOFT or NAME=SOFT:HARD")? {
-            ("nproc", limits) => {
-                property("TasksMax", limits.rsplit(':').next().filter(|hard| *hard != "-1").unwrap_or(TASKS_MAX))
-            }
-            (name, limits) => property(&format!("Limit{}", name.to_ascii_uppercase()), &limits.replace("-1", "infinity")),
-        },
         ("v" | "volume", _) => read_volume(value)?,
         ("mount", _) => read_mount(value)?,
         (key, _) => return Ok(IDLE.iter().find(|(keys, _)| keys.contains(&key)).map(|(_, why)| Meaning::Nothing(why))),

@@ -33,8 +33,10 @@ pub(super) fn read(
     let reachable_from = at.get_own("reachableFrom").and_then(|list| network::read_reachable_from(&list, &group, errors));
     network::complete(options.network.as_mut(), reachable_from, properties, "", errors);
     if let Some(container) = container {
+        let dropped = crate::docker::tolerate(&mut container.options, at, errors);
         let on_bridge = options.network.as_ref().map(|_| network::as_on_bridge(Some(&container.options), &[]));
         check(on_bridge.as_ref().unwrap_or(&container.options), Dialect::Chronos, "/container", "", errors);
+        crate::docker::remove(&mut container.options, &dropped);
     }
 }
 

@@ -54,6 +54,15 @@ fn only_a_shell_command_replaces_the_entry_point_of_an_image() {
 }
 
 #[test]
+fn a_job_has_the_parameters_of_an_app() {
+    let parameters =
+        [("rm", "true"), ("v", "/srv/a:/a"), ("ulimit", "nofile=9")].map(|(key, value)| json!({"key": key, "value": value}));
+    let mut state = state(&[json!({"name": "a", "container": {"image": "alpine", "parameters": parameters}})]);
+    let options = &entry_mut(&mut state, "a").job.container.as_ref().unwrap().options;
+    assert_eq!((json!(options.parameters), &*options.volumes[0].host_path), (json!([parameters[2]]), "/srv/a"));
+}
+
+#[test]
 fn the_options_of_a_container_are_returned_and_can_be_sent_back() {
     for (network, shown) in [("host", "HOST"), ("BRIDGE", "BRIDGE"), ("NONE", "NONE")] {
         let container = json!({

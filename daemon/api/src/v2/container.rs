@@ -108,33 +108,6 @@ pub(super) fn check_without_image(spec: &TaskSpec, path: &str, errors: &mut Vali
     }
 }
 
-/// Marathon's API [translates](crate::docker) some parameters, with a warning. `check` sees a label in the place of each, so that the errors
-/// of the others have their positions. `at` is the app.
-pub(super) fn translate_parameters(
-    app: &mut App,
-    at: &JsonField<'_>,
-    errors: &mut ValidationErrors,
-    check: impl FnOnce(&mut App, &mut ValidationErrors),
-) {
-    let mut dropped = Vec::new();
-    if let Some(container) = app.container.as_mut().filter(|_| !at.is_own()) {
-        // Clients of Marathon neither read nor replace `unit`, so a property would outlive its parameter.
-        for (index, result) in crate::docker::translate(&mut container.options, None, app.resources.mem_bytes) {
-            let path = format!("/container/docker/parameters({index})");
-            match result {
-                Ok(what) => at.tolerate_below(&path, errors, what),
-                Err(why) => errors.push(&format!("{}{path}", at.path), why),
-            }
-            container.options.parameters[index].key = "label".to_owned();
-            dropped.push(index);
-        }
-    }
-    check(app, errors);
-    if let Some(container) = &mut app.container {
-        dropped.into_iter().rev().for_each(|index| drop(container.options.parameters.remove(index)));
-    }
-}
-
 /// Mesos does not pass `user` on to Docker, so in Marathon's API it may name an account of the node, which the image lacks. In drover's own
 /// formats that is a mistake. An unchanged user keeps its meaning in both. `at` is the app, and `before` the one that it replaces.
 pub(super) fn is_user_optional(app: &App, before: Option<&App>, at: &JsonField<'_>, errors: &mut ValidationErrors) -> bool {

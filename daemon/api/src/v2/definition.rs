@@ -265,6 +265,8 @@ pub(crate) const FIELDS: &[Field<Read>] = &[
     ("requirePorts", boolean, "Whether the ports on the node are the service ports.",
         |at, app, errors| set(&mut app.require_ports, at.boolean(errors))),
     // Every Compose file has it, and must also work at an earlier cluster version.
+    ("aliases", || list(parts::word()), "At most 16 further names in its group, for an app on the cluster network.",
+        |at, app, errors| set(&mut app.aliases, super::network::aliases(at, &app.id.group(), errors))),
     ("stableAddress", boolean, "Whether its name gives one lasting address on the cluster network also if it has several instances.",
         |at, app, errors| set(&mut app.has_stable_address, at.boolean(errors).filter(|_| at.cluster_has(Feature::AppAddresses)))),
     ("portVariables", boolean, "Whether its tasks get HOST, PORT and the other variables of their ports. Default: true.",
@@ -459,7 +461,11 @@ impl AppMembers {
         }
         crate::template::downloads::check(&app.options, app.container.is_some(), path, errors);
         crate::template::files::check(&app.options, app.container.as_deref(), &app.properties, path, errors);
-        container::translate_parameters(&mut app, at, errors, |app, errors| self.network.apply(app, current, at, errors));
+        let dropped = app.container.as_mut().map(|container| crate::docker::tolerate(&mut container.options, at, errors));
+        self.network.apply(&mut app, current, at, errors);
+        if let Some((container, dropped)) = app.container.as_mut().zip(dropped) {
+            crate::docker::remove(&mut container.options, &dropped);
+        }
         persistent::remove_entries(&mut app);
         secrets::remove_entries(&mut app);
         every_node::check(&app, path, errors);

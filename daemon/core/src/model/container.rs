@@ -3,15 +3,17 @@
 
 mod parameters;
 mod paths;
+mod properties;
 
 pub use parameters::{Parameter, RunOptions, parse_size};
 
 use crate::model::health::{AddressKind, Checks, PortRef};
 use crate::model::permissions::{Privilege, is_within};
 use itertools::Itertools;
+use parameters::OF_UNIT;
 use paths::{check_path, check_target};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of volumes and of parameters of a container.
 pub const ITEMS_MAX: usize = 64;
@@ -159,6 +161,22 @@ impl HostVolume {
 }
 
 impl ContainerOptions {
+    /// Whether a parameter stands for a property of the unit.
+    pub(crate) fn has_properties(&self) -> bool {
+        self.parameters.iter().any(|one| OF_UNIT.contains(&one.key.as_str()))
+    }
+
+    /// Moves such parameters to `unit`, whose own properties win. `mem_bytes`: the memory of the container.
+    pub fn move_properties(&mut self, unit: &mut BTreeMap<String, String>, mem_bytes: u64) {
+        let all = &self.parameters;
+        for (name, value) in
+            all.iter().take(ITEMS_MAX).rev().filter_map(|one| properties::of(one, all, mem_bytes).ok()).flatten()
+        {
+            unit.entry(name).or_insert(value);
+        }
+        self.parameters.retain(|one| !OF_UNIT.contains(&one.key.as_str()));
+    }
+
     /// Whether the definition has no options.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
@@ -195,6 +213,9 @@ impl ContainerOptions {
         }
         let of_parameters = self.run_options().err().into_iter().flatten();
         errors.extend(of_parameters.map(|(index, why)| (OptionPart::Parameter(index), why)));
+        for (index, one) in self.parameters.iter().enumerate().take(ITEMS_MAX) {
+            errors.extend(properties::of(one, &self.parameters, 0).err().map(|why| (OptionPart::Parameter(index), why)));
+        }
         errors
     }
 

@@ -235,6 +235,9 @@ impl<'a> Template<'a> {
         newest.add_if(self.image.is_some() && self.name.is_none(), Feature::FrameworkImages);
         newest.add_if(!self.resources.custom.is_empty(), Feature::CustomResources);
         newest.add_if(self.options.is_user_optional, Feature::OptionalUsers);
+        let of_sidecars = self.options.all_sidecars().filter_map(|one| Some(&one.container.as_ref()?.options));
+        newest
+            .add_if(of_sidecars.chain(self.container_options()).any(ContainerOptions::has_properties), Feature::UnitParameters);
         newest.0
     }
 
@@ -260,7 +263,7 @@ impl<'a> Template<'a> {
     /// The description of one task.
     pub fn spec(&self, workload: Workload, env: Variables) -> TaskSpec {
         let (mut program, mut user) = (self.program.clone(), self.user.map(str::to_owned));
-        let image = self.image.map(|image| match image {
+        let mut image = self.image.map(|image| match image {
             Image::Complete(image) => image.clone(),
             Image::Around { container: Container { source, options, .. }, is_shell } => TaskImage {
                 source: source.clone(),
@@ -270,16 +273,28 @@ impl<'a> Template<'a> {
                 options: options.clone(),
             },
         });
+        let (mut properties, mut options, mem_bytes) =
+            (self.properties.clone(), self.options.clone(), self.resources.mem_bytes);
+        if let Some(image) = &mut image {
+            image.options.move_properties(&mut properties, mem_bytes);
+        }
+        for one in options.init.iter_mut().chain(&mut options.sidecars) {
+            if let Some(container) = &mut one.container {
+                container
+                    .options
+                    .move_properties(&mut one.properties, if one.mem_bytes == 0 { mem_bytes } else { one.mem_bytes });
+            }
+        }
         TaskSpec {
             user,
             env,
             resources: self.resources.clone(),
             kill_grace: self.kill_grace,
             run_time_max: self.run_time_max,
-            properties: self.properties.clone(),
+            properties,
             checks: self.checks.clone().into(),
             image: image.map(Box::new),
-            options: self.options.clone().into(),
+            options: options.into(),
             ..TaskSpec::new(workload, program)
         }
     }

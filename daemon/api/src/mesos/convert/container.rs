@@ -82,8 +82,7 @@ pub(super) fn read_image(
     let driver = container.docker.as_ref().map_or("", |docker| docker.volume_driver());
     errors.add_if(!is_idle(driver), "container.docker.volume_driver", NOT_SUPPORTED);
     options.volumes = container.volumes.iter().enumerate().map(|(index, volume)| read_volume(index, volume, errors)).collect();
-    let mut properties = BTreeMap::new();
-    let translated = BTreeMap::from_iter(translate(&mut options, Some(&mut properties), mem_bytes));
+    let translated = BTreeMap::from_iter(translate(&mut options));
     for (index, result) in &translated {
         errors.check(&format!("container.docker.parameters[{index}]"), result.as_ref());
     }
@@ -119,6 +118,8 @@ pub(super) fn read_image(
     sandbox::check_with_image(&BTreeMap::new(), user.as_deref())
         .iter()
         .for_each(|error| errors.add("command.user", &error.why));
+    let mut properties = BTreeMap::new();
+    options.move_properties(&mut properties, mem_bytes);
     Some((TaskImage { source, arguments, replaces_entrypoint, user, options }, properties))
 }
 

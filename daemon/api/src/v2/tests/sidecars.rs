@@ -214,3 +214,15 @@ fn all_errors_are_reported_together() {
         assert_eq!(paths.join(" "), expect, "{members}");
     }
 }
+
+#[test]
+fn a_definition_keeps_a_parameter_for_a_limit_and_its_task_gets_the_property() {
+    let container = |limit| json!({"docker": {"image": "web", "parameters": [{"key": "pids-limit", "value": limit}]}});
+    let members = |limit| json!({"container": container("70"), "sidecars": [{"name": "a", "container": container(limit)}]});
+    let app = read(&members("80"), Mode::Apply, None).unwrap();
+    assert_eq!((app.properties.len(), app.template().feature().version()), (0, 13));
+    let spec = task_spec(&app, &TaskId::new("web.1"), &[], "n1");
+    assert_eq!([&spec.properties["TasksMax"], &spec.options.sidecars[0].properties["TasksMax"]], ["70", "80"]);
+    assert_eq!(spec.template().feature().version(), 12, "older agents run it");
+    assert_eq!(read(&members("many"), Mode::Apply, None).unwrap_err(), ["/sidecars(0)/container/docker/parameters(0)"]);
+}

@@ -26,23 +26,22 @@ const CAPABILITIES: [&str; 10] = [
     "CAP_SYS_CHROOT",
 ];
 
-const SUPPORTED: &str = "add-host, cap-add, cap-drop, dns, dns-option, dns-search, entrypoint, env, hostname, init, label, \
-                         log-driver, pid, read-only, shm-size, sysctl, tmpfs, user, workdir";
+const SUPPORTED: &str = "add-host, cap-add, cap-drop, cpu-period, cpu-quota, cpus, dns, dns-option, dns-search, entrypoint, env, \
+                         hostname, init, label, log-driver, memory-swap, pid, pids-limit, read-only, shm-size, stop-signal, \
+                         sysctl, tmpfs, ulimit, user, workdir";
+
+/// Options that stand for properties of the unit.
+pub(super) const OF_UNIT: [&str; 7] = ["cpu-period", "cpu-quota", "cpus", "memory-swap", "pids-limit", "stop-signal", "ulimit"];
 
 /// Options for which a definition has another field.
 const REPLACED: &[(&[&str], &str)] = &[
-    (&["cpu-period", "cpu-quota", "cpus"], "CPUQuota in `unit`"),
     (&["cpu-shares"], "`cpus`"),
     (&["link", "net-alias", "network-alias"], "the cluster network, and the app's name in the cluster's DNS"),
     (&["log-opt"], "SyslogIdentifier or LogRateLimitBurst in `unit`"),
     (&["memory"], "`mem`"),
-    (&["memory-swap"], "MemorySwapMax in `unit`"),
     (&["net", "network"], "the network of the definition"),
     (&["p", "publish"], "port mappings"),
-    (&["pids-limit"], "TasksMax in `unit`"),
     (&["privileged"], "`privileged`"),
-    (&["stop-signal"], "KillSignal in `unit`"),
-    (&["ulimit"], "LimitNOFILE and the like in `unit`"),
     (&["mount", "v", "volume"], "`volumes`"),
 ];
 
@@ -138,6 +137,7 @@ impl RunOptions {
                 }
                 "pid" => Err("pid is not supported, except with the value host in a privileged container".to_owned()),
                 "sysctl" if !has_own_network => Err("would change the node: use the cluster network or a bridge".to_owned()),
+                key if OF_UNIT.contains(&key) => Ok(()),
                 key => options.set(key, value),
             };
             errors.extend(result.err().map(|why| (index, why)));
@@ -314,7 +314,7 @@ mod tests {
             ("tmpfs", "/a:bind", true, "PATH:OPTIONS"),
             ("hostname", "a\n10.0.0.1 b", true, "letters"),
             ("shm-size", "99999999999999g", true, "a size"),
-            ("ulimit", "nofile=9", true, "use LimitNOFILE"),
+            ("memory", "9m", true, "use `mem`"),
             ("pid", "host", true, "in a privileged container"),
             ("ipc", "host", true, "ipc is not supported; these are: add-host"),
         ] {
