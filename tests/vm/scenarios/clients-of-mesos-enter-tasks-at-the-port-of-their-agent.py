@@ -137,6 +137,14 @@ with subtest("a task with tty_info has a terminal"):
     framework.accept(offer, [{"type": "LAUNCH", "launch": {"task_infos": [task]}}])
     eventually("it has finished", lambda: ask("GET", "/tasks?task_id=terminal")["tasks"][0]["state"] == "TASK_FINISHED")
 
+with subtest("so has a privileged app on a node without a console, with its parameters"):
+    node.succeed("test ! -e /dev/console", "mkdir /dev/of-node")
+    own = {"image": docker["image"], "privileged": True, "parameters": [{"key": "ulimit", "value": "nofile=555"}]}
+    container = {"docker": own, "volumes": [{"hostPath": LOGS, "containerPath": "/logs", "mode": "RW"}]}
+    script = "test -t 1 -a -d /dev/of-node && ulimit -n > /logs/limit; sleep 600"
+    api(master, "POST", "/v2/apps", {"id": "/tty", "cmd": script, "cpus": 0.1, "mem": 32, "tty": True, "container": container})
+    node.wait_until_succeeds(f"grep -x 555 {LOGS}/limit", timeout=SOON)
+
 with subtest("maintenance drains and resumes the node"):
     named = [{"hostname": node.name, "ip": node.address}]
     schedule = {"windows": [{"machine_ids": named, "unavailability": {"start": {"nanoseconds": 1}}}]}

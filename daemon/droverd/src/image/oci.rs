@@ -193,9 +193,18 @@ impl<'a> Bundle<'a> {
             let mount = json!({ "destination": destination, "type": kind, "source": source, "options": options });
             all.push((destination.components().count(), mount));
         };
+        // crun mounts a terminal on /dev/console, and does not create that in the node's /dev.
+        let lacks_console = self.is_privileged() && self.plan.has_terminal && !Path::new("/dev/console").exists();
+        let dev = if lacks_console { DEV } else { ("/dev", "bind", "/dev", "rbind") };
+        for entry in lacks_console.then(|| Path::new("/dev").read_dir()).into_iter().flatten().flatten().flatten() {
+            let path = entry.path();
+            if !path.is_symlink() && !["ptmx", "pts", "shm", "mqueue"].iter().any(|own| path.ends_with(own)) {
+                add(&path, "bind", &path.to_string_lossy(), "rbind");
+            }
+        }
         let of_kernel: &[_] = match (self.is_privileged(), self.has_own_network()) {
-            (true, true) => &[("/dev", "bind", "/dev", "rbind"), ("/sys", "sysfs", "sysfs", "")],
-            (true, false) => &[("/dev", "bind", "/dev", "rbind"), ("/sys", "bind", "/sys", "rbind")],
+            (true, true) => &[dev, ("/sys", "sysfs", "sysfs", "")],
+            (true, false) => &[dev, ("/sys", "bind", "/sys", "rbind")],
             (false, true) => &[DEV, ("/sys", "sysfs", "sysfs", "ro,nosuid,noexec,nodev"), SYS_FS],
             // Only a container with a network namespace can mount a sysfs of its own.
             (false, false) => &[DEV, ("/sys", "bind", "/sys", "rbind,rro,nosuid,noexec,nodev"), SYS_FS],
