@@ -9,7 +9,7 @@ use crate::names::short_task;
 use crate::screen::{Color, StatusDot};
 use crate::text;
 use crate::workloads::{logs, why};
-use drover_api::drover::{Event, EventType, FINAL_EXIT, RolloutStatus};
+use drover_api::drover::{Event, EventType, RolloutStatus};
 use drover_api::routes::{self, Target};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -433,7 +433,7 @@ impl<'a> WaitState<'a> {
                     self.last_progress = Instant::now();
                 }
             }
-            EventType::TaskChanged if event.message == FINAL_EXIT => {}
+            EventType::TaskChanged if event.final_exit => {}
             // Any other exit with status 0 is a failure. Tasks that drover stopped are "killed".
             EventType::TaskChanged if matches!(event.state.as_deref(), Some("failed" | "error" | "finished")) => {
                 if let (Some(app), Some(id)) = (event.app.clone(), event.task.clone()) {

@@ -78,7 +78,6 @@ pub use cluster::{
     Room, Status, TaskCounts, Token, TokenRequest, Tokens, UnusedToken,
 };
 pub use drain::{CordonState, DrainPreview, DrainRequest, DrainedApp, NodeCordon};
-pub use drover_core::model::task::FINAL_EXIT;
 pub use event::{Event, EventType};
 pub use file::{DefinedFile, DefinedFiles, FileChange};
 pub use framework::{Framework, FrameworkState, FrameworkWhy, Frameworks, NodesWithoutOffer, Offer, Offers};

@@ -57,6 +57,9 @@ pub struct Event {
     /// `before-deploy`, `prefetch` or `requested`, if that is a one-off task.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_off: Option<String>,
+    /// Whether that is an instance that has finished, and is not replaced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub final_exit: bool,
     /// The version of its app that the task runs. During a rollout, a new task can have an earlier one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_version: Option<Time>,
@@ -200,6 +203,7 @@ impl Event {
             framework: None,
             task: None,
             one_off: None,
+            final_exit: false,
             app_version: None,
             node: None,
             state: None,
@@ -400,6 +404,7 @@ impl Event {
         self.kind = kind;
         self.task = Some(task.id.to_string());
         self.one_off = task.spec.options.one_off.map(super::one_offs::kind_name);
+        self.final_exit = task.reason == task::Reason::FinalExit;
         self.app_version = task.app_version().map(Into::into);
         self.node = Some(task.host.clone());
         match &task.spec.workload {

@@ -259,7 +259,7 @@ pub(super) fn has_quit(task: &task::Task) -> bool {
     task.spec.instance_of().is_some()
         && task.state == task::TaskState::Finished
         && task.kill.is_none()
-        && task.message != task::FINAL_EXIT
+        && task.reason != task::Reason::FinalExit
 }
 
 /// The message of a task that has terminated. Agents report an exit with status 0 as a success, which it is not for an app.

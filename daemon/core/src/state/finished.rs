@@ -56,8 +56,10 @@ impl ClusterState {
         }
         // A broken server can exit with 0 too, for example after it has printed its usage.
         let has_passed = task.spec.checks.health.is_empty() || (!task.health.checks.is_empty() && task.health.has_passed());
-        let is_server = !(record.app.checks.is_empty() && record.app.routes.is_empty() && record.app.mappings().is_empty());
-        if !has_passed || !task.is_ready() || (is_server && record.fallback().is_some()) {
+        // A check alone makes no server: a seed step often inherits one.
+        let has_clients = !(record.app.routes.is_empty() && record.app.mappings().is_empty());
+        let replaces_server = (has_clients || !record.app.checks.is_empty()) && record.fallback().is_some();
+        if replaces_server || (has_clients && !(has_passed && task.is_ready())) {
             return false;
         }
         if task.app_version() >= Some(record.app.last_config_change_at) || task.app_version() == record.equal_version() {

@@ -200,6 +200,7 @@ pub(in crate::mesos) fn origin(reason: Reason) -> (wire::Source, Option<wire::Re
     match reason {
         // Mesos has no reason for what the program does itself.
         Reason::Normal
+        | Reason::FinalExit
         | Reason::ExitCode
         | Reason::Signal
         | Reason::CoreDump

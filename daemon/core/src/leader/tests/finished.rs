@@ -94,6 +94,23 @@ fn an_old_instance_that_finishes_in_a_rollout_is_not_replaced_and_does_not_count
 }
 
 #[test]
+fn a_check_that_has_never_passed_only_repeats_an_instance_that_has_clients() {
+    for routes in [0, 1] {
+        let mut sim = started(|app| {
+            app.checks.health = vec![super::health::tcp()];
+            app.routes.extend(vec![crate::model::route::Route::new("a.org".into()); routes]);
+        });
+        exit(&mut sim, TaskState::Finished);
+        sim.pass_with_decisions(5);
+        let is_final = sim
+            .events
+            .iter()
+            .any(|event| matches!(&event.kind, EventKind::TaskChanged(task) if task.reason == Reason::FinalExit));
+        assert_eq!((launches(&sim), is_final), (1 + routes, routes == 0));
+    }
+}
+
+#[test]
 fn a_new_version_of_a_server_does_not_replace_the_old_one_by_exiting() {
     let mut sim = started(|app| app.routes.push(crate::model::route::Route::new("a.org".into())));
     let old = first(&sim).id;

@@ -263,6 +263,24 @@ fn scale(sim: &mut Sim, id: &str, instances: u32) {
 }
 
 #[test]
+fn a_restart_repeats_the_command_of_an_app_that_has_never_had_instances() {
+    let mut sim = running();
+    scale(&mut sim, "/web", 0);
+    restart(&mut sim, "/web");
+    assert_eq!(programs(&sim), "");
+    put_together(&mut sim, &[migration("v1")]);
+    end(&mut sim, TaskState::Finished);
+    for state in [TaskState::Finished, TaskState::Failed, TaskState::Failed] {
+        restart(&mut sim, "/migrate");
+        assert_eq!(programs(&sim), "m");
+        end(&mut sim, state);
+        assert_eq!((programs(&sim).as_str(), sim.state.deployments.len()), ("", 0), "{state:?}");
+    }
+    put_together(&mut sim, &[migration("v1"), service("/api", "v1", &["/migrate"])]);
+    assert_eq!(programs(&sim), "v1");
+}
+
+#[test]
 fn the_apps_that_waited_for_a_failed_migration_return_to_their_versions() {
     for is_first_migration in [false, true] {
         let mut sim = Sim::new(&["a1", "b1"]);
