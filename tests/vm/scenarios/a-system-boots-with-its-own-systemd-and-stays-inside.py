@@ -64,10 +64,15 @@ WAYS = ways.replace("for name, way in ways.items():", f"{OWN_WAYS}\nfor name, wa
 bring_up_with_systems(["/shop", "alone"])
 system = make_system(
     "shop",
-    {"postgresql.service": POSTGRES, "web.service": WEB, "java.service": JAVA, "skipped.service": f"[Unit]\nConditionPathExists=/no\n{ONESHOT}true\n"},
+    {
+        "postgresql.service": POSTGRES,
+        "web.service": f"[Unit]\nRequires=broken.service\nAfter=broken.service\n{WEB}",
+        "java.service": JAVA,
+        "skipped.service": f"[Unit]\nConditionPathExists=/no\n{ONESHOT}true\n",
+        "broken.service": f"{ONESHOT}'test -s /run/full || exit 0; echo no space left; exit 3'\nRemainAfterExit=yes\n",
+    },
     {
         "dump.service": f"{ONESHOT}'/usr/lib/postgresql/*/bin/psql -Atc \"select 6 * 7\"'\nUser=postgres\n",
-        "broken.service": f"{ONESHOT}'echo no space left; exit 3'\n",
         "slow.service": f"{ONESHOT}'echo begun; exec sleep infinity'\n",
         "flood.service": f"{ONESHOT}'exec python3 -c \"for n in range(16000): print(n)\"'\n",
         "ways.service": f"{ONESHOT}'exec python3 /etc/ways.py'\nWorkingDirectory=/root\n",
@@ -133,7 +138,10 @@ with subtest("`why` names a routed port that only listens on loopback"):
 with subtest("a job runs a service in it, and has its output and its exit status"):
     assert run_job("dump")["result"] == "finished"
     eventually("its output is in its log", lambda: lines_of("job:dump") == ["42"])
+    # The boot has run this one too, and another service requires it.
+    in_system("/shop/all", "echo > /run/full")
     assert run_job("broken", 3)["result"] == "failed"
+    assert in_system("/shop/all", ": > /run/full; systemctl is-active web") == "active"
     assert "broken.service has failed (exit-code 3)" in why("broken"), why("broken")
     drover_on(n1, "jobs run slow")
     eventually("its output arrives while it runs", lambda: lines_of("job:slow") == ["begun"])

@@ -24,6 +24,9 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from
 /// The file in the directory of a task that names the service which it has started.
 const STARTED: &str = "started.json";
 
+/// The directory, in that of a system, with a file for each service that a job has started. Its failures are those of the job from then on.
+pub(super) const OF_JOBS: &str = "services-of-jobs";
+
 /// How a task ends: its exit status, and the reason unless that is 0.
 #[derive(Debug, Default)]
 pub(super) struct Outcome(pub(super) u8, pub(super) String);
@@ -127,10 +130,15 @@ fn start(inside: &Inside, name: &str, record: Option<&Path>) -> anyhow::Result<a
         inside.systemctl(&["reset-failed", "--", name])?;
     }
     if let Some(record) = record {
+        fs::create_dir_all(inside.directory.join(OF_JOBS))?;
+        fs::write(inside.directory.join(OF_JOBS).join(name), "")?;
         fs::write(record, serde_json::to_vec(&(&inside.directory, &inside.system, name))?)?;
     }
-    // With `RemainAfterExit=`, it is still active from its last run.
-    Ok(inside.systemctl(&[if before.sub == "exited" { "restart" } else { "start" }, "--", name]).map(drop))
+    // With `RemainAfterExit=`, it is still active from its last run. A restart would also stop the services that require it.
+    if before.sub == "exited" {
+        inside.systemctl(&["stop", "--job-mode=ignore-requirements", "--", name])?;
+    }
+    Ok(inside.systemctl(&["start", "--", name]).map(drop))
 }
 
 /// `systemctl start --wait` would need D-Bus in the system.

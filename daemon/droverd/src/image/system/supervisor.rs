@@ -197,10 +197,13 @@ impl Supervisor {
                     watch.record_failure(unit, result, self.started.elapsed());
                 }
                 Event::Units(units) => {
-                    let condition = match &units {
-                        Some(units) => {
-                            (names, self.has_manager) = (watched(units), true);
-                            watch.judge(units, self.started.elapsed())
+                    let condition = match units {
+                        Some(mut units) => {
+                            (names, self.has_manager) = (watched(&units), true);
+                            let of_jobs =
+                                self.inside.directory.join(service::OF_JOBS).read_dir().into_iter().flatten().flatten();
+                            of_jobs.for_each(|file| watch.leave_to_job(&mut units, &file.file_name().to_string_lossy()));
+                            watch.judge(&units, self.started.elapsed())
                         }
                         None if is_ready => Ok(Condition::Runs(BTreeSet::new())),
                         None => Ok(Condition::Waits("its systemd".to_owned())),

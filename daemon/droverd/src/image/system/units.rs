@@ -165,6 +165,15 @@ impl Watch {
         self.stopped.remove(unit);
     }
 
+    /// Removes the service of a job from `units`, unless its failure keeps a crashed service from restarting.
+    pub(super) fn leave_to_job(&self, units: &mut Vec<Unit>, name: &str) {
+        let is_needed = units.iter().any(|unit| {
+            let is_stuck = !unit.has_job && (unit.active == "inactive" || unit.sub == "auto-restart-queued");
+            is_stuck && self.failures.contains_key(&unit.id) && unit.needs.contains(&(name.to_owned(), true))
+        });
+        units.retain(|unit| unit.id != name || (is_needed && unit.has_failed()));
+    }
+
     /// Judges the watched units. [`Condition::Runs`] has no ports.
     pub(super) fn judge(&mut self, units: &[Unit], now: Duration) -> Result<Condition, Failure> {
         let services = || units.iter().filter(|unit| !unit.id.ends_with(".target"));
@@ -291,5 +300,17 @@ mod tests {
              Id=db.target\nBindsTo=db.service\n\nId=db.service\nRequires=db.target system.slice\n\nId=old.service\nWants=x.service\n",
         );
         assert_eq!(watched(&units).iter().join(" "), "a\\x2db.service db.service db.target multi-user.target");
+    }
+
+    #[test]
+    fn the_service_of_a_job_only_counts_if_it_keeps_another_down() {
+        let mut watch = Watch::default();
+        watch.record_failure("a.service".into(), "signal".into(), at(1));
+        for (state, left) in [("active", 1), ("inactive", 2)] {
+            let mut units =
+                parse(&format!("Id=a.service\nActiveState={state}\nRequires=b.service\n\nId=b.service\nActiveState=failed"));
+            watch.leave_to_job(&mut units, "b.service");
+            assert_eq!(units.len(), left);
+        }
     }
 }
