@@ -215,6 +215,8 @@ struct Saved {
     /// The services whose instances the file contains; `None` if unknown, so that the instances are saved again.
     services: Option<Arc<Services>>,
     at: Option<Instant>,
+    /// Digest of the newer structure for which its outdated backends are closed.
+    closed_for: String,
 }
 
 impl Edge {
@@ -260,6 +262,10 @@ impl Edge {
                 Ok(()) => self.apply_services(&current).await,
                 Err(error) => Err(error),
             };
+            let closed = if current.is_confirmed() { self.close_outdated() } else { Ok(()) };
+            if let Err(error) = closed {
+                warn!("cannot close outdated routes for HAProxy's next start, trying again: {error}");
+            }
             let Iteration { report, pause } = match iteration {
                 Ok(iteration) => {
                     last_error.clear();
@@ -690,7 +696,7 @@ impl Edge {
             self.write(&configuration.with_instances_of(&newest.configuration), FILE)?;
             let is_newest = newest.configuration.digest == configuration.digest;
             let services = is_newest.then(|| Arc::clone(&newest.services));
-            self.saved = Saved { digest: configuration.digest.clone(), services, at: Some(Instant::now()) };
+            self.saved = Saved { digest: configuration.digest.clone(), services, at: Some(Instant::now()), ..Saved::default() };
             // Certificates that were found after the start of the validation are accepted by the next one.
             if is_newest {
                 self.certificates.iter_mut().for_each(Certificates::mark_accepted);
@@ -716,6 +722,20 @@ impl Edge {
         Ok(false)
     }
 
+    /// Until a reload has succeeded, HAProxy restarts with the earlier structure, which may lack a password.
+    fn close_outdated(&mut self) -> io::Result<()> {
+        // A reload reads the file, and a successful validation is about to replace it.
+        let Some(Rendered { configuration, .. }) = self.rendered.as_ref().filter(|_| self.reload.is_none()) else {
+            return Ok(());
+        };
+        if !self.saved.digest.is_empty() && ![&self.saved.digest, &self.saved.closed_for].contains(&&configuration.digest) {
+            let path = self.config.directory.join(FILE);
+            files::write(&path, configuration.close_outdated(&std::fs::read_to_string(&path)?).as_bytes())?;
+            (self.saved.services, self.saved.closed_for) = (None, configuration.digest.clone());
+        }
+        Ok(())
+    }
+
     /// Updates the instances in the configuration file, if the file has the current structure.
     fn save_instances(&mut self) -> anyhow::Result<()> {
         let is_unsaved = |rendered: &&Rendered| {
@@ -725,7 +745,12 @@ impl Edge {
         let Some(Rendered { services, configuration, .. }) = self.rendered.as_ref().filter(is_unsaved) else { return Ok(()) };
         let (services, configuration) = (Arc::clone(services), Arc::clone(configuration));
         self.write(&configuration, FILE)?;
-        self.saved = Saved { digest: configuration.digest.clone(), services: Some(services), at: Some(Instant::now()) };
+        self.saved = Saved {
+            digest: configuration.digest.clone(),
+            services: Some(services),
+            at: Some(Instant::now()),
+            ..Saved::default()
+        };
         Ok(())
     }
 

@@ -270,6 +270,19 @@ impl Configuration {
         true
     }
 
+    /// Disables the servers in an older file whose backend has no [`successor`] here.
+    pub(crate) fn close_outdated(&self, file: &str) -> String {
+        let (mut text, mut is_outdated) = (Text::default(), false);
+        for line in file.lines() {
+            if let Some(name) = line.strip_prefix("backend ").and_then(|rest| rest.split(' ').next()) {
+                is_outdated = name != ACME && successor(&self.backends, name, None).is_none();
+            }
+            let closes = is_outdated && line.starts_with("    server ") && !line.ends_with(" disabled");
+            text.section(format_args!("{line}{}", if closes { " disabled" } else { "" }));
+        }
+        text.0
+    }
+
     /// Replaces the instances with those of a newer configuration. Backends that it does not have get none.
     pub(crate) fn with_instances_of(&self, newer: &Self) -> Self {
         let mut updated = self.clone();
@@ -799,6 +812,15 @@ mod tests {
             let backends = rendered(loaded).with_instances_of(&rendered(desired)).backends.into_values();
             let hosts = backends.filter(|backend| !backend.instances.ready.is_empty()).flat_map(|backend| backend.hosts);
             assert_eq!(Vec::from_iter(hosts).join(" "), served, "{loaded} to {desired}");
+            let [file, running] = [
+                rendered(desired).close_outdated(&rendered(loaded).text()),
+                rendered(loaded).with_instances_of(&rendered(desired)).text(),
+            ];
+            assert_eq!(
+                file.matches("127.0.0.1:80\n").count(),
+                running.matches("127.0.0.1:80\n").count(),
+                "{loaded} to {desired}"
+            );
         }
     }
 }

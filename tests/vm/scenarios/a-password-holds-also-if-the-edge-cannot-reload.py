@@ -32,8 +32,13 @@ with subtest("the edge cannot validate a configuration"):
     apply_file(APP + PROTECTED)
     eventually("the app is not served", lambda: status("/share/") == "503")
 
+with subtest("HAProxy restarts with its earlier routes"):
+    edge.wait_until_succeeds("grep 'server s1 .* disabled' /run/drover/edge/haproxy.cfg", timeout=SOON)
+    edge.succeed("systemctl stop droverd-agent", "chmod +x /usr/sbin/haproxy", "systemctl restart droverd-haproxy")
+    t.assertEqual(status("/share/"), "503")
+
 with subtest("it has reloaded"):
-    edge.succeed("chmod +x /usr/sbin/haproxy")
+    edge.succeed("systemctl start droverd-agent")
     eventually("the password is accepted", lambda: status("/share/", "--user ann:open") == "200")
     t.assertEqual([status(path) for path in ["/", "/share/", "/%73hare/", "/bin/../share/"]], ["200", "401", "401", "401"])
     t.assertEqual(status("/share/old/a", "--user ann:open"), "307")
