@@ -1,11 +1,14 @@
 //! The node's address, at which other machines and health checks reach its tasks.
 //!
 //! Unless it is configured, it is the source address of connections to a master on another machine, or else to another
-//! node, or else that of the default route. A node that loses its network keeps its address. A node that never had a network uses 127.0.0.1, so
-//! only the node itself reaches its tasks.
+//! node, or else that of the default route. Without any of them, it is the one at which another machine is connected to this machine's
+//! master. A node that loses its network keeps its address. A node that never had a network uses 127.0.0.1, so only the node itself reaches
+//! its tasks.
 
+use super::ports::open;
 use drover_core::decide::services::ServicesRevision;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::io::BufRead;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -49,7 +52,8 @@ pub(crate) async fn follow(
         }
         masters.iter().chain(&node).chain(&DEFAULT_ROUTE_TARGETS).find_map(|remote| source(*remote))
     };
-    let (sender, address) = watch::channel(find(&remotes).unwrap_or(Ipv4Addr::LOCALHOST.into()));
+    let (sender, address) =
+        watch::channel(find(&remotes).or_else(|| reached_at(&all(&learned))).unwrap_or(Ipv4Addr::LOCALHOST.into()));
     tokio::spawn(async move {
         loop {
             let has_learned = tokio::select! {
@@ -61,7 +65,8 @@ pub(crate) async fn follow(
                 remotes = resolve(&all(&learned)).await;
                 looked_up_at = Instant::now();
             }
-            let Some(found) = find(&remotes) else { continue };
+            let has_none = sender.borrow().is_loopback();
+            let Some(found) = find(&remotes).or_else(|| has_none.then(|| reached_at(&all(&learned)))?) else { continue };
             let is_new = sender.send_if_modified(|known| std::mem::replace(known, found) != found);
             if is_new {
                 info!("this node's address is now {found}");
@@ -85,6 +90,31 @@ async fn resolve(masters: &[String]) -> Vec<IpAddr> {
     found.retain(is_remote);
     found.sort();
     found
+}
+
+/// The source address towards another machine that is connected to the port of one of the `masters` on this one.
+fn reached_at(masters: &[String]) -> Option<IpAddr> {
+    let ports: Vec<u16> = masters.iter().filter_map(|master| master.rsplit(':').next()?.parse().ok()).collect();
+    let lines =
+        ["tcp", "tcp6"].into_iter().filter_map(|name| open(name).ok()).flat_map(|table| table.lines().map_while(Result::ok));
+    lines.filter_map(|line| client_in(&line, &ports)).find(is_remote).and_then(source)
+}
+
+/// The client in a line of the kernel's table of sockets, if it is connected to one of the `ports`.
+fn client_in(line: &str, ports: &[u16]) -> Option<IpAddr> {
+    const ESTABLISHED: &str = "01";
+    let read = |text: &str| {
+        let (address, port) = text.split_once(':')?;
+        // Each 32 bits are in the byte order of the machine.
+        let word = |at| Some(u32::from_str_radix(address.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
+        let octets: Vec<u8> = (0..32_usize).step_by(8).map_while(word).flatten().collect();
+        let v4 = <[u8; 4]>::try_from(&octets[..]).map(IpAddr::from);
+        let address = v4.or(<[u8; 16]>::try_from(&octets[..]).map(IpAddr::from)).ok()?;
+        Some(SocketAddr::new(address.to_canonical(), u16::from_str_radix(port, 16).ok()?))
+    };
+    let mut columns = line.split_ascii_whitespace().skip(1);
+    let (local, remote) = (read(columns.next()?)?, read(columns.next()?)?);
+    (columns.next()? == ESTABLISHED && ports.contains(&local.port())).then_some(remote.ip())
 }
 
 /// Whether it is the address of another machine, and has a route.
@@ -120,5 +150,18 @@ mod tests {
             *follow(Some(address), Vec::new(), watch::channel(Vec::new()).1, None, CancellationToken::new()).await.borrow(),
             address
         );
+    }
+
+    #[cfg(target_endian = "little")]
+    #[test]
+    fn the_clients_of_the_own_master_are_read() {
+        for (line, is_client) in [
+            ("1: 010200C0:1B9F 070200C0:9C40 01", true),
+            ("1: 0000000000000000FFFF0000010200C0:1B9F 0000000000000000FFFF0000070200C0:9C40 01", true),
+            ("1: 010200C0:1B9F 070200C0:9C40 03", false),
+            ("1: 010200C0:0016 070200C0:1B9F 01", false),
+        ] {
+            assert_eq!(client_in(line, &[7071]), is_client.then_some([192, 0, 2, 7].into()), "{line}");
+        }
     }
 }
