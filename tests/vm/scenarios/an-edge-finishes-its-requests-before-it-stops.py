@@ -125,6 +125,9 @@ with subtest("a shutdown"):
     visitor.wait_for_file("/run/downloading", timeout=SOON)
     edge.execute("systemctl start --no-block --job-mode=replace-irreversibly poweroff.target", check_return=False)
     wait_until_closed()
+    # The leader knows that before a task has failed there.
+    write_file(visitor, "/root/late.toml", app("late", edge))
+    eventually("the edge takes no tasks", lambda: "it takes none now" in " ".join(visitor.execute("drover plan -f /root/late.toml 2>&1")[1].split()), timeout=10)
     # The edge can start no task now, so this run must wait.
     job = {"name": "report", "command": "true", "schedule": "R/2100-01-01T00:00:00Z/P1D", "retries": 0}
     ask("POST", "/v1/scheduler/iso8601", {**job, "constraints": [["hostname", "EQUALS", edge.name]]})
