@@ -1,4 +1,4 @@
-//! The warning about an entry of `reachableFrom` that names nothing. A client that it was meant for would only time out.
+//! The warnings about an entry of `reachableFrom` that names nothing, so that a client would only time out, or both a job and a group.
 
 use drover_core::model::job::Job;
 use drover_core::model::network::Scope;
@@ -7,7 +7,7 @@ use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::BTreeSet;
 
-/// At most one warning for each changed app and job.
+/// The warnings about the changed apps and jobs.
 pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
     let of_job = |job: &Job| Scope::of_job(&job.name, job.options.group.as_ref());
     let mut changed: Vec<(Scope, &TaskOptions)> = Vec::new();
@@ -39,7 +39,17 @@ pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
             )
         })
     });
-    warnings.collect_vec()
+    let is_ambiguous = |path: &&str| {
+        let start = format!("{path}/");
+        all.contains(&start) && all.range(start.clone()..).nth(1).is_some_and(|below| below.starts_with(&start))
+    };
+    let ambiguous = changed.iter().filter_map(|(scope, options)| {
+        let path = paths(options).find(is_ambiguous)?;
+        Some(format!(
+            "{scope}: reachableFrom admits both the group {path} and the job or app with that path; rename one of them"
+        ))
+    });
+    warnings.chain(ambiguous).collect_vec()
 }
 
 /// The entries that are paths below the root. A role has no tasks until a framework launches some.
@@ -69,6 +79,18 @@ mod tests {
             assert_eq!(warnings.len(), usize::from(unknown.is_some()), "{warnings:?}");
             assert!(unknown.into_iter().flatten().all(|path| warnings[0].contains(&format!(" {path},"))), "{warnings:?}");
             assert!(warnings.iter().all(|warning| !warning.contains("/reports")), "{warnings:?}");
+        }
+    }
+
+    #[test]
+    fn an_entry_that_names_a_job_and_a_group_gets_a_warning() {
+        let mut state = cluster(&[]);
+        apply(&mut state, json!([{"name": "reports", "cmd": "true", "schedule": "@daily"}]));
+        for (other, warns) in [("/reports/web", true), ("/reports2/web", false)] {
+            let db = json!({"id": "/shop/db", "cmd": "db", "network": "cluster", "reachableFrom": ["/reports"]});
+            let body = json!({"apps": [db, {"id": other, "cmd": "web"}]}).to_string();
+            let warnings = plan_on(&state, body.as_bytes(), NOW).unwrap().response.warnings;
+            assert_eq!(warnings.iter().any(|warning| warning.contains("admits both")), warns, "{warnings:?}");
         }
     }
 }
