@@ -407,8 +407,8 @@ in
         ];
 
         warnings = lib.optional (machine.hasBridge && config.networking.nftables.enable && config.networking.nftables.flushRuleset) ''
-          With networking.nftables.flushRuleset, each reload of the firewall closes the published ports of drover's containers, until they
-          restart. Set it to false, or set services.drover.agent.images.bridge.enable = false.
+          With networking.nftables.flushRuleset, each reload of the firewall closes the published ports of drover's containers for some
+          seconds. Set it to false, or set services.drover.agent.images.bridge.enable = false.
         '';
 
         environment.etc = lib.mapAttrs (_: source: { inherit source; }) ({ "drover/drover.toml" = configFile; } // machine.etc);

@@ -68,6 +68,8 @@ enum Action {
     StopService { container: String },
     /// Close the ports and release the addresses of stopped containers.
     Disconnect,
+    /// Restore the rules of the bridge after each reload of the firewall, while it has containers.
+    HealBridge,
     /// Remove these layers, and unused images.
     Collect {
         /// An image that a task needs.
@@ -102,6 +104,7 @@ pub(crate) fn main(Options { runtime, action }: Options) -> ExitCode {
             }
             Action::StopService { container } => system::stop_unfinished(&node, &container).map(|()| ExitCode::SUCCESS),
             Action::Disconnect => bridge::disconnect_stopped(node.bridge.as_ref()).map(|()| ExitCode::SUCCESS),
+            Action::HealBridge => bridge::heal(&node.bridge.context("this node has no bridge")?).map(|()| ExitCode::SUCCESS),
             Action::Collect { keep, unused_since, layers_only, layers } => {
                 let removed = remove_layers(&node, &layers);
                 let collected = if layers_only { Ok(()) } else { collect(&node, &keep, unused_since) };

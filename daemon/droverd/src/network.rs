@@ -22,6 +22,9 @@ enum Action {
         #[arg(long)]
         key: PathBuf,
     },
+    /// Keep the groups closed while that unit is stopped.
+    #[command(hide = true)]
+    Guard,
     /// Remove the links, routes and rules of the cluster network from this node, after droverd-network.service has been stopped.
     Remove,
 }
@@ -29,6 +32,7 @@ enum Action {
 pub(crate) fn main(Options { action }: Options) -> ExitCode {
     let result = match action {
         Action::Run { plan, key } => drover_network::serve(&plan, &key).map(drop),
+        Action::Guard => drover_network::keep_guard().map(drop),
         Action::Remove => drover_network::remove(),
     };
     result.map_or_else(

@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::plan::{NODE_LINK, is_name};
 use crate::programs::{find_program, nft, run};
 use crate::table::{TABLE, removal};
-use crate::warnings::{CUTS_OFF, Warning};
+use crate::warnings::{BRIDGE_FILE, CUTS_OFF, Warning, report_in};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
@@ -69,15 +69,29 @@ impl Firewall {
                 Some((holder, rule)) => (!opens(rule) && (chain.is_locked || holder != name)).then_some(holder),
                 None => (chain.is_locked && chain.drops_by_policy).then_some(name),
             }?;
-            let trust = format!("firewall-cmd --zone=trusted --add-interface={NODE_LINK}");
-            Some(Warning {
-                message: format!("the chain {closed} of the firewall {CUTS_OFF}"),
-                remedy: match chain.table.ends_with(" firewalld") {
-                    true => format!("{trust} && {trust} --permanent"),
-                    false => format!("insert iifname \"{NODE_LINK}\" accept and oifname \"{NODE_LINK}\" accept into {name}"),
-                },
-            })
+            Some(warning(name, closed, "the cluster network", NODE_LINK))
         })
+    }
+
+    /// The chains that drop what comes from a bridge. drover opens none for it, so each rule counts that may be meant to.
+    fn bridge_warnings(&self, link: &str) -> Vec<Warning> {
+        let names_it = |rule: &str| (rule.contains(link) || rule.contains("\"drover*\"")) && !rule.ends_with("drop");
+        let is_wide = |rule: &str| ["ip saddr ", "oifname ", "oif ", "iifname != "].iter().any(|start| rule.starts_with(start));
+        let opens = |rule: &str| {
+            let is_for_others = rule.contains(NODE_LINK) || rule.contains("established");
+            names_it(rule) || essence(rule) == "accept" || (is_wide(rule) && rule.contains(" accept") && !is_for_others)
+        };
+        let closed = self.chains.iter().filter(|(_, chain)| chain.has_forward_hook).filter_map(|(name, chain)| {
+            let others = self.chains.values().filter(|other| other.table == chain.table && !other.has_forward_hook);
+            let closed =
+                match self.path(name, &mut BTreeSet::new()).into_iter().find(|(_, rule)| opens(rule) || rejects_all(rule)) {
+                    _ if others.flat_map(|other| &other.rules).any(|(_, rule)| names_it(rule)) => None,
+                    Some((holder, rule)) => (!opens(rule)).then_some(holder),
+                    None => chain.drops_by_policy.then_some(name),
+                }?;
+            Some(warning(name, closed, "the bridge", link))
+        });
+        closed.collect()
     }
 
     /// The rules that all packets meet in a chain and behind its jumps, each with its chain.
@@ -153,6 +167,24 @@ impl Firewall {
             }
         }
         Self { own, chains }
+    }
+}
+
+/// Reports for [`cut_off`](crate::cut_off) whether the firewall cuts off the bridge with this link. `None`: it has no containers.
+/// Without `nft`, nothing is reported.
+pub fn inspect_bridge(link: Option<&str>) {
+    report_in(BRIDGE_FILE, link.into_iter().flat_map(|link| Firewall::read().unwrap_or_default().bridge_warnings(link)));
+}
+
+/// `closed`: the chain that drops the packets which enter the chain `hooked`.
+fn warning(hooked: &str, closed: &str, network: &str, link: &str) -> Warning {
+    let trust = format!("firewall-cmd --zone=trusted --add-interface={link}");
+    Warning {
+        message: format!("the chain {closed} of the firewall cuts tasks on {network} {CUTS_OFF}"),
+        remedy: match hooked.contains(" firewalld ") {
+            true => format!("{trust} && {trust} --permanent"),
+            false => format!("insert iifname \"{link}\" accept and oifname \"{link}\" accept into {hooked}"),
+        },
     }
 }
 
@@ -255,6 +287,20 @@ mod tests {
             let expected = position.map(|position| format!("--insert FORWARD {position} -o drover-node -j ACCEPT"));
             assert_eq!(legacy_changes(&listing, true), expected.as_slice());
             assert_eq!(legacy_changes(&listing, false), ["--delete FORWARD -i drover-node -j ACCEPT"]);
+        }
+    }
+
+    #[test]
+    fn a_bridge_is_cut_off_unless_a_rule_before_the_end_may_accept_it() {
+        let own = "iifname \"drover0\" counter accept";
+        for (policy, rules, warnings) in [
+            ("accept", &[][..], 0),
+            ("drop", &[own], 0),
+            ("drop", &["ip saddr 172.16.0.0/12 accept"], 0),
+            ("drop", &["oifname \"drover-node\" accept"], 1),
+            ("accept", &["oifname \"drover0\" counter drop", "reject", own], 1),
+        ] {
+            assert_eq!(of_iptables(policy, rules).bridge_warnings("drover0").len(), warnings, "{rules:?}");
         }
     }
 }

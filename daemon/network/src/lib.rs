@@ -31,6 +31,8 @@ mod warnings;
 
 pub use client::{Status, attach, refresh};
 pub use error::Error;
+pub use firewall::inspect_bridge;
+pub use guard::keep_guard;
 pub use plan::{
     DIRECTORY, NODE_LINK, Peer, Plan, Protocol, PublishedPort, ROUTER_NAMESPACE, Subnet, TASK_NAMESPACES, TUNNEL_LINK, Task,
     Transport,

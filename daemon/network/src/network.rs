@@ -7,7 +7,7 @@ use crate::client::Status;
 use crate::error::{Error, cannot};
 use crate::firewall::Firewall;
 use crate::forwarding;
-use crate::guard::Guard;
+use crate::guard::{self, Guard};
 use crate::namespace::{Namespace, has_link, set};
 use crate::plan::{Apps, NODE_LINK, Plan, Protocol, ROUTER_NAMESPACE, Transport};
 use crate::programs::{ip, ip_where_possible, nft, remove_connections, run};
@@ -272,10 +272,8 @@ impl Network {
         // systemd may remove a control group before nft has found it.
         let is_replaced = load().or_else(|_| load()).or_else(|_| load())?;
         let wanted = self.groups.first().map(|tasks| rules::of_guard(plan, tasks));
-        self.guard.take_if(|guard| !guard.has(wanted.as_deref()));
-        if self.guard.is_none() {
-            self.guard = wanted.map(Guard::start).transpose()?;
-        }
+        Guard::update(&mut self.guard, wanted.clone())?;
+        guard::save(&wanted.unwrap_or_default())?;
         forwarding::turn_on(&self.opened)?;
         // A flow that started without its rule would stay untranslated for as long as it sends.
         let mut filters = Vec::new();
@@ -315,6 +313,7 @@ pub(crate) fn remove() -> Result<(), Error> {
     forwarding::turn_off()?;
     Firewall::read()?.clear()?;
     warnings::report([]);
+    guard::save("")?;
     Namespace::remove(path)
 }
 

@@ -2,6 +2,7 @@
 
 use crate::client::{Request, SOCKET, Status};
 use crate::error::{Error, cannot};
+use crate::guard::GUARDED_SOCKET;
 use crate::network::{self, Network};
 use crate::plan::{DIRECTORY, Plan};
 use crate::tunnel::Tunnel;
@@ -48,7 +49,10 @@ struct Service<'a> {
 /// The service runs already, or cannot open its socket.
 pub fn serve(plan_file: &Path, key_file: &Path) -> Result<Infallible, Error> {
     let _lock = lock()?;
-    let listener = fs::remove_file(SOCKET).or(Ok(())).and_then(|()| UnixListener::bind(SOCKET));
+    // There are none before the first start.
+    [SOCKET, GUARDED_SOCKET].into_iter().for_each(|socket| drop(fs::remove_file(socket)));
+    let listener =
+        UnixListener::bind(GUARDED_SOCKET).and_then(|listener| fs::hard_link(GUARDED_SOCKET, SOCKET).map(|()| listener));
     let listener = listener.map_err(cannot(&format!("listen on {SOCKET}")))?;
     let (sender, clients) = mpsc::sync_channel(0);
     thread::spawn(move || listener.incoming().map_while(Result::ok).try_for_each(|client| sender.send(client)));

@@ -78,6 +78,7 @@ ODD = {"image": f"{REGISTRY}/odd"}
 
 with subtest("instances on a bridge share a container port, and are reached through their host ports"):
     checks = [{"protocol": "MESOS_HTTP", "port": 80, "delaySeconds": 0, "intervalSeconds": 1}, {"protocol": "TCP", "intervalSeconds": 1}]
+    checks = [{**check, "maxConsecutiveFailures": 30} for check in checks]
     deploy(server("/web", [{"containerPort": 80}], instances=2, healthChecks=checks))
     tasks = wait_running("/web", 2)
     eventually("they are healthy", lambda: ask("GET", "/v2/apps/web")["app"]["tasksHealthy"] == 2)
@@ -86,6 +87,12 @@ with subtest("instances on a bridge share a container port, and are reached thro
         port = task["ports"][0]
         assert get(master, f"{node.name}:{port}") == get(node, f"127.0.0.1:{port}") == task["id"]
     assert get(node, "172.27.64.2:80") in [task["id"] for task in tasks]
+
+with subtest("the ports return after a reload of the firewall, and one that cuts the bridge off is a problem"):
+    node.succeed("nft 'flush ruleset; add table inet own; add chain inet own c { type filter hook forward priority 0; policy drop; }'")
+    eventually("it is reported", lambda: "on the bridge" in json.dumps(status()["warnings"]), timeout=40)
+    node.succeed("nft delete table inet own")
+    eventually("they are reached", lambda: all(get(master, f"{node.name}:{task['ports'][0]}") == task["id"] for task in tasks), timeout=30)
 
 with subtest("a port is published for its protocol only"):
     deploy(server("/udp", [{"containerPort": 80, "hostPort": 31053, "protocol": "udp"}]))
@@ -104,8 +111,8 @@ with subtest("a container does not reach the loopback addresses of its node, eve
     node.succeed(f"{inside} ip route flush table local dev lo", f"{inside} ip route add 127.0.0.1 via {GATEWAY}")
     attempt = f"{inside} curl --silent --max-time 1 127.0.0.1:7070/ping"
     node.fail(attempt)
-    # Without drover's rules it would. The next container brings them back.
-    node.succeed("iptables --table raw --flush", attempt)
+    # Without drover's rules it would.
+    node.succeed("systemctl kill --signal=STOP droverd-bridge-heal", "iptables --table raw --flush", attempt, "systemctl kill --signal=CONT droverd-bridge-heal")
     ask("DELETE", "/v2/apps/udp")
 
 with subtest("nothing else is forwarded, whatever the policy of the node is"):

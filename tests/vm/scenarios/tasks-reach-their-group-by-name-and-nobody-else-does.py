@@ -95,12 +95,12 @@ with subtest("a download has the names and the permissions of its task"):
     eventually("it has the page", lambda: address_of(web) in app_journal("/shop/copy"))
 
 with subtest("without the node's rules, these tasks reach nothing, and its own programs everything"):
-    left.succeed("kill -STOP $(systemctl show --value --property=MainPID droverd-network.service)")
+    left.succeed("nft list table ip drover_guard", "systemctl stop droverd-agent", "systemctl stop droverd-network")
     reload_firewall(left)
     tried = len(app_journal("/blog/ask"))
     eventually("the other has tried again", lambda: len(app_journal("/blog/ask")) > tried + 1)
     assert address_of(web) not in app_journal("/blog/ask") and get(left, address_of(web)) == address_of(web)
-    left.succeed("systemctl kill --signal=CONT droverd-network.service")
+    left.succeed("systemctl start droverd-agent")
     eventually("the group gets the page again", lambda: app_journal("/shop/eu/ask")[-1] == address_of(web))
 
 with subtest("a connection lasts through a restart of the agents and a reload of the firewall"):

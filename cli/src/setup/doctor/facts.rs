@@ -26,8 +26,8 @@ pub(super) const BRIDGE: &str = "drover0";
 /// The link of a node that is on the cluster network.
 const NETWORK_LINK: &str = "/sys/class/net/drover-node";
 
-/// The warnings of droverd-network.service. Each line has a message, a tab and the remedy.
-const NETWORK_WARNINGS: &str = "/run/drover-network/warnings";
+/// The warnings of the cluster network and of the bridge. Each line has a message, a tab and the remedy.
+const NETWORK_WARNINGS: [&str; 2] = ["/run/drover-network/warnings", "/run/drover/bridge/warnings"];
 
 /// Everything that the checks need.
 #[derive(Debug)]
@@ -156,7 +156,7 @@ impl Facts {
             api,
             agent_api,
             network,
-            network_warnings: std::fs::read_to_string(NETWORK_WARNINGS).unwrap_or_default(),
+            network_warnings: NETWORK_WARNINGS.iter().filter_map(|file| std::fs::read_to_string(file).ok()).collect(),
             now: SystemTime::now(),
         }
     }

@@ -1,4 +1,4 @@
-//! The units that make the node's router: `droverd network run`, and wireguard-go where the kernel has no WireGuard.
+//! The units that make the node's router: `droverd network run`, its guard, and wireguard-go where the kernel has no WireGuard.
 
 use super::config::NetworkConfig;
 use super::daemons::{Daemon, identity, service};
@@ -8,6 +8,7 @@ use drover_network::{PROGRAMS, TUNNEL_LINK};
 use std::path::{Path, PathBuf};
 
 pub(super) const SERVICE: &str = "droverd-network.service";
+pub(super) const GUARD: &str = "droverd-guard.service";
 pub(super) const TUNNEL: &str = "droverd-wireguard.service";
 
 const CAP_DAC_OVERRIDE: u64 = 1 << 1;
@@ -39,6 +40,20 @@ pub(super) fn router(config: &NetworkConfig, droverd: &str, plan: &Path, key: &P
     ];
     let properties = service("drover: cluster network", argv.into(), own);
     Ok(Daemon { unit: SERVICE, properties, activated: None, revision: identity(Path::new(droverd)) })
+}
+
+/// The unit of [`drover_network::keep_guard`].
+pub(super) fn guard(config: &NetworkConfig, droverd: &str) -> Result<Daemon, String> {
+    use PropertyValue as V;
+    let own = vec![
+        ("Type", V::Text("exec".to_owned())),
+        ("Environment", V::Texts(vec![format!("PATH={}", find("nft", config)?.with_file_name("").display())])),
+        ("CapabilityBoundingSet", V::U64(CAP_NET_ADMIN)),
+        ("RestrictAddressFamilies", families()),
+    ];
+    let properties =
+        service("drover: guard of the cluster network", [droverd, "network", "guard"].map(str::to_owned).into(), own);
+    Ok(Daemon { unit: GUARD, properties, activated: None, revision: identity(Path::new(droverd)) })
 }
 
 /// The unit of wireguard-go. Packets pass through it, so an upgrade of drover does not restart it.

@@ -292,6 +292,7 @@ impl Images {
     /// Starts a collection if one is due. It removes the layers of stopped tasks, and images that no task uses.
     pub(crate) fn collect_if_due(&self, ledger: &Ledger, systemd: &Systemd) {
         self.0.connections.collect_if_due(systemd);
+        self.0.connections.heal_if_due(systemd);
         self.prune_if_requested(ledger, systemd);
         let Some(mut due) = Arc::clone(&self.0.due).try_lock_owned().ok().filter(|due| due.layers <= Instant::now()) else {
             return;

@@ -20,13 +20,17 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The name of the bridge, and that of its network in CNI.
 const BRIDGE: &str = "drover0";
 
 /// How long a unit waits for others that publish ports.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The shortest and the longest time between two looks at the rules. Between them, it is that multiple of the time that a look takes.
+const HEAL_INTERVAL: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(30));
+const HEAL_SPACING: u32 = 20;
 
 /// Number of containers that are disconnected at a time. Most of that time is spent waiting for the kernel.
 const DISCONNECTS_AT_ONCE: usize = 8;
@@ -68,6 +72,9 @@ pub(super) fn connect(bridge: &NodeBridge, name: &str, namespace: &str, mappings
     let draft = container_directory(name).join("connection");
     let text = serde_json::to_vec(&connection)?;
     drover_files::replace(&Path::new(CONNECTIONS).join(name), &draft, 0o666, Durability::Unsynced, &text)?;
+    // Keeps `heal` from publishing the same ports.
+    let record = File::open(Path::new(CONNECTIONS).join(name))?;
+    record.lock()?;
     configure_firewall(bridge)?;
 
     let result = connection.call("ADD", namespace, connection.bridge_config())?;
@@ -78,6 +85,61 @@ pub(super) fn connect(bridge: &NodeBridge, name: &str, namespace: &str, mappings
     let _turn = wait_for_turn();
     connection.call("ADD", namespace, portmap)?;
     Ok(address)
+}
+
+/// Restores what a reload of the firewall has removed, and reports a firewall that cuts containers off, until the bridge has none.
+pub(super) fn heal(bridge: &NodeBridge) -> anyhow::Result<()> {
+    loop {
+        let started_at = Instant::now();
+        let names: Vec<_> = fs::read_dir(CONNECTIONS)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
+        if names.is_empty() {
+            drover_network::inspect_bridge(None);
+            return Ok(());
+        }
+        configure_firewall(bridge)?;
+        drover_network::inspect_bridge(Some(BRIDGE));
+        // It fails without that chain.
+        let rules = iptables(bridge, "--table nat --list-rules CNI-HOSTPORT-DNAT").unwrap_or_default();
+        let pause = (started_at.elapsed() * HEAL_SPACING).clamp(HEAL_INTERVAL.0, HEAL_INTERVAL.1);
+        for name in names {
+            if let Err(error) = publish_again(bridge, &name, &rules) {
+                eprintln!("cannot publish the ports of {name}, trying again: {error:#}");
+            }
+        }
+        thread::sleep(pause);
+    }
+}
+
+/// Publishes the ports of a running container unless `rules` has them.
+fn publish_again(bridge: &NodeBridge, name: &str, rules: &str) -> anyhow::Result<()> {
+    let path = Path::new(CONNECTIONS).join(name);
+    let Ok(file) = File::open(&path) else { return Ok(()) };
+    if file.try_lock().is_err() || file.metadata()?.nlink() == 0 || !container_directory(name).exists() {
+        return Ok(());
+    }
+    let connection = Connection { bridge: bridge.clone(), ..read_json(&path)? };
+    let id = connection.id.to_string();
+    if connection.ports.is_empty() || rules.contains(&id) {
+        return Ok(());
+    }
+    // `host-local` has a file for each address, which starts with the id.
+    let mut leases = Path::new(CONNECTIONS).with_file_name("addresses").join(BRIDGE).read_dir()?.flatten();
+    let Some(lease) = leases.find(|lease| fs::read_to_string(lease.path()).is_ok_and(|text| text.starts_with(&id))) else {
+        return Ok(());
+    };
+    let prefix = bridge.settings.subnet.rsplit('/').next().unwrap_or_default();
+    let address = format!("{}/{prefix}", lease.file_name().display());
+    let mut portmap = connection.portmap_config();
+    portmap["prevResult"] = json!({ "cniVersion": "1.0.0", "ips": [{ "address": address }] });
+    let _turn = wait_for_turn();
+    // The plugin requires a namespace, but does not enter it.
+    connection.call("ADD", "/nonexistent", portmap).map(drop)
+}
+
+fn iptables(bridge: &NodeBridge, arguments: &str) -> anyhow::Result<String> {
+    let output = Command::new(&bridge.iptables).env_clear().arg("--wait").args(arguments.split(' ')).output()?;
+    ensure!(output.status.success(), "iptables {arguments}: {}", String::from_utf8_lossy(&output.stderr).trim());
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Waits until no other unit publishes ports. Many at once take twice the work, and add the plugin's shared rules several times.
@@ -133,11 +195,7 @@ fn disconnect(bridge: Option<&NodeBridge>, path: &Path, stopped: Option<&str>) -
 /// The plugin could masquerade each container itself, but cannot remove that rule after the container has ended.
 fn configure_firewall(bridge: &NodeBridge) -> anyhow::Result<()> {
     const WANTED: &str = "--ctstate DNAT,ESTABLISHED,RELATED";
-    let iptables = |arguments: String| {
-        let output = Command::new(&bridge.iptables).env_clear().arg("--wait").args(arguments.split(' ')).output()?;
-        ensure!(output.status.success(), "iptables {arguments}: {}", String::from_utf8_lossy(&output.stderr).trim());
-        Ok(())
-    };
+    let iptables = |arguments: String| iptables(bridge, &arguments).map(drop);
     // What drops comes before the administrator's rules, and what accepts after them.
     let rules = [
         // `portmap` has the node route these addresses on the bridge, so that published ports work on 127.0.0.1.
