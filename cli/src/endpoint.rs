@@ -9,6 +9,7 @@
 //! connections.
 
 use crate::exit::{Exit, Failure};
+use crate::former_authority::WarningVerifier;
 use crate::setup::defaults::API_PORT;
 use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
@@ -18,12 +19,14 @@ use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
 use hyper_util::client::legacy::{Client as Pool, ResponseFuture};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use rustls::client::WebPkiServerVerifier;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::net::UnixStream;
@@ -241,9 +244,12 @@ pub(crate) fn tls(authorities: Option<&Path>) -> Result<ClientConfig, Failure> {
             if certificates.is_empty() {
                 return Err(unusable());
             }
-            for certificate in certificates {
-                roots.add(certificate).map_err(|error| unusable().caused_by(&error))?;
+            for certificate in &certificates {
+                roots.add(certificate.clone()).map_err(|error| unusable().caused_by(&error))?;
             }
+            let inner = WebPkiServerVerifier::builder(roots.into()).build().map_err(|error| unusable().caused_by(&error))?;
+            let verifier = Arc::new(WarningVerifier { inner, authorities: certificates, file: path.to_owned() });
+            return Ok(ClientConfig::builder().dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth());
         }
         // A certificate that cannot be loaded is not trusted. If it is needed, the handshake fails with a message.
         None => drop(roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs)),

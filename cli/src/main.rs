@@ -13,6 +13,7 @@ mod endpoint;
 mod events;
 mod exit;
 mod follow;
+mod former_authority;
 mod generate;
 mod names;
 mod operate;

@@ -150,6 +150,7 @@ function Revoke({ name, done }) {
     if (isYes) await request("DELETE", pathTo("/drover/v1/access/{name}", { name }), { query: { recursive } });
     done();
   }}><p>Every master rejects the token from then on. This cannot be undone.</p>
+    ${answer.data?.machines && html`<p>These machines have joined with tokens that stem from it, and stay: ${answer.data.machines.join(", ")}.</p>`}
     ${created.length > 0 && html`<p><label><input type="checkbox" checked=${recursive} onChange=${(/** @type {any} */ event) => setRecursive(event.target.checked)} /> Also revoke what was created with it:</label></p>
       <ul>${created.map((token) => html`<li>${token.kind === "join" ? "Join" : "Access"} token <code>${token.name}</code> <span class="dim">by ${token.createdBy}</span></li>`)}</ul>`}<//>`;
 }

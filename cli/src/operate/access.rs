@@ -5,7 +5,7 @@ use crate::exit::{Exit, Failure};
 use crate::screen::{KeyValueList, Listing, StatusDot, Table};
 use crate::text;
 use clap::ValueEnum;
-use drover_api::drover::{AccessPrincipal, AccessRequest, AccessRole, CreatedToken, TokenKind};
+use drover_api::drover::{AccessList, AccessPrincipal, AccessRequest, AccessRole, CreatedToken, TokenKind};
 use drover_api::routes;
 
 #[derive(Debug, clap::Subcommand)]
@@ -171,7 +171,7 @@ async fn revoke(context: &CommandContext, name: &str, recursive: bool, yes: bool
         target = target.with("recursive", true);
     }
     let reply = context.client.call(target).await?;
-    let (created, screen) = (reply.decode()?.created, &context.screen);
+    let (AccessList { created, machines, .. }, screen) = (reply.decode()?, &context.screen);
     screen.notice(&match name.split_once('@') {
         Some((user, master)) => format!("{user} has no token; the accounts of {master} decide who can use its socket"),
         None => format!("the token of {name} is revoked"),
@@ -182,6 +182,13 @@ async fn revoke(context: &CommandContext, name: &str, recursive: bool, yes: bool
             (false, false) => format!("{} stays valid", described(token)),
             (false, true) => format!("{} is revoked", described(token)),
         });
+    }
+    if !machines.is_empty() {
+        screen.notice(&format!(
+            "these machines have joined with tokens that stem from {name}, and stay: {}",
+            machines.join(", ")
+        ));
+        screen.notice("to lock one out: drover nodes remove NAME --compromised");
     }
     if created.iter().any(|token| token.is_of_earlier_token || !recursive) {
         screen.notice(&format!("to revoke what stays: drover access revoke {name} --recursive"));

@@ -64,12 +64,12 @@ pub(crate) async fn rotate(context: &CommandContext, args: RotateArgs) -> Result
 }
 
 /// `drover nodes remove --compromised`.
-pub(crate) async fn remove_compromised(context: &CommandContext, name: &str, yes: bool) -> Result<Exit, Failure> {
+pub(crate) async fn remove_compromised(context: &CommandContext, name: &str, force: bool, yes: bool) -> Result<Exit, Failure> {
     context.confirm(
         &format!("This removes {name} permanently, as a node and as a master, and replaces the keys of the cluster"),
         yes,
     )?;
-    context.client.call(routes::RemoveCompromised::at(name)).await?;
+    context.client.call(routes::RemoveCompromised::at(name).with("force", force)).await?;
     context.screen.notice(&format!("{name} is removed"));
     follow(context, TIMEOUT).await
 }

@@ -409,7 +409,9 @@ table! {
         /// Replaces the authority and the key of the secrets. The certificates of nodes and of host names follow.
         RotateKeys POST "/drover/v1/rotation" WriteCluster, () d::RotationRequest => d::RotationStatus { is_body_optional: true };
         /// Removes the master and the nodes with this name, and has all keys replaced.
-        RemoveCompromised POST "/drover/v1/rotation/compromised/{name}" WriteCluster, (name) () => d::RotationStatus;
+        RemoveCompromised POST "/drover/v1/rotation/compromised/{name}" WriteCluster, (name) () => d::RotationStatus { query: &[
+            one("force", Flag, "Also if no machine has this name, because it is removed already."),
+        ] };
         /// The recovery key that a rotation has made, until a request confirms it.
         TakeRecoveryKey POST "/drover/v1/rotation/recovery-key" WriteCluster, () d::RecoveryKeyRequest => d::UnsavedKey { is_body_optional: true };
         /// The digest of the leader's state.

@@ -14,7 +14,6 @@ use crate::leading::{lead_once, propose_until_decided};
 use crate::node_certificates::{Shown, command, present_authority};
 use crate::secret_keys::{RESTORE_KEY, SecretKeys, seal};
 use drover_consensus::Consensus;
-use drover_core::model::ids::AgentId;
 use drover_core::model::rotation::{KeyChange, Successor};
 use drover_core::model::table::Table;
 use drover_core::state::{ClusterState, Command};
@@ -182,8 +181,7 @@ impl Rotations {
         let Some(authority) = &state.rotation.authority else { return Ok(()) };
         let (mut masters, mut agents) = (BTreeSet::new(), BTreeSet::new());
         for (node, pins) in state.rotation.pins.iter().filter(|(_, pins)| pins.authority != state.rotation.number()) {
-            let is_agent = state.agents.contains_key(&AgentId::new(node.as_str()));
-            (if is_agent { &mut agents } else { &mut masters }).extend(pins.keys.iter().cloned());
+            (if state.is_pinned_as_agent(node) { &mut agents } else { &mut masters }).extend(pins.keys.iter().cloned());
         }
         block_in_place(|| self.credentials.set_trust(&authority.certificate, masters, &agents))
             .map_err(|error| error_chain(&error))

@@ -1,8 +1,11 @@
 //! The keys and certificates of routed host names, which an ACME authority signs.
 
 use rcgen::{CertificateParams, DistinguishedName, KeyPair};
-use rustls_pki_types::CertificateDer;
+use ring::rand::SystemRandom;
+use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
 use rustls_pki_types::pem::PemObject;
+use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use serde_json::json;
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
@@ -30,6 +33,22 @@ pub fn signing_request(host: &str, key: &str) -> Option<Vec<u8>> {
     let mut params = CertificateParams::new(vec![host.to_owned()]).ok()?;
     params.distinguished_name = DistinguishedName::new();
     Some(params.serialize_request(&KeyPair::from_pem(key).ok()?).ok()?.der().to_vec())
+}
+
+/// The request that revokes the first certificate of a chain, signed with its key (both PEM; RFC 8555, section 7.6). `None`: one is invalid.
+pub fn revocation(chain: &str, key: &[u8], url: &str, nonce: &str) -> Option<String> {
+    /// The reason in RFC 5280.
+    const KEY_COMPROMISE: u8 = 1;
+    let encode = |bytes: &[u8]| data_encoding::BASE64URL_NOPAD.encode(bytes);
+    let (random, key) = (SystemRandom::new(), PrivatePkcs8KeyDer::from_pem_slice(key).ok()?);
+    let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, key.secret_pkcs8_der(), &random).ok()?;
+    let (x, y) = key.public_key().as_ref()[1..].split_at(32);
+    let jwk = json!({ "kty": "EC", "crv": "P-256", "x": encode(x), "y": encode(y) });
+    let certificate = encode(&CertificateDer::from_pem_slice(chain.as_bytes()).ok()?);
+    let protected = encode(json!({ "alg": "ES256", "jwk": jwk, "nonce": nonce, "url": url }).to_string().as_bytes());
+    let payload = encode(json!({ "certificate": certificate, "reason": KEY_COMPROMISE }).to_string().as_bytes());
+    let signature = key.sign(&random, format!("{protected}.{payload}").as_bytes()).ok()?;
+    Some(json!({ "protected": protected, "payload": payload, "signature": encode(signature.as_ref()) }).to_string())
 }
 
 impl Leaf {

@@ -55,6 +55,9 @@ pub struct AccessList {
     /// After a revocation: the tokens that were created with the name, and were valid until then.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub created: Vec<CreatedToken>,
+    /// After a revocation: the machines that have joined with tokens that stem from the name. They stay.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub machines: Vec<String>,
 }
 
 /// Response of `GET /access/{name}/created`.
@@ -66,6 +69,9 @@ pub struct CreatedTokens {
     pub api_version: ApiVersion,
     /// API tokens by name, then join tokens.
     pub created: Vec<CreatedToken>,
+    /// The machines that have joined with tokens that stem from the name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub machines: Vec<String>,
 }
 
 /// A token that was created with another one, directly or through further tokens.

@@ -48,6 +48,8 @@ pub enum Work {
     Order(String),
     /// Ask when to renew its certificate.
     Advice(String),
+    /// Revoke the first of [`HostRecord::to_revoke`].
+    Revoke(String),
 }
 
 /// Why a name gets no certificate now.
@@ -95,7 +97,7 @@ impl Work {
     pub fn waits_for(&self, other: &Self, settings: Option<&AcmeSettings>) -> bool {
         let zone = |work: &Self| match work {
             Self::Order(host) => Some(settings?.zone_of(host)?.0),
-            Self::Account | Self::Advice(_) => None,
+            Self::Account | Self::Advice(_) | Self::Revoke(_) => None,
         };
         self == other || (zone(self).is_some() && zone(self) == zone(other))
     }
@@ -138,10 +140,19 @@ impl<'a> Planner<'a> {
         let records = &self.state.certificates.hosts;
         let (mut changes, mut used, mut unused) = (Vec::new(), 0, 0);
         for (host, record) in records {
+            // No order replaces these.
+            if (!hosts.contains_key(host) || record.supplied.is_some()) && self.state.has_former_certificate(record) {
+                let mut to = record.clone();
+                to.withdraw(self.now);
+                changes.push(CertificateChange::put(host, to));
+                used += usize::from(record.is_used);
+                continue;
+            }
             let Some(apps) = hosts.get(host) else {
                 // A name that returns needs no new order, and does not escape its pause.
-                let is_useful = record.issued.as_ref().is_some_and(|issued| issued.validity.not_after > self.now)
-                    || record.setback.as_ref().is_some_and(|setback| !setback.is_over(self.now));
+                let is_useful =
+                    record.issued.iter().chain(&record.to_revoke).any(|issued| issued.validity.not_after > self.now)
+                        || record.setback.as_ref().is_some_and(|setback| !setback.is_over(self.now));
                 unused += usize::from(is_useful);
                 if !is_useful || unused > HOSTS_MAX {
                     let (host, based_on) = (host.clone(), record.revision);
@@ -186,6 +197,8 @@ impl<'a> Planner<'a> {
                 work.push(Work::Advice(host.clone()));
             }
         }
+        let is_due = |record: &HostRecord| record.to_revoke.first().is_some_and(|issued| issued.ask_at <= Some(self.now));
+        work.extend(certificates.hosts.iter().filter(|(_, record)| is_due(record)).map(|(host, _)| Work::Revoke(host.clone())));
         work
     }
 

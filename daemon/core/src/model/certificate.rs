@@ -35,6 +35,9 @@ const REJECTION_PAUSES: [u64; 9] = [1, 5, 15, 40, 120, 240, 480, 720, 1440];
 /// The longest pause while the authority is unavailable.
 const OUTAGE_PAUSE_MAX: Millis = Millis::from_secs(900);
 
+/// The time in which edges load a certificate, before the one that it replaces is revoked.
+pub const REVOCATION_DELAY: Millis = Millis::from_secs(30);
+
 /// Longest [`Setback::message`], in bytes.
 const MESSAGE_BYTES_MAX: usize = 500;
 
@@ -134,6 +137,9 @@ pub struct HostRecord {
     pub supplied: Option<Validity>,
     /// Whether notifiers have got the notice that it is expiring.
     pub is_notified: bool,
+    /// Its certificates from before a rotation that edges no longer need. Each is revoked at its [`Issued::ask_at`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub to_revoke: Vec<Issued>,
 }
 
 /// A certificate that the authority has issued.
@@ -263,6 +269,11 @@ impl Certificates {
 }
 
 impl HostRecord {
+    /// Takes its certificate from the edges, and has it revoked.
+    pub fn withdraw(&mut self, now: Timestamp) {
+        self.to_revoke.extend(self.issued.take().map(|issued| Issued { ask_at: Some(now + REVOCATION_DELAY), ..issued }));
+    }
+
     /// The version of its certificate, or 0 until it has one. `None`: edges do not get the name.
     pub fn version_for_edges(&self) -> Option<u64> {
         self.is_used.then(|| self.issued.as_ref().map_or(0, |issued| issued.at.0.unsigned_abs().max(1)))

@@ -28,6 +28,15 @@ pub struct JoinToken {
     pub creators: Vec<Creator>,
 }
 
+/// A machine that has joined with a token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Joined {
+    /// The name in its certificate.
+    pub name: String,
+    /// Those of its token.
+    pub creators: Vec<Creator>,
+}
+
 impl JoinToken {
     /// The expiry of a token that does not expire: the start of the year 9999, which clients of all releases can read.
     pub const NEVER: Timestamp = Timestamp(253_370_764_800_000);

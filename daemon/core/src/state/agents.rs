@@ -258,7 +258,12 @@ impl ClusterState {
         self.remove_alarm(&Subject::Node(agent.info.host.clone()));
         // Masters of previous releases have no list of removed nodes, and all masters must have the same state.
         if self.has(Feature::Revocations) {
+            // It keeps its pins unless it is compromised, so that it also gets its empty assignment after a rotation.
+            let pins = self.rotation.pins.get(id.as_str()).filter(|_| !self.rotation.is_due).cloned();
             self.revoke_node(id.as_str(), at);
+            if let Some(pins) = pins {
+                self.rotation.pins.insert(id.to_string(), pins);
+            }
         }
         events.push(EventKind::AgentChanged { agent: id.clone(), host: agent.info.host.clone(), reachability: None });
         Ok(())

@@ -200,7 +200,14 @@ pub enum Command {
     /// Stores a new join token by its hash.
     PutJoinToken { hash: String, token: JoinToken, at: Timestamp },
     /// A node has joined with a token.
-    UseJoinToken { hash: String, role: NodeRole, at: Timestamp },
+    UseJoinToken {
+        hash: String,
+        role: NodeRole,
+        /// The id and the name of the machine.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<(String, String)>,
+        at: Timestamp,
+    },
     /// Stores a new principal with the hash of its API token. Rejected while an unexpired principal has the name.
     PutPrincipal { name: PrincipalName, principal: Box<Principal>, at: Timestamp },
     /// Removes a principal. Its token is rejected from now on.

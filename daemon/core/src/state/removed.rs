@@ -27,11 +27,13 @@ impl ClusterState {
 
     pub(super) fn revoke_node(&mut self, id: &str, at: Timestamp) {
         self.rotation.pins.remove(id);
+        self.joined.remove(id);
         let kept = self.expired_kept();
         while self.removed.len() >= kept
             && let Some(expired) = take_first(&mut self.index.removed, |removed_at| at.since(removed_at) >= REMOVED_KEPT)
         {
             self.removed.remove(&expired);
+            self.rotation.pins.remove(&expired);
         }
         if let Some(before) = self.removed.insert(id.to_owned(), at) {
             self.index.removed.remove(&(*before, id.to_owned()));

@@ -3,6 +3,7 @@
 use super::byte_counts::bytes_of_secret;
 use super::index::ByTime;
 use super::{ClusterState, EventSink, Rejection};
+use crate::model::certificate::HostRecord;
 use crate::model::event::EventKind;
 use crate::model::ids::{AgentId, SecretKeyId, SecretName};
 use crate::model::rotation::{KeyChange, Pins};
@@ -25,10 +26,20 @@ impl ClusterState {
         self.secret_key.as_ref() != Some(&value.key)
     }
 
+    /// Whether the certificate of a host name is from before a rotation.
+    pub fn has_former_certificate(&self, record: &HostRecord) -> bool {
+        self.rotation.authority.is_some() && record.issued.as_ref().is_some_and(|issued| self.has_former_key(&issued.key))
+    }
+
     /// The keys of everything that is sealed, and that for new values.
     pub fn keys_in_use(&self) -> BTreeSet<&SecretKeyId> {
         let of_hosts = self.certificates.hosts.values().flat_map(|record| {
-            record.issued.iter().map(|issued| &issued.key).chain(record.order.iter().map(|order| &order.key))
+            record
+                .issued
+                .iter()
+                .chain(&record.to_revoke)
+                .map(|issued| &issued.key)
+                .chain(record.order.iter().map(|order| &order.key))
         });
         let values = (self.secrets.values().flat_map(|record| record.values.values()).chain(of_hosts))
             .chain(self.certificates.account.iter().map(|account| &account.key))
@@ -41,6 +52,11 @@ impl ClusterState {
     pub fn exposed_secrets(&self) -> impl Iterator<Item = &SecretName> {
         let names = self.rotation.exposure.iter().flat_map(|exposure| exposure.secrets.keys());
         names.filter(|name| self.secrets.get(*name).is_some_and(|now| self.rotation.is_exposed(name, now.version)))
+    }
+
+    /// Whether the pins of this node are those of an agent. A removed master has none.
+    pub fn is_pinned_as_agent(&self, node: &str) -> bool {
+        self.agents.contains_key(&AgentId::new(node)) || self.is_revoked(node)
     }
 
     pub(super) fn change_keys(&mut self, change: &KeyChange, events: &mut EventSink) -> Result<(), Rejection> {
@@ -70,8 +86,9 @@ impl ClusterState {
                 if authority.predecessors.len() != number as usize + 1 || *exposed != self.rotation.exposed() {
                     return stale("the authority");
                 }
-                for node in self.rotation.pins.clone().keys() {
-                    if !masters.contains(node) && !self.agents.contains_key(&AgentId::new(node.as_str())) {
+                for node in self.rotation.pins.clone().keys().chain(self.joined.clone().keys()) {
+                    if !masters.contains(node) && !self.is_pinned_as_agent(node) {
+                        self.joined.remove(node);
                         self.rotation.pins.remove(node);
                     }
                 }

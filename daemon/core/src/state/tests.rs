@@ -12,7 +12,8 @@ fn only_expired_entries_are_removed() {
         let token = JoinToken { role: NodeRole::Agent, expires_at: Timestamp(expires_at), uses_left: 1, creators: Vec::new() };
         Command::PutJoinToken { hash: hash.into(), token, at: Timestamp(at) }
     };
-    let use_token = |hash: &str, at| Command::UseJoinToken { hash: hash.into(), role: NodeRole::Agent, at: Timestamp(at) };
+    let use_token =
+        |hash: &str, at| Command::UseJoinToken { hash: hash.into(), role: NodeRole::Agent, node: None, at: Timestamp(at) };
     let put_principal = |name: &str, expires_at, at| {
         let (created_at, expires_at) = (Timestamp(at), Timestamp(expires_at));
         let principal =

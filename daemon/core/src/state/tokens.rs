@@ -3,7 +3,7 @@
 use super::index::take_first;
 use super::{ClusterState, Rejection};
 use crate::model::feature::Feature;
-use crate::model::join_token::{JoinToken, NodeRole};
+use crate::model::join_token::{JoinToken, Joined, NodeRole};
 use crate::model::time::Timestamp;
 
 /// Number of join tokens below which expired ones are kept; the same for principals and removed nodes.
@@ -59,9 +59,18 @@ impl ClusterState {
         }
     }
 
-    pub(super) fn use_join_token(&mut self, hash: &str, role: NodeRole, at: Timestamp) -> Result<(), Rejection> {
+    pub(super) fn use_join_token(
+        &mut self,
+        hash: &str,
+        role: NodeRole,
+        node: Option<&(String, String)>,
+        at: Timestamp,
+    ) -> Result<(), Rejection> {
         self.check_join_token(hash, role, at)?;
         if let Some(token) = self.tokens.get_mut(hash) {
+            if let Some((id, name)) = node.filter(|_| !token.creators.is_empty()) {
+                self.joined.insert(id.clone(), Joined { name: name.clone(), creators: token.creators.clone() });
+            }
             token.uses_left = token.uses_left.saturating_sub(1);
             if token.uses_left == 0 {
                 self.index.tokens.remove(&(token.expires_at, hash.to_owned()));

@@ -2,6 +2,8 @@
 
 use super::support::{Master, Reply, soon};
 use super::token;
+use drover_pki::Role;
+use drover_pki::join::{JoinOptions, join};
 use serde_json::json;
 
 async fn try_create(master: &Master, with: &str, name: &str, lifetime: &str) -> Reply {
@@ -86,4 +88,19 @@ async fn a_long_line_of_tokens_keeps_its_valid_creators_and_both_ends() {
         let created = named(&master, "GET", &format!("{creator}/created")).await;
         assert_eq!(created.contains(&"t70<t69".to_owned()), is_kept, "{creator}");
     }
+}
+
+#[tokio::test]
+async fn a_revocation_names_the_machines_that_have_joined() {
+    let (master, dir) = (Master::start_with("", "").await, tempfile::tempdir().unwrap());
+    let ci = create(&master, &token(&master, "anna", "admin", None).await, "ci", "1d").await;
+    let made = master.ask("POST /drover/v1/tokens", &[&ci], br#"{"role":"agent","ttlSeconds":600,"uses":1}"#).await.json();
+    let options = JoinOptions { data_dir: dir.path(), role: Role::Agent, name: "n4", advertise: None };
+    join(&made["token"].as_str().unwrap().parse().unwrap(), &master.cluster.to_string(), options).await.unwrap();
+    let machines = async |request| master.administer(request, b"").await.json()["machines"].clone();
+    assert_eq!(machines("GET /drover/v1/access/bob/created").await, json!(null));
+    assert_eq!(machines("DELETE /drover/v1/access/anna").await, json!(["n4"]));
+    // It has never connected, so this locks it out.
+    master.administer("POST /drover/v1/rotation", b"").await;
+    assert_eq!(machines("GET /drover/v1/access/ci/created").await, json!(null));
 }

@@ -187,3 +187,16 @@ async fn new_secrets_of_a_cluster_replace_its_tokens_and_former_ones_never_retur
     let last = master.administer("POST /drover/v1/rotation/compromised/m1", b"").await;
     assert_eq!((last.status, &finished(&master, 1, false).await["exposed"]), (409, &Value::Null));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_machine_that_is_removed_already_is_declared_compromised_by_force() {
+    let master = Master::start_with("", "").await;
+    set(&master, "/shop/db", VALUE).await;
+    for (query, status) in [("", 404), ("?force=true", 200)] {
+        assert_eq!(master.administer(&format!("POST /drover/v1/rotation/compromised/n3{query}"), b"").await.status, status);
+    }
+    assert_eq!(
+        finished(&master, 1, false).await["exposed"],
+        json!({ "machines": ["n3"], "secrets": ["/shop/db"], "tokens": [] })
+    );
+}

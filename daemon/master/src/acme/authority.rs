@@ -5,10 +5,11 @@ use crate::delivery::{client_builder, retry_after, root_cause};
 use bytes::Bytes;
 use drover_core::model::certificate::{AcmeSettings, Failure, FailureKind};
 use drover_core::model::time::{Millis, Timestamp};
-use drover_pki::host_certificate::Leaf;
+use drover_pki::host_certificate::{Leaf, revocation};
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
-use hyper::header::RETRY_AFTER;
+use hyper::header::{CONTENT_TYPE, RETRY_AFTER};
+use hyper::http::response::Parts;
 use hyper::{Request, Response, StatusCode};
 use instant_acme::{
     Account, AccountBuilder, AuthorizationStatus, BodyWrapper, BytesResponse, CertificateIdentifier, ChallengeStatus,
@@ -21,6 +22,9 @@ mod tests;
 
 /// How long one request may take.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How many nonces a revocation tries.
+const NONCES_MAX: usize = 5;
 
 /// Largest response, in bytes.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
@@ -125,6 +129,28 @@ impl Authority {
     }
 }
 
+/// Revokes a certificate with its own key (PEM). The library can only use the account, which is closed by then.
+pub(super) async fn revoke(settings: &AcmeSettings, chain: &str, key: &[u8]) -> Result<(), Failure> {
+    let client = client(settings).await?;
+    let directory: serde_json::Value =
+        serde_json::from_slice(&send(client.get(&settings.directory)).await?.1).unwrap_or_default();
+    let [nonces, url] = ["newNonce", "revokeCert"].map(|name| directory[name].as_str().unwrap_or_default());
+    for _ in 0..NONCES_MAX {
+        let (head, _) = send(client.head(nonces)).await?;
+        let nonce = head.headers.get("replay-nonce").and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let request = revocation(chain, key, url, nonce).ok_or_else(|| Failure::rejected("its chain or its key is corrupt"))?;
+        let (head, body) = send(client.post(url).header(CONTENT_TYPE, "application/jose+json").body(request)).await?;
+        match serde_json::from_slice::<Problem>(&body) {
+            _ if head.status.is_success() => return Ok(()),
+            Ok(problem) if type_of(&problem) == "alreadyRevoked" => return Ok(()),
+            Ok(problem) if type_of(&problem) == "badNonce" => {}
+            Ok(problem) => return Err(Failure::rejected(describe(&problem))),
+            Err(_) => return Err(Failure::outage(format!("the authority responds with {}", head.status))),
+        }
+    }
+    Err(Failure::outage("the authority rejects its own nonces"))
+}
+
 /// Asks the authority to send the challenges that it has not sent yet. The edges respond without knowing their tokens.
 async fn start_challenges(order: &mut Order) -> Result<(), Failure> {
     let mut authorizations = order.authorizations();
@@ -188,6 +214,10 @@ fn failure(error: Error) -> Failure {
 }
 
 async fn builder(settings: &AcmeSettings) -> Result<AccountBuilder, Failure> {
+    Ok(Account::builder_with_http(Box::new(Transport(client(settings).await?))))
+}
+
+async fn client(settings: &AcmeSettings) -> Result<reqwest::Client, Failure> {
     let AcmeSettings { directory, trust, .. } = settings.clone();
     let client = tokio::task::spawn_blocking(move || {
         let mut trusted = Vec::new();
@@ -201,8 +231,7 @@ async fn builder(settings: &AcmeSettings) -> Result<AccountBuilder, Failure> {
         let builder = client_builder().tls_certs_merge(trusted).timeout(TIMEOUT).https_only(directory.starts_with("https:"));
         builder.build().map_err(|error| format!("no HTTP client: {}", root_cause(&error)))
     });
-    let client = client.await.map_err(|error| error.to_string()).and_then(|client| client).map_err(Failure::outage)?;
-    Ok(Account::builder_with_http(Box::new(Transport(client))))
+    client.await.map_err(|error| error.to_string()).and_then(|client| client).map_err(Failure::outage)
 }
 
 struct Transport(reqwest::Client);
@@ -210,18 +239,24 @@ struct Transport(reqwest::Client);
 impl HttpClient for Transport {
     fn request(&self, request: Request<BodyWrapper<Bytes>>) -> BoxFuture<'static, Result<BytesResponse, Error>> {
         let client = self.0.clone();
-        Box::pin(async move { send(&client, request).await.map_err(|failure| Error::Other(Box::new(failure))) })
+        Box::pin(async move {
+            let (head, body) = request.into_parts();
+            let Ok(body) = body.collect().await;
+            let request = client.request(head.method, head.uri.to_string()).headers(head.headers).body(body.to_bytes());
+            let (parts, body) = send(request).await.map_err(|failure| Error::Other(Box::new(failure)))?;
+            Ok(BytesResponse { parts, body: Box::new(Bytes::from(body)) })
+        })
     }
 }
 
 /// Returns an overload as an error, because the library does not pass on `Retry-After`.
-async fn send(client: &reqwest::Client, request: Request<BodyWrapper<Bytes>>) -> Result<BytesResponse, Failure> {
-    let (head, body) = request.into_parts();
-    let Ok(body) = body.collect().await;
-    let server = head.uri.authority().map(ToString::to_string).unwrap_or_default();
+async fn send(request: reqwest::RequestBuilder) -> Result<(Parts, Vec<u8>), Failure> {
+    let (client, request) = request.build_split();
+    let request =
+        request.map_err(|error| Failure::outage(format!("a URL of the authority is invalid: {}", root_cause(&error))))?;
+    let server = request.url().authority().to_owned();
     let unreachable = |error: reqwest::Error| Failure::outage(format!("cannot reach {server}: {}", root_cause(&error)));
-    let request = client.request(head.method, head.uri.to_string()).headers(head.headers).body(body.to_bytes());
-    let mut response = request.send().await.map_err(unreachable)?;
+    let mut response = client.execute(request).await.map_err(unreachable)?;
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(unreachable)? {
         body.extend_from_slice(&chunk);
@@ -233,7 +268,7 @@ async fn send(client: &reqwest::Client, request: Request<BodyWrapper<Bytes>>) ->
     (parts.status, parts.headers) = (response.status(), std::mem::take(response.headers_mut()));
     let is_limit = parts.status == StatusCode::TOO_MANY_REQUESTS;
     if !is_limit && !parts.status.is_server_error() {
-        return Ok(BytesResponse { parts, body: Box::new(Bytes::from(body)) });
+        return Ok((parts, body));
     }
     let pause =
         parts.headers.get(RETRY_AFTER).and_then(|value| retry_after(value.to_str().ok()?, SystemTime::now(), ASKED_PAUSE_MAX));

@@ -1,7 +1,7 @@
 //! Carries out the decisions of [`drover_core::leader::certificate_orders`]. Each step of an order is committed before the next request to
 //! the authority, so any of them can be the last one of this leader.
 
-use super::authority::Authority;
+use super::authority::{Authority, revoke};
 use super::diagnosis::diagnose;
 use super::lego;
 use crate::agents::Agents;
@@ -36,6 +36,9 @@ const CHANGES_MAX: usize = 100;
 
 /// The shortest and the longest time between two requests for advice about one certificate, in seconds.
 const ADVICE_SECONDS: (u64, u64) = (3600, 86_400);
+
+/// The shortest pause after a failed revocation.
+const REVOCATION_PAUSE: Millis = Millis::from_secs(3600);
 
 /// What the key of the account is sealed for, in place of a host name.
 const ACCOUNT: &str = "the ACME account";
@@ -120,6 +123,7 @@ impl Acme {
                     self.set_back(&host, order.as_ref(), &failure).await;
                 }
             }
+            Work::Revoke(host) => self.revoke(settings, &host).await,
             Work::Advice(host) => self.ask_for_advice(settings, &host).await,
         }
     }
@@ -214,8 +218,12 @@ impl Acme {
         let (directory, validity) = (settings.directory.clone(), Validity { not_before, not_after });
         let issued = Issued { at, directory, chain, key: sealed, validity, advised_at: None, ask_at: Some(at) };
         metrics::CERTIFICATE_ORDERS.inc(["issued"]);
-        let finish =
-            |record: &mut HostRecord| (record.issued, record.order, record.setback) = (Some(issued.clone()), None, None);
+        let finish = |record: &mut HostRecord| {
+            if self.consensus.read(|state| state.has_former_certificate(record)) {
+                record.withdraw(at);
+            }
+            (record.issued, record.order, record.setback) = (Some(issued.clone()), None, None);
+        };
         self.update(host, current.as_ref(), &finish).await;
         Ok(())
     }
@@ -260,6 +268,24 @@ impl Acme {
             }
         };
         self.update(host, None, &change).await;
+    }
+
+    /// Repeats a failed revocation until the certificate has expired.
+    async fn revoke(&self, settings: &AcmeSettings, host: &str) {
+        let record = self.consensus.read(|state| state.certificates.hosts.get(host).cloned());
+        let Some(mut record) = record.filter(|record| !record.to_revoke.is_empty()) else { return };
+        let former = record.to_revoke.remove(0);
+        self.keys.look_for(&former.key.key).await;
+        let settings = AcmeSettings { directory: former.directory.clone(), ..settings.clone() };
+        let revoked = async { revoke(&settings, &former.chain, &self.open(host, &former.key)?).await };
+        if former.validity.not_after > clock::now()
+            && let Err(failure) = revoked.await
+        {
+            warn!("a former certificate of {host} is not revoked, trying again later: {failure}");
+            let retry_at = Setback::after(None, &failure, clock::now()).retry_at.max(clock::now() + REVOCATION_PAUSE);
+            record.to_revoke.push(Issued { ask_at: Some(retry_at), ..former });
+        }
+        self.propose(CertificateChange::put(host, record)).await;
     }
 
     fn record(&self, host: &str) -> Option<HostRecord> {

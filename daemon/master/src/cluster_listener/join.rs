@@ -7,8 +7,8 @@ use itertools::Itertools;
 use std::time::Duration;
 
 use drover_api::drover::code;
+use drover_core::model::feature::Feature;
 use drover_core::model::join_token::NodeRole;
-use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_pki::authority::AuthorityError;
 use drover_pki::client::{self, Body, ClusterClient};
@@ -130,7 +130,7 @@ impl Admission {
         let ca_key = (request.role == Role::Master).then(|| authority.key_pem());
         let response = JoinResponse { ca: authority.certificate_pem().to_owned(), certificate, identity, ca_key };
 
-        self.use_token(&token, role, clock::now()).await?;
+        self.use_token(&token, role, &response.identity).await?;
         if let Some(Member { id, name, .. }) = former {
             tracing::info!(master = %name, id, "removing an unreachable master, because its machine joins again");
             let removed = self.consensus.remove_master(&name, &format!("join token {}", token.id())).await;
@@ -173,8 +173,10 @@ impl Admission {
         check().map_err(|refusal| ProblemResponse::forbidden(refusal.to_string()))
     }
 
-    async fn use_token(&self, token: &JoinToken, role: NodeRole, at: Timestamp) -> Result<(), ProblemResponse> {
-        self.consensus.propose(Command::UseJoinToken { hash: token.hash(), role, at }).await.map_err(use_failed)?;
+    async fn use_token(&self, token: &JoinToken, role: NodeRole, new: &Identity) -> Result<(), ProblemResponse> {
+        let node = self.consensus.read(|state| state.has(Feature::TokenCreators)).then(|| (new.id.clone(), new.name.clone()));
+        let at = clock::now();
+        self.consensus.propose(Command::UseJoinToken { hash: token.hash(), role, node, at }).await.map_err(use_failed)?;
         Ok(())
     }
 

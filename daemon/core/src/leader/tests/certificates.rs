@@ -9,6 +9,7 @@ use crate::model::certificate::{
 };
 use crate::model::ids::SecretKeyId;
 use crate::model::notice::Cause;
+use crate::model::rotation::Successor;
 use crate::model::route::Route;
 use crate::model::secret::SealedValue;
 use crate::state::Rejection;
@@ -279,5 +280,19 @@ fn only_names_that_the_authority_can_serve_are_ordered() {
     }
     for (host, is_public) in [("shop.test", false), ("www.example.org", false), ("myexample.org", true), ("xn--a.dev", true)] {
         assert_eq!((refusal(host, "https://ca.test/dir"), refusal(host, LETS_ENCRYPT).is_none()), (None, is_public), "{host}");
+    }
+}
+
+#[test]
+fn a_certificate_from_before_a_rotation_is_revoked_when_no_edge_needs_it() {
+    for (hosts, expect) in [(&[HOST][..], Work::Account), (&[], Work::Revoke(HOST.to_owned()))] {
+        let mut cluster = Cluster::with_certificate();
+        cluster.route(hosts);
+        assert_eq!(cluster.work(), []);
+        let next = Successor { certificate: String::new(), key: sealed("new"), predecessors: Vec::new(), at: cluster.sim.now };
+        cluster.sim.state.secret_key = Some(next.key.key.clone());
+        cluster.sim.state.rotation.authority = Some(next.into());
+        assert!(!cluster.work().contains(&Work::Revoke(HOST.to_owned())));
+        assert_eq!((cluster.work_after(30_000), cluster.record().issued.is_none()), (vec![expect], hosts.is_empty()));
     }
 }

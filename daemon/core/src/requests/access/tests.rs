@@ -91,7 +91,7 @@ fn every_object_of_a_command_is_checked() {
     state.rebuild_indexes();
     let at = Timestamp(2);
     let cancel = Command::CancelDeployment { id: DeploymentId::new("other"), at };
-    let token = Command::UseJoinToken { hash: String::new(), role: NodeRole::Agent, at };
+    let token = Command::UseJoinToken { hash: String::new(), role: NodeRole::Agent, node: None, at };
     let success = Command::MarkJobSuccess { job: JobName::parse("etl").unwrap(), at };
     let gone = Command::KillTask { task: TaskId::new("gone"), why: String::new(), at };
     let by_client = Command::By { principal: "x".into(), planned_on: None, command: Box::new(change(&["/db/main"], false)) };

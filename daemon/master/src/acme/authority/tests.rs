@@ -32,6 +32,10 @@ fn leaf() -> Leaf {
 }
 
 async fn authority(steps: Vec<Step>) -> Authority {
+    Authority::register(&serve(steps).await).await.unwrap().0
+}
+
+async fn serve(steps: Vec<Step>) -> AcmeSettings {
     drover_pki::install_crypto_provider();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -43,7 +47,7 @@ async fn authority(steps: Vec<Step>) -> Authority {
     };
     let steps = Arc::new(Mutex::new(VecDeque::from(steps)));
     let service = service_fn(move |request: Request<Incoming>| {
-        let directory = json!({ "newNonce": "@/new", "newAccount": "@/new", "newOrder": "@/order", "renewalInfo": "@/advice" });
+        let directory = json!({ "newNonce": "@/new", "newAccount": "@/new", "newOrder": "@/order", "renewalInfo": "@/advice", "revokeCert": "@/revoke" });
         let (start, status, pause, body) = match request.uri().path() {
             "/dir" | "/new" => ("/", 200, "", directory.to_string()),
             _ => steps.lock().unwrap().pop_front().unwrap(),
@@ -60,7 +64,7 @@ async fn authority(steps: Vec<Step>) -> Authority {
             let _closed_early = connection.await;
         }
     });
-    Authority::register(&settings).await.unwrap().0
+    settings
 }
 
 #[tokio::test]
@@ -129,5 +133,15 @@ async fn a_challenge_that_stays_pending_is_started_once_and_its_error_is_reporte
         let authority = authority(steps).await;
         let failure = Failure { kind: FailureKind::Challenge, message: "the authority reports: no address (dns)".to_owned() };
         assert_eq!(authority.complete(&authority.identity().0, b"").await, Err(failure));
+    }
+}
+
+#[tokio::test]
+async fn a_revocation_can_be_repeated() {
+    let steps = ["badNonce", "alreadyRevoked", "unauthorized"].map(|kind| ("/revoke", 400, "", problem(kind)));
+    let (settings, key) = (serve(steps.into()).await, drover_pki::host_certificate::generate_key());
+    let any = drover_pki::Authority::generate(uuid::Uuid::nil()).unwrap();
+    for expect in [Ok(()), Err(Failure::rejected("the authority reports: why (unauthorized)"))] {
+        assert_eq!(revoke(&settings, any.certificate_pem(), key.as_bytes()).await, expect);
     }
 }

@@ -6,12 +6,13 @@ use crate::http::problem::ProblemResponse;
 use drover_api::drover::{CreatedToken, TokenKind};
 use drover_core::model::creators::{CREATORS_MAX, Creator, extended};
 use drover_core::model::feature::Feature;
-use drover_core::model::ids::PrincipalName;
+use drover_core::model::ids::{AgentId, PrincipalName};
 use drover_core::model::principal::Principal;
 use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::token::ID_LENGTH;
 use hyper::StatusCode;
+use itertools::Itertools;
 
 /// The creators of a token that `caller` creates.
 pub(super) fn of_new_token(state: &ClusterState, caller: &Caller, now: Timestamp) -> Result<Vec<Creator>, ProblemResponse> {
@@ -52,6 +53,13 @@ pub(super) fn created_with(state: &ClusterState, name: &str, at: Timestamp) -> V
         Some((view, Command::PutJoinToken { hash: hash.clone(), token: it.revoked(), at }))
     });
     principals.chain(join_tokens).collect()
+}
+
+/// The machines that have joined with tokens that stem from a name. An agent may have taken another name since.
+pub(super) fn joined_with(state: &ClusterState, name: &str) -> Vec<String> {
+    let joined = state.joined.iter().filter(|(_, it)| it.creators.iter().any(|creator| creator.name == name));
+    let names = joined.map(|(id, it)| state.agents.get(&AgentId::new(id.as_str())).map_or(&it.name, |agent| &agent.info.host));
+    names.sorted().dedup().cloned().collect()
 }
 
 /// The name of the caller that has requested a token.

@@ -35,12 +35,12 @@ const RESOURCE_ROLE_BYTES_MAX: usize = 255;
 
 pub(super) fn list(state: &ClusterState) -> AccessList {
     let principals = state.principals.iter().map(|(name, principal)| to_api(name, principal)).collect_vec();
-    AccessList { api_version: ApiVersion, principals, created: Vec::new() }
+    AccessList { api_version: ApiVersion, principals, created: Vec::new(), machines: Vec::new() }
 }
 
 pub(super) fn created(state: &ClusterState, name: &str) -> CreatedTokens {
     let created = creators::created_with(state, name, clock::now()).into_iter().map(|(token, _)| token).collect_vec();
-    CreatedTokens { api_version: ApiVersion, created }
+    CreatedTokens { api_version: ApiVersion, created, machines: creators::joined_with(state, name) }
 }
 
 fn to_api(name: &PrincipalName, principal: &Principal) -> AccessPrincipal {
@@ -98,7 +98,9 @@ pub(super) async fn revoke(
             created.push(token);
         }
         if commands.is_empty() {
+            let machines = creators::joined_with(state, name).join(", ");
             return Err(ProblemResponse::not_found(format!("principal {name}")).remedy(match created.is_empty() {
+                true if !machines.is_empty() => format!("drover nodes list   # {machines} joined with its tokens"),
                 true => "drover access list".to_owned(),
                 false => format!("drover access revoke {name} --recursive   # the tokens that it has created"),
             }));
@@ -106,7 +108,7 @@ pub(super) async fn revoke(
         Ok(Decision::Propose { commands: state.atomic(commands), response: created })
     };
     let created = api.decide_exclusively(caller, decide).await?;
-    Ok(AccessList { created, ..api.read(list) })
+    Ok(AccessList { created, machines: api.read(|state| creators::joined_with(state, name)), ..api.read(list) })
 }
 
 /// Decodes and checks the request for a new principal: its name, its grant and the lifetime of its token.

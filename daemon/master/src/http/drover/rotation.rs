@@ -59,7 +59,12 @@ pub(super) fn read_request(body: &[u8]) -> Result<(RotationRequest, Option<Autho
 }
 
 /// One command removes the machine and makes a rotation due. Whoever leads then completes both, so a compromised leader makes no key.
-pub(super) async fn remove_compromised(api: &Api, caller: &Caller, name: &str) -> Result<RotationStatus, ProblemResponse> {
+pub(super) async fn remove_compromised(
+    api: &Api,
+    caller: &Caller,
+    name: &str,
+    force: bool,
+) -> Result<RotationStatus, ProblemResponse> {
     ProposeError::require(api.read(|state| state.version), Feature::Rotations)?;
     let name = api.read(|state| state.agents.get(&AgentId::new(name)).map_or(name, |agent| &agent.info.host).to_owned());
     // The status names those that stay without a pin. They must not keep a thief in.
@@ -77,15 +82,15 @@ pub(super) async fn remove_compromised(api: &Api, caller: &Caller, name: &str) -
     let (_, state) = api.consensus.copy();
     let of_master = state.agents.keys().filter(|agent| master.is_some_and(|id| is_agent_of(agent.as_str(), id)));
     let agents = state.agents_named(&name).map(|agent| &agent.info.id).chain(of_master).unique().cloned().collect_vec();
+    let could_be_name = name.len() <= 253 && name.bytes().all(|byte| byte.is_ascii_graphic());
     if master.is_some() {
         api.secret_keys.spread_before_removal(&name).await;
-    } else if agents.is_empty() {
-        return Err(ProblemResponse::not_found(format!("node or master {name}")).remedy(
-            "drover nodes list   # or, if it is removed already: drover cluster rotate --recovery-key, and change all secrets",
-        ));
+    } else if agents.is_empty() && !(force && could_be_name) {
+        return Err(ProblemResponse::not_found(format!("node or master {name}"))
+            .remedy("drover nodes list   # or, if it is removed already: the same command with --force"));
     }
     // Its master may have been removed as lost, and the state does not have the names of those.
-    let was_master = master.is_some() || state.removed.keys().any(|id| id.parse::<u64>().is_ok());
+    let was_master = master.is_some() || agents.is_empty() || state.removed.keys().any(|id| id.parse::<u64>().is_ok());
     let at = clock::now();
     let mut commands = vec![command(KeyChange::ExposeMachine { machine: name.clone(), was_master })];
     commands.extend(agents.into_iter().map(|agent| Command::RemoveAgent { agent, at }));

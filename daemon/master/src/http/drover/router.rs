@@ -195,7 +195,9 @@ async fn respond(
         Drover::RaiseVersion => ok::<r::RaiseVersion>(&raise_version(api, caller, &body).await?),
         Drover::ShowRotation => ok::<r::ShowRotation>(&run_blocking(api, views::rotation::status).await),
         Drover::RotateKeys => ok::<r::RotateKeys>(&rotation::rotate(api, caller, &body).await?),
-        Drover::RemoveCompromised => ok::<r::RemoveCompromised>(&rotation::remove_compromised(api, caller, id).await?),
+        Drover::RemoveCompromised => ok::<r::RemoveCompromised>(
+            &rotation::remove_compromised(api, caller, id, volumes::flag(&parameters, "force")?).await?,
+        ),
         Drover::TakeRecoveryKey => ok::<r::TakeRecoveryKey>(&rotation::take_recovery_key(api, caller, &body).await?),
         Drover::WhyApp => ok::<r::WhyApp>(&why::app(api, &app_id(id), &parameters).await?),
         Drover::WhyJob => ok::<r::WhyJob>(&why::job(api, id, &parameters).await?),

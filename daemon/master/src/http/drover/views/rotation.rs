@@ -9,6 +9,7 @@ use drover_api::drover::{ApiVersion, Exposed, PendingKey, RotationStatus, Severi
 use drover_core::decide::backups::due_at;
 use drover_core::model::ability::Ability;
 use drover_core::model::backup::BackupSubject;
+use drover_core::model::certificate::REVOCATION_DELAY;
 use drover_core::state::ClusterState;
 use drover_pki::authority::LINKS_MAX;
 use itertools::Itertools;
@@ -112,6 +113,13 @@ fn pending(api: &Api, state: &ClusterState) -> Vec<PendingKey> {
         let setback = record.setback.as_ref().or(state.certificates.setback.as_ref());
         is_former.then(|| row("certificate", host, setback.map_or("a new one is ordered", |setback| &setback.message), false))
     });
+    let revocations = state.certificates.hosts.iter().filter_map(|(host, record)| {
+        let former = record.to_revoke.iter().find(|former| is_ordering && api.secret_keys.has(&former.key.key))?;
+        Some(match former.ask_at > Some(clock::now() + REVOCATION_DELAY) {
+            true => row("certificate", host, "the revocation of the former one has failed: see the leader's journal", true),
+            false => row("certificate", host, "the former one is about to be revoked", false),
+        })
+    });
     let backups = state.instances_to_back_up().chain([BackupSubject::Masters]).filter_map(|subject| {
         let record = state.backups.record_of(&subject);
         let lacks_one = match subject {
@@ -124,5 +132,5 @@ fn pending(api: &Api, state: &ClusterState) -> Vec<PendingKey> {
         let is_away = obstacle.is_some() || due_at > clock::now();
         Some(row("backup", &subject.to_string(), why.map_or("none has the new keys yet", String::as_str), is_away))
     });
-    masters.chain(nodes).chain(secrets).chain(backups).chain(certificates).collect()
+    masters.chain(nodes).chain(secrets).chain(backups).chain(certificates).chain(revocations).collect()
 }
