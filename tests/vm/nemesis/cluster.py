@@ -10,26 +10,35 @@ import time
 from pathlib import Path
 
 import web
-from lab import roots, scenarios
+from lab import programs, roots, scenarios
 from lab.container import Container
 from lab.host import LabError
 from lab.lab import Lab
 
 # Size of the disk for drover's data: it can be filled quickly, and the log between two snapshots fits on it.
 DISK_MEGABYTES = 160
+# The shop adds databases, their snapshots and a closure.
+SHOP_DISK_MEGABYTES = 1024
 
 # The file in which tasks record their executions, on the disk of their node.
 BOOK = "/var/lib/nemesis/book"
 
 
+def root_of(systemd: str, has_shop: bool) -> Path:
+    return roots.node_root(systemd, has_nix=has_shop, has_images=has_shop, has_postgres=has_shop)
+
+
 class Cluster:
-    def __init__(self, enclosure, systemd: str, masters: int, agents: int, log, output: Path):
-        self.lab = Lab(enclosure, roots.node_root(systemd), log, output)
-        self.machines = self.lab.make_nodes(masters + agents, Container)
+    def __init__(self, enclosure, systemd: str, masters: int, agents: int, log, output: Path, has_shop: bool):
+        self.lab = Lab(enclosure, root_of(systemd, has_shop), log, output)
+        self.lab.more_programs = programs.files(has_shop, False)
+        machines = self.lab.make_nodes(masters + agents + has_shop, Container)
+        # The others are not in the cluster.
+        self.machines, self.others = machines[: masters + agents], machines[masters + agents :]
         for machine in self.machines:
-            machine.give_disk("/var/lib/droverd", DISK_MEGABYTES)
+            machine.give_disk("/var/lib/droverd", SHOP_DISK_MEGABYTES if has_shop else DISK_MEGABYTES)
         shape = scenarios.Scenario(Path("nemesis"), masters, agents, vm=False)
-        self.words = scenarios.scope_of(shape, self.machines, log)
+        self.words = scenarios.scope_of(shape, machines, log)
         self.masters = self.words["masters"]
         self.agents = self.words["agents"]
         self.locks = {machine.name: threading.RLock() for machine in self.machines}

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import calm
 import checks
+import leaks
 import report
 import mover
 import upgrade
@@ -21,6 +22,7 @@ from history import History
 from lab.host import say
 from nemesis import STORM_SECONDS, Nemesis
 from registers import NEVER, AppRegister, JobRegister, Register, SetKeeper
+from shop import Shop, Shopkeeper
 
 APP_CLIENTS = 3
 JOB_CLIENTS = 3
@@ -33,7 +35,7 @@ class Trial:
         # They need cluster version 12.
         self.has_volumes = arguments.release != "b8d9ad82"
         self._log = open(place / "driver.log", "w")
-        self.cluster = Cluster(enclosure, arguments.systemd, arguments.masters, arguments.agents, self.log, place)
+        self.cluster = Cluster(enclosure, arguments.systemd, arguments.masters, arguments.agents, self.log, place, arguments.shop)
         self.history = History(place / "history.jsonl")
         self.followers: list[Follower] = []
         self.entries_seen = 0
@@ -83,7 +85,7 @@ class Trial:
         release = f" --release {a.release}" if a.release else ""
         return (
             f"tests/vm/nemesis/run --minutes {a.minutes:g} --seed {a.seed} --systemd {a.systemd} "
-            f"--masters {a.masters} --agents {a.agents}{only}{release}"
+            f"--masters {a.masters} --agents {a.agents}{only}{release}{' --shop' * a.shop}"
         )
 
     def _violate(self, promise: str, what: str) -> None:
@@ -92,7 +94,10 @@ class Trial:
 
     def _run(self) -> None:
         say("starting the cluster")
+        self.shop = Shop(self.cluster) if self.arguments.shop else None
         self.cluster.bring_up(self.arguments.release)
+        if self.shop:
+            self.shop.begin()
         after = calm.holds(self.cluster)[self.cluster.leader().name]["applied"]
         self.ending, self.resting = threading.Event(), threading.Event()
         followers_end = threading.Event()
@@ -126,6 +131,7 @@ class Trial:
         common = (self.cluster, self.history, self.ending, self.arguments.seed)
         apps, jobs = Register("apps"), Register("jobs")
         changers = [work.Shepherd("shepherd", *common), *([mover.Mover("mover", *common)] if self.has_volumes else [])]
+        changers += [Shopkeeper("shopkeeper", *common)] if self.shop else []
         self.clients = [
             *(AppRegister(apps, f"a{number}", *common) for number in range(APP_CLIENTS)),
             *(JobRegister(jobs, f"j{number}", *common) for number in range(JOB_CLIENTS)),
@@ -146,6 +152,8 @@ class Trial:
             remaining = end - self.history.now()
             # Extend this storm if the remaining time is too short for another one.
             until = end if remaining < seconds + STORM_SECONDS[0] / 2 else self.history.now() + seconds
+            if self.shop and not self.shop.is_rotated and end - until < self.arguments.minutes * 60 * 2 / 3:
+                self.shop.rotate()
             is_upgrade = self.cluster.release and round_number == 1
             if is_upgrade:
                 upgrade.storm(self.cluster, nemesis, until)
@@ -159,6 +167,9 @@ class Trial:
             try:
                 took = calm.recovered(self.cluster)
                 self.history.add("recovered", seconds=took, round=round_number)
+                for fault in self.shop.lost()[:10] if self.shop else []:
+                    self._violate("the shop", fault)
+                self.history.add("used", **leaks.sample(self.cluster))
                 faults, operations = len(self.history.of("fault")), len(self.history.of("op"))
                 say(
                     f"  {self.history.now() / 60:5.1f} min  round {round_number}: {faults} faults, {operations} operations "
@@ -196,6 +207,8 @@ class Trial:
             if client.failure or client.thread.is_alive():
                 raise RuntimeError(f"client {client.name} failed: {client.failure or 'it does not stop'}") from client.failure
         self._let_jobs_run_out()
+        if self.shop:
+            self.results["the shop"] = self.shop.end()
         now = time.time()
         if self.has_volumes:
             self._wait("the volume is in use, and has no copy", lambda: mover.unsettled(self.cluster, now), lambda left: not left)
@@ -288,6 +301,8 @@ class Trial:
             changes = [event for events in entries.values() for event in events if event["type"] == "volume-changed"]
             written, moved = mover.writes(self.cluster), sum(event["state"] == "moved" for event in changes)
             self._record("one volume, one writer", mover.check(written, changes), f"{len(written)} writes, {moved} moves")
+        if len(used := self.history.of("used")) >= leaks.SAMPLES_MIN:
+            self._record("no leak", *leaks.check(used))
         if not complete:
             # Without the checks, the run proves nothing.
             self._violate("the run itself", f"no subscriber received the events of {unseen}")
