@@ -475,6 +475,11 @@ let
             description = "Whether the app gets `HOST`, `PORT` and the other variables of its ports. If `null`, it does.";
           };
 
+          aliases = mkMember (types.listOf types.str) {
+            example = [ "postgres" ];
+            description = "Further names of the app in its group, on the cluster network.";
+          };
+
           stableAddress = mkMember types.bool {
             example = true;
             description = ''

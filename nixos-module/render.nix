@@ -108,6 +108,7 @@ let
     // {
       instances = null;
       everyNode = null;
+      aliases = null;
       stableAddress = null;
       restart = null;
       portVariables = null;
@@ -364,7 +365,7 @@ let
       id = idOf app.id;
       cmd = if isList app.command then null else app.command;
       args = if isList app.command then app.command else null;
-      inherit (app) instances everyNode stableAddress restart portVariables labels user;
+      inherit (app) instances everyNode aliases stableAddress restart portVariables labels user;
       beforeDeploy = withoutNull app.beforeDeploy;
       init = map (sidecarOf app) app.init;
       sidecars = map (sidecarOf app) app.sidecars;

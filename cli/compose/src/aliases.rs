@@ -16,7 +16,11 @@ pub(crate) fn check(project: &Field<'_>) {
             if let Some((name, alias)) =
                 link.value.as_str().and_then(|text| text.split_once(':')).filter(|(name, alias)| name != alias)
             {
-                note(&link, own.contains(alias), &format!("a service has no other name; use {name} in place of {alias}"));
+                note(
+                    &link,
+                    own.contains(alias),
+                    &format!("a service has the same names for all others; use {name} in place of {alias}"),
+                );
             }
         }
         of_all.extend(own);

@@ -6,6 +6,10 @@ use crate::forms::PORTS_MAX;
 use serde_json::{Value, json};
 use std::net::IpAddr;
 
+/// The limits of an app's `aliases`.
+const ALIASES_MAX: usize = 16;
+const LABEL_BYTES_MAX: usize = 63;
+
 pub(crate) fn translate(name: &str, service: &Field<'_>, app: &mut App) {
     let mode = service.member("network_mode");
     let network = match mode.word().as_deref() {
@@ -48,15 +52,26 @@ pub(crate) fn translate(name: &str, service: &Field<'_>, app: &mut App) {
             None => host.refuse("must be NAME=ADDRESS"),
         }
     }
-    let networks = service.member("networks").members();
-    let aliases = networks.iter().flat_map(|(_, network)| network.member("aliases").items());
-    for alias in aliases.chain([service.member("container_name")]) {
-        if alias.word().is_some_and(|alias| segment(&alias) != segment(name)) {
-            alias.report(format!("has no effect: other services reach this one only as {name}"));
-        }
+    if network == "cluster" && service.value["x-drover"].get("network").is_none_or(|own| own == "cluster") {
+        aliases(name, service, app);
     }
-    if service.member("hostname").word().is_some_and(|host| segment(&host) != segment(name)) {
-        service.member("hostname").report(format!("only the service itself knows this name; the others reach it as {name}"));
+}
+
+/// The further names under which other services find it.
+fn aliases(name: &str, service: &Field<'_>, app: &mut App) {
+    let (networks, mut names) = (service.member("networks").members(), vec![segment(name)]);
+    let aliases = networks.iter().flat_map(|(_, network)| network.member("aliases").items());
+    for at in ["container_name", "hostname"].map(|key| service.member(key)).into_iter().chain(aliases) {
+        let Some(alias) = at.word().filter(|alias| !names.contains(&segment(alias))) else { continue };
+        let is_plain = alias.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+        if is_plain && (1..=LABEL_BYTES_MAX).contains(&segment(&alias).len()) && names.len() <= ALIASES_MAX {
+            names.push(segment(&alias));
+            app.push("aliases", segment(&alias).into());
+        } else {
+            at.report(format!(
+                "other services only find {ALIASES_MAX} further names, and none with a dot; let them use {name}"
+            ));
+        }
     }
 }
 

@@ -64,7 +64,7 @@ fn for_version_12(app: &mut Value) {
         }
     }
     if let Some(members) = app.as_object_mut() {
-        members.retain(|name, _| !["stableAddress", "portVariables", "restart"].contains(&name.as_str()));
+        members.retain(|name, _| !["aliases", "stableAddress", "portVariables", "restart"].contains(&name.as_str()));
     }
 }
 

@@ -7,11 +7,13 @@
 //!     └───── session ◀────┴───────── Discovery::applied ◀───────┘
 //! ```
 
-use crate::last_contact;
-use crate::services_file::ServicesFile;
+use crate::services_file::{ServicesFile, names_directory};
+use crate::{asked_topics, last_contact};
 use drover_api::agent::{AgentMessage, MasterMessage};
-use drover_core::decide::services::{EdgeReport, ServiceChange, Services, ServicesRevision};
+use drover_core::decide::services::{EdgeReport, Inventory, ServiceChange, Services, ServicesRevision, Topic};
+use drover_core::model::json::json_bytes;
 use drover_telemetry::Instrument;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::net::IpAddr;
@@ -59,9 +61,47 @@ impl fmt::Debug for Discovery {
 /// The copy, as the session sees it.
 #[derive(Debug)]
 pub(crate) struct Follower {
-    pub(crate) updates: mpsc::Sender<Update>,
+    pub(crate) updates: mpsc::Sender<FromSession>,
     /// Whether it needs updates although the node has no subnet.
     pub(crate) is_needed: bool,
+    /// What the node's programs have asked for. `None`: they cannot ask, so the node needs all services.
+    pub(crate) topics: Option<watch::Receiver<BTreeSet<Topic>>>,
+}
+
+impl Follower {
+    /// Describes the copy once it has all updates of earlier sessions.
+    pub(crate) async fn inventory(&self) -> Option<Inventory> {
+        let (sender, inventory) = oneshot::channel();
+        self.updates.send(FromSession::List(sender)).await.ok()?;
+        inventory.await.ok()
+    }
+
+    /// Returns the message for a leader that accepts `bytes_max`.
+    pub(crate) fn used_services(&mut self, inventory: Option<Inventory>, bytes_max: u64) -> AgentMessage {
+        let mut topics = self.topics.as_mut().map(|topics| topics.borrow_and_update().clone()).unwrap_or_default();
+        // Only a limit far below the default is too small.
+        while json_bytes(&topics) > bytes_max / 2
+            && let Some(longest) = topics.iter().map(|topic| topic.as_str().len()).max()
+        {
+            topics.retain(|topic| topic.as_str().len() < longest);
+        }
+        AgentMessage::UsedServices { topics, inventory: inventory.filter(|inventory| json_bytes(inventory) < bytes_max / 4) }
+    }
+
+    /// Returns that message when the topics change. `None`: they never will. Cancel safe.
+    pub(crate) async fn next_topics(follower: &mut Option<Self>, bytes_max: u64) -> Option<AgentMessage> {
+        let follower = follower.as_mut()?;
+        follower.topics.as_mut()?.changed().await.ok()?;
+        Some(follower.used_services(None, bytes_max))
+    }
+}
+
+/// What the session passes on from the leader.
+#[derive(Debug)]
+pub(crate) enum FromSession {
+    Update(Update),
+    /// A new session starts from this inventory.
+    List(oneshot::Sender<Inventory>),
 }
 
 /// An update of the leader.
@@ -106,8 +146,10 @@ pub(crate) fn open(discovery: Discovery, directory: &Path) -> (ServiceCopy, Foll
     let (file, services) = ServicesFile::open(directory);
     discovery.services.send_replace(ServicesRevision { number: 0, services: Arc::clone(&services) });
     let (updates, from_session) = mpsc::channel(UPDATES_MAX);
+    let topics = asked_topics::listen(&names_directory(directory), discovery.services.subscribe());
+    let topics = topics.inspect_err(|error| warn!("cannot listen for the names in use, so this node gets all: {error}")).ok();
     // A node must also learn that it has lost its subnet.
-    let follower = Follower { updates, is_needed: !discovery.is_only_for_network || services.subnet.is_some() };
+    let follower = Follower { updates, is_needed: !discovery.is_only_for_network || services.subnet.is_some(), topics };
     let file = Arc::new(Mutex::new(file));
     let confirmation = Some(last_contact::directory(directory.to_owned()).join(SERVICES_CONFIRMED));
     let synced_at = Instant::now();
@@ -120,7 +162,7 @@ pub(crate) struct ServiceCopy {
     file: Arc<Mutex<ServicesFile>>,
     services: Arc<Services>,
     revision: u64,
-    from_session: mpsc::Receiver<Update>,
+    from_session: mpsc::Receiver<FromSession>,
     is_synced: bool,
     synced_at: Instant,
     /// The file [`SERVICES_CONFIRMED`], until it is created.
@@ -131,15 +173,29 @@ impl ServiceCopy {
     /// Runs until the agent or the edge stops, also without a leader. `leader` is the address of the leading master.
     pub(crate) async fn run(mut self, to_leader: mpsc::Sender<AgentMessage>, mut leader: watch::Receiver<Option<IpAddr>>) {
         let sync_interval = if self.discovery.applied.is_some() { SYNC_INTERVAL } else { SYNC_INTERVAL_OF_OTHERS };
+        let (mut messages, mut updates) = (Vec::new(), Vec::new());
         loop {
             tokio::select! {
-                update = self.from_session.recv() => {
-                    let Some(update) = update else { break };
-                    if self.apply_updates(update).await.is_none() {
+                count = self.from_session.recv_many(&mut messages, UPDATES_MAX) => {
+                    if count == 0 {
                         break;
                     }
+                    for message in messages.drain(..) {
+                        match message {
+                            FromSession::Update(update) if update.is_full => updates = vec![update],
+                            FromSession::Update(update) => updates.push(update),
+                            FromSession::List(reply) => {
+                                self.apply_updates(&mut updates).await;
+                                // The last session has ended before the rest was complete.
+                                updates.clear();
+                                reply.send(Inventory::of(&self.services)).ok();
+                            }
+                        }
+                    }
+                    self.apply_updates(&mut updates).await;
                     // A new leader also needs to know what was applied before, or why nothing is.
                     if let Some(applied) = &mut self.discovery.applied
+                        && updates.is_empty()
                         && (applied.borrow().revision >= self.revision || applied.borrow().error.is_some())
                     {
                         applied.mark_changed();
@@ -147,7 +203,9 @@ impl ServiceCopy {
                 }
                 Ok(()) = leader.changed() => {
                     let leader = *leader.borrow_and_update();
-                    self.publish(Services { leader, ..Services::clone(&self.services) }, None).await;
+                    if leader != self.services.leader {
+                        self.publish(Services { leader, ..Services::clone(&self.services) }, None).await;
+                    }
                 }
                 applied = next_applied(&mut self.discovery.applied) => {
                     let Some(applied) = applied else { break };
@@ -165,24 +223,20 @@ impl ServiceCopy {
         self.with_file(ServicesFile::close).await;
     }
 
-    /// Applies an update and all that are queued or belong to it, publishes the result and writes it. Returns `None` if the agent
-    /// stopped in between.
-    async fn apply_updates(&mut self, mut update: Update) -> Option<()> {
+    /// Takes the updates that are complete, publishes their result and writes it.
+    async fn apply_updates(&mut self, updates: &mut Vec<Update>) {
+        let Some(last) = updates.iter().rposition(|update| !update.has_more) else { return };
+        let mut complete: Vec<Update> = updates.drain(..=last).collect();
         // Changes a clone, because the edge holds the published copy.
         let mut services = Services::clone(&self.services);
         let mut difference = Some(Vec::new());
-        loop {
+        for update in &mut complete {
             if update.is_full {
                 (services, difference) = (Services { leader: services.leader, ..Services::default() }, None);
             }
             difference.iter_mut().for_each(|difference| difference.extend_from_slice(&update.changes));
-            std::mem::take(&mut update.changes).into_iter().for_each(|change| services.apply(change));
+            update.changes.drain(..).for_each(|change| services.apply(change));
             self.revision = update.revision;
-            update = match self.from_session.try_recv() {
-                Ok(next) => next,
-                Err(_) if update.has_more => self.from_session.recv().await?,
-                Err(_) => break,
-            };
         }
         self.publish(services, difference).await;
         if let Some(path) = self.confirmation.take()
@@ -190,7 +244,6 @@ impl ServiceCopy {
         {
             warn!("cannot create {}, so local units that need apps start later: {error}", path.display());
         }
-        Some(())
     }
 
     /// `difference` leads from the last services to these, if it is known.
@@ -222,7 +275,7 @@ async fn next_applied(applied: &mut Option<watch::Receiver<EdgeReport>>) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::services_file::{ServicesReader, names_directory};
+    use crate::services_file::ServicesReader;
     use drover_core::decide::services::ServiceDefinition;
     use drover_core::model::ids::AppId;
 
@@ -237,7 +290,8 @@ mod tests {
     struct Handles {
         services: watch::Receiver<ServicesRevision>,
         applied: watch::Sender<EdgeReport>,
-        updates: mpsc::Sender<Update>,
+        updates: mpsc::Sender<FromSession>,
+        topics: watch::Receiver<BTreeSet<Topic>>,
         to_leader: mpsc::Receiver<AgentMessage>,
         leader: watch::Sender<Option<IpAddr>>,
         copy: tokio::task::JoinHandle<()>,
@@ -247,10 +301,18 @@ mod tests {
         let (offered, services) = watch::channel(ServicesRevision::default());
         let (applied, from_edge) = watch::channel(EdgeReport::default());
         let discovery = Discovery { services: offered, applied: Some(from_edge), is_only_for_network: false, metrics: &[] };
-        let (copy, Follower { updates, .. }) = open(discovery, directory);
+        let (copy, Follower { updates, topics, .. }) = open(discovery, directory);
         let (sender, to_leader) = mpsc::channel(8);
         let (leader, found) = watch::channel(None);
-        Handles { services, applied, updates, to_leader, leader, copy: tokio::spawn(copy.run(sender, found)) }
+        Handles {
+            services,
+            applied,
+            updates,
+            topics: topics.unwrap(),
+            to_leader,
+            leader,
+            copy: tokio::spawn(copy.run(sender, found)),
+        }
     }
 
     #[tokio::test]
@@ -267,22 +329,42 @@ mod tests {
                 has_more: false,
                 _stored: Some(sender),
             };
-            handles.updates.send(update).await.unwrap();
+            handles.updates.send(FromSession::Update(update)).await.unwrap();
             stored.await.unwrap_err();
             assert_eq!(reader.read().unwrap().apps.len(), count);
         }
     }
 
     #[tokio::test]
+    async fn a_new_session_starts_from_complete_updates_and_a_new_agent_from_the_same_topics() {
+        let (directory, topic) = (tempfile::tempdir().unwrap(), Topic::app("a"));
+        let mut handles = start(directory.path());
+        assert!(asked_topics::Asker::new(&names_directory(directory.path())).ask(&topic));
+        drop(handles.topics.wait_for(|topics| topics.contains(&topic)).await.unwrap());
+        let follower = Follower { updates: handles.updates, is_needed: true, topics: None };
+        let send = async |change, has_more| {
+            let update = Update { revision: 7, is_full: false, changes: vec![change], has_more, _stored: None };
+            follower.updates.send(FromSession::Update(update)).await.unwrap();
+        };
+        send(ServiceChange::SetTopic { topic: topic.clone(), exists: Some(true) }, false).await;
+        send(define("/a"), false).await;
+        send(define("/interrupted"), true).await;
+        let inventory = follower.inventory().await.unwrap();
+        assert_eq!(inventory, Inventory::of(&handles.services.borrow().services));
+        send(define("/b"), false).await;
+        drop(follower);
+        handles.copy.await.unwrap();
+        let again = start(directory.path());
+        assert_eq!(names(&again.services.borrow()), ["/a", "/b"]);
+        assert_eq!(*again.topics.borrow(), [topic].into());
+    }
+
+    #[tokio::test]
     async fn the_services_are_kept_across_restarts_and_always_consistent() {
         let directory = tempfile::tempdir().unwrap();
         let mut handles = start(directory.path());
-        let update = |revision, is_full, name: &str, has_more| Update {
-            revision,
-            is_full,
-            changes: vec![define(name)],
-            has_more,
-            _stored: None,
+        let update = |revision, is_full, name: &str, has_more| {
+            FromSession::Update(Update { revision, is_full, changes: vec![define(name)], has_more, _stored: None })
         };
         handles.updates.send(update(7, true, "/a", true)).await.unwrap();
         handles.updates.send(update(7, false, "/b", false)).await.unwrap();

@@ -19,7 +19,7 @@ const NAME: &str = "services.json";
 const APPENDED_BYTES_MIN: usize = 64 << 10;
 
 /// The directory in which the resolver finds `services.json`. `directory` is the agent's.
-pub(crate) fn names_directory(directory: &Path) -> PathBuf {
+pub fn names_directory(directory: &Path) -> PathBuf {
     directory.join("names")
 }
 

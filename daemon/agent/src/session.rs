@@ -12,7 +12,7 @@ use crate::last_contact::since_boot;
 use crate::masters::LearnedMasters;
 use crate::metrics;
 use crate::prepare::volumes::list_directories;
-use crate::services::{Follower, Stored, Update};
+use crate::services::{Follower, FromSession, Stored, Update};
 use crate::streams::{StreamConnection, StreamOpener};
 use drover_api::agent::{AgentMessage, MasterMessage, NotLeader, Protocols, SESSION_PATH, TERM_HEADER};
 use drover_api::membership_status::MembershipStatus;
@@ -289,6 +289,8 @@ impl Session {
         let mut keepalive = Keepalive::new(since_boot());
         let mut check = tokio::time::interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
         let mut services_stored = Stored::default();
+        // The longest message with topics. An older leader accepts none.
+        let mut topics_bytes_max = 0;
         let (mut has_said_goodbye, mut wants_usage) = (false, false);
         // A leader that has lost its power closes no connection. One that is only busy must keep its agents.
         let mut successors = JoinSet::new();
@@ -342,12 +344,18 @@ impl Session {
                             with_heartbeats(self.notify_driver(FromLeader::Connected { usage_every }), &mut keepalive, &to_wire).await??;
                             self.renew(&client, None);
                         }
+                        MasterMessage::ListServices { bytes_max } => {
+                            let Some(follower) = &mut self.services else { continue };
+                            let inventory = with_heartbeats(follower.inventory(), &mut keepalive, &to_wire).await?;
+                            send(&to_wire, follower.used_services(inventory, bytes_max)).await?;
+                            topics_bytes_max = bytes_max;
+                        }
                         MasterMessage::Services { revision, full, changes, more, confirm } => {
                             if let Some(Follower { updates, .. }) = &self.services {
                                 let _stored = Some(services_stored.next());
                                 let update = Update { revision, is_full: full, changes, has_more: more, _stored };
                                 // The inner error means that nothing on this node uses the services any more.
-                                with_heartbeats(updates.send(update), &mut keepalive, &to_wire).await?.ok();
+                                with_heartbeats(updates.send(FromSession::Update(update)), &mut keepalive, &to_wire).await?.ok();
                             }
                             if confirm {
                                 let received = EdgeReport { revision, ..EdgeReport::default() };
@@ -368,6 +376,9 @@ impl Session {
                         has_said_goodbye |= matches!(message, AgentMessage::Goodbye { .. });
                         send(&to_wire, message).await?;
                     }
+                }
+                Some(message) = Follower::next_topics(&mut self.services, topics_bytes_max), if topics_bytes_max > 0 => {
+                    send(&to_wire, message).await?;
                 }
                 changed = self.hello.changed() => {
                     changed.map_err(|_| DisconnectReason::NoDriver)?;
@@ -456,6 +467,7 @@ impl Session {
             follows_services,
             answers_queries: true,
             confirms_services: true,
+            lists_services: self.services.as_ref().is_some_and(|services| services.topics.is_some()),
             directories,
         }
     }
@@ -632,11 +644,13 @@ pub(crate) mod tests {
         let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
         let (to_services, mut updates) = mpsc::channel(8);
-        let follower = Follower { updates: to_services, is_needed: true };
+        let follower = Follower { updates: to_services, is_needed: true, topics: None };
         let session = start(agent, vec![address], learned, (info(), None), Some(follower), 1 << 10, shutdown.clone());
         let confirmation = tokio::time::timeout(Duration::from_secs(60), confirmations.recv()).await.unwrap();
         assert_eq!(confirmation, Some(EdgeReport { revision: 8, ..EdgeReport::default() }));
-        assert_eq!([updates.recv().await.unwrap().revision, updates.recv().await.unwrap().revision], [7, 8]);
+        for revision in [7, 8] {
+            assert!(matches!(updates.recv().await, Some(FromSession::Update(update)) if update.revision == revision));
+        }
         shutdown.cancel();
         drop(session);
         master.abort();

@@ -6,9 +6,10 @@ use crate::clock::{now, sleep_until};
 use crate::config::Limits;
 use crate::last_contact::since_boot;
 use crate::masters::LearnedMasters;
-use crate::services::Follower;
+use crate::services::{Follower, FromSession};
 use crate::session::{self, FromLeader};
 use drover_api::agent::{AgentMessage, AssignedTask, CgroupUsage, MasterMessage, UsageReport};
+use drover_core::decide::services::{InstanceState, Inventory, Services, Topic, dns_name};
 use drover_core::model::agent::AgentInfo;
 use drover_core::model::health::Health;
 use drover_core::model::ids::TaskId;
@@ -18,7 +19,7 @@ use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 /// Statuses in one message, as with any agent.
@@ -38,12 +39,14 @@ pub struct SimulationTotals {
     pub running: AtomicI64,
     /// Statuses sent.
     pub statuses: AtomicU64,
-    /// Changes of the cluster's services that were received.
-    pub service_changes: AtomicU64,
+    /// Agents that have got the services in their present session.
+    pub informed: AtomicI64,
+    /// Ready instances of their own apps in the copies of all agents.
+    pub resolved: AtomicI64,
 }
 
 /// Runs an agent with these credentials until `shutdown`. With `has_dns`, it follows the cluster's services, as an
-/// agent with a DNS server does.
+/// agent with a DNS server does, and each instance looks up the name of its app.
 ///
 /// # Panics
 /// The credentials were not read from a directory.
@@ -56,6 +59,8 @@ pub async fn simulate(
 ) {
     let learned = LearnedMasters::open(credentials.dir().parent().expect("credentials are in <data dir>/agent/pki"));
     let (updates, mut services) = mpsc::channel(64);
+    let (asked, topics) = watch::channel(BTreeSet::new());
+    let (mut copy, mut is_informed, mut apps, mut resolved) = (Services::default(), false, BTreeSet::new(), 0);
     let mut tasks = Tasks::new(info.id.as_str());
     let line_bytes_max = Limits::default().message;
     let mut session = session::start(
@@ -63,7 +68,7 @@ pub async fn simulate(
         Vec::new(),
         learned,
         (info, None),
-        has_dns.then_some(Follower { updates, is_needed: true }),
+        has_dns.then_some(Follower { updates, is_needed: true, topics: Some(topics) }),
         line_bytes_max,
         shutdown.clone(),
     );
@@ -87,10 +92,15 @@ pub async fn simulate(
                 }
                 Some(FromLeader::Lost) => {
                     totals.connected.fetch_sub(1, Ordering::Relaxed);
+                    totals.informed.fetch_sub(std::mem::take(&mut is_informed).into(), Ordering::Relaxed);
                     outbox.clear();
                     report_at = None;
                 }
                 Some(FromLeader::Message(MasterMessage::Assign { generation, full, tasks: assigned, removed, .. })) => {
+                    for app in assigned.iter().filter_map(|task| task.spec.instance_of()) {
+                        apps.insert(app.clone());
+                        asked.send_if_modified(|topics| topics.insert(Topic::app(&dns_name(app))));
+                    }
                     statuses = tasks.assign(full, assigned, &removed);
                     session.hello.send_if_modified(|hello| {
                         hello.generation = generation;
@@ -102,9 +112,21 @@ pub async fn simulate(
                 }
                 Some(FromLeader::Message(_)) => {}
             },
-            Some(update) = services.recv() => {
-                totals.service_changes.fetch_add(update.changes.len() as u64, Ordering::Relaxed);
-            }
+            Some(message) = services.recv() => match message {
+                FromSession::List(reply) => _ = reply.send(Inventory::of(&copy)),
+                FromSession::Update(update) => {
+                    if update.is_full {
+                        copy = Services::default();
+                    }
+                    update.changes.into_iter().for_each(|change| copy.apply(change));
+                    if !update.has_more && !std::mem::replace(&mut is_informed, true) {
+                        totals.informed.fetch_add(1, Ordering::Relaxed);
+                    }
+                    let instances = apps.iter().filter_map(|app| copy.apps.get(app)).flat_map(|app| app.instances.values());
+                    let ready = instances.filter(|instance| instance.state == InstanceState::Ready).count() as i64;
+                    totals.resolved.fetch_add(ready - std::mem::replace(&mut resolved, ready), Ordering::Relaxed);
+                }
+            },
             Ok(permit) = session.to_leader.reserve(), if !outbox.is_empty() => {
                 permit.send(outbox.pop_front().expect("the outbox is not empty"));
             }

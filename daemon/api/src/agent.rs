@@ -15,7 +15,9 @@
 //!   │ ExecutorMessage ─────────────────────▶│  from an executor for its framework, and back
 //!   │◀────────────────────── ExecutorMessage │
 //!   │◀───────────────────────────────── Ping │
-//!   │◀────────────────── Services{full:true}│  on request: the addresses of all apps
+//!   │◀───────────────────────── ListServices │  unless it is an edge
+//!   │ UsedServices ────────────────────────▶│  what it has and asks for; again when it asks for more
+//!   │◀───────────────────────────── Services │  the addresses of apps that it lacks
 //!   │ ServicesApplied ─────────────────────▶│  from an edge: HAProxy uses them; from others on request
 //!   │◀───────────────── Services{full:false}│  what changed since
 //!   │ Goodbye ─────────────────────────────▶│  if the daemon or the machine is stopped; committed
@@ -41,7 +43,7 @@ pub use usage::{
     CgroupUsage, NodeCondition, NodeQuery, NodeReply, PROBED_ROUTERS_MAX, PeerProbe, TaskCounters, UsageReport, VolumeUsage,
 };
 
-use drover_core::decide::services::{EdgeReport, ServiceChange};
+use drover_core::decide::services::{EdgeReport, Inventory, ServiceChange, Topic};
 use drover_core::model::agent::AgentInfo;
 use drover_core::model::app::Backoff;
 use drover_core::model::assignment::{Assignment, TaskAssignment};
@@ -148,6 +150,9 @@ pub enum AgentMessage {
         /// Whether the agent replies to [`MasterMessage::Services`] with `confirm`. Older agents ignore that field.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         confirms_services: bool,
+        /// Whether the agent replies to [`MasterMessage::ListServices`]. Other agents get all services in each session.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        lists_services: bool,
         /// The directories of volumes on the node. Only in the first `Hello` of a session, and not from older agents.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         directories: Option<Vec<Directory>>,
@@ -163,6 +168,14 @@ pub enum AgentMessage {
     /// An edge has applied [`MasterMessage::Services`], or an instance that is being stopped there has no connections left.
     /// Another agent has received [`MasterMessage::Services`] with `confirm`; its report only contains the revision.
     ServicesApplied(EdgeReport),
+    /// The reply to [`MasterMessage::ListServices`]. Afterwards the agent sends it whenever its topics change.
+    UsedServices {
+        /// All that the node's programs have asked for; at most [`Topic::ASKED_MAX`].
+        topics: BTreeSet<Topic>,
+        /// Only in the reply, and only if it fits.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        inventory: Option<Inventory>,
+    },
     /// Resource usage of tasks. Only sent if [`MasterMessage::Welcome`] requests it: older masters close the session when they
     /// receive it.
     Usage(UsageReport),
@@ -221,7 +234,12 @@ pub enum MasterMessage {
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         volumes: BTreeSet<VolumeKey>,
     },
-    /// The addresses of all apps. Edges receive changes immediately; other agents, which only resolve names, receive them at
+    /// The agent must send [`AgentMessage::UsedServices`].
+    ListServices {
+        /// The longest message that the leader accepts.
+        bytes_max: u64,
+    },
+    /// The addresses of apps. Edges receive changes immediately; other agents, which only resolve names, receive them at
     /// intervals and without labels.
     Services {
         /// Increases with each change, also across a change of leader.

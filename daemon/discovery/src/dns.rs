@@ -11,15 +11,16 @@ use futures_util::future::BoxFuture;
 use hickory_proto::rr::Name;
 use listenfd::ListenFd;
 use message::{Recursion, Transport};
+use questions::{Knowledge, Questions};
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fmt, io};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -27,8 +28,11 @@ use upstream::Upstream;
 use zones::Zones;
 
 mod message;
+mod questions;
 mod upstream;
 mod zones;
+
+pub use questions::Ask;
 
 /// The name under which systemd keeps the sockets while the agent restarts, so that queries wait for the next one.
 const KEPT: &str = "dns";
@@ -53,6 +57,12 @@ const CONNECTIONS_MAX: usize = 64;
 
 /// Longest time for receiving a query on a connection, and for sending the response.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Most queries that wait for a name from the leader. Further ones get no response, so their clients repeat them.
+const WAITING_MAX: usize = 256;
+
+/// Shortest time between two attempts of such a query.
+const ATTEMPT_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Configuration of the DNS server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -203,9 +213,10 @@ pub async fn run(
     config: DnsConfig,
     mut sockets: InheritedSockets,
     services: watch::Receiver<ServicesRevision>,
+    ask: Ask,
     shutdown: CancellationToken,
 ) {
-    let source = Source::new(&config, Role::Server(services));
+    let source = Source::new(&config, Role::Server(services), ask);
     // Dropping it stops the tasks.
     let mut tasks = JoinSet::new();
     let is_kept = sockets.keep_only_at(Some(config.listen));
@@ -231,12 +242,13 @@ pub async fn resolve(
     config: DnsConfig,
     sockets: InheritedSockets,
     services: ReadServices,
+    ask: Ask,
     servers: NameServers,
 ) -> io::Result<()> {
     let (packets, streams) = sockets.open()?;
     let own = packets.first().ok_or_else(|| io::Error::other("systemd has passed no socket for UDP"))?.local_addr()?;
     let upstream = Upstream::new(servers.file, servers.port, own);
-    let source = Source::new(&config, Role::Resolver(Arc::new(Mutex::new(services)), Arc::new(upstream)));
+    let source = Source::new(&config, Role::Resolver(Arc::new(Mutex::new(services)), Arc::new(upstream)), ask);
     let mut tasks = JoinSet::new();
     source.serve(&mut tasks, packets, streams);
     info!("the resolver listens on {own}");
@@ -263,7 +275,7 @@ async fn listen(address: SocketAddr) -> (UdpSocket, TcpListener) {
 }
 
 async fn serve_packets(socket: UdpSocket, source: Source) {
-    let (socket, mut forwarded) = (Arc::new(socket), JoinSet::new());
+    let (socket, mut later) = (Arc::new(socket), JoinSet::new());
     let mut query = vec![0; QUERY_BYTES_MAX];
     loop {
         let Ok((length, client)) = socket.recv_from(&mut query).await else {
@@ -271,13 +283,13 @@ async fn serve_packets(socket: UdpSocket, source: Source) {
             continue;
         };
         let most = if client.ip().to_canonical().is_loopback() { LOCAL_PACKET_MAX } else { REMOTE_PACKET_MAX };
-        while forwarded.try_join_next().is_some() {}
+        while later.try_join_next().is_some() {}
         // If a response is lost, the client repeats its query.
         match source.answer(&query[..length], Transport::Packet(most), client.ip().to_canonical()) {
             Some(Reply::Own(answer)) => drop(socket.send_to(&answer, client).await),
-            Some(Reply::Forwarded(answer)) => {
+            Some(Reply::Later(answer)) => {
                 let socket = Arc::clone(&socket);
-                forwarded.spawn(async move { drop(socket.send_to(&answer.await, client).await) });
+                later.spawn(async move { socket.send_to(&answer.await?, client).await.ok() });
             }
             None => {}
         }
@@ -306,11 +318,8 @@ async fn serve_streams(listener: TcpListener, source: Source) {
 /// Serves one query after the other, until the client closes the connection or is too slow.
 async fn serve_connection(mut stream: TcpStream, client: IpAddr, source: Source) {
     while let Ok(Ok(query)) = tokio::time::timeout(QUERY_TIMEOUT, message::read(&mut stream)).await {
-        let answer = match source.answer(&query, Transport::Stream, client) {
-            Some(Reply::Own(answer)) => answer,
-            Some(Reply::Forwarded(answer)) => answer.await,
-            None => return,
-        };
+        let Some(reply) = source.answer(&query, Transport::Stream, client) else { return };
+        let Some(answer) = reply.wait().await else { return };
         if !matches!(tokio::time::timeout(QUERY_TIMEOUT, message::write(&mut stream, &answer)).await, Ok(Ok(()))) {
             return;
         }
@@ -320,7 +329,9 @@ async fn serve_connection(mut stream: TcpStream, client: IpAddr, source: Source)
 /// The data that all sockets use.
 #[derive(Clone)]
 struct Source {
-    zones: Arc<Mutex<Zones>>,
+    names: Arc<Mutex<(Zones, Questions)>>,
+    /// A permit for each of [`WAITING_MAX`].
+    waiting: Arc<Semaphore>,
     role: Role,
 }
 
@@ -334,13 +345,22 @@ enum Role {
 
 enum Reply {
     Own(Vec<u8>),
-    Forwarded(BoxFuture<'static, Vec<u8>>),
+    Later(BoxFuture<'static, Option<Vec<u8>>>),
+}
+
+impl Reply {
+    async fn wait(self) -> Option<Vec<u8>> {
+        match self {
+            Self::Own(answer) => Some(answer),
+            Self::Later(answer) => answer.await,
+        }
+    }
 }
 
 impl Source {
-    fn new(config: &DnsConfig, role: Role) -> Self {
+    fn new(config: &DnsConfig, role: Role, ask: Ask) -> Self {
         let zones = Zones::new(config.domain.0.clone(), config.mesos_domain.clone().map(|domain| domain.0), config.api_port);
-        Self { zones: Arc::new(Mutex::new(zones)), role }
+        Self { names: Arc::new(Mutex::new((zones, Questions::new(ask)))), waiting: Arc::new(Semaphore::new(WAITING_MAX)), role }
     }
 
     fn serve(&self, tasks: &mut JoinSet<()>, packets: Vec<UdpSocket>, streams: Vec<TcpListener>) {
@@ -350,39 +370,70 @@ impl Source {
 
     /// `None`: the client gets no response.
     fn answer(&self, query: &[u8], transport: Transport, client: IpAddr) -> Option<Reply> {
-        // A panic caused by one query must not stop the server.
-        std::panic::catch_unwind(AssertUnwindSafe(|| self.try_answer(query, transport, client))).unwrap_or_default()
+        let (answer, knowledge) = self.attempt(query, transport, client)?;
+        if knowledge != Knowledge::Awaited {
+            return Some(self.reply(answer, knowledge, query, transport, client));
+        }
+        let (permit, source, query) = (Arc::clone(&self.waiting).try_acquire_owned().ok()?, self.clone(), query.to_vec());
+        let started_at = Instant::now();
+        Some(Reply::Later(Box::pin(async move {
+            loop {
+                tokio::time::sleep(ATTEMPT_INTERVAL + started_at.elapsed() / 4).await;
+                let (answer, knowledge) = source.attempt(&query, transport, client)?;
+                if knowledge != Knowledge::Awaited || started_at.elapsed() >= questions::WAIT_MAX {
+                    drop(permit);
+                    return source.reply(answer, knowledge, &query, transport, client).wait().await;
+                }
+            }
+        })))
     }
 
-    fn try_answer(&self, query: &[u8], transport: Transport, client: IpAddr) -> Option<Reply> {
-        let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
-        match &self.role {
+    /// Responds from the present copy.
+    fn attempt(&self, query: &[u8], transport: Transport, client: IpAddr) -> Option<(Vec<u8>, Knowledge)> {
+        // A panic caused by one query must not stop the server.
+        std::panic::catch_unwind(AssertUnwindSafe(|| self.try_attempt(query, transport, client))).unwrap_or_default()
+    }
+
+    fn try_attempt(&self, query: &[u8], transport: Transport, client: IpAddr) -> Option<(Vec<u8>, Knowledge)> {
+        let (zones, questions) = &mut *self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let (services, is_known) = match &self.role {
             Role::Server(current) => {
-                let current = current.borrow().clone();
-                let services = &current.services;
-                // An agent that has never been connected to a leader does not know which names exist.
-                let has_services = current.is_confirmed() || !services.apps.is_empty() || !services.nodes.is_empty();
-                zones.set_services(services);
+                let current = current.borrow();
+                let services = Arc::clone(&current.services);
                 zones.set_client_on_network(services.subnet.is_some() && client.is_loopback());
-                message::answer(has_services.then_some(&*zones), query, transport).map(Reply::Own)
+                // An agent that has never been connected to a leader does not know which names exist.
+                let is_saved = services.is_partial || !services.apps.is_empty() || !services.nodes.is_empty();
+                (services, current.is_confirmed() || is_saved)
             }
-            Role::Resolver(read, upstream) => {
+            Role::Resolver(read, _) => {
                 let services = (read.lock().unwrap_or_else(PoisonError::into_inner))()?;
                 let IpAddr::V4(task) = client else { return None };
                 if !services.subnet?.contains(task) {
                     return None;
                 }
-                zones.set_services(&services);
                 zones.set_task(task);
-                let mut answer = message::answer(Some(&zones), query, transport)?;
-                Some(match message::offer_recursion(&mut answer) {
-                    Recursion::Needless => Reply::Own(answer),
-                    Recursion::Needed => match upstream.forward(query, transport == Transport::Stream, client) {
-                        Some(response) => Reply::Forwarded(response.map(|response| response.unwrap_or(answer)).boxed()),
-                        None => Reply::Own(answer),
-                    },
-                })
+                (services, true)
             }
+        };
+        zones.set_services(&services);
+        let answer = message::answer(is_known.then_some(&*zones), query, transport);
+        answer.zip(Some(questions.ask(zones.take_lookups(), &services)))
+    }
+
+    fn reply(&self, mut answer: Vec<u8>, knowledge: Knowledge, query: &[u8], transport: Transport, client: IpAddr) -> Reply {
+        // A task gets no SERVFAIL: that would end its search before a name that it may reach, all of which the node has.
+        let Role::Resolver(_, upstream) = &self.role else {
+            if knowledge != Knowledge::Complete {
+                message::doubt(&mut answer);
+            }
+            return Reply::Own(answer);
+        };
+        match message::offer_recursion(&mut answer) {
+            Recursion::Needless => Reply::Own(answer),
+            Recursion::Needed => match upstream.forward(query, transport == Transport::Stream, client) {
+                Some(response) => Reply::Later(response.map(|response| response.or(Some(answer))).boxed()),
+                None => Reply::Own(answer),
+            },
         }
     }
 }

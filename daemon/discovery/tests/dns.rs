@@ -47,7 +47,7 @@ fn free_address() -> SocketAddr {
 fn start(address: SocketAddr, services: watch::Receiver<ServicesRevision>) -> DropGuard {
     let shutdown = CancellationToken::new();
     let config = DnsConfig { listen: address, ..DnsConfig::default() };
-    tokio::spawn(dns::run(config, InheritedSockets::default(), services, shutdown.clone()));
+    tokio::spawn(dns::run(config, InheritedSockets::default(), services, Box::new(|_| true), shutdown.clone()));
     shutdown.drop_guard()
 }
 
@@ -137,7 +137,7 @@ async fn a_port_that_is_taken_is_waited_for() {
 async fn answer_on_given_sockets() {
     let (_tell, told) = watch::channel(current(7, 1));
     let config = DnsConfig { listen: free_address(), ..DnsConfig::default() };
-    dns::run(config, InheritedSockets::take(), told, CancellationToken::new()).await;
+    dns::run(config, InheritedSockets::take(), told, Box::new(|_| true), CancellationToken::new()).await;
 }
 
 #[test]
@@ -181,6 +181,7 @@ impl Resolver {
             DnsConfig::default(),
             sockets,
             Box::new(move || Some(Arc::new(read.borrow().clone()))),
+            Box::new(|_| true),
             servers,
         ));
         Self { address, resolv_conf, services }
@@ -313,4 +314,30 @@ async fn the_resolver_only_responds_to_the_subnet_of_its_node() {
     let mut stream = connect(resolver.address);
     write_framed(&mut stream, &question("web.drover.internal.").to_vec().unwrap());
     assert_eq!(read_framed(&mut stream).unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partial_copy_waits_for_a_name_and_denies_none_that_it_does_not_know() {
+    let services = Arc::new(Services { is_partial: true, ..Services::default() });
+    let (leader, services) = watch::channel(ServicesRevision { number: 1, services });
+    let reply = move |topic: &drover_core::decide::services::Topic| {
+        leader.send_modify(|revision| {
+            let (copy, exists) = (Arc::make_mut(&mut revision.services), topic.as_str() == "app:web");
+            if !topic.as_str().contains("unanswered") {
+                copy.topics.insert(topic.clone(), exists);
+                copy.apps.extend(current(1, 2).services.apps.clone().into_iter().filter(|_| exists));
+            }
+        });
+        true
+    };
+    let (address, shutdown) = (free_address(), CancellationToken::new());
+    let config = DnsConfig { listen: address, ..DnsConfig::default() };
+    tokio::spawn(dns::run(config, InheritedSockets::default(), services, Box::new(reply), shutdown.clone()));
+    for (name, code, count) in
+        [("web", ResponseCode::NoError, 2), ("other", ResponseCode::NXDomain, 0), ("unanswered", ResponseCode::ServFail, 0)]
+    {
+        let answer = ask(address, &format!("{name}.drover.internal."));
+        assert_eq!((answer.metadata.response_code, answer.answers.len()), (code, count), "{name}");
+    }
+    shutdown.cancel();
 }

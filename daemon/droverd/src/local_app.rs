@@ -7,8 +7,8 @@
 //! systemd counts a boot as finished only when no job is left, so nothing waits in a job: the path unit starts the service when the
 //! file exists. The file outlives a restart of `watch`, and `hold` reads nothing else, so an upgrade need not restart it.
 
-use drover_agent::{SERVICES_CONFIRMED, ServicesReader};
-use drover_core::decide::services::{InstanceState, ServiceInstance, Services};
+use drover_agent::{Asker, SERVICES_CONFIRMED, ServicesReader};
+use drover_core::decide::services::{InstanceState, ServiceInstance, Services, Topic, dns_name};
 use drover_core::model::ids::{AgentId, AppId, TaskId};
 use drover_core::node::unit::unit_name;
 use drover_network::Plan;
@@ -61,6 +61,8 @@ enum Command {
 enum Wait {
     #[error("this node has no list of apps: its agent has not reached a leader yet, or has `listen = \"off\"` in [dns]")]
     NoCopy,
+    #[error("this node has not got its instances from a leader yet")]
+    NotReceived,
     #[error("it does not exist, or has neither a port nor the cluster network")]
     NoApp,
     #[error("no instance is ready")]
@@ -80,7 +82,7 @@ enum Wait {
 impl Wait {
     /// Whether it can pass without a change of the copy.
     fn is_local(&self) -> bool {
-        matches!(self, Self::Agent | Self::Leader | Self::LocalInstance | Self::Network(_))
+        matches!(self, Self::NotReceived | Self::Agent | Self::Leader | Self::LocalInstance | Self::Network(_))
     }
 }
 
@@ -136,6 +138,7 @@ fn hold(file: &Path) {
 fn watch(app: &AppId, file: &Path, leader_timeout: Duration) -> std::io::Result<std::convert::Infallible> {
     let copy = Path::new(DATA_DIRECTORY).join("agent/names/services.json");
     let mut reader = ServicesReader::new(copy.clone());
+    let asker = Asker::new(&copy.with_file_name(""));
     let (started_at, mut shown) = (Instant::now(), String::new());
     loop {
         let changes = Changes::of(&copy);
@@ -145,11 +148,16 @@ fn watch(app: &AppId, file: &Path, leader_timeout: Duration) -> std::io::Result<
             Path::new(RUNTIME_DIRECTORY).join(SERVICES_CONFIRMED).exists() || started_at.elapsed() >= leader_timeout;
         // The reader would keep the copy of a machine that has left its cluster.
         let state = reader.read().filter(|_| copy.exists()).ok_or(Wait::NoCopy).and_then(|services| {
+            let own = if was_ready { None } else { agent_id() };
+            let topics = own.iter().map(Topic::agent).chain([Topic::app(&dns_name(app))]);
+            if topics.inspect(|topic| _ = asker.ask(topic)).filter(|topic| !services.covers(topic)).count() > 0 {
+                return Err(Wait::NotReceived);
+            }
             let instances = ready_instances(&services, app)?;
             if was_ready {
                 return Ok(());
             }
-            Node { id: agent_id(), trusts_copy, is_running: &is_running, reaches: &reaches }.check(&services, app, &instances)
+            Node { id: own, trusts_copy, is_running: &is_running, reaches: &reaches }.check(&services, app, &instances)
         });
         let status = state.as_ref().map_or_else(|wait| format!("waiting for {app}: {wait}"), |()| format!("{app} is ready"));
         if status != shown {
@@ -162,7 +170,7 @@ fn watch(app: &AppId, file: &Path, leader_timeout: Duration) -> std::io::Result<
                 fs::write(file, "")?;
                 sleep(READY_MIN);
             }
-            Err(_) if was_ready => fs::remove_file(file)?,
+            Err(wait) if was_ready && wait != Wait::NotReceived => fs::remove_file(file)?,
             Err(wait) if wait.is_local() => sleep(INTERVAL),
             _ => changes.wait(),
         }

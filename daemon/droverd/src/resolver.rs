@@ -2,7 +2,7 @@
 //!
 //! systemd opens its sockets in the router's network namespace. The process is in the node's, where it reaches the node's name servers.
 
-use drover_agent::ServicesReader;
+use drover_agent::{Asker, ServicesReader};
 use drover_discovery::dns::{self, DnsConfig, Domain, InheritedSockets, NameServers};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -27,9 +27,11 @@ pub(crate) fn main(Options { services, domain, mesos_domain, api_port }: Options
     crate::logging::start();
     let sockets = InheritedSockets::take();
     let config = DnsConfig { domain, mesos_domain, api_port, ..DnsConfig::default() };
+    let asker = Asker::new(&services.with_file_name(""));
     let mut reader = ServicesReader::new(services);
     let servers = NameServers { file: "/etc/resolv.conf".into(), port: 53 };
-    let resolve = dns::resolve(config, sockets, Box::new(move || reader.read()), servers);
+    let resolve =
+        dns::resolve(config, sockets, Box::new(move || reader.read()), Box::new(move |topic| asker.ask(topic)), servers);
     match tokio::runtime::Builder::new_current_thread().enable_all().build().and_then(|runtime| runtime.block_on(resolve)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

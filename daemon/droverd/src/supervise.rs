@@ -7,6 +7,7 @@ use drover_discovery::dns::{self, DnsConfig, InheritedSockets};
 use drover_discovery::{EdgeConfig, edge};
 use droverd::config::{Config, ConfigError};
 use sd_notify::NotifyState;
+use std::path::Path;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -56,7 +57,7 @@ impl Running {
             let names = [drover_agent::API_SOCKET, drover_agent::MESOS_SOCKET, drover_agent::EXECUTOR_SOCKET];
             let kept = names.map(|name| sockets.remove(name));
             match config.dns {
-                Some(dns) => start_dns(dns, sockets, current),
+                Some(dns) => start_dns(dns, sockets, current, &agent.data_dir),
                 None => _ = sockets.keep_only_at(None),
             }
             let metrics = if applied.is_some() { drover_discovery::METRICS } else { &[] };
@@ -135,11 +136,17 @@ fn start_edge(
 }
 
 /// Starts the DNS server on its own thread, so that many queries cannot delay the agent. It responds until the process exits.
-fn start_dns(config: DnsConfig, dns_sockets: InheritedSockets, mut services: watch::Receiver<ServicesRevision>) {
+fn start_dns(
+    config: DnsConfig,
+    dns_sockets: InheritedSockets,
+    mut services: watch::Receiver<ServicesRevision>,
+    data_dir: &Path,
+) {
+    let asker = drover_agent::Asker::new(&drover_agent::names_directory(&data_dir.join("agent")));
     let run = async {
         // Queries wait until the agent has read the services that it has saved.
         services.changed().await.ok();
-        dns::run(config, dns_sockets, services, CancellationToken::new()).await;
+        dns::run(config, dns_sockets, services, Box::new(move |topic| asker.ask(topic)), CancellationToken::new()).await;
     };
     let serve = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime.block_on(run),

@@ -181,6 +181,8 @@ pub struct Limits {
     pub restart_pause: Millis,
     /// Bytes of one message from an agent. Its session is closed.
     pub agent_message: usize,
+    /// Bytes of all services, times the number of nodes. Beyond that, each node only gets what it uses.
+    pub whole_copies: u64,
     /// The replicated limits: history, runs of a job, size of the state. Those of the leader apply.
     pub bounds: Bounds,
 }
@@ -228,6 +230,7 @@ impl Default for Limits {
             cluster_connections_per_peer: 4096,
             restart_pause: Millis::from_secs(1),
             agent_message: 16 << 20,
+            whole_copies: 64 << 20,
             bounds: Bounds { state_bytes: Some(256 << 20), ..Bounds::default() },
         }
     }

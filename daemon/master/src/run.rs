@@ -98,7 +98,8 @@ async fn serve(
         None => return Ok(()),
     }
     let config = Arc::new(config);
-    let agents = Arc::new(Agents::new(config.agent_heartbeat, config.limits.agent_message, config.limits.agents));
+    let agents = Agents::new(config.agent_heartbeat, config.limits.agent_message, config.limits.agents);
+    let agents = Arc::new(agents.with_whole_copies_max(config.limits.whole_copies));
     let (launch_queue, launch_queue_reader) = watch::channel(LaunchQueue::default());
     let api = Arc::new(Api::new(
         consensus.clone(),

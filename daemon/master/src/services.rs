@@ -1,8 +1,9 @@
 //! Sends changes of the cluster's [services](drover_core::decide::services) to edges and other agents, on the leader, and to API clients, on any master.
 //!
 //! There are few edges, and each gets every change immediately, from a [`ServiceWatcher`] of its own. The others may be all
-//! agents of the cluster: they share one watcher ([`ServicePublisher`]), and each gets its changes once in [`PUBLISH_INTERVAL`]. The cluster
-//! network makes three exceptions: an agent gets them before a task that needs them, all agents get a new peer soon, and few agents get
+//! agents of the cluster: they share one watcher ([`ServicePublisher`]), and each gets the changes of its [`Selection`] once in
+//! [`PUBLISH_INTERVAL`], or immediately if it asks for more. The cluster network
+//! makes three exceptions: an agent gets them before a task that needs them, all agents get a new peer soon, and few agents get
 //! every change soon.
 //! Large updates are sent to few of them at a time, so that assignments and heartbeats do not wait behind gigabytes of changes. They also wait
 //! while many agents connect ([`Rush`]): a new leader has little time to admit thousands, and until then each has its previous copy.
@@ -11,15 +12,15 @@ use crate::clock;
 use crate::rush::Rush;
 use drover_api::agent::EncodedChanges;
 use drover_consensus::{Consensus, EventSubscriber};
-use drover_core::decide::services::{ChangedObjects, ServiceChange, Services, Tracker};
+use drover_core::decide::services::{ChangedObjects, Interest, Inventory, Parts, Selection, ServiceChange, Services, Tracker};
 use drover_core::model::ids::AgentId;
-use drover_core::model::table::Table;
+use drover_core::model::json;
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio_util::sync::ReusableBoxFuture;
@@ -67,15 +68,6 @@ const RUSH_WINDOW: Duration = Duration::from_secs(1);
 
 /// How long large updates wait for the end of a [`Rush`].
 const RUSH_MAX: Duration = Duration::from_secs(30);
-
-/// Number of revisions that an agent may miss, and their total size in bytes. If it misses more of either, it gets all services
-/// again. An agent may miss many while others receive large updates.
-const REVISIONS_KEPT: usize = 6000;
-const MISSED_BYTES_MAX: usize = 16 << 20;
-
-/// An agent that misses more bytes than this gets all services again if they are smaller. For less, it is not worth encoding
-/// all services for the comparison.
-const COMPARED_BYTES_MIN: usize = 64 << 10;
 
 /// Changes of the services.
 #[derive(Debug)]
@@ -216,10 +208,12 @@ pub(crate) struct ServicePublisher {
     rush: Mutex<Rush>,
     /// Whether a Tokio task waits for the end of a rush.
     is_deferring: AtomicBool,
+    /// See [`Selection::next`].
+    whole_copies_max: u64,
 }
 
-impl Default for ServicePublisher {
-    fn default() -> Self {
+impl ServicePublisher {
+    pub(crate) fn new(whole_copies_max: u64) -> Self {
         let unconfirmed_bytes = Arc::new(Semaphore::new(UNCONFIRMED_BYTES_MAX));
         let (rush, is_deferring, entry, peers) = Default::default();
         Self {
@@ -230,23 +224,17 @@ impl Default for ServicePublisher {
             unconfirmed_bytes,
             rush,
             is_deferring,
+            whole_copies_max,
         }
     }
 }
 
-/// The services at one point in time, and the latest changes.
+/// The services at one point in time.
 #[derive(Debug, Default)]
 struct Revision {
     /// 0 before the first revision.
     number: u64,
-    services: Arc<Services>,
-    /// All services, encoded when the first agent needs them. One element for each message.
-    all: OnceLock<Vec<EncodedChanges>>,
-    /// The changes of the latest revisions, at most [`REVISIONS_KEPT`], by their numbers. This revision is the last one. Each revision
-    /// has one element for each message.
-    changes: Table<u64, Vec<EncodedChanges>>,
-    /// Their size.
-    bytes: usize,
+    parts: Parts,
     index: u64,
 }
 
@@ -256,6 +244,13 @@ pub(crate) struct ServiceSubscription {
     latest: watch::Receiver<Arc<Revision>>,
     /// Number of the last revision that was sent. 0 for none.
     sent: u64,
+    /// What the agent has, once a revision was sent.
+    selection: Selection,
+    /// What it had before, if it has said so.
+    pub(crate) inventory: Option<Inventory>,
+    interest: Option<Interest>,
+    /// Whether that has changed since the last update.
+    has_new_interest: bool,
     /// When it was sent, if the next one has to wait. Without the cluster network, revisions are rare enough.
     sent_at: Option<tokio::time::Instant>,
     peers: watch::Receiver<()>,
@@ -264,31 +259,6 @@ pub(crate) struct ServiceSubscription {
     /// Waits for permission to send a large update. Kept when [`ServiceSubscription::next`] is cancelled, because a new wait
     /// would start at the end of the queue.
     next_permit: Option<ReusableBoxFuture<'static, Result<OwnedSemaphorePermit, AcquireError>>>,
-}
-
-impl Revision {
-    /// The changes since revision `number`. `None` if they are not kept any more.
-    fn since(&self, number: u64) -> Option<Vec<EncodedChanges>> {
-        let missed = usize::try_from(self.number.checked_sub(number)?).ok()?;
-        let changes = || self.changes.range(number + 1..).flat_map(|(_, changes)| changes).cloned().collect_vec();
-        (missed <= self.changes.len()).then(changes)
-    }
-
-    fn all(&self) -> &[EncodedChanges] {
-        self.all.get_or_init(|| EncodedChanges::encode(&Services::default().changes_to(&self.services)))
-    }
-
-    /// What an agent gets that has revision `number`; 0 for none.
-    fn update_from(&self, number: u64) -> EncodedUpdate {
-        let difference = if number > 0 { self.since(number) } else { None };
-        let difference = difference.filter(|changes| {
-            let bytes = json_bytes(changes);
-            bytes <= COMPARED_BYTES_MIN || bytes <= json_bytes(self.all())
-        });
-        let is_full = difference.is_none();
-        let changes = difference.map_or_else(|| self.all().to_vec(), EncodedChanges::join);
-        EncodedUpdate { is_full, changes, index: self.index, unconfirmed: None }
-    }
 }
 
 impl ServicePublisher {
@@ -313,8 +283,7 @@ impl ServicePublisher {
                 let entry = update.index;
                 self.publish(update);
                 self.entry.send_replace(entry);
-                let shortest =
-                    if self.latest.borrow().services.network.is_some() { REVISION_INTERVAL } else { PUBLISH_INTERVAL };
+                let shortest = if self.latest.borrow().parts.has_network() { REVISION_INTERVAL } else { PUBLISH_INTERVAL };
                 // The next update contains everything that happens in the meantime.
                 tokio::time::sleep((watcher.woken_at.elapsed() * PAUSE_FACTOR).clamp(shortest, PUBLISH_INTERVAL)).await;
             }
@@ -353,22 +322,12 @@ impl ServicePublisher {
 
     fn publish(&self, update: Update) {
         let before = Arc::clone(&self.latest.borrow());
-        let mut services = if update.is_full { Services::default() } else { Services::clone(&before.services) };
-        update.changes.into_iter().map(without_labels).for_each(|change| services.apply(change));
-        let new = before.services.changes_to(&services);
-        if new.is_empty() && before.number > 0 {
+        let mut parts = if update.is_full { Parts::default() } else { before.parts.clone() };
+        let new = update.changes.into_iter().map(without_labels).filter(|change| parts.apply(change)).collect_vec();
+        if new.is_empty() && !update.is_full {
             return;
         }
-        let (number, encoded) = (before.number + 1, EncodedChanges::encode(&new));
-        let (mut changes, mut bytes) = (before.changes.clone(), before.bytes + json_bytes(&encoded));
-        changes.insert(number, encoded);
-        while (changes.len() > REVISIONS_KEPT || bytes > MISSED_BYTES_MAX)
-            && let Some(oldest) = changes.pop_first()
-        {
-            bytes -= json_bytes(&oldest);
-        }
-        let (services, all) = (Arc::new(services), OnceLock::new());
-        self.latest.send_replace(Arc::new(Revision { number, services, all, changes, bytes, index: update.index }));
+        self.latest.send_replace(Arc::new(Revision { number: before.number + 1, parts, index: update.index }));
         let is_of_peers = |change: &ServiceChange| match change {
             ServiceChange::SetNode { node, .. } => node.peer.is_some(),
             other => matches!(other, ServiceChange::SetNetwork { .. }),
@@ -377,10 +336,6 @@ impl ServicePublisher {
             self.peers.send_replace(());
         }
     }
-}
-
-fn json_bytes(changes: &[EncodedChanges]) -> usize {
-    changes.iter().map(|changes| changes.json().len()).sum()
 }
 
 /// Only edges get the routes, and the labels, which may contain passwords.
@@ -396,10 +351,34 @@ fn without_labels(mut change: ServiceChange) -> ServiceChange {
 impl ServiceSubscription {
     fn new(publisher: &Arc<ServicePublisher>) -> Self {
         let (publisher, latest, peers) = (Arc::clone(publisher), publisher.latest.subscribe(), publisher.peers.subscribe());
-        Self { publisher, latest, sent: 0, sent_at: None, peers, has_new_peers: false, next_permit: None }
+        Self {
+            publisher,
+            latest,
+            sent: 0,
+            selection: Selection::default(),
+            inventory: None,
+            interest: None,
+            has_new_interest: false,
+            sent_at: None,
+            peers,
+            has_new_peers: false,
+            next_permit: None,
+        }
     }
 
-    /// Returns all services at first, and then changes. Large updates wait if too many agents have not confirmed theirs. Cancel
+    /// Without this call, the agent gets all services.
+    pub(crate) fn set_interest(&mut self, interest: &Interest) {
+        if self.interest.as_ref() != Some(interest) {
+            (self.interest, self.has_new_interest, self.sent_at) = (Some(interest.clone()), true, None);
+        }
+    }
+
+    /// Whether the agent may still lack something that it uses.
+    pub(crate) fn has_new_interest(&self) -> bool {
+        self.has_new_interest
+    }
+
+    /// Returns what the agent lacks, which can be nothing. Large updates wait if too many agents have not confirmed theirs. Cancel
     /// safe.
     pub(crate) async fn next(&mut self) -> EncodedUpdate {
         while let Some(sent_at) = self.sent_at {
@@ -411,7 +390,7 @@ impl ServiceSubscription {
                 Ok(()) = self.peers.changed(), if !self.has_new_peers => self.has_new_peers = true,
             }
         }
-        let sent = self.sent;
+        let sent = if self.has_new_interest { 0 } else { self.sent };
         drop(self.latest.wait_for(|revision| revision.number > sent).await.expect("`publisher` holds the sender"));
         self.update().await
     }
@@ -426,7 +405,6 @@ impl ServiceSubscription {
     }
 
     async fn update(&mut self) -> EncodedUpdate {
-        let sent = self.sent;
         loop {
             let mut permit = None;
             if let Some(next_permit) = &mut self.next_permit {
@@ -435,14 +413,23 @@ impl ServiceSubscription {
             }
             self.peers.mark_unchanged();
             let revision = Arc::clone(&self.latest.borrow());
-            let update = revision.update_from(sent);
-            let bytes = json_bytes(&update.changes).min(COUNTED_BYTES_MAX);
+            let next = self.selection.next(&revision.parts, self.interest.as_ref(), self.publisher.whole_copies_max);
+            let resumed = self.inventory.as_ref().map(|inventory| next.found_in(inventory));
+            let (before, first) = resumed.unwrap_or_else(|| (self.selection.clone(), Vec::new()));
+            let changes =
+                || first.chunks(1).map(|change| Arc::from(json::to_raw_value(change))).chain(next.changes_since(&before));
+            let bytes =
+                changes().try_fold(0, |sum, change| Some(sum + change.get().len()).filter(|sum| *sum < COUNTED_BYTES_MAX));
+            let bytes = bytes.unwrap_or(COUNTED_BYTES_MAX);
             // There may be newer revisions since the wait started. If they make the update much larger, it waits once more.
             let permitted = permit.as_ref().map_or(SMALL_UPDATE_BYTES, |permit| 2 * permit.num_permits());
             if bytes <= permitted {
-                self.sent = revision.number;
-                (self.sent_at, self.has_new_peers) = (revision.services.network.map(|_| tokio::time::Instant::now()), false);
-                return EncodedUpdate { unconfirmed: permit.map(|permit| Unconfirmed::new(permit, CONFIRM_TIMEOUT)), ..update };
+                let is_full = self.inventory.take().is_none() && self.sent == 0;
+                let changes = if is_full || bytes > 0 { EncodedChanges::pack(changes()) } else { Vec::new() };
+                (self.sent, self.selection, self.has_new_interest) = (revision.number, next, false);
+                (self.sent_at, self.has_new_peers) = (revision.parts.has_network().then(tokio::time::Instant::now), false);
+                let unconfirmed = permit.map(|permit| Unconfirmed::new(permit, CONFIRM_TIMEOUT));
+                return EncodedUpdate { is_full, changes, index: revision.index, unconfirmed };
             }
             let bytes = u32::try_from(bytes).expect("it is at most COUNTED_BYTES_MAX");
             let unconfirmed_bytes = Arc::clone(&self.publisher.unconfirmed_bytes);
@@ -455,7 +442,7 @@ impl ServiceSubscription {
 mod tests {
     use super::*;
     use crate::rush::RUSH_AGENTS;
-    use drover_core::decide::services::{Service, ServiceDefinition};
+    use drover_core::decide::services::{Service, ServiceDefinition, Topic};
     use drover_core::model::ids::AppId;
     use drover_core::model::network::NetworkSettings;
     use futures_util::FutureExt;
@@ -473,7 +460,7 @@ mod tests {
 
     #[tokio::test]
     async fn changes_wait_for_the_interval_unless_a_task_or_a_peer_needs_them() {
-        let publisher = Arc::new(ServicePublisher::default());
+        let publisher = Arc::new(ServicePublisher::new(0));
         let publish = |change: serde_json::Value, index| {
             publisher.publish(Update { is_full: false, changes: vec![serde_json::from_value(change).unwrap()], index });
             publisher.entry.send_replace(index);
@@ -512,43 +499,48 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_agent_gets_the_changes_of_the_revisions_that_it_missed() {
-        let publisher = Arc::new(ServicePublisher::default());
-        let mut subscription = subscription(&publisher);
-        let mut copy = Services::default();
-        let many = [&["/d"][..], &["/e"]].repeat(REVISIONS_KEPT / 2 + 1);
-        for (revisions, is_full) in [
-            (vec![&["/a", "/b"][..]], true),
-            (vec![&["/b", "/c"]], false),
-            (vec![&["/c"], &["/d"], &["/d", "/e"]], false),
-            (many, true),
+    async fn an_agent_gets_only_the_result_of_the_revisions_that_it_missed() {
+        let publisher = Arc::new(ServicePublisher::new(0));
+        let (mut subscription, mut copy) = (subscription(&publisher), Services::default());
+        let many = [&["/a", "/b"][..], &["/e"]].repeat(3001);
+        for (revisions, is_full, count) in [
+            (vec![&["/a", "/b"][..]], true, 2),
+            (vec![&["/b", "/c"]], false, 2),
+            (vec![&["/c"], &["/d"], &["/d", "/e"]], false, 4),
+            (many, false, 1),
         ] {
             revisions.iter().for_each(|apps| publish(&publisher, apps));
             let update = subscription.next().await;
-            assert_eq!(update.is_full, is_full);
-            if is_full {
-                copy = Services::default();
-            }
-            let changes =
-                update.changes.iter().flat_map(|part| serde_json::from_str::<Vec<ServiceChange>>(part.json()).unwrap());
-            changes.for_each(|change| copy.apply(change));
-            assert_eq!(copy, *publisher.latest.borrow().services);
+            assert_eq!((update.is_full, apply(&update, &mut copy)), (is_full, count));
+            assert_eq!(copy.apps.keys().map(AppId::as_str).collect_vec(), *revisions.last().unwrap());
         }
     }
 
     #[tokio::test]
-    async fn an_agent_gets_all_services_if_they_are_smaller_than_the_changes_that_it_missed() {
-        let publisher = Arc::new(ServicePublisher::default());
-        let mut subscription = subscription(&publisher);
-        let many: Vec<String> = (0..2000).map(|number| format!("/app{number}")).collect();
-        let many: Vec<&str> = many.iter().map(String::as_str).collect();
-        let (few, more) = (&["/a"][..], &["/a", "/b"][..]);
-        for (revisions, is_full) in [(vec![few], true), (vec![&many[..], few], true), (vec![more], false)] {
-            revisions.iter().for_each(|apps| publish(&publisher, apps));
-            let update = subscription.next().await;
-            assert_eq!(update.is_full, is_full);
-            assert!(json_bytes(&update.changes) < 100);
+    async fn an_agent_gets_a_name_as_soon_as_it_asks_and_not_again_in_its_next_session() {
+        let publisher = Arc::new(ServicePublisher::new(0));
+        publish(&publisher, &["/a", "/b"]);
+        let node = json!({"type": "set-node", "agent": "n2", "node": {"name": "n2", "address": "10.0.0.2"}});
+        let changes = json!([node, {"type": "set-network", "settings": NetworkSettings::default()}]);
+        publisher.publish(Update { is_full: false, changes: serde_json::from_value(changes).unwrap(), index: 2 });
+        let (mut first, mut copy, mut interest) = (subscription(&publisher), Services::default(), Interest::default());
+        for (name, apps) in [("c", 0), ("a", 1)] {
+            interest.asked.insert(Topic::app(name));
+            first.set_interest(&interest);
+            apply(&first.next().now_or_never().unwrap(), &mut copy);
+            assert!(copy.apps.len() == apps && copy.covers(&Topic::app(name)) && !copy.covers(&Topic::app("b")));
         }
+        let (mut second, before) = (subscription(&publisher), copy.clone());
+        second.inventory = Some(Inventory::of(&copy));
+        second.set_interest(&interest);
+        let update = second.next().await;
+        assert_eq!((update.is_full, apply(&update, &mut copy), copy), (false, 1, before));
+    }
+
+    /// Returns the number of changes.
+    fn apply(update: &EncodedUpdate, copy: &mut Services) -> usize {
+        let changes = update.changes.iter().flat_map(|part| serde_json::from_str::<Vec<ServiceChange>>(part.json()).unwrap());
+        changes.map(|change| copy.apply(change)).count()
     }
 
     /// Whether an agent has to wait for others, and not only for [`PERMIT_PAUSE`]. Cancels `next`, as a session does when something else
@@ -559,7 +551,7 @@ mod tests {
 
     #[tokio::test]
     async fn few_agents_receive_large_updates_at_the_same_time() {
-        let publisher = Arc::new(ServicePublisher::default());
+        let publisher = Arc::new(ServicePublisher::new(0));
         let names: Vec<String> = (0..5000).map(|number| format!("/app{number}")).collect();
         let mut names: Vec<&str> = names.iter().map(String::as_str).collect();
         publish(&publisher, &names);
@@ -573,7 +565,7 @@ mod tests {
         names.push("/new");
         publish(&publisher, &names);
         assert!(!current.next().await.is_full, "a small update does not wait");
-        let changes = Services::default().changes_to(&publisher.latest.borrow().services);
+        let changes = names.iter().map(|app| ServiceChange::Remove { app: AppId::parse(app).unwrap() }).collect();
         let for_edge = EncodedUpdate::from(Update { is_full: true, changes, index: 1 });
         assert!(for_edge.unconfirmed.is_none(), "edges neither wait nor delay others");
 
@@ -587,7 +579,7 @@ mod tests {
 
     #[tokio::test]
     async fn large_updates_wait_while_many_agents_connect() {
-        let publisher = Arc::new(ServicePublisher::default());
+        let publisher = Arc::new(ServicePublisher::new(0));
         *publisher.is_running.lock().unwrap() = true;
         let names: Vec<String> = (0..5000).map(|number| format!("/app{number}")).collect();
         publish(&publisher, &names.iter().map(String::as_str).collect::<Vec<_>>());

@@ -3,7 +3,8 @@
 use serde_json::{Map, Value};
 
 /// Members that are options of the same name. The others go into the option `definition`.
-const OPTIONS: [&str; 23] = [
+const OPTIONS: [&str; 24] = [
+    "aliases",
     "args",
     "backup",
     "beforeDeploy",

@@ -63,7 +63,7 @@ pub(super) fn plan(
         tasks.iter().filter(|(_, spec)| spec.step_kind().is_none()).partition(|(task, _)| is_known(task));
     let (mut addresses, mut host_ports) = (BTreeSet::new(), BTreeSet::new());
     for (task, spec) in known.into_iter().chain(new) {
-        let audiences = audiences(&spec.network_scope());
+        let audiences = spec.network_scope().audiences();
         plan.reachable.extend(audiences.iter().map(|audience| (audience.clone(), BTreeSet::new())));
         let Some(network) = &spec.options.network else {
             plan.control_groups.entry(control_group(&slice_of(task_slice, &spec.workload))).or_default().extend(audiences);
@@ -84,7 +84,7 @@ pub(super) fn plan(
     }
     for (task, spec) in tasks.iter().filter(|(_, spec)| !spec.options.downloads.is_empty()) {
         let unit = format!("{}/{}", control_group(task_slice), download_unit_name(task));
-        plan.control_groups.insert(unit, audiences(&spec.network_scope()));
+        plan.control_groups.insert(unit, spec.network_scope().audiences());
     }
     for target in services.addresses.values() {
         add_reachable(&mut plan, target.address, &target.scope, &target.reachable_from);
@@ -105,21 +105,10 @@ fn published(mapping: &PortMapping) -> impl Iterator<Item = PublishedPort> {
     protocols.map(|protocol| PublishedPort { protocol, host_port: mapping.host_port, task_port: mapping.container_port })
 }
 
-fn audiences(scope: &Scope) -> BTreeSet<String> {
-    let text = scope.as_str();
-    let around = text.match_indices('/').map(|(at, _)| &text[..at]).filter(|path| !path.is_empty());
-    around.chain(["/", text]).map(str::to_owned).chain([zone(scope)]).collect()
-}
-
-fn zone(scope: &Scope) -> String {
-    format!("zone:{}", scope.zone())
-}
-
 /// Only the audiences that the plan has get the address.
 fn add_reachable(plan: &mut Plan, address: Ipv4Addr, scope: &Scope, reachable_from: &[Scope]) {
-    let zone = zone(scope);
-    for audience in reachable_from.iter().map(Scope::as_str).chain([zone.as_str()]) {
-        if let Some(addresses) = plan.reachable.get_mut(audience) {
+    for audience in scope.admitted(reachable_from) {
+        if let Some(addresses) = plan.reachable.get_mut(&audience) {
             addresses.insert(address);
         }
     }

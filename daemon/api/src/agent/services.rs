@@ -17,18 +17,14 @@ pub struct EncodedChanges(Arc<RawValue>);
 impl EncodedChanges {
     /// Encodes changes in arrays of about 64 KiB. Without changes there is one empty array.
     pub fn encode(changes: &[ServiceChange]) -> Vec<Self> {
-        Self::pack(&mut changes.chunks(1).map(|change| Self(json::to_raw_value(change).into())))
+        Self::pack(changes.chunks(1).map(|change| json::to_raw_value(change).into()))
     }
 
-    /// Returns the same changes in as few arrays as possible.
-    pub fn join(arrays: Vec<Self>) -> Vec<Self> {
-        if arrays.len() < 2 { arrays } else { Self::pack(&mut arrays.into_iter().filter(|array| array.json() != "[]")) }
-    }
-
-    fn pack(arrays: &mut dyn Iterator<Item = Self>) -> Vec<Self> {
+    /// The same for arrays of changes that are encoded already.
+    pub fn pack(arrays: impl Iterator<Item = Arc<RawValue>>) -> Vec<Self> {
         let concat = |parts: &[Self]| Self(json::concat(parts.iter().map(|part| &*part.0)).into());
         let (mut packed, mut parts, mut bytes) = (Vec::new(), Vec::new(), 0);
-        for array in arrays {
+        for array in arrays.map(Self) {
             if bytes > 0 && bytes + array.json().len() > MESSAGE_BYTES {
                 packed.push(concat(&parts));
                 (parts, bytes) = (Vec::new(), 0);

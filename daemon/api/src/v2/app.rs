@@ -160,6 +160,9 @@ struct Definition<'a> {
     /// An extension of drover: its name gives one lasting address also if it has several instances.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     stable_address: bool,
+    /// An extension of drover: its further names in its group.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    aliases: Vec<&'a str>,
     /// An extension of drover: false if its tasks get neither `HOST` nor the variables of their ports.
     #[serde(skip_serializing_if = "Option::is_none")]
     port_variables: Option<bool>,
@@ -295,6 +298,7 @@ impl<'a> Definition<'a> {
             instances: app.instances,
             every_node: app.every_node,
             stable_address: app.has_stable_address,
+            aliases: app.aliases.iter().filter_map(|alias| alias.segments().last()).collect(),
             port_variables: app.omits_port_variables.then_some(false),
             restart: app.backoff.is_success_final.then_some("on-failure"),
             backup: BackupView::of(&app.backup),

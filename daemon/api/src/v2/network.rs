@@ -17,6 +17,22 @@ use std::collections::BTreeMap;
 /// A mapping that has neither of its ports gets this number plus its index. Marathon chooses a random one.
 const FIRST_UNNUMBERED_PORT: u16 = 30_000;
 
+/// Maximum number of an app's `aliases`.
+const ALIASES_MAX: usize = 16;
+
+/// Reads the further names of an app of `group`.
+pub(super) fn aliases(at: &JsonField<'_>, group: &GroupId, errors: &mut ValidationErrors) -> Option<Vec<AppId>> {
+    let items = at.list_up_to(ALIASES_MAX, errors)?;
+    let ids = items.iter().filter_map(|item| {
+        let id = match item.text(errors)? {
+            name if name.contains(['/', '.']) => Err("must be a name without '/' and '.', such as \"db\"".to_owned()),
+            name => AppId::resolve(name, group).map_err(|error| error.0),
+        };
+        id.map_err(|why| item.error(errors, why)).ok()
+    });
+    Some(ids.sorted().dedup().collect())
+}
+
 /// The ports of an app with a network of its own.
 #[derive(Default)]
 struct Mapped {
@@ -147,6 +163,9 @@ impl NetworkMembers {
                 &format!("{path}/stableAddress"),
                 "needs network = \"cluster\": in another network, an app has no address of its own",
             );
+        }
+        if !app.aliases.is_empty() && mode != NetworkMode::Cluster {
+            errors.push(&format!("{path}/aliases"), "needs network = \"cluster\"");
         }
         network::complete(app.options.network.as_mut(), self.reachable_from, &app.properties, path, errors);
         let options = app.container.as_ref().map(|container| &container.options);

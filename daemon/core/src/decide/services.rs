@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The leader derives the services from apps, tasks, their health and the addresses that agents report. Edges have a
-//! copy and receive the changes. An edge that has lost the leader continues with its copy.
+//! copy and receive the changes. An edge that has lost the leader continues with its copy. So does each other node, which in a large
+//! cluster only has a [selection](Selection).
 //!
 //! Agents and clients of earlier releases ignore what concerns the cluster network. They see each instance at its node's address,
 //! with its published ports.
@@ -25,17 +26,23 @@ use std::sync::Arc;
 
 mod earlier_versions;
 pub mod labels;
+mod parts;
 mod ports;
 mod resolv_conf;
 mod routes;
 mod routing_error;
+mod selection;
+mod topic;
 mod tracker;
 
+pub use parts::{Part, Parts};
 pub(crate) use ports::kept_service_ports;
 pub use ports::{host_ports, renamed_port};
 pub use resolv_conf::resolv_conf;
 pub use routes::{certified_hosts, route_errors};
 pub use routing_error::RoutingError;
+pub use selection::{Interest, Inventory, Selection};
+pub use topic::{Topic, dns_name, mesos_label, node_name};
 pub use tracker::{ChangedObjects, Tracker};
 
 /// All services of the cluster. Clones share unchanged parts, so cloning and comparing them is cheap.
@@ -69,6 +76,12 @@ pub struct Services {
     /// edges get them.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub certificates: Table<String, u64>,
+    /// Whether this copy only has what its node uses.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
+    /// The topics for which its node has asked, and whether the cluster has anything for each. The copy is complete for them.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub topics: Table<Topic, bool>,
 }
 
 /// A task on the cluster network.
@@ -106,6 +119,9 @@ pub struct AppName {
     /// How many instances it is to have, if they have numbers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub numbered: Option<u32>,
+    /// Its [further names](crate::model::app::App::aliases).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<AppId>,
     /// As in [`TaskAddress`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reachable_from: Vec<Scope>,
@@ -348,6 +364,23 @@ pub enum ServiceChange {
         /// See [`Services::certificates`]. `None`: it was removed.
         version: Option<u64>,
     },
+    /// The receiver gets only what it uses from now on, or everything.
+    SetPartial {
+        /// See [`Services::is_partial`].
+        is_partial: bool,
+    },
+    /// An entry of the receiver's [`Services::topics`] has changed.
+    SetTopic {
+        /// The topic.
+        topic: Topic,
+        /// `None`: the receiver no longer asks for it.
+        exists: Option<bool>,
+    },
+    /// Parts of the receiver's [`Inventory`] are outdated or unused.
+    RemoveParts {
+        /// Their names.
+        parts: BTreeSet<Part>,
+    },
     /// A change that a later release has added. It is ignored.
     #[serde(other)]
     Unknown,
@@ -427,6 +460,16 @@ impl Services {
             changes.push(ServiceChange::SetCertificate { host: host.clone(), version: version.copied() });
         }
         changes
+            .extend((self.is_partial != next.is_partial).then_some(ServiceChange::SetPartial { is_partial: next.is_partial }));
+        for (topic, _, exists) in next.topics.changes_since(&self.topics) {
+            changes.push(ServiceChange::SetTopic { topic: topic.clone(), exists: exists.copied() });
+        }
+        changes
+    }
+
+    /// Whether the cluster has nothing for this topic that the copy lacks.
+    pub fn covers(&self, topic: &Topic) -> bool {
+        !self.is_partial || self.topics.contains_key(topic)
     }
 
     /// Applies a change. Has no effect if its app or instance does not exist.
@@ -457,6 +500,10 @@ impl Services {
             ServiceChange::SetThumbprint { thumbprint } => self.thumbprint = thumbprint,
             ServiceChange::SetCertificate { host, version: Some(version) } => drop(self.certificates.insert(host, version)),
             ServiceChange::SetCertificate { host, version: None } => drop(self.certificates.remove(&host)),
+            ServiceChange::SetPartial { is_partial } => self.is_partial = is_partial,
+            ServiceChange::SetTopic { topic, exists: Some(exists) } => drop(self.topics.insert(topic, exists)),
+            ServiceChange::SetTopic { topic, exists: None } => drop(self.topics.remove(&topic)),
+            ServiceChange::RemoveParts { parts } => self.remove_parts(&parts),
             ServiceChange::Unknown => {}
         }
     }

@@ -183,6 +183,9 @@ pub struct App {
     /// Whether its name gives [its own address](crate::state::ClusterState::app_addresses) also if it has several instances.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_stable_address: bool,
+    /// Further names in its group, under which the DNS finds it unless an app has that id.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<AppId>,
     /// Resources of each instance.
     pub resources: Scalars,
     /// Environment variables. They take precedence over generated ones.
@@ -268,6 +271,7 @@ impl App {
             instances: 1,
             every_node: false,
             has_stable_address: false,
+            aliases: Vec::new(),
             resources: Scalars { cpus_milli: 1000, mem_bytes: 128 << 20, ..Scalars::default() },
             env: BTreeMap::new(),
             omits_port_variables: false,
@@ -398,6 +402,7 @@ impl App {
         copy.backup.clone_from(&self.backup);
         copy.routes.clone_from(&self.routes);
         copy.has_stable_address = self.has_stable_address;
+        copy.aliases.clone_from(&self.aliases);
         if let Some((network, own)) = copy.options.network.as_mut().zip(self.options.network.as_ref()) {
             network.reachable_from.clone_from(&own.reachable_from);
             // Without ports, it has none of these variables anyway.

@@ -284,6 +284,11 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         Command::ChangeApps { changes, deployment, force, .. } => {
             let mut apps: BTreeSet<&AppId> = changes.iter().map(|change| &change.id).collect();
             apps.extend(deployment.apps());
+            // A new alias takes the clients of that name, as a new app would.
+            for app in changes.iter().filter_map(|change| change.to.as_ref()) {
+                let before = state.apps.get(&app.id).map_or(&[][..], |record| &record.app.aliases);
+                apps.extend(app.aliases.iter().filter(|alias| !before.contains(alias)));
+            }
             // With `force` it cancels conflicting deployments, including their changes of other apps.
             if *force {
                 apps.extend(state.locks_of(deployment.apps()).into_iter().flat_map(Deployment::apps));

@@ -58,6 +58,14 @@ pub(super) fn offer_recursion(response: &mut [u8]) -> Recursion {
     Recursion::Needed
 }
 
+/// Turns a result of [`answer`] that denies a name or its records into SERVFAIL.
+pub(super) fn doubt(response: &mut [u8]) {
+    let (is_authoritative, has_answers) = (response[2] & 0x04 != 0, response[6..8] != [0, 0]);
+    if is_authoritative && !has_answers {
+        response[3] = response[3] & 0xf0 | ResponseCode::ServFail.low();
+    }
+}
+
 /// Responds to a message; `None` if there must be no response. `zones` is `None` while the services are unknown.
 pub(super) fn answer(zones: Option<&Zones>, message: &[u8], transport: Transport) -> Option<Vec<u8>> {
     let is_answer = message.get(2)? & 0x80 != 0;

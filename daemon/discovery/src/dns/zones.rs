@@ -18,6 +18,8 @@
 //! | `_leader._tcp.mesos`, `_master._tcp.mesos`, `_framework._tcp.marathon.mesos` | the leader, with the port of the API |
 //! | `slave.mesos` | all nodes |
 //!
+//! The node may have only some of the services. So each lookup is recorded, and the caller asks for what is missing.
+//!
 //! `edge`, `leader` and `node` are reserved: they take precedence over apps with these names.
 //!
 //! An instance on the cluster network has its own address and ports for clients on that network. Other clients get its node's address
@@ -27,11 +29,13 @@
 //! record, so it gets an [alias](ALIAS). Go needs an address, so it gets one that refuses it if it would find another app.
 
 use drover_core::decide::services::{
-    InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services, Target, TaskAddress,
+    InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services, Target, TaskAddress, Topic, dns_name,
+    mesos_label, node_name,
 };
 use drover_core::model::ids::{AppId, TaskId};
 use hickory_proto::rr::rdata::{CNAME, PTR, SOA, SRV};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -45,9 +49,6 @@ const RECORDS_MAX: usize = 1000;
 
 /// With this label before it, a name has the same addresses. It is no host name, so musl does not take it for the canonical one.
 const ALIAS: &str = "_address";
-
-/// Maximum length of a label in the DNS, in bytes.
-const LABEL_BYTES_MAX: usize = 63;
 
 /// The zones, and the services from which they are derived.
 pub(super) struct Zones {
@@ -71,6 +72,8 @@ pub(super) struct Zones {
     is_on_network: bool,
     /// The address of the client, if it is a task.
     task: Option<Ipv4Addr>,
+    /// What the last response depends on, and whether the services have something for it.
+    lookups: RefCell<BTreeMap<Topic, bool>>,
 }
 
 /// The response to a query.
@@ -136,6 +139,7 @@ impl Zones {
             tasks_at,
             is_on_network: false,
             task: None,
+            lookups: RefCell::default(),
         }
     }
 
@@ -164,20 +168,17 @@ impl Zones {
         if before.nodes != services.nodes {
             (self.nodes, self.hosts) = Default::default();
             for node in services.nodes.values() {
-                let name = node.name.to_ascii_lowercase();
-                let from_root = join_from_root(&name.split('.').collect::<Vec<_>>());
-                self.nodes.entry(from_root).or_default().insert(node.address);
-                self.hosts.entry(node.address).or_default().insert(name);
+                self.nodes.entry(node_name(&node.name)).or_default().insert(node.address);
+                self.hosts.entry(node.address).or_default().insert(node.name.to_ascii_lowercase());
             }
         }
-        if named_apps(&before).eq(named_apps(services)) {
+        if named_apps(&before).eq(named_apps(services)) && aliases(&before).eq(aliases(services)) {
             return;
         }
         (self.apps, self.tasks) = Default::default();
         for app in named_apps(services) {
-            let labels = dns_labels(app);
-            self.apps.entry(labels.join(".")).or_default().push(app.clone());
-            if let Some(label) = mesos_label(&labels) {
+            self.apps.entry(dns_name(app)).or_default().push(app.clone());
+            if let Some(label) = mesos_label(app) {
                 // `web.shop` means the same as `web-shop`, so there is a name below `shop`.
                 for (at, _) in label.match_indices('-') {
                     self.tasks.entry(label[at + 1..].to_owned()).or_default();
@@ -185,6 +186,50 @@ impl Zones {
                 self.tasks.entry(label).or_default().push(app.clone());
             }
         }
+        for (alias, app) in aliases(services).filter(|(alias, _)| !services.apps.contains_key(*alias)) {
+            self.apps.entry(dns_name(alias)).or_default().push(app.clone());
+        }
+    }
+
+    /// Returns the topics of the responses since the last call, and whether the services have something for each.
+    pub(super) fn take_lookups(&mut self) -> BTreeMap<Topic, bool> {
+        self.lookups.take()
+    }
+
+    /// Records a lookup. Returns whether the cluster has something for it.
+    fn look_up(&self, topic: Topic, is_found: bool) -> bool {
+        let exists = is_found || self.services.topics.get(&topic) == Some(&true);
+        self.lookups.borrow_mut().insert(topic, exists);
+        exists
+    }
+
+    /// The same for a topic of nodes. A copy with all nodes needs no question about a missing one.
+    fn look_up_node(&self, topic: Topic, is_found: bool) -> bool {
+        (is_found || !self.services.covers(&Topic::nodes())) && self.look_up(topic, is_found)
+    }
+
+    fn apps_named(&self, labels: &[&str]) -> Option<&Vec<AppId>> {
+        let name = join_from_root(labels);
+        self.look_up(Topic::app(&name), self.apps.contains_key(&name));
+        self.apps.get(&name)
+    }
+
+    /// The apps with a task name of mesos-dns. There are none if it only has names below it.
+    fn apps_labelled(&self, label: &str) -> Option<&[AppId]> {
+        let (topic, apps) = (Topic::mesos(label), self.tasks.get(label).map(Vec::as_slice));
+        if self.look_up(topic.clone(), apps.is_some_and(|apps| !apps.is_empty())) {
+            return apps;
+        }
+        self.look_up(topic.below(), apps.is_some()).then_some(&[])
+    }
+
+    fn has_node(&self, labels: &[&str]) -> bool {
+        let name = join_from_root(labels);
+        self.look_up_node(Topic::node(&name), self.nodes.contains_key(&name))
+    }
+
+    fn has_node_at(&self, address: IpAddr) -> bool {
+        self.look_up_node(Topic::node_at(address), self.hosts.contains_key(&address))
     }
 
     /// Responds to a query. `rotation` is an arbitrary number that selects the first record.
@@ -250,7 +295,7 @@ impl Zones {
             [] | ["node"] => Some(Resolution::Suffix),
             ["edge"] => Some(self.edges()),
             ["leader"] => Some(self.leader()),
-            [name @ .., "node"] if self.nodes.contains_key(&join_from_root(name)) => {
+            [name @ .., "node"] if self.has_node(name) => {
                 self.nodes.get(&join_from_root(name)).cloned().map(Resolution::Addresses)
             }
             ["_tcp" | "_udp", app @ ..] => self.find_apps(app).map(|_| Resolution::Suffix),
@@ -282,6 +327,10 @@ impl Zones {
             Some((apps, is_all)) => Some(self.addresses(apps, is_all, self.is_on_network)),
             None => {
                 let by_id = self.instance(labels).map(|instance| BTreeSet::from_iter(address_of(instance, self.is_on_network)));
+                if by_id.is_some() {
+                    // No app has the name of an instance, and there are too many to ask for each.
+                    self.lookups.borrow_mut().remove(&Topic::app(&join_from_root(labels)));
+                }
                 by_id.or_else(|| self.numbered_instance(labels))
             }
         }
@@ -329,9 +378,9 @@ impl Zones {
             ["leader" | "master" | "master0" | "marathon" | "chronos"] => Some(self.leader()),
             ["_leader" | "_master", "_tcp" | "_udp"] => Some(Resolution::Api),
             // An app with the name `framework` takes precedence.
-            ["_framework", "_tcp", "marathon"] if !self.tasks.contains_key("framework") => Some(Resolution::Api),
+            ["_framework", "_tcp", "marathon"] if self.apps_labelled("framework").is_none() => Some(Resolution::Api),
             ["_framework", "_tcp", "chronos"] => Some(Resolution::Api),
-            ["slave"] => Some(self.nodes(|_| true)),
+            ["slave"] => Some(self.nodes(Topic::nodes(), |_| true)),
             [app @ .., "marathon"] => self.in_marathon(app, self.is_on_network),
             [app @ .., "marathon", "slave"] => self.in_marathon(app, false),
             _ => None,
@@ -340,7 +389,7 @@ impl Zones {
 
     /// Resolves the name of an app in the domain of mesos-dns. `labels` are those before `marathon`.
     fn in_marathon(&self, labels: &[&str], is_direct: bool) -> Option<Resolution<'_>> {
-        let apps = |task: &[&str]| self.tasks.get(&task.join("-")).map(Vec::as_slice);
+        let apps = |task: &[&str]| self.apps_labelled(&task.join("-"));
         let [service @ .., protocol @ ("_tcp" | "_udp")] = labels else {
             // `web.shop` means the same as `web-shop`.
             return Some(Resolution::Addresses(self.addresses(apps(labels)?, false, is_direct)));
@@ -351,10 +400,10 @@ impl Zones {
                 (Some(port.strip_prefix('_')?), task)
             }
             // `_web.shop._tcp` is below `shop._tcp`.
-            task if apps(task).is_some() => return Some(Resolution::Suffix),
+            task if !task[0].starts_with('_') && apps(task).is_some() => return Some(Resolution::Suffix),
             task => (None, task),
         };
-        let apps = self.tasks.get(task.join("-").strip_prefix('_')?)?;
+        let apps = self.apps_labelled(task.join("-").strip_prefix('_')?)?;
         self.ports(apps, false, is_direct, |service| match port {
             Some(port) => find_port(service, port, Protocol::of(protocol)).into_iter().collect(),
             None => ports_for(service, Protocol::of(protocol)).collect(),
@@ -369,10 +418,11 @@ impl Zones {
     /// than a missing name.
     fn edges(&self) -> Resolution<'_> {
         let is_any_up = self.services.nodes.values().any(|node| node.is_edge && !node.is_down);
-        self.nodes(|node| node.is_edge && !(node.is_down && is_any_up))
+        self.nodes(Topic::edges(), |node| node.is_edge && !(node.is_down && is_any_up))
     }
 
-    fn nodes(&self, is_wanted: impl Fn(&ServiceNode) -> bool) -> Resolution<'_> {
+    fn nodes(&self, topic: Topic, is_wanted: impl Fn(&ServiceNode) -> bool) -> Resolution<'_> {
+        self.look_up(topic, self.services.covers(&Topic::nodes()));
         let wanted = self.services.nodes.values().filter(|node| is_wanted(node));
         Resolution::Addresses(wanted.map(|node| node.address).collect::<BTreeSet<_>>())
     }
@@ -382,7 +432,7 @@ impl Zones {
         let address = name.parse_arpa_name().ok().filter(|found| found.prefix_len() == found.max_prefix_len())?.addr();
         let authority = authority(&self.domain);
         let names = match address {
-            _ if self.hosts.contains_key(&address) => self.node_names(address).collect(),
+            _ if self.has_node_at(address) => self.node_names(address).collect(),
             // Other servers do not know these addresses, and servers that look up their clients would wait for them.
             IpAddr::V4(address) if self.services.network?.range.contains(address) => match self.instance_name_at(address) {
                 Some(name) => vec![name],
@@ -400,6 +450,7 @@ impl Zones {
     }
 
     fn instance_name_at(&self, address: Ipv4Addr) -> Option<Name> {
+        self.look_up(Topic::task_at(address.into()), self.tasks_at.contains_key(&address));
         let task = self.tasks_at.get(&address)?;
         let (app, service) = self.services.apps.get_key_value(self.services.addresses.get(task)?.scope.as_str())?;
         self.instance_name(app, task).filter(|_| service.instances.contains_key(task))
@@ -407,7 +458,8 @@ impl Zones {
 
     /// `None` if the app's id has a label that is too long for the DNS.
     fn instance_name(&self, app: &AppId, task: &TaskId) -> Option<Name> {
-        let labels = std::iter::once(task.as_str().rsplit('.').next()?).chain(dns_labels(app).into_iter().rev());
+        let name = dns_name(app);
+        let labels = std::iter::once(task.as_str().rsplit('.').next()?).chain(name.rsplit('.'));
         Name::from_labels(labels.map(str::as_bytes)).ok()?.append_domain(&self.domain).ok()
     }
 
@@ -417,19 +469,21 @@ impl Zones {
             ["_all", app @ ..] => (app, true),
             _ => (labels, false),
         };
-        self.apps.get(&join_from_root(labels)).map(|apps| (apps.as_slice(), is_all))
+        self.apps_named(labels).map(|apps| (apps.as_slice(), is_all))
     }
 
     /// Whether there are names of apps or nodes below this name.
     fn is_suffix(&self, labels: &[&str]) -> bool {
-        let has_nodes = matches!(labels, [name @ .., "node"] if has_names_below(&self.nodes, name));
-        has_nodes || has_names_below(&self.apps, labels)
+        let has_nodes =
+            |name: &[&str]| self.look_up_node(Topic::node(&join_from_root(name)).below(), has_names_below(&self.nodes, name));
+        matches!(labels, [name @ .., "node"] if has_nodes(name))
+            || self.look_up(Topic::app(&join_from_root(labels)).below(), has_names_below(&self.apps, labels))
     }
 
     fn instance(&self, labels: &[&str]) -> Option<&ServiceInstance> {
         let (instance_id, app) = labels.split_first()?;
         let task = |app: &AppId| TaskId::of_app(app, instance_id);
-        self.services_of(self.apps.get(&join_from_root(app))?).find_map(|(app, service)| service.instances.get(&task(app)))
+        self.services_of(self.apps_named(app)?).find_map(|(app, service)| service.instances.get(&task(app)))
     }
 
     /// The number is a part of the first label, because musl only searches for names without a dot.
@@ -438,7 +492,7 @@ impl Zones {
         let (name, digits) = first.rsplit_once('-')?;
         let number = digits.parse::<u32>().ok().filter(|number| number.to_string() == digits)?;
         let of_app = [&[name], group].concat();
-        let apps = self.apps.get(&join_from_root(&of_app))?;
+        let apps = self.apps_named(&of_app)?;
         let numbered = self.services_of(apps).flat_map(|(_, service)| service.instances.values());
         if let Some(started) = numbered.filter(|instance| instance.number == Some(number)).min_by_key(|instance| instance.state)
         {
@@ -447,7 +501,7 @@ impl Zones {
         let count_of = |apps: &Vec<AppId>| apps.iter().filter_map(|app| self.services.names.get(app)?.numbered).max();
         let Some(count) = count_of(apps) else {
             // An app without numbers hides the instances of its namesakes, but no machine and no app `db-1`.
-            let hides = further_up(&of_app).any(|other| self.apps.get(&join_from_root(&other)).and_then(count_of).is_some());
+            let hides = further_up(&of_app).any(|other| self.apps_named(&other).and_then(count_of).is_some());
             return hides.then(BTreeSet::new);
         };
         let launched = apps.iter().flat_map(|app| self.launched(app)).find(|task| task.number == Some(number));
@@ -550,9 +604,9 @@ fn named_apps(services: &Services) -> impl Iterator<Item = &AppId> {
         .map(|(app, _)| app)
 }
 
-/// The DNS labels of an app's name, starting from the root. A segment of its id may contain several.
-fn dns_labels(app: &AppId) -> Vec<&str> {
-    app.segments().flat_map(|segment| segment.rsplit('.')).collect()
+/// The further names of apps, each with its app.
+fn aliases(services: &Services) -> impl Iterator<Item = (&AppId, &AppId)> {
+    services.names.iter().flat_map(|(app, name)| name.aliases.iter().map(move |alias| (alias, app)))
 }
 
 /// The key of a name in the indexes that start from the root.
@@ -564,13 +618,6 @@ fn join_from_root(labels: &[&str]) -> String {
 fn has_names_below<T>(index: &BTreeMap<String, T>, labels: &[&str]) -> bool {
     let prefix = join_from_root(labels) + ".";
     index.range(prefix.clone()..).next().is_some_and(|(name, _)| name.starts_with(&prefix))
-}
-
-/// The label of an app in mesos-dns, from its DNS labels, which start from the root. mesos-dns shortens long labels. Two apps
-/// could then get the same name, so here such apps have no name in that zone.
-fn mesos_label(labels: &[&str]) -> Option<String> {
-    let label = labels.iter().rev().copied().collect::<Vec<_>>().join("-");
-    (label.len() <= LABEL_BYTES_MAX).then_some(label)
 }
 
 fn instances(service: &Service, is_all: bool) -> impl Iterator<Item = (&TaskId, &ServiceInstance)> {

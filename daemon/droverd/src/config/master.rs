@@ -255,6 +255,7 @@ pub(super) fn limits(reader: &mut Reader<'_>, default: Limits) -> Limits {
             default.agent_message as u64,
             size_within(64 << 10, 1 << 30, "64K", "1G"),
         )),
+        whole_copies: reader.value("whole_copies", default.whole_copies, size_within(1 << 10, 1 << 40, "1K", "1T")),
         head_timeout: reader.value("head_timeout", default.head_timeout, span),
         body_timeout: reader.value("body_timeout", default.body_timeout, span),
         idle_timeout: reader.value("idle_timeout", default.idle_timeout, span),

@@ -34,7 +34,10 @@ pub(super) fn agent_messages(bytes: &[u8]) {
             AgentMessage::Heartbeat => SessionInput::Heartbeat,
             AgentMessage::Statuses { statuses } => SessionInput::Statuses(statuses),
             AgentMessage::Goodbye { absence } => SessionInput::Goodbye(absence),
-            AgentMessage::ServicesApplied(_) | AgentMessage::Usage(_) | AgentMessage::ExecutorMessage(_) => continue,
+            AgentMessage::ServicesApplied(_)
+            | AgentMessage::UsedServices { .. }
+            | AgentMessage::Usage(_)
+            | AgentMessage::ExecutorMessage(_) => continue,
         };
         let Ok(answer) = session.handle(heard, &state, now) else { return };
         if let SessionEffect::Propose(commands) = answer {
@@ -79,6 +82,7 @@ pub(super) fn master_messages(bytes: &[u8]) {
             }
             MasterMessage::Ping
             | MasterMessage::Renew { .. }
+            | MasterMessage::ListServices { .. }
             | MasterMessage::Rejected { .. }
             | MasterMessage::Query { .. }
             | MasterMessage::CloseStream { .. }

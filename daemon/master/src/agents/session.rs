@@ -1,6 +1,7 @@
 //! The session of an agent: receives its messages, and sends it assignments and services when they change.
 
 use super::executors::ExecutorEvent;
+use super::used_services::{self, UsedServices};
 use super::{Agents, Contact, SESSIONS_MAX, SessionHandle, ToAgent, status, usage};
 use crate::frameworks::Frameworks;
 use crate::rush::RUSH_AGENTS;
@@ -75,6 +76,7 @@ impl Agents {
             protocol: Protocols::ours().oldest,
             claims_edge: false,
             services: ServiceFeed::None,
+            used_services: None,
             unsent_services: VecDeque::new(),
             service_permits: Arc::new(Semaphore::new(SERVICES_QUEUED_MAX)),
             confirms_services: false,
@@ -150,6 +152,8 @@ struct Session {
     /// Whether the agent is configured as an edge.
     claims_edge: bool,
     services: ServiceFeed,
+    /// `None` for an agent of an earlier release, which gets all.
+    used_services: Option<UsedServices>,
     /// Messages with services that were not sent yet. There may be more than the channel can hold.
     unsent_services: VecDeque<EncodedServices>,
     /// Permits for messages with services in the channel.
@@ -182,7 +186,7 @@ enum ServiceFeed {
     /// An edge: it forwards requests to the services. Kill requests and the reuse of ports wait for it.
     Edge(Box<ServiceWatcher>),
     /// Another agent: it needs them for its DNS server or for the cluster network.
-    Subscription(ServiceSubscription),
+    Subscription(Box<ServiceSubscription>),
 }
 
 /// Why a session was closed.
@@ -277,6 +281,7 @@ impl Session {
             timer.as_mut().reset(clock::instant(self.logic.next_deadline()));
             let needed = self.hold.as_ref().map(|hold| hold.entry);
             let held_until = self.hold.as_ref().map(|hold| hold.until);
+            let is_ready = self.is_ready_for_services();
             let result = tokio::select! {
                 () = async { tokio::time::sleep_until(held_until.expect("the guard has checked it")).await }, if held_until.is_some() => Ok(()),
                 arrived = lines.next() => match arrived {
@@ -306,7 +311,7 @@ impl Session {
                     changed.expect("the sender exists as long as the session");
                     self.assign()
                 }
-                update = self.services.next(needed), if self.unsent_services.is_empty() && self.unconfirmed.is_none() => {
+                update = self.services.next(needed), if is_ready => {
                     self.queue_services(update);
                     Ok(())
                 }
@@ -326,8 +331,37 @@ impl Session {
         }
     }
 
-    fn subscribe(&self) -> ServiceFeed {
-        ServiceFeed::Subscription(self.agents.service_publisher.subscribe(|| self.agents.follow_services(&self.consensus)))
+    fn is_ready_for_services(&self) -> bool {
+        let is_known =
+            matches!(self.services, ServiceFeed::Edge(_)) || self.used_services.as_ref().is_none_or(UsedServices::is_known);
+        is_known && self.unsent_services.is_empty() && self.unconfirmed.is_none()
+    }
+
+    fn subscribe(&mut self) -> ServiceFeed {
+        self.outdate_used_services();
+        ServiceFeed::Subscription(
+            self.agents.service_publisher.subscribe(|| self.agents.follow_services(&self.consensus)).into(),
+        )
+    }
+
+    fn outdate_used_services(&mut self) {
+        self.used_services.iter_mut().for_each(|used| used.is_outdated = true);
+    }
+
+    fn follow_used_services(&mut self) -> Result<(), CloseReason> {
+        let (Some(used), ServiceFeed::Subscription(subscription)) = (&mut self.used_services, &mut self.services) else {
+            return Ok(());
+        };
+        used.update(subscription, || {
+            let agent = self.logic.agent();
+            let is_of_master = self.consensus.members().iter().any(|master| is_agent_of(agent.as_str(), master.id));
+            self.consensus.read(|state| used_services::needed(state, agent, self.subnet.is_some(), is_of_master))
+        });
+        // The request makes the agent discard an incomplete update.
+        if !self.unsent_services.is_empty() || std::mem::replace(&mut used.is_requested, true) {
+            return Ok(());
+        }
+        self.send(MasterMessage::ListServices { bytes_max: self.agents.line_bytes_max as u64 }.into())
     }
 
     fn is_edge(&self) -> bool {
@@ -376,6 +410,7 @@ impl Session {
         if matches!(self.services, ServiceFeed::Deferred) && self.subnet.is_some() {
             self.services = self.subscribe();
         }
+        self.follow_used_services()?;
         if let Some(index) = self.services_entry
             && self.subnet != self.sent_subnet
             && self.unsent_services.is_empty()
@@ -383,7 +418,8 @@ impl Session {
             let unconfirmed = self.unconfirmed.take();
             self.queue_services(EncodedUpdate { is_full: false, changes: Vec::new(), index, unconfirmed });
         }
-        let sent = self.services_entry.filter(|_| self.unsent_services.is_empty());
+        let lacks_some = matches!(&self.services, ServiceFeed::Subscription(subscription) if subscription.has_new_interest());
+        let sent = self.services_entry.filter(|_| self.unsent_services.is_empty() && !lacks_some);
         let due = self.hold.take_if(|hold| sent >= Some(hold.entry) || Instant::now() >= hold.until);
         due.into_iter().flat_map(|hold| hold.messages).try_for_each(|message| self.send(message.into()))
     }
@@ -401,7 +437,9 @@ impl Session {
         self.consensus.read(|state| {
             self.logic.set_edges(edges, events.last_index(), clock::time_and_monotonic());
             let agent = state.agents.get(self.logic.agent()).filter(|agent| agent.info.network.is_some());
-            self.subnet = agent.and_then(|agent| state.subnet_of(&agent.info.id));
+            let subnet = agent.and_then(|agent| state.subnet_of(&agent.info.id));
+            self.used_services.iter_mut().for_each(|used| used.is_outdated |= subnet != self.subnet);
+            self.subnet = subnet;
             call(&mut self.logic, state)
         })
     }
@@ -417,8 +455,9 @@ impl Session {
             (self.services, self.services_entry) = (ServiceFeed::None, None);
             return;
         }
-        self.services_entry = Some(index);
-        if self.subnet != self.sent_subnet.filter(|_| !is_full) {
+        // The copy from an earlier session can have any subnet.
+        let is_resumed = self.services_entry.replace(index).is_none() && !is_full;
+        if is_resumed || self.subnet != self.sent_subnet.filter(|_| !is_full) {
             changes.extend(EncodedChanges::encode(&[ServiceChange::SetSubnet { subnet: self.subnet }]));
         }
         self.sent_subnet = self.subnet;
@@ -439,6 +478,7 @@ impl Session {
             SessionOutput::Ping => return self.send(MasterMessage::Ping.into()),
             SessionOutput::Assign(assignment) => {
                 metrics::ASSIGNMENTS.inc([]);
+                self.outdate_used_services();
                 for task in &assignment.tasks {
                     let (agent, generation, kill_reason) = (self.logic.agent(), assignment.generation, task.kill.as_deref());
                     debug!(task_id = %task.id, generation, ends = kill_reason, "{} is assigned to {agent}", task.id);
@@ -509,11 +549,15 @@ impl Session {
                 follows_services,
                 answers_queries,
                 confirms_services,
+                lists_services,
                 directories,
                 ..
             } => {
                 (gets_services, can_reply, listed) = (follows_services || info.is_edge, answers_queries, directories);
                 (self.confirms_services, self.claims_edge) = (confirms_services, info.is_edge);
+                if lists_services {
+                    self.used_services.get_or_insert_default();
+                }
                 self.protocol = self.negotiate(Protocols::of_hello(protocol, oldest))?;
                 self.check_is_only_machine(&info.boot_id).await?;
                 SessionInput::Hello(info)
@@ -531,6 +575,14 @@ impl Session {
                         self.agents.update_edges(|edges| edges.received(self.logic.agent(), self.number, report));
                     }
                     ServiceFeed::Subscription(_) | ServiceFeed::Deferred | ServiceFeed::None => self.unconfirmed = None,
+                }
+                return Ok(());
+            }
+            AgentMessage::UsedServices { topics, inventory } => {
+                self.used_services.get_or_insert_default().set_asked(topics);
+                // It does not include what this session has sent.
+                if let (ServiceFeed::Subscription(subscription), Some(_), 0) = (&mut self.services, &inventory, self.revision) {
+                    subscription.inventory = inventory;
                 }
                 return Ok(());
             }

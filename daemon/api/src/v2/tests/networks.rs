@@ -154,6 +154,8 @@ fn errors_of_networks_and_routes_have_their_paths() {
         (json!({ "network": "shop" }), "/network"),
         (json!({ "network": "host", "networks": [{ "mode": "container" }] }), "/network"),
         (json!({ "network": "bridge", "image": null, "cmd": "x" }), "/network"),
+        (json!({ "network": "host", "aliases": ["db"] }), "/aliases"),
+        (json!({ "network": "cluster", "aliases": ["../db"] }), "/aliases(0)"),
         (json!({ "network": "host", "stableAddress": true }), "/stableAddress"),
         (json!({ "network": "host", "reachableFrom": ["/a"] }), "/reachableFrom"),
         (json!({ "reachableFrom": ["a b", 1] }), "/reachableFrom(0) /reachableFrom(1)"),

@@ -2,6 +2,7 @@
 
 use crate::model::ids::{AppId, BadName, GroupId, JobName, NAME_BYTES_MAX, Role};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -78,6 +79,18 @@ impl Scope {
     pub fn is_within(&self, other: &Scope) -> bool {
         other.as_str() == "/"
             || self.0.strip_prefix(other.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+
+    /// The names under which others can admit a task of this scope: its zone, and each scope around it.
+    pub fn audiences(&self) -> BTreeSet<String> {
+        let text = self.as_str();
+        let around = text.match_indices('/').map(|(at, _)| &text[..at]).filter(|path| !path.is_empty());
+        around.chain(["/", text]).map(str::to_owned).chain(self.admitted(&[])).collect()
+    }
+
+    /// The [audiences](Scope::audiences) that may reach a task of this scope.
+    pub fn admitted(&self, reachable_from: &[Scope]) -> impl Iterator<Item = String> {
+        reachable_from.iter().map(Scope::to_string).chain([format!("zone:{}", self.zone())])
     }
 
     /// Whether a task of this scope may open connections to one of `target`, whose definition has `reachable_from`.

@@ -1,5 +1,5 @@
 use super::*;
-use drover_core::decide::services::ServicePort;
+use drover_core::decide::services::{AppName, Interest, Parts, Selection, ServiceChange, ServicePort};
 use drover_core::model::ids::AgentId;
 
 fn port(name: Option<&str>, tcp: bool, udp: bool) -> ServicePort {
@@ -39,8 +39,42 @@ fn zones(apps: impl IntoIterator<Item = (AppId, Arc<Service>)>) -> Zones {
     zones
 }
 
-/// The response in short form; `-` for a name without records of this type.
+/// The response in short form; `-` for a name without records of this type. A node of a large cluster must get to the same one.
 fn ask(zones: &Zones, question: &str) -> String {
+    let (expected, parts) = (ask_once(zones, question), Parts::from(&*zones.services));
+    let empty = Zones::new(zones.domain.clone(), zones.mesos.clone(), zones.api_port);
+    let mut partial = Zones { is_on_network: zones.is_on_network, task: zones.task, ..empty };
+    let mut interest = Interest { needed: zones.is_on_network.then(Topic::nodes).into_iter().collect(), ..Interest::default() };
+    loop {
+        let mut copy = Services { leader: zones.services.leader, subnet: zones.services.subnet, ..Services::default() };
+        for list in Selection::default().next(&parts, Some(&interest), 0).changes_since(&Selection::default()) {
+            serde_json::from_str::<Vec<ServiceChange>>(list.get()).unwrap().into_iter().for_each(|change| copy.apply(change));
+        }
+        partial.set_services(&Arc::new(copy));
+        let (answer, lookups) = (ask_once(&partial, question), partial.take_lookups());
+        if lookups.iter().all(|(topic, is_found)| *is_found || partial.services.covers(topic)) {
+            assert_eq!(answer, expected, "{question} with {interest:?}");
+            return answer;
+        }
+        interest.asked.extend(lookups.into_keys());
+    }
+}
+
+#[test]
+fn an_alias_leads_to_its_apps_unless_an_app_has_that_name() {
+    let apps = [("/shop/a", 1), ("/shop/b", 2)].map(|(app, number)| service(app, &[(number, InstanceState::Ready)]));
+    let (mut zones, id) = (zones(apps), |text| AppId::parse(text).unwrap());
+    let mut services = Services::clone(&zones.services);
+    for (app, aliases) in [("/shop/a", ["/shop/both", "/shop/b"]), ("/shop/b", ["/shop/both", "/shop/my-db"])] {
+        services.names.insert(id(app), AppName { aliases: aliases.map(id).into(), ..AppName::default() });
+    }
+    zones.set_services(&Arc::new(services));
+    for (name, answer) in [("both", "10.0.0.1, 10.0.0.2"), ("b", "10.0.0.2"), ("my_db", "10.0.0.2")] {
+        assert_eq!(ask(&zones, &format!("{name}.shop.drover.internal A")), answer);
+    }
+}
+
+fn ask_once(zones: &Zones, question: &str) -> String {
     let (name, kind) = question.split_once(' ').unwrap();
     match zones.answer(&Name::from_ascii(format!("{name}.")).unwrap(), kind.parse().unwrap(), 0) {
         Answer::Refused => "refused".to_owned(),
