@@ -51,7 +51,7 @@ def measure(enclosure) -> Report:
 
     loopback()
     master = Master(enclosure.directory)
-    agents = Agents(enclosure.directory, master, AGENTS)
+    agents = Agents(enclosure.directory, master.data, AGENTS)
     agents.wait_counted(f"{AGENTS} agents are connected", SECONDS_MAX, connected=AGENTS)
     asyncio.run(_measure_schedulers(master, report))
     return report

@@ -58,7 +58,7 @@ def fire_slots(place: Path, report: Report, is_burst: bool) -> None:
     kind, due = ("burst", "in the same millisecond") if is_burst else ("even", "evenly over the second")
     place.mkdir()
     master = Master(place)
-    agents = Agents(place, master, AGENTS, 0)
+    agents = Agents(place, master.data, AGENTS, 0)
     agents.wait_counted(f"{AGENTS} agents are connected", 60, connected=AGENTS)
     start = math.ceil(time.time()) + LEAD
     firsts = {f"job-{each}": start * 1000 + (0 if is_burst else each * 1000 // count) for each in range(count)}

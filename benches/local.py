@@ -109,22 +109,22 @@ class Master(Daemons):
     def cpu(self) -> float:
         return machine.cpu_seconds(self.process.pid)
 
-    def memory(self) -> int:
-        """Its resident memory in bytes."""
-        return int(re.search(r"^VmRSS:\s+(\d+) kB", Path(f"/proc/{self.process.pid}/status").read_text(), re.M)[1]) * 1024
+    def memory(self, field: str = "VmRSS") -> int:
+        """Its resident memory in bytes; with `VmHWM`, the most that it has had."""
+        return int(re.search(rf"^{field}:\s+(\d+) kB", Path(f"/proc/{self.process.pid}/status").read_text(), re.M)[1]) * 1024
 
 
 class Agents(Daemons):
-    """Simulated agents. They connect after the first call of `counted`."""
+    """Simulated agents. The first `count` connect at each call of `counted`."""
 
-    def __init__(self, directory: Path, master: Master, count: int, with_dns: int | None = None):
+    def __init__(self, directory: Path, master_data: Path, count: int, with_dns: int | None = None):
         super().__init__("agents", directory)
         self.count = count
         identities = self.directory / "identities"
         identities.mkdir()
         # Only the master may use the disk.
         mount("tmpfs", str(identities), "tmpfs")
-        argv = [machine.LOAD, "agents", "--master", master.data, "--directory", identities, "--count", count]
+        argv = [machine.LOAD, "agents", "--master", master_data, "--directory", identities, "--count", count]
         argv += [] if with_dns is None else ["--dns", with_dns]
         with host.step(f"creating certificates for {count} agents"):
             self.process = self.start(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -137,7 +137,7 @@ class Agents(Daemons):
         return json.loads(line)
 
     def counted(self) -> dict:
-        self.process.stdin.write("\n")
+        self.process.stdin.write(f"{self.count}\n")
         self.process.stdin.flush()
         return self._read()
 

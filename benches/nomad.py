@@ -1,4 +1,4 @@
-"""drover beside Nomad on the same nodes: starts, stops, memory, registered jobs, failover, the loss of a node, and the idle cluster.
+"""drover beside Nomad on the same nodes: starts, stops, updates, drains, memory, registered jobs, failover, the loss of a node, and the idle cluster.
 
 Three nodes have a master and a server of Nomad, and three an agent and a client. One code measures both from outside: a task runs when its
 UDP packet arrives, and is stopped when its process has exited. `orchestrators.py` has what differs, and docs/internals/benchmarks.md the method.
@@ -29,10 +29,14 @@ from machine import read
 from orchestrators import Drover, Nomad, Orchestrator, processes
 from report import Ratio, Report, Table, number, spread
 
-START_TARGET = 3
+START_TARGET, REPLACEMENT_TARGET = 4, 3
+UPDATED, DRAINED = 20, 50
+# An HTTP server whose start costs little. Each side sets one of the variables.
+SERVER = r"""systemd-socket-activate --listen=$PORT0$NOMAD_PORT_http --accept --inetd /bin/sed -n '/^\r$/{s|^|HTTP/1.0 200 OK\r\n|p;q}'"""
 TASKS, JOBS, CLIENTS, IDLE_SECONDS = 100, 1000, 32, 10
 # Each part has at least the first number of rounds, and up to the second while they fit into its seconds.
 ROUNDS = {"idle": (3, 3, 30), "one": (5, 15, 35), "many": (3, 5, 150), "loss": (3, 5, 110), "failover": (3, 7, 55), "jobs": (3, 5, 20)}
+ROUNDS |= {"update": (3, 5, 90), "drain": (3, 3, 150)}
 # Seconds between two attempts to write during a failover.
 ATTEMPT_INTERVAL = 0.025
 # A start renews a node's heartbeat. This much later it has its average age: Nomad sends one every 10 to 20 s, and drover every 3 s.
@@ -54,6 +58,8 @@ def rows() -> list[Row]:
         Row("start-one", "seconds from the request until one task runs", START_TARGET),
         Row("start-many", f"seconds from the request until {TASKS} tasks run", START_TARGET),
         Row("stop", f"seconds from the request until {TASKS} tasks are stopped"),
+        Row("update", f"seconds for a rolling update of {UPDATED} tasks with HTTP checks", REPLACEMENT_TARGET),
+        Row("drain", f"seconds from a drain until the node's {DRAINED} tasks run elsewhere", REPLACEMENT_TARGET),
         Row("task-memory", "MiB of the nodes' processes for each task"),
         Row("jobs", f"jobs that {CLIENTS} clients register per second", is_rate=True),
         Row("failover", "seconds from the kill of the leader until the next write"),
@@ -75,6 +81,8 @@ def measure(enclosure: Any) -> Report:
     both.idle()
     both.start_one()
     both.start_many()
+    both.update()
+    both.drain()
     # Before the failovers, because a new leader of Nomad waits five minutes for the first heartbeat of each node.
     both.lose_nodes()
     both.lose_leaders()
@@ -140,6 +148,30 @@ class Comparison:
             self._record("task-memory", side, grown / TASKS / MIB)
             self._record("stop", side, self._stop(side, app))
 
+    def update(self) -> None:
+        for side in itertools.chain.from_iterable(self._rounds("update")):
+            app = next(self._names)
+            self._serve(side, app, UPDATED, 1)
+            self._record("update", side, self._serve(side, app, UPDATED, 2))
+            side.stop(side.leader(), app)
+            side.wait("nothing is left of the tasks", side.clean_up)
+
+    def drain(self) -> None:
+        drained, *others = self.nodes.agents
+        for side in itertools.chain.from_iterable(self._rounds("drain")):
+            app, leader = next(self._names), side.leader()
+            for node in others:
+                side.change_node(leader, node, "cordon")
+            self._serve(side, app, DRAINED, 1)
+            for node in others:
+                side.change_node(leader, node, "resume")
+            asked_at = time.monotonic()
+            side.change_node(leader, drained, "drain")
+            self._record("drain", side, self._arrival(side, app, 2 * DRAINED) - asked_at)
+            side.stop(leader, app)
+            side.wait("nothing is left of the tasks", side.clean_up)
+            side.change_node(leader, drained, "resume")
+
     def lose_nodes(self) -> None:
         """A power failure hits both, so they share each round."""
         agents = self.nodes.agents
@@ -195,12 +227,23 @@ class Comparison:
         """Returns the name of a new app, and the seconds until its last packet. No request disturbs the cluster in that time."""
         side.wait("the cluster is whole", side.is_whole)
         app, leader = next(self._names), side.leader()
-        argv = ["/bin/bash", "-c", f"printf {app} >/dev/udp/{OWN_ADDRESS}/{self._socket.getsockname()[1]}; exec /bin/sleep infinity"]
+        argv = self._argv(app, "/bin/sleep infinity")
         asked_at = time.monotonic()
         side.start(leader, app, count, argv)
         seconds = self._arrival(side, app, count) - asked_at
         side.wait(f"the leader reports {count} running tasks", lambda: side.running(app) == count)
         return app, seconds
+
+    def _argv(self, app: str, command: str) -> list[str]:
+        return ["/bin/bash", "-c", f"printf {app} >/dev/udp/{OWN_ADDRESS}/{self._socket.getsockname()[1]}; exec {command}"]
+
+    def _serve(self, side: Orchestrator, app: str, count: int, version: int) -> float:
+        """Returns the seconds until the leader reports that this version is deployed."""
+        leader, asked_at = side.leader(), time.monotonic()
+        side.serve(leader, app, count, self._argv(app, f"{SERVER} # {version}"))
+        self._arrival(side, app, version * count)
+        side.wait("the version is deployed", lambda: side.is_deployed(app))
+        return time.monotonic() - asked_at
 
     def _arrival(self, side: Orchestrator, app: str, count: int) -> float:
         """Waits for this number of packets of an app, and returns the time of the last one."""

@@ -18,6 +18,7 @@ from machine import read
 
 NOMAD_VERSION = "1.11.3"
 NOMAD_DATA = "/var/lib/nomad"
+NOMAD_SPREAD = [{"Attribute": "${node.unique.id}", "Weight": 100}]
 # It restarts after the same time as drover's units.
 NOMAD_UNIT = """\
 [Unit]
@@ -99,6 +100,19 @@ class Orchestrator(ABC):
         """Requests a new app whose tasks are spread over the agents."""
 
     @abstractmethod
+    def serve(self, leader: Any, app: str, count: int, argv: list[str]) -> None:
+        """Requests an app, or a new version of it, with a port and an HTTP check each second. An update or a drain may stop a fifth of its
+        tasks at a time, starts no additional ones, and continues as soon as a check has passed."""
+
+    @abstractmethod
+    def is_deployed(self, app: str) -> bool:
+        """Whether the last deployment has succeeded."""
+
+    @abstractmethod
+    def change_node(self, leader: Any, node: Any, action: str) -> None:
+        """`action`: cordon, drain or resume."""
+
+    @abstractmethod
     def running(self, app: str) -> int:
         """The number of tasks that the leader reports as running."""
 
@@ -153,6 +167,17 @@ class Drover(Orchestrator):
     def start(self, leader: Any, app: str, count: int, argv: list[str]) -> None:
         self.ask(leader, "POST", "/v2/apps", {"id": f"/{app}", "args": argv, "instances": count, "cpus": 0.1, "mem": 32, "portDefinitions": []})
 
+    def serve(self, leader: Any, app: str, count: int, argv: list[str]) -> None:
+        check = {"path": "/", "intervalSeconds": 1, "timeoutSeconds": 1}
+        update = {"healthChecks": [check], "upgradeStrategy": {"minimumHealthCapacity": 0.8, "maximumOverCapacity": 0}}
+        self.ask(leader, "PUT", f"/v2/apps/{app}", {"id": f"/{app}", "args": argv, "instances": count, "cpus": 0.1, "mem": 32, **update})
+
+    def is_deployed(self, app: str) -> bool:
+        return not self.nodes.ask("GET", "/v2/deployments")
+
+    def change_node(self, leader: Any, node: Any, action: str) -> None:
+        self.ask(leader, "POST", f"/drover/v1/nodes/{node.name}/{action}")
+
     def running(self, app: str) -> int:
         return len(self.nodes.running(f"/{app}"))
 
@@ -193,8 +218,29 @@ class Nomad(Orchestrator):
         return len(logs) == 1 and len(voters) == len(self.nodes.masters) and len(ready) == len(self.nodes.agents)
 
     def start(self, leader: Any, app: str, count: int, argv: list[str]) -> None:
-        spread = [{"Attribute": "${node.unique.id}", "Weight": 100}]
-        self.ask(leader, "POST", self.jobs_path, self._job(app, count, argv, Type="service", Spreads=spread))
+        self.ask(leader, "POST", self.jobs_path, self._job(app, count, argv, Type="service", Spreads=NOMAD_SPREAD))
+
+    def serve(self, leader: Any, app: str, count: int, argv: list[str]) -> None:
+        job, second = self._job(app, count, argv, Type="service", Spreads=NOMAD_SPREAD), 10**9
+        update = {"MaxParallel": count // 5, "HealthCheck": "checks", "MinHealthyTime": 0}
+        check = {"Type": "http", "Path": "/", "Interval": second, "Timeout": second}
+        job["Job"]["TaskGroups"][0] |= {
+            "Update": update, "Migrate": update, "Networks": [{"DynamicPorts": [{"Label": "http"}]}],
+            "Services": [{"Name": app, "Provider": "nomad", "PortLabel": "http", "Checks": [check]}],
+        }  # fmt: skip
+        self.ask(leader, "POST", self.jobs_path, job)
+
+    def is_deployed(self, app: str) -> bool:
+        return bool(self._get(f"/v1/job/{app}/deployment")["Status"] == "successful")
+
+    def change_node(self, leader: Any, node: Any, action: str) -> None:
+        [found] = [each["ID"] for each in self._get("/v1/nodes") if each["Name"] == node.name]
+        path, body = {
+            "cordon": ("eligibility", {"Eligibility": "ineligible"}),
+            "drain": ("drain", {"DrainSpec": {"Deadline": 3600 * 10**9}}),
+            "resume": ("drain", {"DrainSpec": None, "MarkEligible": True}),
+        }[action]
+        self.ask(leader, "POST", f"/v1/node/{found}/{path}", body)
 
     def running(self, app: str) -> int:
         return int(self._get(f"/v1/job/{app}/summary")["Summary"]["main"]["Running"])

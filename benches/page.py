@@ -60,7 +60,7 @@ def _measure(enclosure) -> Report:
 
     fixed = reference.measure()
     master = Master(enclosure.directory)
-    agents = Agents(enclosure.directory, master, SIZE["agents"])
+    agents = Agents(enclosure.directory, master.data, SIZE["agents"])
     agents.wait_counted(f"{SIZE['agents']} agents are connected", 120, connected=SIZE["agents"])
     tasks, seconds = _start_tasks(master, agents)
     report.notes.append(f"{tasks} tasks on {SIZE['agents']} nodes, started in {seconds:.0f} s.")

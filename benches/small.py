@@ -6,8 +6,8 @@ from typing import Any
 # For each benchmark, the constants of its module that get another value.
 SIZES: dict[str, dict[str, Any]] = {
     "nomad": {
-        "TASKS": 6, "JOBS": 64, "IDLE_SECONDS": 1,
-        "ROUNDS": dict.fromkeys(["idle", "many", "loss", "failover", "jobs"], (1, 1, 0)) | {"one": (2, 2, 0)},
+        "TASKS": 6, "UPDATED": 5, "DRAINED": 5, "JOBS": 64, "IDLE_SECONDS": 1,
+        "ROUNDS": dict.fromkeys(["idle", "many", "update", "drain", "loss", "failover", "jobs"], (1, 1, 0)) | {"one": (2, 2, 0)},
     },
     "writes": {"TARGETS": {1: 1.0, 8: 1.0}, "ROUNDS": 1, "SECONDS": 1, "MORE_JOBS": 20},
     "app-writes": {"CLIENTS": [1, 8], "ROUNDS": 1, "SECONDS": 1},
@@ -30,7 +30,9 @@ SIZES: dict[str, dict[str, Any]] = {
     "allocate": {"SIZES": [50, 100], "AGENTS": 20, "WARM_UP_SECONDS": 0.5, "SECONDS": 1},
     "probes": {"TASKS": 50, "ROUNDS": 1},
     "edge": {"ROUNDS": 1, "APPS": 20, "CHANGES": 10},
-    "agents": {"CASES": [(20, 5), (20, 20)], "INSTANCES": 50, "IDLE_SECONDS": 1},
+    "agents": {"CASES": [(20, "cluster"), (20, "host")], "INSTANCES": 50, "GROUPS": 5, "IDLE_SECONDS": 1},
+    "peers": {"SIZES": (3, 10), "TASKS": 4, "ROUNDS": 1, "HANDSHAKE_SECONDS": 0},
+    "podman": {"ROUNDS": 1},
     "page": {"SIZE": {"agents": 20, "tasks": 200}, "PAGES": [0, 2], "ROUNDS": 1, "SECONDS": 2, "OPEN_SECONDS": 1},
 }  # fmt: skip
 

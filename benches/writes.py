@@ -17,7 +17,7 @@ from lab import host
 from local import Daemons
 from report import Ratio, Report, Table, number, spread
 
-TARGETS = {1: 1.0, 32: 2.0, 256: 4.0}
+TARGETS = {1: 1.0, 32: 1.5, 256: 2.0}
 ROUNDS = 5
 SECONDS = 2.0
 # Number of additional jobs, to measure the cost of a larger state.

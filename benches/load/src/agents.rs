@@ -1,12 +1,13 @@
 //! Simulates thousands of agents in one process.
 //!
 //! The certificate authority in the master's data directory issues their certificates directly, without join tokens. For each
-//! line of input, the program prints a line of counters. The agents stop when the input is closed:
+//! line of input, which has the number of agents that are to run, the program prints a line of counters. The agents
+//! stop when the input is closed:
 //!
 //! ```text
 //! ──▶ {"identities": 1000, …}       every agent has a certificate
-//! line ──▶ {"connected": 0, …}      all start to connect, as after a power failure
-//! line ──▶ {"connected": 1000, …}
+//! 1000 ──▶ {"connected": 0, …}      all start to connect, as after a power failure
+//! 1000 ──▶ {"connected": 1000, …}
 //! ```
 
 use anyhow::{Context, ensure};
@@ -14,6 +15,7 @@ use drover_agent::{SimulationTotals, simulate};
 use drover_core::model::ability::Ability;
 use drover_core::model::agent::{AgentInfo, TASKS_MAX, unreserved};
 use drover_core::model::ids::AgentId;
+use drover_core::model::network::NodeNetwork;
 use drover_core::model::resources::{Ports, Scalars};
 use drover_pki::{Authority, Credentials, Role, directory};
 use serde_json::{Value, json};
@@ -37,7 +39,7 @@ pub(crate) struct Options {
     /// Number of agents.
     #[arg(long, default_value_t = 1000)]
     count: usize,
-    /// Number of agents with a DNS server, which receive all addresses. Default: all.
+    /// Number of agents with a DNS server. Default: all.
     #[arg(long)]
     dns: Option<usize>,
 }
@@ -55,12 +57,11 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<Value> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("cannot start the runtime")?;
     let totals: &'static SimulationTotals = Box::leak(Box::default());
     let shutdown = CancellationToken::new();
-    let mut not_started = Some(agents.into_iter().enumerate());
+    let mut not_started = agents.into_iter().enumerate().peekable();
     for line in std::io::stdin().lines() {
-        line.context("cannot read standard input")?;
-        if let Some(agents) = not_started.take() {
-            runtime.spawn(start(agents, options.dns.unwrap_or(options.count), totals, shutdown.clone()));
-        }
+        let count: usize = line.context("cannot read standard input")?.parse()?;
+        let agents = std::iter::from_fn(|| not_started.next_if(|(number, _)| *number < count)).collect();
+        runtime.spawn(start(agents, options.dns.unwrap_or(options.count), totals, shutdown.clone()));
         println!("{}", counters(totals));
     }
     shutdown.cancel();
@@ -70,7 +71,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<Value> {
 /// Starts the agents as fast as the leader admits them. Real nodes have their own processors for TLS handshakes. Here, thousands of
 /// simultaneous handshakes would only delay each other until the leader closes the connections.
 async fn start(
-    agents: impl Iterator<Item = (usize, Credentials)>,
+    agents: Vec<(usize, Credentials)>,
     with_dns: usize,
     totals: &'static SimulationTotals,
     shutdown: CancellationToken,
@@ -82,7 +83,10 @@ async fn start(
         let id = AgentId::new(credentials.identity.id.clone());
         let address = Ipv4Addr::from_bits(u32::from(Ipv4Addr::new(127, 1, 0, 0)) + number as u32);
         let abilities = [Ability::SteadyHeartbeats.as_str().to_owned()].into();
-        let info = AgentInfo { address: Some(IpAddr::V4(address)), abilities, ..node(id, node_name(number)) };
+        // Any 32 bytes are a key. The handshakes of a real node go to a closed port of its own.
+        let (public_key, endpoint) = (Some(format!("{number:A<43}=")), Some((address, 9).into()));
+        let network = Some(NodeNetwork { public_key, endpoint, problem: None });
+        let info = AgentInfo { address: Some(IpAddr::V4(address)), abilities, network, ..node(id, node_name(number)) };
         tokio::spawn(simulate(credentials, info, number < with_dns, totals, shutdown.clone()));
     }
 }
@@ -118,6 +122,7 @@ fn counters(totals: &SimulationTotals) -> Value {
         "connected": totals.connected.load(Ordering::Relaxed),
         "running": totals.running.load(Ordering::Relaxed),
         "statuses": totals.statuses.load(Ordering::Relaxed),
-        "service_changes": totals.service_changes.load(Ordering::Relaxed),
+        "informed": totals.informed.load(Ordering::Relaxed),
+        "resolved": totals.resolved.load(Ordering::Relaxed),
     })
 }
