@@ -91,7 +91,6 @@ let
       isKept = "drover restarts apps and retries jobs. To configure this, use `backoffSeconds` of an app, or `retries` of a job";
     in
     {
-      aliases = "drover chooses the names of units";
       before = "use `after` of the other app or job";
       bindsTo = runsElsewhere;
       conflicts = "keep apps apart with `constraints`";
@@ -130,6 +129,7 @@ let
     startAt = "only jobs have a schedule; use services.drover.jobs";
   };
   refusedForJobs = refused // {
+    aliases = "only apps have further names, and drover chooses those of units";
     documentation = "use `description`";
     healthChecks = "only apps have health checks; a run succeeds if its program exits with 0";
     instances = "a job has runs instead; for one on each node, use `everyNode`, and for a program that keeps running, use services.drover.apps";

@@ -24,6 +24,7 @@ in
         key = "/run/secrets/shop/key.pem";
       };
       network = "cluster";
+      aliases = [ "tunnel" ];
       instances = 2;
     };
 
