@@ -1,5 +1,5 @@
 # nodes: masters=1 agents=2 vm=false images=true alone=true long=true
-"""A rotation revokes the certificates that it replaces. A node that was removed before it, while it was away, still stops its tasks when it
+"""Only the certificates of a stolen machine are revoked. A node that was removed before a rotation, while it was away, still stops its tasks when it
 returns, and a client with the former ca.pem gets a warning."""
 
 master, (outside, away) = masters[0], agents
@@ -22,9 +22,10 @@ deploy(sleeper("/web", 1, constraints=[["hostname", "IS", away.name]], routes=[{
 away.succeed("systemctl stop droverd-agent")
 master.succeed(f"cp {CA} /root/former.pem", f"drover nodes remove {away.name} --force --yes")
 
-with subtest("the former certificate is revoked"):
+with subtest("an ordinary rotation revokes nothing"):
     t.assertNotIn("pending", master.succeed("drover cluster rotate --yes"))
-    t.assertEqual([status_of(former), status_of(served_serial())], ["Revoked", "Valid"])
+    eventually("the edge has a new certificate", lambda: served_serial() != former)
+    exposed = served_serial()
 
 with subtest("the removed node stops its tasks"):
     away.succeed(f"systemctl is-active '{task['unit']}'", "systemctl start droverd-agent")
@@ -35,3 +36,7 @@ with subtest("the client warns of the former authority"):
     for file, warnings in (("/root/former.pem", 1), (CA, 0)):
         said = master.succeed(f"drover --addr https://{master.name} --ca {file} --api-token-file /root/token apps list 2>&1")
         t.assertEqual(said.count("from before a rotation"), warnings)
+
+with subtest("the certificate that a stolen machine could have is revoked"):
+    t.assertNotIn("pending", master.succeed(f"drover nodes remove {away.name} --compromised --force --yes"))
+    t.assertEqual([status_of(serial) for serial in (former, exposed, served_serial())], ["Valid", "Revoked", "Valid"])

@@ -141,7 +141,7 @@ impl<'a> Planner<'a> {
         let (mut changes, mut used, mut unused) = (Vec::new(), 0, 0);
         for (host, record) in records {
             // No order replaces these.
-            if (!hosts.contains_key(host) || record.supplied.is_some()) && self.state.has_former_certificate(record) {
+            if (!hosts.contains_key(host) || record.supplied.is_some()) && self.state.has_exposed_certificate(record) {
                 let mut to = record.clone();
                 to.withdraw(self.now);
                 changes.push(CertificateChange::put(host, to));

@@ -137,7 +137,7 @@ pub struct HostRecord {
     pub supplied: Option<Validity>,
     /// Whether notifiers have got the notice that it is expiring.
     pub is_notified: bool,
-    /// Its certificates from before a rotation that edges no longer need. Each is revoked at its [`Issued::ask_at`].
+    /// Its certificates that a compromised machine could read, and that edges no longer need. Each is revoked at its [`Issued::ask_at`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub to_revoke: Vec<Issued>,
 }

@@ -5,7 +5,7 @@
 //! the certificates of host names with one are ordered again.
 
 use crate::model::backup::Destination;
-use crate::model::ids::SecretName;
+use crate::model::ids::{SecretKeyId, SecretName};
 use crate::model::secret::{SealedValue, SecretRef};
 use crate::model::table::Table;
 use crate::model::time::Timestamp;
@@ -60,6 +60,9 @@ pub struct Exposure {
     pub at: Timestamp,
     /// The secrets, each with the versions whose values they could read.
     pub secrets: BTreeMap<SecretName, BTreeSet<u64>>,
+    /// The keys with which the certificates of that time are sealed.
+    #[serde(default)]
+    pub keys: BTreeSet<SecretKeyId>,
 }
 
 /// The content of [`Command::ChangeKeys`](crate::state::Command::ChangeKeys).

@@ -26,9 +26,11 @@ impl ClusterState {
         self.secret_key.as_ref() != Some(&value.key)
     }
 
-    /// Whether the certificate of a host name is from before a rotation.
-    pub fn has_former_certificate(&self, record: &HostRecord) -> bool {
-        self.rotation.authority.is_some() && record.issued.as_ref().is_some_and(|issued| self.has_former_key(&issued.key))
+    /// Whether a compromised machine could read the certificate of a host name, and a rotation has followed. No other is revoked: an edge that is
+    /// away, or the original of a restored copy, may still serve it.
+    pub fn has_exposed_certificate(&self, record: &HostRecord) -> bool {
+        let both = self.rotation.exposure.as_ref().zip(record.issued.as_ref());
+        both.is_some_and(|(exposure, issued)| exposure.keys.contains(&issued.key.key) && self.has_former_key(&issued.key))
     }
 
     /// The keys of everything that is sealed, and that for new values.
@@ -129,7 +131,9 @@ impl ClusterState {
         let options = of_apps.chain(of_jobs).chain(self.tasks.values().map(|task| &*task.spec.options));
         let named: BTreeSet<_> = options.flat_map(|options| options.secrets()).map(|secret| &secret.name).collect();
         let readable = self.secrets.iter().filter(|(name, _)| was_master || named.contains(name));
+        let keys = self.keys_in_use().into_iter().cloned().collect();
         let exposure = Arc::make_mut(self.rotation.exposure.get_or_insert_default());
+        exposure.keys = keys;
         exposure.secrets.extend(readable.map(|(name, record)| (name.clone(), record.values.keys().copied().collect())));
         exposure.machines.push(machine.to_owned());
         (exposure.at, self.rotation.is_due) = (at, true);

@@ -219,7 +219,7 @@ impl Acme {
         let issued = Issued { at, directory, chain, key: sealed, validity, advised_at: None, ask_at: Some(at) };
         metrics::CERTIFICATE_ORDERS.inc(["issued"]);
         let finish = |record: &mut HostRecord| {
-            if self.consensus.read(|state| state.has_former_certificate(record)) {
+            if self.consensus.read(|state| state.has_exposed_certificate(record)) {
                 record.withdraw(at);
             }
             (record.issued, record.order, record.setback) = (Some(issued.clone()), None, None);

@@ -9,7 +9,7 @@ use crate::model::certificate::{
 };
 use crate::model::ids::SecretKeyId;
 use crate::model::notice::Cause;
-use crate::model::rotation::Successor;
+use crate::model::rotation::KeyChange;
 use crate::model::route::Route;
 use crate::model::secret::SealedValue;
 use crate::state::Rejection;
@@ -284,15 +284,17 @@ fn only_names_that_the_authority_can_serve_are_ordered() {
 }
 
 #[test]
-fn a_certificate_from_before_a_rotation_is_revoked_when_no_edge_needs_it() {
-    for (hosts, expect) in [(&[HOST][..], Work::Account), (&[], Work::Revoke(HOST.to_owned()))] {
-        let mut cluster = Cluster::with_certificate();
+fn only_an_exposed_certificate_is_revoked_and_only_when_no_edge_needs_it() {
+    for (hosts, is_exposed, is_revoked) in [(&[HOST][..], true, false), (&[], true, true), (&[], false, false)] {
+        let (mut cluster, revoke) = (Cluster::with_certificate(), Work::Revoke(HOST.to_owned()));
         cluster.route(hosts);
+        if is_exposed {
+            let change = KeyChange::ExposeMachine { machine: "n3".to_owned(), was_master: false }.into();
+            cluster.sim.state.apply(&Command::ChangeKeys { change, at: cluster.sim.now }).result.unwrap();
+        }
         assert_eq!(cluster.work(), []);
-        let next = Successor { certificate: String::new(), key: sealed("new"), predecessors: Vec::new(), at: cluster.sim.now };
-        cluster.sim.state.secret_key = Some(next.key.key.clone());
-        cluster.sim.state.rotation.authority = Some(next.into());
-        assert!(!cluster.work().contains(&Work::Revoke(HOST.to_owned())));
-        assert_eq!((cluster.work_after(30_000), cluster.record().issued.is_none()), (vec![expect], hosts.is_empty()));
+        cluster.sim.state.secret_key = Some(sealed("new").key);
+        assert!(!cluster.work().contains(&revoke));
+        assert_eq!([cluster.work_after(30_000).contains(&revoke), cluster.record().issued.is_none()], [is_revoked; 2]);
     }
 }
