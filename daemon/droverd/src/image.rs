@@ -13,6 +13,7 @@ mod listening;
 mod names;
 mod oci;
 mod own_volumes;
+mod rescue;
 mod system;
 mod volume_files;
 mod volumes;
@@ -155,10 +156,15 @@ pub(crate) fn publish(progress: Progress) -> anyhow::Result<()> {
 }
 
 fn remove_layers(node: &NodeImages, layers: &[String]) -> anyhow::Result<()> {
+    let (rescued, now) = (node.settings.directory.join(rescue::DIRECTORY), SystemTime::now());
+    let mut layers: Vec<PathBuf> = layers.iter().map(|name| node.layers().join(name)).collect();
+    let mut result = Ok(());
+    // The removal of the others may make room for it.
+    layers.retain(|layer| rescue::rescue(layer, &rescued, now).map_err(|error| result = Err(error)).is_ok());
     // Unlike `remove_dir_all`, rm(1) can remove a tree of any depth, and the task has chosen the depth.
-    let status = Command::new(&node.rm).args(["-rf", "--"]).args(layers.iter().map(|name| node.layers().join(name))).status();
+    let status = Command::new(&node.rm).args(["-rf", "--"]).args(layers).args(rescue::expired(&rescued, now)).status();
     anyhow::ensure!(status.context("cannot start rm")?.success(), "cannot remove the layers of stopped tasks");
-    Ok(())
+    result.context("cannot keep the data of an uncovered VOLUME")
 }
 
 fn collect(node: &NodeImages, keep: &[String], unused_since: Option<u64>) -> anyhow::Result<()> {

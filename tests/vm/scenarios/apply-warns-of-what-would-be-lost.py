@@ -40,6 +40,7 @@ with subtest("a VOLUME of the image that no volume covers is a problem until the
         for output in (master.succeed(f"{APPLY} 2>&1"), master.execute("drover status")[1]):
             assert ("/shop/db loses what it writes to /var/db" in output) == is_lost, output
     agents[0].wait_until_succeeds(f"grep row {STATE}/volumes/*/rows", timeout=SOON)
+    agents[0].wait_until_succeeds("grep row /var/lib/drover/images/rescued/*/upper/var/db/rows", timeout=SOON)
 
 with subtest("a terminal is asked before a group loses its job, and a script is only warned"):
     write("/staging", "/var/db")

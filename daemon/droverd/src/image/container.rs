@@ -21,16 +21,19 @@ use super::listening;
 use super::names::NodeNames;
 use super::oci::{self, Bundle, MountedVolume};
 use super::own_volumes;
+use super::rescue;
 use super::system;
 use super::volumes::OpenVolume;
-use super::warnings::warnings;
+use super::warnings::{mounts, warnings};
 use crate::volume::{host_name, quota};
 use anyhow::{Context, bail, ensure};
 use drover_agent::{DIGEST_FILE, Execution, NodeImages};
 use drover_core::model::container::{HostVolume, ITEMS_MAX, Network};
 use drover_core::model::sandbox::SERVICES;
 use drover_core::model::sidecar::{Mount, StepKind};
-use drover_core::node::unit::{ContainerPlan, EXIT_NOT_STARTED, container_directory, container_name, sandbox_directory};
+use drover_core::node::unit::{
+    ContainerPlan, EXIT_NOT_STARTED, container_directory, container_name, sandbox_directory, uncovered_volumes,
+};
 use drover_images::{Image, Settings, Store};
 use drover_systemd::main_process;
 use nix::mount::{MsFlags, mount};
@@ -128,6 +131,10 @@ fn create(node: &NodeImages, mut plan: ContainerPlan) -> anyhow::Result<Created>
     let name = container_name(&plan.task);
     let sandbox = create_sandbox(&plan, bundle.owner()).context("cannot create its directory")?;
     create_layer(&node.layers().join(&name), &image).context("cannot create its layer")?;
+    if plan.volumes.iter().any(|volume| volume.is_own) {
+        let uncovered = uncovered_volumes(&image.config.volumes, &mounts(&bundle));
+        rescue::mark(&node.layers().join(&name), &uncovered).context("cannot create its layer")?;
+    }
     if plan.disk_limit.is_some() {
         quota::limit(&[&sandbox, &node.layers().join(&name)], plan.disk_limit).context("cannot limit its disk")?;
     }

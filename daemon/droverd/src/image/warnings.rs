@@ -26,13 +26,17 @@ pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
         all.push(format!("the image's stop signal {signal:.64} is unknown, so it gets SIGTERM unless `unit` has a KillSignal"));
     }
     all.extend(without_setuid(&image.setuid_programs, bundle.user.uid));
+    all.extend(unlisted_volumes(&image.config.volumes, &mounts(bundle)));
+    all
+}
+
+/// The paths of a container that are not in its layer.
+pub(super) fn mounts<'a>(bundle: &Bundle<'a>) -> Vec<&'a str> {
     let plan = bundle.plan;
     let volumes = plan.volumes.iter().map(|volume| &volume.path);
     let of_node = plan.image.options.volumes.iter().map(|volume| &volume.container_path);
     let temporary = plan.scratch.iter().map(|(_, mount)| &mount.path).chain(bundle.options.tmpfs.keys());
-    let mounts: Vec<&str> = volumes.chain(of_node).chain(temporary).map(String::as_str).collect();
-    all.extend(unlisted_volumes(&image.config.volumes, &mounts));
-    all
+    volumes.chain(of_node).chain(temporary).map(String::as_str).collect()
 }
 
 /// A warning about the programs that Docker would run as their owner.
