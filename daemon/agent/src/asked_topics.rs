@@ -15,7 +15,7 @@ use tokio::time::Instant;
 /// The socket, beside the copy.
 const SOCKET: &str = "topics.sock";
 
-/// So many topics may have no result. Queries for arbitrary names therefore displace no name that exists.
+/// So many topics may have no result. Queries for arbitrary names therefore displace at most a quarter of those that exist.
 const EMPTY_MAX: usize = Topic::ASKED_MAX / 4;
 
 /// Each message to the leader has all topics, so the next one waits for this long for each.
@@ -106,5 +106,7 @@ mod tests {
             assert!(!add(&mut asked, used.clone(), &services));
         }
         assert!(asked.len() == Topic::ASKED_MAX && !asked.contains(&Topic::app("0")));
+        names().for_each(|topic| _ = add(&mut asked, topic.below(), &services));
+        assert_eq!(asked.iter().filter(|topic| services.topics.contains_key(*topic)).count(), Topic::ASKED_MAX - EMPTY_MAX);
     }
 }

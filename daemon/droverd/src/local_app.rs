@@ -148,9 +148,11 @@ fn watch(app: &AppId, file: &Path, leader_timeout: Duration) -> std::io::Result<
             Path::new(RUNTIME_DIRECTORY).join(SERVICES_CONFIRMED).exists() || started_at.elapsed() >= leader_timeout;
         // The reader would keep the copy of a machine that has left its cluster.
         let state = reader.read().filter(|_| copy.exists()).ok_or(Wait::NoCopy).and_then(|services| {
-            let own = if was_ready { None } else { agent_id() };
-            let topics = own.iter().map(Topic::agent).chain([Topic::app(&dns_name(app))]);
-            if topics.inspect(|topic| _ = asker.ask(topic)).filter(|topic| !services.covers(topic)).count() > 0 {
+            let own = agent_id();
+            let of_node = own.iter().map(|id| (Topic::agent(id), was_ready || services.nodes.contains_key(id)));
+            let topics = Vec::from_iter(of_node.chain([(Topic::app(&dns_name(app)), services.apps.contains_key(app))]));
+            topics.iter().for_each(|(topic, _)| _ = asker.ask(topic));
+            if !topics.iter().all(|(topic, is_found)| *is_found || services.covers(topic)) {
                 return Err(Wait::NotReceived);
             }
             let instances = ready_instances(&services, app)?;

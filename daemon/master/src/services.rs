@@ -205,6 +205,8 @@ pub(crate) struct ServicePublisher {
     is_running: Mutex<bool>,
     /// A permit for each byte of [`UNCONFIRMED_BYTES_MAX`]. Agents get them in the order in which they start to wait.
     unconfirmed_bytes: Arc<Semaphore>,
+    /// The same for updates that a task or a query waits for. A rush does not delay these.
+    urgent_bytes: Arc<Semaphore>,
     rush: Mutex<Rush>,
     /// Whether a Tokio task waits for the end of a rush.
     is_deferring: AtomicBool,
@@ -214,7 +216,7 @@ pub(crate) struct ServicePublisher {
 
 impl ServicePublisher {
     pub(crate) fn new(whole_copies_max: u64) -> Self {
-        let unconfirmed_bytes = Arc::new(Semaphore::new(UNCONFIRMED_BYTES_MAX));
+        let [unconfirmed_bytes, urgent_bytes] = [(); 2].map(|()| Arc::new(Semaphore::new(UNCONFIRMED_BYTES_MAX)));
         let (rush, is_deferring, entry, peers) = Default::default();
         Self {
             latest: watch::Sender::default(),
@@ -222,6 +224,7 @@ impl ServicePublisher {
             peers,
             is_running: Mutex::default(),
             unconfirmed_bytes,
+            urgent_bytes,
             rush,
             is_deferring,
             whole_copies_max,
@@ -247,10 +250,12 @@ pub(crate) struct ServiceSubscription {
     /// What the agent has, once a revision was sent.
     selection: Selection,
     /// What it had before, if it has said so.
-    pub(crate) inventory: Option<Inventory>,
+    inventory: Option<Inventory>,
     interest: Option<Interest>,
     /// Whether that has changed since the last update.
     has_new_interest: bool,
+    /// Whether a task or a query waits for the next update.
+    is_urgent: bool,
     /// When it was sent, if the next one has to wait. Without the cluster network, revisions are rare enough.
     sent_at: Option<tokio::time::Instant>,
     peers: watch::Receiver<()>,
@@ -359,6 +364,7 @@ impl ServiceSubscription {
             inventory: None,
             interest: None,
             has_new_interest: false,
+            is_urgent: false,
             sent_at: None,
             peers,
             has_new_peers: false,
@@ -366,10 +372,24 @@ impl ServiceSubscription {
         }
     }
 
+    /// Makes the first update continue the copy of an earlier session.
+    pub(crate) fn resume(&mut self, inventory: Inventory) {
+        (self.selection, self.inventory) = (inventory.extent(), Some(inventory));
+    }
+
     /// Without this call, the agent gets all services.
-    pub(crate) fn set_interest(&mut self, interest: &Interest) {
-        if self.interest.as_ref() != Some(interest) {
-            (self.interest, self.has_new_interest, self.sent_at) = (Some(interest.clone()), true, None);
+    pub(crate) fn set_interest(&mut self, interest: Interest) {
+        if self.interest.as_ref().is_some_and(|before| before.asked != interest.asked) {
+            self.hurry();
+        }
+        if self.interest.as_ref() != Some(&interest) {
+            (self.interest, self.has_new_interest, self.sent_at) = (Some(interest), true, None);
+        }
+    }
+
+    fn hurry(&mut self) {
+        if !std::mem::replace(&mut self.is_urgent, true) {
+            self.next_permit = None;
         }
     }
 
@@ -398,6 +418,7 @@ impl ServiceSubscription {
     /// Like [`ServiceSubscription::next`], but returns as soon as the events of the log entry `entry` are taken into account, even
     /// without changes.
     pub(crate) async fn up_to(&mut self, entry: u64) -> EncodedUpdate {
+        self.hurry();
         let mut published = self.publisher.entry.subscribe();
         drop(published.wait_for(|published| *published >= entry).await.expect("`publisher` holds the sender"));
         let update = self.update().await;
@@ -426,14 +447,14 @@ impl ServiceSubscription {
             if bytes <= permitted {
                 let is_full = self.inventory.take().is_none() && self.sent == 0;
                 let changes = if is_full || bytes > 0 { EncodedChanges::pack(changes()) } else { Vec::new() };
-                (self.sent, self.selection, self.has_new_interest) = (revision.number, next, false);
+                (self.sent, self.selection, self.has_new_interest, self.is_urgent) = (revision.number, next, false, false);
                 (self.sent_at, self.has_new_peers) = (revision.parts.has_network().then(tokio::time::Instant::now), false);
                 let unconfirmed = permit.map(|permit| Unconfirmed::new(permit, CONFIRM_TIMEOUT));
                 return EncodedUpdate { is_full, changes, index: revision.index, unconfirmed };
             }
             let bytes = u32::try_from(bytes).expect("it is at most COUNTED_BYTES_MAX");
-            let unconfirmed_bytes = Arc::clone(&self.publisher.unconfirmed_bytes);
-            self.next_permit = Some(ReusableBoxFuture::new(unconfirmed_bytes.acquire_many_owned(bytes)));
+            let permits = if self.is_urgent { &self.publisher.urgent_bytes } else { &self.publisher.unconfirmed_bytes };
+            self.next_permit = Some(ReusableBoxFuture::new(Arc::clone(permits).acquire_many_owned(bytes)));
         }
     }
 }
@@ -526,15 +547,28 @@ mod tests {
         let (mut first, mut copy, mut interest) = (subscription(&publisher), Services::default(), Interest::default());
         for (name, apps) in [("c", 0), ("a", 1)] {
             interest.asked.insert(Topic::app(name));
-            first.set_interest(&interest);
+            first.set_interest(interest.clone());
             apply(&first.next().now_or_never().unwrap(), &mut copy);
             assert!(copy.apps.len() == apps && copy.covers(&Topic::app(name)) && !copy.covers(&Topic::app("b")));
         }
         let (mut second, before) = (subscription(&publisher), copy.clone());
-        second.inventory = Some(Inventory::of(&copy));
-        second.set_interest(&interest);
+        second.resume(Inventory::of(&copy));
+        second.set_interest(interest);
         let update = second.next().await;
         assert_eq!((update.is_full, apply(&update, &mut copy), copy), (false, 1, before));
+    }
+
+    #[tokio::test]
+    async fn what_a_task_or_a_query_waits_for_overtakes_a_rush() {
+        let publisher = Arc::new(ServicePublisher::new(0));
+        let names = (0..200).map(|number| format!("/app{number}")).collect_vec();
+        publish(&publisher, &names.iter().map(String::as_str).collect_vec());
+        publisher.unconfirmed_bytes.forget_permits(UNCONFIRMED_BYTES_MAX);
+        let [mut of_task, mut of_query] = [(); 2].map(|()| subscription(&publisher));
+        of_query.set_interest(Interest::default());
+        assert!(of_task.next().now_or_never().is_none() && of_query.next().now_or_never().is_none());
+        of_query.set_interest(Interest { asked: [Topic::app("app1")].into(), ..Interest::default() });
+        assert!(of_task.up_to(0).now_or_never().is_some() && of_query.next().now_or_never().is_some());
     }
 
     /// Returns the number of changes.

@@ -37,9 +37,13 @@ pub(crate) fn add_rules(table: &mut Table, plan: &Plan) {
     table.sets.extend([("apps", apps), ("instances", instances), ("loops", loops)].map(|(name, set)| (name.to_owned(), set)));
 
     // After the filter, which has dropped the packets of clients without a permission.
-    let targets = plan.app_range.iter().map(ToString::to_string).chain([subnet.refusing().to_string()]);
-    let refuse = |to: String| ["meta l4proto tcp reject with tcp reset", "reject"].map(|how| format!("ip daddr {to} {how}"));
-    table.add_chain("refuse", Some("type filter hook forward priority 1"), targets.flat_map(refuse).collect());
+    let down = plan.apps.iter().filter(|(_, ready)| ready.is_empty()).map(|(app, _)| app.to_string());
+    let elements = down.chain([subnet.refusing().to_string()]).collect();
+    table.sets.insert("refusing".to_owned(), Set { element_type: "ipv4_addr", elements, ..Set::default() });
+    let refuse = ["meta l4proto tcp reject with tcp reset", "reject"].map(|how| format!("ip daddr @refusing {how}"));
+    // A client can get the address of an app just before the router does. It then repeats its packet.
+    let unknown = plan.app_range.map(|range| format!("ip daddr {range} drop"));
+    table.add_chain("refuse", Some("type filter hook forward priority 1"), refuse.into_iter().chain(unknown).collect());
 }
 
 /// The filters for the flows that would keep going to an instance that has left since `before`. Open connections of TCP may finish.

@@ -173,10 +173,10 @@ impl Network {
     fn compare(&mut self, plan: &Plan) -> Result<bool, Error> {
         let surroundings = Surroundings::read()?;
         let mut has_changed = surroundings != self.surroundings;
-        if has_changed {
-            self.surroundings = surroundings;
+        if !surroundings.has_same_paths(&self.surroundings) {
             self.paths.clear();
         }
+        self.surroundings = surroundings;
         let link = self.surroundings.link(NODE_LINK).filter(|link| link.is_up());
         let link = link.filter(|link| link.blocks().any(|block| block.addr() == plan.subnet.node()));
         has_changed |= self.uplink.take_if(|(mtu, _)| link.is_none_or(|link| link.mtu != u32::from(*mtu))).is_some();

@@ -87,6 +87,12 @@ impl Surroundings {
         self.links.iter().find(|link| link.ifname == name)
     }
 
+    /// Whether the two differ at most in drover's own routes, which lead to no peer's address.
+    pub(crate) fn has_same_paths(&self, other: &Self) -> bool {
+        let is_foreign = |route: &&Route| route.protocol != ROUTE_PROTOCOL;
+        self.links == other.links && self.routes.iter().filter(is_foreign).eq(other.routes.iter().filter(is_foreign))
+    }
+
     /// The destinations of the routes that drover has added.
     pub(crate) fn own_routes(&self) -> impl Iterator<Item = Ipv4Net> {
         self.routes.iter().filter(|route| route.protocol == ROUTE_PROTOCOL).filter_map(Route::destination)

@@ -27,6 +27,7 @@ def reaches(name):
 
 
 start_all()
+left.succeed("echo 192.0.2.1 sql >> /etc/hosts")
 write_file(master, "/etc/drover/drover.toml", config_of(master) + 'limits.whole_copies = "1K"\n')
 bring_up_cluster()
 others = "".join(app(f"/{name}/api", right) for name in ("blog", "wiki", "mail", "chat", "news"))
@@ -41,9 +42,9 @@ with subtest("a node gets what its tasks may reach"):
 
 with subtest("the first query for another name gets its address, from the node, a task and a local unit"):
     eventually("the agent is connected", lambda: "NXDOMAIN" in dig("nothing", ""))
+    left.succeed("curl --silent --fail --max-time 30 http://$(dig +short +tries=1 -p 8653 @127.0.0.1 api.blog.drover.internal):8000/")
     blog = dig("api.blog")
     t.assertRegex(blog, r"^10\.223\.")
-    left.wait_until_succeeds(f"curl --silent --fail --max-time 5 http://{blog}:8000/", timeout=SOON)
     t.assertRegex(inside(web, "dig +short +tries=1 api.wiki.drover.internal")[1], r"^10\.223\.")
     left.succeed("timeout 120 systemctl start droverd-app@mail-api.service")
     t.assertIn("NOERROR", dig("chat", ""))

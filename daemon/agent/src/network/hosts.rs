@@ -20,8 +20,9 @@ impl Hosts {
         let names = text.lines().flat_map(|line| words(line).skip(1)).chain([node.as_str()]);
         let names: BTreeSet<String> = names.filter(|name| !name.contains('.') && *name != "localhost").map(as_id).collect();
         let mut taken = Vec::new();
-        for app in services.apps.keys() {
-            let own = app.segments().last().unwrap_or_default();
+        let aliases = services.names.iter().flat_map(|(app, name)| name.aliases.iter().map(move |alias| (alias, app)));
+        for (id, app) in services.apps.keys().map(|app| (app, app)).chain(aliases) {
+            let own = id.segments().last().unwrap_or_default();
             let count = || services.names.get(app).and_then(|name| name.numbered).unwrap_or(0);
             let is_number = |end: &str| {
                 end.strip_prefix('-').is_some_and(|n| n.parse::<u32>().is_ok_and(|it| it < count() && it.to_string() == n))

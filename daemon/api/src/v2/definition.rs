@@ -264,9 +264,9 @@ type Read = fn(&JsonField<'_>, &mut App, &mut ValidationErrors);
 pub(crate) const FIELDS: &[Field<Read>] = &[
     ("requirePorts", boolean, "Whether the ports on the node are the service ports.",
         |at, app, errors| set(&mut app.require_ports, at.boolean(errors))),
-    // Every Compose file has it, and must also work at an earlier cluster version.
     ("aliases", || list(parts::word()), "At most 16 further names in its group, for an app on the cluster network.",
         |at, app, errors| set(&mut app.aliases, super::network::aliases(at, &app.id.group(), errors))),
+    // Every Compose file has it, and must also work at an earlier cluster version.
     ("stableAddress", boolean, "Whether its name gives one lasting address on the cluster network also if it has several instances.",
         |at, app, errors| set(&mut app.has_stable_address, at.boolean(errors).filter(|_| at.cluster_has(Feature::AppAddresses)))),
     ("portVariables", boolean, "Whether its tasks get HOST, PORT and the other variables of their ports. Default: true.",

@@ -56,7 +56,7 @@ impl Questions {
             }
             self.missing.remove(&topic);
             // Also with a whole copy, so that the name stays when the cluster grows.
-            if is_found && !self.reported.contains(&topic) && (self.ask)(&topic) {
+            if (is_found || services.is_partial) && !self.reported.contains(&topic) && (self.ask)(&topic) {
                 self.reported.insert(topic);
             }
         }

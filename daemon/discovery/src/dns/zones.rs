@@ -331,7 +331,10 @@ impl Zones {
                     // No app has the name of an instance, and there are too many to ask for each.
                     self.lookups.borrow_mut().remove(&Topic::app(&join_from_root(labels)));
                 }
-                by_id.or_else(|| self.numbered_instance(labels))
+                let found = by_id.or_else(|| self.numbered_instance(labels))?;
+                // The response does not wait for an app that might have the instance's name.
+                self.lookups.borrow_mut().values_mut().for_each(|is_found| *is_found = true);
+                Some(found)
             }
         }
     }
@@ -422,8 +425,8 @@ impl Zones {
     }
 
     fn nodes(&self, topic: Topic, is_wanted: impl Fn(&ServiceNode) -> bool) -> Resolution<'_> {
-        self.look_up(topic, self.services.covers(&Topic::nodes()));
-        let wanted = self.services.nodes.values().filter(|node| is_wanted(node));
+        let has_all = self.look_up(topic, self.services.covers(&Topic::nodes()));
+        let wanted = self.services.nodes.values().filter(|node| has_all && is_wanted(node));
         Resolution::Addresses(wanted.map(|node| node.address).collect::<BTreeSet<_>>())
     }
 

@@ -581,8 +581,10 @@ impl Session {
             AgentMessage::UsedServices { topics, inventory } => {
                 self.used_services.get_or_insert_default().set_asked(topics);
                 // It does not include what this session has sent.
-                if let (ServiceFeed::Subscription(subscription), Some(_), 0) = (&mut self.services, &inventory, self.revision) {
-                    subscription.inventory = inventory;
+                if let (ServiceFeed::Subscription(subscription), Some(inventory), 0) =
+                    (&mut self.services, inventory, self.revision)
+                {
+                    subscription.resume(inventory);
                 }
                 return Ok(());
             }

@@ -30,7 +30,7 @@ impl UsedServices {
 
     pub(super) fn update(&mut self, subscription: &mut ServiceSubscription, needed: impl FnOnce() -> BTreeSet<Topic>) {
         if let Some(asked) = self.asked.as_ref().filter(|_| std::mem::take(&mut self.is_outdated)) {
-            subscription.set_interest(&Interest { asked: asked.clone(), needed: needed() });
+            subscription.set_interest(Interest { asked: asked.clone(), needed: needed() });
         }
     }
 }

@@ -39,6 +39,9 @@ fn check(transport: Transport, of_node: &str) {
     one.plan.reachable.entry("shop".to_owned()).or_default().insert(ADDRESS);
     let (near, far) = (one.add("near", task("10.208.1.3", "shop")), two.add("far", task("10.208.2.3", "shop")));
     let (client, other) = (one.add("client", task("10.208.1.4", "shop")), one.add("other", task("10.208.1.5", "none")));
+    let unknown = errors(&one.place, APP, Duration::from_millis(200));
+    assert_eq!(unknown, [Some(ErrorKind::TimedOut), Some(ErrorKind::WouldBlock)], "a client must get its next attempt");
+    lead(&mut one, &[]);
     for (place, target) in [(&client, APP), (&one.place, APP), (&other, "10.208.1.255:80"), (&one.place, "10.208.1.255:80")] {
         assert_eq!(errors(place, target, LONG), [Some(ErrorKind::ConnectionRefused); 2], "{target}");
     }

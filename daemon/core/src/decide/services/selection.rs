@@ -20,10 +20,11 @@ pub struct Interest {
 
 /// What a node has when it connects.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub struct Inventory {
     digests: BTreeMap<Part, u64>,
     topics: Table<Topic, bool>,
+    is_partial: bool,
 }
 
 /// The content of a node's copy. The default is an empty one.
@@ -38,7 +39,12 @@ pub struct Selection {
 impl Inventory {
     /// That of a copy.
     pub fn of(services: &Services) -> Self {
-        Self { digests: services.digests(), topics: services.topics.clone() }
+        Self { digests: services.digests(), topics: services.topics.clone(), is_partial: services.is_partial }
+    }
+
+    /// An empty selection from which the [next](Selection::next) has the extent of that copy.
+    pub fn extent(&self) -> Selection {
+        Selection { is_partial: self.is_partial, ..Selection::default() }
     }
 }
 

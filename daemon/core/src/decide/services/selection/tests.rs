@@ -69,7 +69,7 @@ proptest! {
             let mut fresh = Services::default();
             send(&mut fresh, &Selection::default(), &of_new_leader);
             prop_assert_eq!(&copy, &fresh);
-            prop_assert_eq!(reconnect(&mut fresh, &of_new_leader), 0);
+            prop_assert_eq!(reconnect(&mut fresh, &sent), 0);
             prop_assert_eq!((copy.apps.get(&app(asked)), copy.network), (all.apps.get(&app(asked)), all.network));
             prop_assert_eq!(copy.topics[&name], all.apps.contains_key(&app(asked)));
             for (task, target) in all.addresses.iter().filter(|(_, it)| scope.may_reach(&it.scope, &it.reachable_from)) {
@@ -95,6 +95,8 @@ fn only_a_node_that_can_ask_loses_what_it_does_not_use_and_only_above_the_bound(
         [(false, 0, 5), (true, bytes, 5), (true, bytes - 1, 3), (true, bytes, 3), (true, 2 * bytes, 5)]
     {
         let next = sent.next(&parts, can_ask.then_some(&interest), bound);
+        let resumed = Inventory::of(&copy).extent().next(&parts, can_ask.then_some(&interest), bound);
+        assert_eq!(resumed.is_partial, next.is_partial);
         send(&mut copy, &sent, &next);
         assert_eq!((copy.apps.len(), copy.is_partial), (apps, apps < 5), "{bound}");
         sent = next;
