@@ -36,6 +36,9 @@ def furnish(root: Path, node, lab, accounts: bool = True) -> None:
     _write(root / "etc/hosts", "\n".join(hosts) + "\n")
     # As udev would: nspawn copies the mode that the device has on this machine.
     _write(root / "etc/tmpfiles.d/tun.conf", "z /dev/net/tun 0666\n")
+    if not lab.is_nixos and (root / "etc/nix").is_dir():
+        # Before the daemon of Nix starts, which would ask a public cache.
+        _write(root / "etc/nix/nix.conf", "sandbox = false\nsubstituters =\n")
     for target, units in NOT_AT_BOOT.items():
         for unit in units:
             link(root / f"etc/systemd/system/{target}.wants" / unit, "/dev/null")

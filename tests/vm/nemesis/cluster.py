@@ -8,6 +8,7 @@ import shlex
 import threading
 import time
 from pathlib import Path
+from typing import cast
 
 import web
 from lab import programs, roots, scenarios
@@ -32,7 +33,7 @@ class Cluster:
     def __init__(self, enclosure, systemd: str, masters: int, agents: int, log, output: Path, has_shop: bool):
         self.lab = Lab(enclosure, root_of(systemd, has_shop), log, output)
         self.lab.more_programs = programs.files(has_shop, False)
-        machines = self.lab.make_nodes(masters + agents + has_shop, Container)
+        machines = cast(list[Container], self.lab.make_nodes(masters + agents + has_shop, Container))
         # The others are not in the cluster.
         self.machines, self.others = machines[: masters + agents], machines[masters + agents :]
         for machine in self.machines:

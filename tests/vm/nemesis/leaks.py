@@ -19,6 +19,8 @@ MEASURES = {
 }
 # The number of tasks varies, and so does the log between two snapshots.
 GROWTH_MAX = 1.2
+# The same if it has also grown so much in the quarter before.
+STEADY_GROWTH_MAX = 1.1
 # Three for each quarter.
 SAMPLES_MIN = 12
 
@@ -32,8 +34,13 @@ def sample(cluster: Cluster) -> dict[str, int]:
 
 
 def check(samples: list[dict[str, int]]) -> tuple[list[str], str]:
-    """Compares the medians of the last two quarters. Returns those that grow, and all."""
-    quarter = len(samples) // 4
-    pairs = {name: [median(each[name] for each in part) for part in (samples[-2 * quarter : -quarter], samples[-quarter:])] for name in MEASURES}
-    texts = {name: f"{third:.0f} and then {last:.0f} {name}" for name, (third, last) in pairs.items()}
-    return [texts[name] for name, (third, last) in pairs.items() if last > third * GROWTH_MAX], ", ".join(texts.values())
+    """Compares the medians of the last three quarters. Returns those that grow or were not measured, and all."""
+    size = len(samples) // 4
+    quarters = [samples[-count * size :][:size] for count in (3, 2, 1)]
+    faults, texts = [], []
+    for name in MEASURES:
+        second, third, last = (median(each[name] for each in quarter) for quarter in quarters)
+        texts.append(f"{third:.0f} and then {last:.0f} {name}")
+        if not 0 < last <= third * (STEADY_GROWTH_MAX if third > second * STEADY_GROWTH_MAX else GROWTH_MAX):
+            faults.append(texts[-1])
+    return faults, ", ".join(texts)

@@ -61,9 +61,10 @@ def unsettled(cluster: Cluster, since: float) -> list[str]:
     if not any(write.at > since for write in writes(cluster)):
         return [f"{APP} does not write"]
     _, answer = cluster.ask("GET", "/drover/v1/volumes?copies=true")
-    expected = [f"{volume['node']}:{volume['directory']}" for volume in answer["volumes"] if volume["state"] == "in-use"]
+    expected = [f"{volume['node']}:{volume['directory']}" for volume in answer["volumes"]]
+    own = [volume["state"] for volume in answer["volumes"] if not volume["reference"].startswith(("/shop/", "/office/"))]
     found = directories(cluster)
-    is_settled = len(expected) == len(answer["volumes"]) == 1 and found == expected
+    is_settled = own == ["in-use"] and sorted(found) == sorted(expected)
     return [] if is_settled else [f"the directories are {found}, the volumes {answer}"]
 
 

@@ -17,12 +17,12 @@ import mover
 import upgrade
 import work
 from cluster import BOOK, Cluster
+from company import Shop, Shopkeeper
 from events import Follower, merged
 from history import History
 from lab.host import say
 from nemesis import STORM_SECONDS, Nemesis
 from registers import NEVER, AppRegister, JobRegister, Register, SetKeeper
-from shop import Shop, Shopkeeper
 
 APP_CLIENTS = 3
 JOB_CLIENTS = 3
@@ -303,6 +303,8 @@ class Trial:
             self._record("one volume, one writer", mover.check(written, changes), f"{len(written)} writes, {moved} moves")
         if len(used := self.history.of("used")) >= leaks.SAMPLES_MIN:
             self._record("no leak", *leaks.check(used))
+        else:
+            say(f"  leaks are not checked: that needs {leaks.SAMPLES_MIN} rounds, and there were {len(used)}")
         if not complete:
             # Without the checks, the run proves nothing.
             self._violate("the run itself", f"no subscriber received the events of {unseen}")

@@ -40,15 +40,15 @@ class Shop:
             machine.give_disk(words["STORE"], 1024)
             machine.share_disk("/mnt/backups", outside)
         words["start_all"]()
-        self.internet = Internet(outside, cluster.machines, words["MAKE_POSTGRES_IMAGE"])
+        self.internet = Internet(outside, list(cluster.machines), words["MAKE_POSTGRES_IMAGE"])
         self.internet.start_authority()
         self.internet.push_shop(*TAGS)
         self.internet.point(SHOP, cluster.agents[0])
         for machine in cluster.machines:
             config = words["config_of"](machine).replace("[agent]\n", "[agent]\ntrust_closures = true\n")
+            config = config.replace("[master]\n", '[master]\nclosures.keep_free = "128M"\n')
             config = config.replace("[agent.tasks]\n", f'[agent.tasks]\nsystems = ["{SYSTEM}"]\n')
             words["write_file"](machine, "/etc/drover/drover.toml", config + (ACME if machine in cluster.masters else "[edge]\n"))
-            words["write_file"](machine, "/etc/nix/nix.conf", "sandbox = false\nsubstituters =\n")
 
     def begin(self) -> None:
         words, master = self.cluster.words, self.cluster.masters[0]
@@ -56,7 +56,9 @@ class Shop:
         master.copy_from_host(str(REPO / "examples/shop"), "/root/shop")
         master.succeed("drover backups init /mnt/backups", "drover secrets generate /shop/db-password", "drover apply -f /root/shop/shop.toml")
         system = words["make_system"]("office", {"postgresql.service": words["POSTGRES"]})
-        words["apply_systems"]([{"id": SYSTEM, "system": system, "cpus": 0.25, "mem": 256, "volumes": [{"name": "var", "path": "/var"}]}])
+        app = {"id": SYSTEM, "system": system, "cpus": 0.25, "mem": 256, "volumes": [{"name": "var", "path": "/var"}]}
+        words["write_file"](master, "/root/office.json", json.dumps({"apps": [app]}))
+        master.succeed("drover apply --push -f /root/office.json")
         self._sql(SYSTEM, "CREATE TABLE IF NOT EXISTS marks (id int PRIMARY KEY)")
         self.internet.start_visitors("https", self.cluster.agents)
         self._wait_for_orders()
