@@ -49,8 +49,12 @@ def measure(enclosure) -> Report:
         place.mkdir()
         fixed = reference.measure()
         report.notes.append(f"{count} agents: {fixed.note}")
-        ratios = costs(Master(place), place, count, network, table, fixed)
-    report.ratios = [replace(ratio, name=f"agents-{ratio.name}", meaning=f"{ratio.meaning}; {count} agents") for ratio in ratios]
+        for ratio in costs(Master(place), place, count, network, table, fixed):
+            meaning = f"{ratio.meaning}; {count} agents"
+            if (count, network) == CASES[-1]:
+                report.ratios.append(replace(ratio, name=f"agents-{ratio.name}", meaning=meaning))
+            elif network == "cluster" and ratio.name in ("deployment", "election", "memory"):
+                report.ratios.append(replace(ratio, name=f"agents-network-{ratio.name}", target=None, meaning=f"{meaning} on the cluster network"))
     return report
 
 

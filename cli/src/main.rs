@@ -47,7 +47,7 @@ use std::process::ExitCode;
     infer_subcommands = false,
     after_help = "\
 Examples:
-  drover apps deploy -f web.toml     create or update an app, and wait until it is deployed
+  drover apply -f web.toml           create or update apps and jobs, and wait until they are deployed
   drover why /web                    show why it is not running
 
 Exit codes: drover exit-codes"
