@@ -49,7 +49,7 @@ def measure(enclosure) -> Report:
         place.mkdir()
         fixed = reference.measure()
         report.notes.append(f"{count} agents: {fixed.note}")
-        for ratio in costs(Master(place), place, count, network, table, fixed):
+        for ratio in costs(Master(place, limits=""), place, count, network, table, fixed):
             meaning = f"{ratio.meaning}; {count} agents"
             if (count, network) == CASES[-1]:
                 report.ratios.append(replace(ratio, name=f"agents-{ratio.name}", meaning=meaning))
@@ -135,6 +135,8 @@ def _wait_until_idle(master) -> None:
 
     def is_quiet() -> bool:
         nonlocal last, since
+        # The metrics cost the master time for each agent.
+        time.sleep(0.5)
         index, sent = _log_index(master), _sent(master)
         if index != last[0] or sent > last[1] + 1e6:
             last, since = (index, sent), time.monotonic()

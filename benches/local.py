@@ -11,11 +11,9 @@ import machine
 from lab import host
 from lab.enclosure import mount
 
-# Limits that must be higher because all agents have the same address, and because there are ten thousand of them.
+# All agents have the same address.
+ONE_ADDRESS = "cluster_connections_per_peer = 32768\n"
 LIMITS = """
-cluster_connections_per_peer = 100000
-cluster_connections = 100000
-agents = 100000
 instances = 100000
 instances_total = 100000
 state = "8G"
@@ -61,7 +59,7 @@ class Master(Daemons):
 
     address = "127.0.0.1:7070"
 
-    def __init__(self, directory: Path, tables: str = ""):
+    def __init__(self, directory: Path, tables: str = "", limits: str = LIMITS):
         """`tables`: more of its configuration."""
         super().__init__("master", directory)
         self.data = self.directory / "data"
@@ -69,7 +67,7 @@ class Master(Daemons):
         self.config = self.directory / "drover.toml"
         self.config.write_text(
             f'name = "m1"\ndata_dir = "{self.data}"\n[master]\napi_listen = "{self.address}"\ncluster_listen = "127.0.0.1:7071"\n'
-            f'advertise = "127.0.0.1:7071"\napi_socket = "off"\napi.anonymous = "admin"\n[master.limits]{LIMITS}{tables}'
+            f'advertise = "127.0.0.1:7071"\napi_socket = "off"\napi.anonymous = "admin"\n[master.limits]\n{ONE_ADDRESS}{limits}{tables}'
         )
         host.run(str(drover), "cluster", "init", "--data-dir", str(self.data), "--name", "m1", "--advertise", "127.0.0.1:7071")
         self.run()

@@ -26,11 +26,12 @@ def prepare() -> list[Any]:
 def measure(enclosure: Any) -> Report:
     nodes = cluster.Cluster(enclosure, 1, 2, has_images=True, packages=PACKAGES, disks=("/var/lib/containers",))
     (own, other), image = nodes.agents, f"{nodes.story.REGISTRY}/tools"
-    other.succeed("systemctl stop droverd-agent.service")
-    # A unit gives it a control group of the node. Debian's default driver copies the image for each container.
+    other.succeed("systemctl stop droverd-agent.service podman-auto-update.timer")
+    # The node is a container itself, without keyrings, and without the BPF programs that a control group of Podman needs.
+    nodes.story.write_file(other, "/etc/containers/containers.conf", "[containers]\nkeyring = false\n")
+    # A unit gives it a control group of the node.
     podman = "systemd-run --quiet --wait --pipe --property=KillMode=process /bin/sh -c {}"
-    options = "podman --storage-driver=overlay"
-    other.succeed(podman.format(shlex.quote(f"{options} pull --tls-verify=false --creds=shop:secret {image}")))
+    other.succeed(podman.format(shlex.quote(f"podman pull --tls-verify=false --creds=shop:secret {image}")))
     server = socket.create_server((OWN_ADDRESS, 0))
     server.settimeout(120)
     command = f"nc {OWN_ADDRESS} {server.getsockname()[1]} < /dev/null; exec sleep infinity"
@@ -42,7 +43,7 @@ def measure(enclosure: Any) -> Report:
         return asked_at
 
     def with_podman(_: int) -> float:
-        run = f"date +%s.%N; {options} run --detach --pull=never --pids-limit=0 --ulimit=host {image} sh -c {shlex.quote(command)}"
+        run = f"date +%s.%N; podman run --detach --pull=never --cgroups=disabled --ulimit=host {image} sh -c {shlex.quote(command)}"
         return float(other.succeed(podman.format(shlex.quote(run))).split()[0])
 
     ours: list[float] = []
@@ -56,7 +57,7 @@ def measure(enclosure: Any) -> Report:
             nodes.wait("no deployment is left", lambda: not nodes.ask("GET", "/v2/deployments"))
     rounds = [peer / one for one, peer in zip(ours[1:], theirs[1:], strict=True)]
     meaning = f"ms until a container has connected: {spread(ours[1:])}, Podman {spread(theirs[1:])}"
-    facts = {"Podman": other.succeed("podman --version").split()[-1]}
+    facts = {"Podman": other.succeed("podman info --format '{{.Version.Version}} with {{.Store.GraphDriverName}}'").strip()}
     return Report("podman", [Ratio("podman-start", statistics.median(rounds), TARGET, meaning)], machine=facts)
 
 

@@ -24,7 +24,7 @@ in
         key = "/run/secrets/shop/key.pem";
       };
       network = "cluster";
-      aliases = [ "tunnel" ];
+      aliases = [ "gate" ];
       instances = 2;
     };
 
