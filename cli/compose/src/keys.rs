@@ -42,7 +42,7 @@ const SERVICE: Table = &[
     ("image build pull_policy platform command entrypoint user working_dir hostname environment labels profiles", Translated),
     ("extends env_file label_file restart scale init read_only privileged cap_add cap_drop security_opt sysctls", Translated),
     ("shm_size tmpfs ulimits pids_limit stop_signal stop_grace_period cpus mem_limit mem_reservation gpus", Translated),
-    ("expose network_mode dns dns_opt dns_search extra_hosts links container_name", Translated),
+    ("expose network_mode dns dns_opt dns_search extra_hosts links container_name volumes_from", Translated),
     ("healthcheck", Keys(&[
         ("test interval timeout retries start_period disable", Translated),
         ("start_interval", Reported("the first checks follow after 1, 2, 4, … seconds")),
@@ -71,7 +71,6 @@ const SERVICE: Table = &[
     ("devices", Keys(&[("source target permissions", Translated)])),
     ("device_cgroup_rules", DEVICE),
     ("pid ipc uts cgroup userns_mode", Translated),
-    ("volumes_from", Refused("name the volumes in both services")),
     ("post_start pre_start pre_stop", Refused("put the commands into the entry point")),
     ("runtime credential_spec use_api_socket provider models", Refused("it needs Docker")),
 ];

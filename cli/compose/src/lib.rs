@@ -28,6 +28,7 @@ mod syntax;
 mod traefik;
 mod variables;
 mod volumes;
+mod volumes_from;
 mod words;
 pub mod yaml;
 
@@ -102,7 +103,7 @@ pub fn translate(input: &Input) -> Translation {
     if findings.refusals.borrow().is_empty() {
         let (project, group) = (field::Field::root(&model.value, &findings), format!("/{}", translation.name));
         keys::check(&project, keys::PROJECT);
-        aliases::check(&project);
+        aliases::check_addresses(&project);
         let mut mounts = mounts::Mounts::new(project.clone(), &group, input, &model.variables);
         translation.apps = services::translate(&project, &mut mounts);
         (translation.secrets, translation.volumes, translation.missing) = (mounts.secrets, mounts.volumes, mounts.missing);

@@ -6,6 +6,7 @@ use crate::field::Field;
 use crate::forms::clean;
 use crate::input::Input;
 use crate::variables::Variables;
+use crate::volumes_from;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -89,16 +90,17 @@ impl<'a> Mounts<'a> {
             }
         }
         self.content = Content::default();
-        service.member("volumes").items().iter().filter_map(|at| self.mount(service, at, app)).collect()
+        let mounts = volumes_from::mounts(service, &self.project);
+        mounts.iter().filter_map(|(at, is_read_only)| self.mount(service, at, *is_read_only, app)).collect()
     }
 
-    fn mount(&mut self, service: &Field<'_>, at: &Field<'a>, app: &mut App) -> Option<Mount<'a>> {
+    fn mount(&mut self, service: &Field<'_>, at: &Field<'a>, is_read_only: bool, app: &mut App) -> Option<Mount<'a>> {
         let Some(target) = at.member("target").word() else {
             at.refuse("must be [SOURCE:]TARGET[:ro], or have a target");
             return None;
         };
         let path = clean(&Path::new("/").join(target)).to_string_lossy().into_owned();
-        let (source, is_read_only) = (at.member("source").word(), at.member("read_only").is_true());
+        let source = at.member("source").word();
         let mount = Mount {
             name: name_of(&path),
             path,

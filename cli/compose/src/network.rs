@@ -1,4 +1,4 @@
-//! The network of a service, its published ports, and its names.
+//! The network of a service, and its published ports.
 
 use crate::app::{App, segment};
 use crate::field::{Field, number};
@@ -6,11 +6,7 @@ use crate::forms::PORTS_MAX;
 use serde_json::{Value, json};
 use std::net::IpAddr;
 
-/// The limits of an app's `aliases`.
-const ALIASES_MAX: usize = 16;
-const LABEL_BYTES_MAX: usize = 63;
-
-pub(crate) fn translate(name: &str, service: &Field<'_>, app: &mut App) {
+pub(crate) fn translate(service: &Field<'_>, app: &mut App) {
     let mode = service.member("network_mode");
     let network = match mode.word().as_deref() {
         None | Some("bridge" | "default") => "cluster",
@@ -50,27 +46,6 @@ pub(crate) fn translate(name: &str, service: &Field<'_>, app: &mut App) {
             }
             Some((name, address)) => app.parameter("add-host", Some(format!("{name}:{}", address.trim_matches(['[', ']'])))),
             None => host.refuse("must be NAME=ADDRESS"),
-        }
-    }
-    if network == "cluster" && service.value["x-drover"].get("network").is_none_or(|own| own == "cluster") {
-        aliases(name, service, app);
-    }
-}
-
-/// The further names under which other services find it.
-fn aliases(name: &str, service: &Field<'_>, app: &mut App) {
-    let (networks, mut names) = (service.member("networks").members(), vec![segment(name)]);
-    let aliases = networks.iter().flat_map(|(_, network)| network.member("aliases").items());
-    for at in ["container_name", "hostname"].map(|key| service.member(key)).into_iter().chain(aliases) {
-        let Some(alias) = at.word().filter(|alias| !names.contains(&segment(alias))) else { continue };
-        let is_plain = alias.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-        if is_plain && (1..=LABEL_BYTES_MAX).contains(&segment(&alias).len()) && names.len() <= ALIASES_MAX {
-            names.push(segment(&alias));
-            app.push("aliases", segment(&alias).into());
-        } else {
-            at.report(format!(
-                "other services only find {ALIASES_MAX} further names, and none with a dot; let them use {name}"
-            ));
         }
     }
 }

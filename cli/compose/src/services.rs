@@ -7,7 +7,7 @@ use crate::merge::merge;
 use crate::mounts::Mounts;
 use crate::restart::{COMPLETED, find_one_offs, run_once};
 use crate::service::{Service, Services, start_order};
-use crate::{deploy, network, program, traefik, volumes};
+use crate::{aliases, deploy, network, program, traefik, volumes};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ pub(crate) fn translate<'a>(project: &Field<'a>, mounts: &mut Mounts<'a>) -> BTr
         let mut app = App(json!({ "id": format!("{}/{}", mounts.group, segment(name)) }));
         program::translate(&at, &mut app);
         deploy::translate(&at, &mut app);
-        network::translate(name, &at, &mut app);
+        network::translate(&at, &mut app);
         traefik::translate(&at, &middlewares, &mut app);
         let (mounts, needs) = (mounts.translate(&at, &mut app), needs(&at, project));
         services.insert(name.to_owned(), Service { at, app, mounts, needs, runs_once: false });
@@ -31,6 +31,7 @@ pub(crate) fn translate<'a>(project: &Field<'a>, mounts: &mut Mounts<'a>) -> BTr
         project.member("services").refuse("there is no service, or each needs a --profile");
     }
     check_networks(project, &services);
+    aliases::assign(&mut services);
     if services.values().any(|service| !service.app.0["routes"].is_null()) {
         services.values().for_each(|service| traefik::check_entry_points(&service.at, &service.app));
     }
@@ -50,9 +51,9 @@ fn needs(service: &Field<'_>, project: &Field<'_>) -> BTreeMap<String, &'static 
         None if at.member("required").boolean() == Some(false) => {}
         None => at.refuse(format!("there is no service {name}, or it needs a --profile")),
     };
-    for link in service.member("links").items() {
-        let text = link.text().unwrap_or_default();
-        add(text.split(':').next().unwrap_or_default(), "service_started", &link);
+    for at in ["links", "volumes_from"].into_iter().flat_map(|key| service.member(key).items()) {
+        let text = at.text().unwrap_or_default();
+        add(text.split(':').next().unwrap_or_default(), "service_started", &at);
     }
     for (name, at) in service.member("depends_on").members() {
         let condition = at.member("condition").choice(&["service_started", "service_healthy", COMPLETED]);

@@ -305,6 +305,37 @@ fn the_users_of_a_volume_stay_apps_and_share_it() {
 }
 
 #[test]
+fn volumes_from_shares_the_listed_mounts_unless_the_service_has_their_paths() {
+    let with = |more: &str| {
+        let text = format!(
+            "services:
+              web: {{image: a, expose: [80], volumes: ['data:/data', 'logs:/logs', {{type: tmpfs, target: /t}}, {more}]}}
+              cron: {{image: a, volumes_from: [web], volumes: ['own:/logs/']}}
+              reader: {{image: a, volumes_from: ['web:ro']}}\nvolumes: {{data: , logs: , own: }}"
+        );
+        project(&text, &[("conf/a.ini", "a")])
+    };
+    let translation = with("'./conf:/conf:ro'");
+    let volumes = json!([{"name": "data", "path": "/data", "of": "web", "shared": true}, {"name": "own", "path": "/logs"}]);
+    let files = json!([{"path": "/conf", "source": "conf"}]);
+    check(&translation, "cron", &json!({"volumes": volumes, "files": files, "container": null, "dependencies": ["web"]}));
+    let read = |name: &str| json!({"name": name, "path": format!("/{name}"), "of": "web", "shared": true, "readOnly": true});
+    check(&translation, "reader", &json!({"volumes": [read("data"), read("logs")]}));
+    assert!(lines(&with("/anonymous").refusals).contains("services.cron.volumes_from[0]: anonymous volumes"));
+}
+
+#[test]
+fn the_alias_of_a_link_is_a_name_of_its_service() {
+    let text = "services:
+      db: {image: a, container_name: sql}
+      web: {image: a, links: ['db:sql', 'db:My_Store'], command: [sql, My_Store]}";
+    let translation = project(text, &[]);
+    check(&translation, "db", &json!({"aliases": ["sql", "my-store"]}));
+    check(&translation, "web", &json!({"aliases": null, "dependencies": ["db"]}));
+    assert_eq!(lines(&translation.reports), "");
+}
+
+#[test]
 fn services_that_share_a_written_path_of_the_node_share_a_volume() {
     for (a, b, more, is_tied) in [
         ("/srv/media:/a", "/srv/media:/b:ro", "", true),
@@ -368,10 +399,12 @@ fn what_expands_without_bound_is_refused_quickly() {
     let aliases = lines_of(&|n| format!("x-{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(9)));
     let variables = lines_of(&|n| format!("A{n}={}\n", format!("${{A{}}}", n - 1).repeat(9)));
     let extends = (0..900).map(|n| format!("  s{n}: {{extends: big}}\n")).collect::<String>();
+    let heirs = extends.replace("extends: big", "volumes_from: [big]");
     for (text, env, refusal) in [
         (format!("x-0: &a0 lol\n{aliases}services: {{}}"), String::new(), "aliases may repeat 8 MiB"),
         ("services: {}".to_owned(), format!("A0=lol\n{variables}"), "expands to more than 16 MiB"),
         (format!("services:\n  big: {{image: {}}}\n{extends}", "a".repeat(100_000)), String::new(), "expands to more than"),
+        (format!("services:\n  big: {{volumes: ['/{}:/a']}}\n{heirs}", "a".repeat(100_000)), String::new(), "expands to more"),
         (format!("include: [{}]", "compose.yaml,".repeat(9)), String::new(), "leads back to itself"),
         (format!("name: {}", "[".repeat(100_000)), String::new(), "line 1: "),
         (
