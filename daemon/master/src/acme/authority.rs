@@ -90,7 +90,11 @@ impl Authority {
             match self.0.new_order(&NewOrder::new(&names).replaces(identifier(leaf))).await {
                 // It is of another account, or an earlier order has named it.
                 Err(Error::Api(_) | Error::Unsupported(_)) => {}
-                placed => return placed.map(|order| order.url().to_owned()).map_err(failure),
+                placed => match placed.map(|order| order.url().to_owned()).map_err(failure) {
+                    // An authority that does not find it can respond with 500, and would at each further attempt.
+                    Err(Failure { kind: FailureKind::Outage(None), .. }) => {}
+                    placed => return placed,
+                },
             }
         }
         self.0.new_order(&NewOrder::new(&names)).await.map(|order| order.url().to_owned()).map_err(failure)

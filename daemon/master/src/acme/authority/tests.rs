@@ -111,11 +111,18 @@ async fn advice_is_read_and_a_renewal_does_without_a_predecessor_that_is_rejecte
         ("/advice/", 200, "21600", window.to_string()),
         ("/order", 409, "", problem("alreadyReplaced")),
         ("/order", 201, "", order("pending")),
+        ("/order", 500, "", problem("serverInternal")),
+        ("/order", 201, "", order("pending")),
+        ("/order", 429, "120", problem("rateLimited")),
     ];
     let authority = authority(steps).await;
     let advice = authority.advice(&leaf()).await.unwrap().unwrap();
     assert_eq!((advice.start, advice.end, advice.holds.as_secs().div_ceil(600)), (Timestamp(1000), Timestamp(2000), 36));
-    assert!(authority.place("shop.test", Some(&leaf())).await.unwrap().ends_with("/it"));
+    for _ in [409, 500] {
+        assert!(authority.place("shop.test", Some(&leaf())).await.unwrap().ends_with("/it"));
+    }
+    let limited = authority.place("shop.test", Some(&leaf())).await.unwrap_err();
+    assert_eq!(limited.kind, FailureKind::Outage(Some(Millis::from_secs(120))), "no second order follows");
 }
 
 #[tokio::test]
