@@ -26,6 +26,8 @@ bring_up_cluster()
 make_edges([edge])
 apply_file(APP)
 eventually("the path is open", lambda: status("/share/") == "200")
+# The file gets the instance up to a second after HAProxy.
+edge.wait_until_succeeds("grep 'server s1 ' /run/drover/edge/haproxy.cfg", timeout=SOON)
 
 with subtest("the edge cannot validate a configuration"):
     edge.succeed("chmod -x /usr/sbin/haproxy")
