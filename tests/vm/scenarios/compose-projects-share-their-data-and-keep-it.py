@@ -109,7 +109,7 @@ with project("notes", "databases beside the Compose file are writable, and no la
 
 with project("queue", "two servers with the same scripts keep their names"):
     for so_far in rounds("/queue/queue:data", ["/queue/queue", "/queue/cache"]):
-        eventually("both respond", lambda: run("/queue/client", "redis-cli -h queue llen jobs && redis-cli -h cache llen jobs")[1] == "0")
+        eventually("both respond", lambda: run("/queue/client", "redis-cli -h queue llen jobs && redis-cli -h cache ping && redis-cli -h memory llen jobs")[2] == "0")
         t.assertEqual(run("/queue/client", f"redis-cli -h queue rpush jobs {so_far[-1]} && redis-cli -h queue lrange jobs 0 -1")[1:], so_far)
 
 with subtest("a sidecar of 0.1.0 becomes an app with all its data, and never runs twice"):

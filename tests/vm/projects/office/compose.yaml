@@ -16,7 +16,7 @@ services:
     scale: 2
     command: sh -c 'curl --silent web && while sleep 0.5; do for job in /data/*.job; do mv $$job $$job.done 2> /dev/null; done; done'
     depends_on: {web: {condition: service_healthy}}
-    volumes: ["data:/data"]
+    volumes_from: [web]
   scheduler:
     <<: *service
     user: "1000"

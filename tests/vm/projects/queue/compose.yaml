@@ -17,6 +17,7 @@ services:
   client:
     <<: *service
     command: sleep infinity
+    links: ["cache:memory"]
     depends_on: {queue: {condition: service_healthy}, cache: {condition: service_healthy}}
 
 volumes: {data: }
