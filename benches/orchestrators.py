@@ -176,7 +176,8 @@ class Drover(Orchestrator):
         return not self.nodes.ask("GET", "/v2/deployments")
 
     def change_node(self, leader: Any, node: Any, action: str) -> None:
-        self.ask(leader, "POST", f"/drover/v1/nodes/{node.name}/{action}")
+        [found] = [each["id"] for each in self.nodes.ask("GET", "/drover/v1/nodes")["nodes"] if each["name"] == node.name]
+        self.ask(leader, "POST", f"/drover/v1/nodes/{found}/{action}")
 
     def running(self, app: str) -> int:
         return len(self.nodes.running(f"/{app}"))
