@@ -5,6 +5,7 @@ One more machine, which has no faults, plays the internet and keeps the backups.
 
 import json
 import time
+from collections import Counter
 from typing import Any
 
 from cluster import Cluster
@@ -78,11 +79,14 @@ class Shop:
         marks = self._sql(SYSTEM, f"INSERT INTO marks VALUES ({self._marks}) ON CONFLICT DO NOTHING; SELECT id FROM marks")
         return faults + [f"{SYSTEM} has lost the row {mark}" for mark in range(1, self._marks + 1) if str(mark) not in marks]
 
-    def end(self) -> str:
-        """Requires that the rollout and the rotation end, and that a backup brings all orders back. Returns a summary."""
+    def end(self, operations: list[dict[str, Any]]) -> str:
+        """Requires that the shopkeeper was served, that the rollout and the rotation end, and that a backup brings all orders back.
+        Returns a summary."""
+        accepted = Counter(each["op"] for each in operations if each.get("key") == "shop" and each["outcome"] == "ok")
+        assert accepted["backup"] and accepted["rollout"], f"the masters have only accepted {accepted}"
         eventually, master = self.cluster.words["eventually"], self.cluster.masters[0]
         eventually("the last rollout ends", lambda: "/shop/web" not in json.dumps(self._get("/v2/deployments")), 600)
-        eventually("the rotation ends", lambda: not self._get("/drover/v1/rotation").get("pending"), 600)
+        eventually("the rotation ends", lambda: (found := self._get("/drover/v1/rotation"))["rotations"] and not found.get("pending"), 600)
         self.internet.stop_visitors()
         master.wait_until_succeeds("drover backups create", timeout=600)
         master.succeed("drover backups check")
@@ -92,6 +96,7 @@ class Shop:
         missing = set(orders) - set(self._sql("/shop/db", "SELECT id FROM orders"))
         assert not missing, f"the backup lacks the orders {sorted(missing)}"
         versions, rotations = self._get("/v2/apps/shop/web/versions")["versions"], self._get("/drover/v1/rotation")["rotations"]
+        assert len(versions) > 1, "no rollout has made a version"
         return f"{len(orders)} orders, also after a restore; {len(versions)} versions, {rotations} rotations, {self._marks} rows of a system"
 
     def _get(self, path: str) -> Any:

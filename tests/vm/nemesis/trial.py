@@ -208,7 +208,7 @@ class Trial:
                 raise RuntimeError(f"client {client.name} failed: {client.failure or 'it does not stop'}") from client.failure
         self._let_jobs_run_out()
         if self.shop:
-            self.results["the shop"] = self.shop.end()
+            self.results["the shop"] = self.shop.end(self.history.of("op"))
         now = time.time()
         if self.has_volumes:
             self._wait("the volume is in use, and has no copy", lambda: mover.unsettled(self.cluster, now), lambda left: not left)
@@ -303,6 +303,8 @@ class Trial:
             self._record("one volume, one writer", mover.check(written, changes), f"{len(written)} writes, {moved} moves")
         if len(used := self.history.of("used")) >= leaks.SAMPLES_MIN:
             self._record("no leak", *leaks.check(used))
+        elif self.shop:
+            self._violate("the run itself", f"the check for leaks needs {leaks.SAMPLES_MIN} rounds, and there were {len(used)}")
         else:
             say(f"  leaks are not checked: that needs {leaks.SAMPLES_MIN} rounds, and there were {len(used)}")
         if not complete:
