@@ -13,6 +13,16 @@ pub enum Error {
     Failed(String),
 }
 
+/// How the error of a full disk starts.
+const FULL_DISK: &str = "the disk is full";
+
+impl Error {
+    /// It reads the text, because that is all that the other end of a transfer sends.
+    pub(crate) fn is_full_disk(&self) -> bool {
+        self.to_string().contains(FULL_DISK)
+    }
+}
+
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// Adds what was being done to the error of a system call.
@@ -42,7 +52,7 @@ impl<T, E: Into<io::Error>> Context<T> for Result<T, E> {
 
 fn failed(action: &str, error: &io::Error) -> Error {
     Error::Failed(match error.kind() {
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => format!("the disk is full: {action}"),
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => format!("{FULL_DISK}: {action}"),
         _ => format!("{action}: {error}"),
     })
 }

@@ -63,6 +63,10 @@ pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage),
     let copies = (0..roots.len()).map(|index| progress.wait_for_disk(|| Partial::for_snapshot(directory(index))));
     let copies = copies.collect::<Result<Vec<_>>>()?;
     let is_cloned = has_reflinks(&copies[0]).of_state()?;
+    let with_remedy = |error| match error {
+        Error::Failed(reason) => Error::Failed(format!("{reason}; {}", remedies(is_cloned))),
+        other => other,
+    };
     let pass = |unchanged, (one, other): &(UnixStream, UnixStream)| {
         let stop_other = |_: &Error| _ = one.shutdown(Shutdown::Both);
         let of_volume = |(root, copy): (&OwnedFd, &Partial)| {
@@ -74,13 +78,11 @@ pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage),
                 first_cause(sending.join().expect("it does not panic"), received)
             })
         };
-        roots.iter().zip(&copies).map(of_volume).sum::<Result<Duration>>()
+        let took = roots.iter().zip(&copies).map(of_volume).sum::<Result<Duration>>();
+        // The remedies do not help against what a volume contains.
+        took.map_err(|error| if error.is_full_disk() { with_remedy(error) } else { error })
     };
-    let with_remedy = |error| match error {
-        Error::Failed(reason) => Error::Failed(format!("{reason}; {}", remedies(is_cloned))),
-        other => other,
-    };
-    approach(source.max_freeze, || pass(None, &UnixStream::pair().of_state()?)).map_err(with_remedy)?;
+    approach(source.max_freeze, || pass(None, &UnixStream::pair().of_state()?), with_remedy)?;
 
     // Snapshots take turns to freeze. Otherwise that of another volume of the same task could thaw it too early.
     let turn = File::open(source.snapshot.join("..")).of_state()?;
@@ -92,7 +94,7 @@ pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage),
         std::thread::scope(|scope| {
             let (to_timer, result) = mpsc::channel();
             let (streams, pass) = (&streams, &pass);
-            let frozen = freeze(source, present.as_deref().unwrap_or(source.writers), started);
+            let frozen = freeze(source, present.as_deref().unwrap_or(source.writers), started).map_err(with_remedy);
             // A writer that was just starting is not frozen, so the pass must notice each of its changes.
             let unchanged = Some(Unchanged::from_now());
             if present.is_some() {
@@ -104,14 +106,16 @@ pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage),
             let thawed =
                 thaw(source.snapshot).map_err(|error| Error::Failed(format!("cannot thaw the volume's tasks: {error}")));
             streams.0.shutdown(Shutdown::Both).ok();
-            thawed.and(result.unwrap_or_else(|_: RecvTimeoutError| Err(too_slow(source)))).map(|_| started.elapsed())
+            thawed
+                .and(result.unwrap_or_else(|_: RecvTimeoutError| Err(with_remedy(too_slow(source)))))
+                .map(|_| started.elapsed())
         })
     };
     let mut freezes = 1;
     let milliseconds = loop {
         match frozen_pass() {
             Err(Error::Interrupted(_)) if source.present_writers.is_some() && freezes < PASSES_MAX => freezes += 1,
-            result => break result.map_err(with_remedy)?.as_millis(),
+            result => break result?.as_millis(),
         }
     };
     drop(turn);
@@ -126,14 +130,18 @@ pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage),
 }
 
 /// Repeats a pass until it takes at most `max_freeze`. The next one, which is frozen, has no more to do.
-fn approach(max_freeze: Duration, mut pass: impl FnMut() -> Result<Duration>) -> Result<()> {
+fn approach(
+    max_freeze: Duration,
+    mut pass: impl FnMut() -> Result<Duration>,
+    with_remedy: impl Fn(Error) -> Error,
+) -> Result<()> {
     let (mut before, mut last, mut passes) = (Duration::MAX, pass()?, 1);
     while last > max_freeze {
         // Files that are written all the time are read whole in each pass.
         if last > before / 4 * 3 || passes == PASSES_MAX {
-            return Err(Error::Failed(format!(
+            return Err(with_remedy(Error::Failed(format!(
                 "nothing was frozen, because that would have taken about {last:.1?}, and the limit is {max_freeze:?}"
-            )));
+            ))));
         }
         (before, last, passes) = (last, pass()?, passes + 1);
     }
@@ -230,7 +238,7 @@ mod tests {
             (&[900, 300, 100, 30, 10], false),
         ] {
             let mut passes = seconds.iter().map(|seconds| Duration::from_secs(*seconds));
-            let result = approach(Duration::from_secs(5), || Ok(passes.next().unwrap()));
+            let result = approach(Duration::from_secs(5), || Ok(passes.next().unwrap()), |error| error);
             assert_eq!((result.is_ok(), passes.next()), (is_short, None), "{seconds:?}");
         }
     }

@@ -213,6 +213,22 @@ fn an_export_has_the_state_in_which_its_writers_were_frozen() {
 }
 
 #[test]
+fn a_path_that_is_too_long_fails_an_export_without_advice_about_the_freeze() {
+    let directory = directory();
+    let at = |name: &str| directory.path().join(name);
+    shell(&at("volume"), &format!("mkdir -p {}", format!("{}/", "x".repeat(250)).repeat(17)));
+    let source = Source {
+        volumes: &[at("volume")],
+        snapshot: &at("volume.export"),
+        writers: &[at("group")],
+        present_writers: None,
+        max_freeze: LONG,
+    };
+    let error = export(&source, &mut Vec::new(), &|_| {}, &Progress::default()).unwrap_err().to_string();
+    assert!(error.ends_with("has more than 4095 bytes or 256 levels"), "{error}");
+}
+
+#[test]
 fn the_volumes_of_an_instance_have_one_moment_or_nothing_is_frozen() {
     for max_freeze in [LONG, Duration::ZERO] {
         let directory = directory();
