@@ -189,7 +189,7 @@ impl Session {
                     let had_name =
                         state.agents.get(&info.id).is_some_and(|agent| agent.info.host.eq_ignore_ascii_case(&info.host));
                     if !had_name && let Some(other) = state.agent_by_host(&info.host) {
-                        return Err(match state.copies.unlisted.contains_key(&other.info.id) {
+                        return Err(match state.has_not_connected(&other.info.id) {
                             true => SessionError::NameAwaited(info.host),
                             false => SessionError::NameTaken(info.host, other.info.id.clone()),
                         });

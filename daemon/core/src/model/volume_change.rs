@@ -35,6 +35,8 @@ pub enum VolumeChange {
     Abort { transfer: String, why: String },
     /// An agent has the directories of these [copies](crate::model::volume_copy), and lacks the `missing` ones.
     RecordListing { agent: AgentId, copies: Vec<Volume>, missing: Vec<VolumeId> },
+    /// An awaited agent has connected, and has not listed its directories.
+    RecordNoListing { agent: AgentId },
     /// Makes a directory the volume of its name, unless it is that already. All others are superseded, and their tasks killed.
     Adopt { volume: VolumeId },
 }
@@ -114,6 +116,7 @@ impl fmt::Display for VolumeChange {
             Self::RecordListing { agent, copies, missing } => {
                 write!(f, "agent {agent} has {} copies of volumes, and lacks {} directories", copies.len(), missing.len())
             }
+            Self::RecordNoListing { agent } => write!(f, "agent {agent} does not list its volumes"),
             Self::Adopt { volume } => write!(f, "the directory {volume} is adopted"),
         }
     }

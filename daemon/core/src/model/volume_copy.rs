@@ -27,8 +27,8 @@ pub struct Copies {
     pub found: Table<VolumeId, Volume>,
     /// Those that an operator has replaced. After a recovery they are also `found`, because the lost masters may have adopted them.
     pub superseded: Table<VolumeId, Volume>,
-    /// The agents that have not listed their directories since a recovery.
-    pub unlisted: Table<AgentId, ()>,
+    /// The agents that have not listed their directories since a recovery, and whether each has connected.
+    pub unlisted: Table<AgentId, bool>,
     /// The volumes whose agents lacked their directories then.
     pub missing: Table<VolumeId, ()>,
 }

@@ -333,6 +333,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                     state.volumes_in_transfer(transfer).map(Object::of_volume).collect_vec()
                 }
                 VolumeChange::RecordListing { .. }
+                | VolumeChange::RecordNoListing { .. }
                 | VolumeChange::ConfirmDeletion { .. }
                 | VolumeChange::StopTasks { .. }
                 | VolumeChange::Switch { .. } => {

@@ -81,7 +81,7 @@ impl ClusterState {
         let first_generation = self.first_generation;
         // It may have joined after the backup.
         if first_generation > 0 && host_before.is_none() {
-            self.await_listing(&info.id);
+            self.await_listing(&info.id, true);
         }
         let agent = self.agents.get_or_insert_with(info.id.clone(), || Agent {
             info: Arc::new(info.clone()),

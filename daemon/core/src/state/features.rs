@@ -57,7 +57,9 @@ impl Command {
                 used.add_if(changes.iter().any(|change| change.has_custom_resources()), Feature::CustomResources);
             }
             Self::ChangeVolumes { change, .. } => used.add(match **change {
-                VolumeChange::RecordListing { .. } | VolumeChange::Adopt { .. } => Feature::VolumeCopies,
+                VolumeChange::RecordListing { .. } | VolumeChange::RecordNoListing { .. } | VolumeChange::Adopt { .. } => {
+                    Feature::VolumeCopies
+                }
                 _ => Feature::Volumes,
             }),
             Self::SetNetwork { .. } | Self::AssignSubnet { .. } => used.add(Feature::ClusterNetwork),

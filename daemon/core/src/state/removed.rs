@@ -64,7 +64,7 @@ impl ClusterState {
         }
         let agents: Vec<AgentId> = self.agents.keys().cloned().collect_vec();
         for id in agents {
-            self.await_listing(&id);
+            self.await_listing(&id, false);
             let agent = self.agents.get_mut(&id).expect("it was just found");
             agent.generation = agent.generation.saturating_add(GENERATIONS_LOST).max(self.first_generation);
         }

@@ -3,7 +3,8 @@
 use super::{ClusterState, ClusterVersion, Command};
 use crate::decide::change::{self, Edit, Request};
 use crate::decide::volume_moves::{companions, obstacle};
-use crate::model::agent::test_agent;
+use crate::model::ability::Ability;
+use crate::model::agent::{AgentInfo, test_agent};
 use crate::model::app::App;
 use crate::model::event::EventKind;
 use crate::model::framework::Launch;
@@ -75,6 +76,10 @@ fn command(state: &ClusterState, step: &str) -> Command {
         |id: &str, to: &str, is_first| Transfer { id: id.into(), to: AgentId::new(to), host: to.into(), since: at, is_first };
     let change = match step.split(' ').collect::<Vec<_>>()[..] {
         ["up", host] => return Command::AdmitAgent { info: Box::new(test_agent(host)), at },
+        ["able", host] => {
+            let info = AgentInfo { abilities: Ability::names_of_this_release(), ..test_agent(host) };
+            return Command::AdmitAgent { info: Box::new(info), at };
+        }
         ["lose", host] => return Command::MarkAgentUnreachable { agent: AgentId::new(host), at },
         ["remove", host] => return Command::RemoveAgent { agent: AgentId::new(host), at },
         ["recover"] => return Command::RecoverCluster { lost: Vec::new(), at },
@@ -308,6 +313,12 @@ fn after_a_recovery_an_instance_gets_its_only_directory_or_waits() {
         ("delete v, confirm v, recover, list a, list b, lose c", "", "start c"),
         ("delete v, confirm v, recover, list a, list b w, lose c", "?w@b", "adopt /db:data:0@w`"),
         ("delete v, confirm v, recover, list a, list b w, remove c", "w@b ready", ""),
+        // An agent of 0.1.0 may have any directory, and lists none until it is upgraded.
+        ("able a, recover, old a, list b, list c", "v@a ready", ""),
+        ("able b, delete v, confirm v, recover, list a, old b, list c", "", "start b, and upgrade its agent"),
+        ("able b, delete v, confirm v, recover, list a, old b, list c, list b w", "w@b ready", ""),
+        ("delete v, confirm v, recover, list a, list b, list c, able d", "", "start d, and upgrade its agent"),
+        ("delete v, confirm v, recover, list a, old b, list c", "", ""),
         // Moved since, or during the backup.
         ("launch v a, recover, list a, list b v--1, list c, exit", "v--1@b ready", ""),
         ("move v b 1, recover, list b v--1, list a, list c", "v--1@b ready", ""),

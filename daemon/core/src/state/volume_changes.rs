@@ -88,6 +88,7 @@ impl ClusterState {
             }
             VolumeChange::Abort { transfer, .. } => require(self.volumes_in_transfer(transfer).next().is_some()),
             VolumeChange::RecordListing { agent, .. } => require(self.agents.contains_key(agent)),
+            VolumeChange::RecordNoListing { agent } => require(self.copies.unlisted.contains_key(agent)),
             VolumeChange::Adopt { volume } => {
                 let Some(copy) = self.copies.get(volume) else {
                     let kept = self.idle_volume(volume)?;
@@ -147,6 +148,7 @@ impl ClusterState {
                 self.record_listing(agent, copies, missing);
                 self.stop_awaiting(agent, events);
             }
+            VolumeChange::RecordNoListing { agent } => self.await_listing(agent, true),
             VolumeChange::Adopt { volume } => self.adopt(volume, events),
         }
         Ok(())
@@ -170,9 +172,9 @@ impl ClusterState {
     }
 
     /// Lost masters may have given this agent directories, so tasks wait until it has listed them.
-    pub(super) fn await_listing(&mut self, agent: &AgentId) {
+    pub(super) fn await_listing(&mut self, agent: &AgentId, has_connected: bool) {
         if self.has(Feature::VolumeCopies) {
-            self.copies.unlisted.insert(agent.clone(), ());
+            self.copies.unlisted.insert(agent.clone(), has_connected);
         }
     }
 

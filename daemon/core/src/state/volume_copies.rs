@@ -1,6 +1,7 @@
 //! What the directories that agents list mean for the [copies](crate::model::volume_copy) of volumes, and which copy needs no operator.
 
 use super::ClusterState;
+use crate::model::ability::Ability;
 use crate::model::feature::Feature;
 use crate::model::ids::{AgentId, JobName, VolumeId};
 use crate::model::volume::{VOLUMES_MAX, Volume, VolumeOwner};
@@ -14,9 +15,14 @@ use std::collections::BTreeSet;
 pub(super) const UNKNOWN_OWNER: &str = "lost-and-found";
 
 impl ClusterState {
-    /// What the leader proposes for the directories of an agent; `None` if they are no news. Agents of earlier releases list none.
+    /// What the leader proposes for the directories of an agent; `None` if they are no news. Agents of earlier releases list none,
+    /// and stay awaited if they can have some.
     pub fn plan_listing(&self, agent: &AgentId, directories: Option<&[Directory]>) -> Option<VolumeChange> {
-        let host = &self.agents.get(agent).filter(|_| self.has(Feature::VolumeCopies))?.info.host;
+        let info = &self.agents.get(agent).filter(|_| self.has(Feature::VolumeCopies))?.info;
+        if directories.is_none() && info.can(Ability::Volumes) {
+            return self.has_not_connected(agent).then(|| VolumeChange::RecordNoListing { agent: agent.clone() });
+        }
+        let host = &info.host;
         let is_awaited = self.copies.unlisted.contains_key(agent);
         let listed = || directories.into_iter().flatten().take(DIRECTORIES_MAX);
         let copy_in = |directory: &Directory| {

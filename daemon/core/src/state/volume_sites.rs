@@ -6,6 +6,7 @@
 
 use super::volume_copies::UNKNOWN_OWNER;
 use super::{ClusterState, Rejection};
+use crate::model::agent::Agent;
 use crate::model::backup::BackupSubject;
 use crate::model::framework::Launch;
 use crate::model::ids::{AgentId, VolumeId};
@@ -123,21 +124,27 @@ impl ClusterState {
 
     /// Whether restored masters still take a node for up that has not connected to them.
     pub fn awaits_nodes(&self) -> bool {
-        self.copies.unlisted.keys().filter_map(|id| self.agents.get(id)).any(|agent| agent.is_up())
+        self.copies.unlisted.keys().any(|id| self.has_not_connected(id) && self.agents.get(id).is_some_and(Agent::is_up))
+    }
+
+    /// Whether restored masters only know an agent from their backup.
+    pub(crate) fn has_not_connected(&self, agent: &AgentId) -> bool {
+        self.copies.unlisted.get(agent) == Some(&false)
     }
 
     fn has_directory(&self, volume: &Volume) -> bool {
         self.agents.contains_key(&volume.agent) && !self.copies.missing.contains_key(&volume.id)
     }
 
-    /// An empty volume waits for the listings of all nodes. One with data does not wait for a node that is lost.
+    /// An empty volume waits for the listings of all nodes. One with data does not wait for a node that is lost, or cannot list.
     fn wait_for_copies(&self, slot: (&VolumeOwner, u32, &str), volume: Option<&Volume>) -> Option<VolumeWait> {
         if volume.is_some_and(|volume| matches!(volume.phase, Phase::Importing(_))) {
             return None;
         }
-        let unlisted = |even_lost: bool| {
+        let unlisted = |all: bool| {
             let mut agents = self.copies.unlisted.keys().filter_map(|id| self.agents.get(id));
-            let agent = agents.find(|agent| even_lost || agent.tasks_count_as_running())?;
+            let agent =
+                agents.find(|agent| all || (agent.tasks_count_as_running() && self.has_not_connected(&agent.info.id)))?;
             Some(VolumeWait::Unlisted { host: agent.info.host.clone() })
         };
         let of_copy = || {
@@ -292,7 +299,9 @@ impl VolumeWait {
                  `drover volumes delete {volume} --force` lets the instance start empty",
                 import(volume)
             )),
-            Self::Unlisted { host } => Some(format!("start {host}; if its disk is lost, run `drover nodes remove {host}`")),
+            Self::Unlisted { host } => Some(format!(
+                "start {host}, and upgrade its agent if that is older than 0.2.0; if its disk is lost, run `drover nodes remove {host}`"
+            )),
             Self::Copy { copy, .. } if copy.starts_with(UNKNOWN_OWNER) => {
                 Some(format!("its owner is unknown: read it with `drover volumes export {copy} FILE`, and import that"))
             }
