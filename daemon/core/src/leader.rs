@@ -48,6 +48,7 @@ use timers::Timers;
 pub use launch::{LaunchKey, recent_failures, role_of_app, role_of_jobs};
 pub use queue::{LaunchQueue, QueuedLaunch};
 
+pub mod adoption;
 mod agenda;
 mod capacities;
 pub mod certificate_orders;

@@ -66,7 +66,10 @@ impl AsRef<[u8]> for Shared {
 }
 
 fn contents(state: &ClusterState, keys: &SecretKeys, agent: &AgentId, task: &TaskId) -> Result<Vec<Content>, Refusal> {
-    let assigned = |id: &TaskId| state.tasks.get(id).filter(|task| task.agent == *agent && !task.state.is_terminal());
+    // Only its node claims that an adopted instance is its own.
+    let assigned = |id: &TaskId| {
+        state.tasks.get(id).filter(|task| task.agent == *agent && !task.state.is_terminal() && !task.spec.is_adopted())
+    };
     let of_step = || {
         let instance = assigned(&TaskId::new(task.as_str().rsplit_once('.')?.0))?;
         instance.spec.steps(&instance.id).into_iter().find(|(id, _)| id == task).map(|(_, step)| contents_of(&step.options))

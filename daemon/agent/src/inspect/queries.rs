@@ -142,6 +142,7 @@ impl NodeQueries {
             NodeQuery::Upgrade { order } => {
                 return send(self.opener.clone(), name, self.upgrader.clone().reply(order, self.systemd.clone()));
             }
+            NodeQuery::Instances => NodeReply::Instances { instances: ledger.instances() },
             NodeQuery::PullProgress { task } => Images::progress(&task, ledger),
             NodeQuery::Transfer(transfer) => return self.transfers.start(name, transfer, ledger, self.systemd.clone()),
             NodeQuery::ProbeNetwork { routers } => {

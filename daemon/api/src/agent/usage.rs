@@ -4,6 +4,7 @@ use super::files::{FileError, FileList, FilePage, FileQuery};
 use super::transfers::NodeTransfer;
 use crate::drover::{FileSystem, ImageOperation, Images, Pressure, PullProgress, TaskProcess, TaskUnit, UsageSeries, Use};
 use crate::exec::NodeExec;
+use drover_core::model::assignment::AssignedInstance;
 use drover_core::model::ids::{TaskId, VolumeId};
 use drover_core::model::node_upgrade::{UpgradeOrder, UpgradeReport};
 use drover_core::model::time::Millis;
@@ -192,6 +193,8 @@ pub enum NodeQuery {
         /// The addresses of their routers.
         routers: Vec<Ipv4Addr>,
     },
+    /// The instances that are assigned to the node. Restored masters ask before their first assignment.
+    Instances,
     /// A query of a later release.
     #[serde(other)]
     Unknown,
@@ -271,6 +274,11 @@ pub enum NodeReply {
         mtu: u16,
         /// In the order of the query.
         peers: Vec<PeerProbe>,
+    },
+    /// The instances that are assigned to the node.
+    Instances {
+        /// All of them.
+        instances: Vec<AssignedInstance>,
     },
     /// The query failed.
     Failed {

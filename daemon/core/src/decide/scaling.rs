@@ -195,6 +195,10 @@ impl<'a> Planner<'a, '_> {
     pub(crate) fn plan(self, mut resize: impl FnMut(&Task) -> Option<Allocation>) -> Plan<'a> {
         let Self { state, record, .. } = self;
         let (app, held) = (&record.app, record.held());
+        // The instances that would replace an adopted one may only exist in the backup.
+        if state.awaits_nodes() && state.tasks_of_app(&app.id).any(|task| task.spec.is_adopted()) {
+            return Plan { wake_at: Some(self.clock.now + Millis::from_secs(1)), ..Plan::default() };
+        }
         let resizable = if held.is_none() { state.instances_to_resize(record, app) } else { Vec::new() };
         let resized = |task: &'a Task| Some((Instance::of(task), Fate::Resize(Box::new(resize(task)?))));
         let mut fates = resizable.into_iter().filter_map(resized).collect_vec();

@@ -67,7 +67,7 @@ impl Settling {
 
     /// The end of an instance's settling time; `None` if it has passed or the instance is not running.
     pub fn settling_until<'c>(self, instance: Instance<'_>, clock: impl Into<Clock<'c>>) -> Option<Timestamp> {
-        // An instance without this time is from before version 2 and has been running for long enough.
+        // An instance without this time is adopted or from before version 2, and has been running for long enough.
         let since = instance.running_since().filter(|_| instance.is_running() && self.0 > Millis(0))?;
         let clock = clock.into();
         // A system outlives the crash of a service, which would end another task. Traffic does not wait for this.

@@ -298,6 +298,11 @@ impl Session {
         if self.is_welcomed { self.assign(state) } else { None }
     }
 
+    /// Takes back the first assignment, which was not sent. [`Session::applied`] returns a full one again.
+    pub fn discard_assignment(&mut self) {
+        self.sent = None;
+    }
+
     /// When to call [`Session::poll`].
     pub fn next_deadline(&self) -> Duration {
         let (edges, _, edges_at) = &self.edges;

@@ -23,6 +23,7 @@ use crate::state::{Applied, ClusterVersion};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+mod adoption;
 mod agenda;
 mod agents;
 mod basics;

@@ -99,7 +99,7 @@ pub fn largest_spec(app: &App) -> TaskSpec {
 }
 
 /// Length of the UUID in a task id.
-const UNIQUE_BYTES: usize = 36;
+pub(crate) const UNIQUE_BYTES: usize = 36;
 
 /// About as many variables come from drover.
 pub(crate) const OWN_VARIABLES: usize = 16;

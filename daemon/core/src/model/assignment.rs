@@ -1,11 +1,14 @@
 //! Assignments: the tasks that the leader sends to an agent.
 
 use crate::model::app::Backoff;
-use crate::model::ids::TaskId;
+use crate::model::ids::{AppId, TaskId};
 use crate::model::reservation::VolumeKey;
+use crate::model::resource_limits::ResourceLimits;
+use crate::model::resources::Scalars;
 use crate::model::task::TaskSpec;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 /// By how much the generations of assignments increase when the masters are recovered from a backup. Exceeds the number of
@@ -46,4 +49,23 @@ pub struct Assignment {
     pub removed: Vec<TaskId>,
     /// All volumes of the agent, even if not `full`. It deletes the directories of those that are missing.
     pub volumes: BTreeSet<VolumeKey>,
+}
+
+/// An instance that is assigned to a node, as the node reports it to restored masters.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AssignedInstance {
+    /// Its task.
+    pub task: TaskId,
+    /// Its app.
+    pub app: AppId,
+    /// The number of its newest status, if it runs and passes its checks.
+    pub serving: Option<u64>,
+    /// Its resources.
+    pub resources: Scalars,
+    /// Its limits.
+    pub limits: ResourceLimits,
+    /// Its host ports.
+    pub ports: Vec<u16>,
+    /// Its address on the cluster network.
+    pub address: Option<Ipv4Addr>,
 }

@@ -356,6 +356,9 @@ pub struct TaskSpec {
     pub options: Sparse<TaskOptions>,
 }
 
+/// The version of an instance that restored masters have adopted. They lack its definition, and this is older than all that they have.
+pub(crate) const ADOPTED_VERSION: Timestamp = Timestamp(0);
+
 /// Default time between SIGTERM and SIGKILL (`taskKillGracePeriodSeconds`).
 pub const KILL_GRACE_DEFAULT: Millis = Millis::from_secs(10);
 
@@ -436,6 +439,11 @@ impl TaskSpec {
             Workload::App { app, .. } if self.options.one_off.is_none() => Some(app),
             _ => None,
         }
+    }
+
+    /// Whether restored masters have made this description for an instance that was already running.
+    pub fn is_adopted(&self) -> bool {
+        matches!(self.workload, Workload::App { version: ADOPTED_VERSION, .. })
     }
 
     /// Whether it takes an address of its node's bridge.
@@ -546,7 +554,7 @@ pub struct Task {
     /// When it started to run, by the agent's clock.
     pub started_at: Option<Timestamp>,
     /// When the masters recorded that it runs, by the leader's clock. Used for all durations, because an agent's clock may be
-    /// wrong by hours. `None` for tasks from before version 2.
+    /// wrong by hours. `None` for tasks from before version 2, and for adopted ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_since: Option<Timestamp>,
     /// The unit's invocation id.

@@ -19,7 +19,16 @@ const GENERATIONS_PER_MS: u64 = 1 << 20;
 /// The latest time that counts for this, in the year 2109. Generations must not overflow, whatever the clock says.
 const RECOVERED_AT_MAX: u64 = 1 << 42;
 
+/// For how long after a recovery the masters adopt instances. A node can report any, and would get their traffic.
+const ADOPTION_PERIOD: Millis = Millis::from_secs(600);
+
 impl ClusterState {
+    /// Whether the masters adopt the instances of an agent that connects now.
+    pub fn adopts_from(&self, agent: &AgentId, now: Timestamp) -> bool {
+        let recovered_at = Timestamp((self.first_generation / GENERATIONS_PER_MS).cast_signed());
+        self.copies.unlisted.contains_key(agent) && now.since(recovered_at) < ADOPTION_PERIOD
+    }
+
     /// Whether the certificate with this node id was revoked, because the node was removed.
     pub fn is_revoked(&self, id: &str) -> bool {
         self.removed.contains_key(id)

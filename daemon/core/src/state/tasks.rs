@@ -135,6 +135,8 @@ impl ClusterState {
     /// they are replaced.
     fn check_needed(&self, launch: &Launch) -> Result<(), Rejection> {
         match &launch.spec.workload {
+            // It runs already.
+            Workload::App { .. } if launch.spec.is_adopted() && self.copies.unlisted.contains_key(&launch.agent) => {}
             Workload::App { app: id, version } => {
                 let record = self.apps.get(id).ok_or_else(|| Rejection::NotFound(format!("app {id}")))?;
                 if let Some(kind) = launch.spec.options.one_off {
@@ -308,7 +310,7 @@ impl ClusterState {
         let has_exited_since = |started_at| task.restarts.as_ref().is_some_and(|restarts| started_at < restarts.at);
         if status.state == TaskState::Running && task.started_at.is_none_or(has_exited_since) {
             task.started_at = Some(status.at);
-            task.running_since = has_task_times.then_some(events.at);
+            task.running_since = (has_task_times && !task.spec.is_adopted()).then_some(events.at);
         }
         let is_same_state = (task.state, task.reason) == (status.state, reason) && !is_restarted;
         // A task that is being killed is not checked any more and keeps its last results.

@@ -8,11 +8,13 @@ use crate::rush::RUSH_AGENTS;
 use crate::services::{EncodedUpdate, ServiceSubscription, ServiceWatcher, Unconfirmed};
 use crate::{clock, metrics};
 use drover_api::agent::{
-    AgentMessage, EncodedChanges, EncodedServices, MasterMessage, NoSharedProtocol, NotLeader, Protocols, TERM_HEADER,
+    AgentMessage, EncodedChanges, EncodedServices, MasterMessage, NoSharedProtocol, NodeQuery, NodeReply, NotLeader, Protocols,
+    TERM_HEADER,
 };
 use drover_api::drover as api;
 use drover_consensus::Consensus;
 use drover_core::decide::services::ServiceChange;
+use drover_core::leader::adoption;
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
 use drover_core::model::ability::Ability;
@@ -124,6 +126,9 @@ const USAGE_EVERY: Millis = Millis::from_secs(10);
 
 /// About this many agents renew their certificates in one heartbeat interval. Each takes two TLS handshakes.
 const RENEWALS_MAX: usize = 250;
+
+/// How often a session checks whether all nodes have connected to restored masters.
+const NODES_POLL: Duration = Duration::from_millis(500);
 
 /// How long an assignment waits for the services at most.
 const HOLD_MAX: Duration = Duration::from_secs(5);
@@ -278,10 +283,13 @@ impl Session {
             if let Err(reason) = self.send_what_is_due() {
                 return reason;
             }
-            timer.as_mut().reset(clock::instant(self.logic.next_deadline()));
+            // The services of restored masters lack the instances that they have yet to adopt. A node keeps its copy meanwhile.
+            let awaits_nodes = self.services_entry.is_none() && self.consensus.read(ClusterState::awaits_nodes);
+            let deadline = clock::instant(self.logic.next_deadline());
+            timer.as_mut().reset(if awaits_nodes { deadline.min(Instant::now() + NODES_POLL) } else { deadline });
             let needed = self.hold.as_ref().map(|hold| hold.entry);
             let held_until = self.hold.as_ref().map(|hold| hold.until);
-            let is_ready = self.is_ready_for_services();
+            let is_ready = self.is_ready_for_services() && !awaits_nodes;
             let result = tokio::select! {
                 () = async { tokio::time::sleep_until(held_until.expect("the guard has checked it")).await }, if held_until.is_some() => Ok(()),
                 arrived = lines.next() => match arrived {
@@ -626,7 +634,15 @@ impl Session {
                 self.with_state(|logic, state| logic.proposed(is_applied, state))?
             }
         };
-        messages.into_iter().try_for_each(|message| self.send_message(message))?;
+        let is_first = is_hello && self.sent_membership.is_none();
+        if is_first && self.consensus.read(|state| state.adopts_from(self.logic.agent(), clock::now())) {
+            self.logic.discard_assignment();
+            self.send_message(SessionOutput::Welcome)?;
+            self.adopt_instances().await;
+            self.assign()?;
+        } else {
+            messages.into_iter().try_for_each(|message| self.send_message(message))?;
+        }
         if is_hello && let Some(change) = self.consensus.read(|state| state.plan_listing(self.logic.agent(), listed.as_deref()))
         {
             let command = Command::ChangeVolumes { change: Box::new(change), at: clock::now() };
@@ -645,6 +661,23 @@ impl Session {
             };
         }
         Ok(())
+    }
+
+    /// Adopts the instances that are newer than the backup of the masters. The assignment stops those for which that fails.
+    async fn adopt_instances(&self) {
+        let agent = self.logic.agent();
+        match self.agents.query_in_turn(agent, NodeQuery::Instances).await.map_err(|no_reply| no_reply.to_string()) {
+            Ok(NodeReply::Instances { instances }) => {
+                let (_, state) = self.consensus.copy();
+                let commands = adoption::plan(state, agent, &instances, clock::now());
+                if !commands.is_empty() {
+                    self.propose(commands).await;
+                }
+            }
+            other => {
+                warn!(why = other.err(), "instances that are newer than the backup stop, because the node does not list them")
+            }
+        }
     }
 
     /// Returns the protocol version for this session. If there is no common version, sends the reason to the agent.

@@ -12,7 +12,8 @@
 //! A [restart](crate::model::restarts) is another `Starting`, after a status with the exit that is not terminal.
 
 use crate::model::app::Backoff;
-use crate::model::assignment::{GENERATIONS_LOST, TaskAssignment};
+use crate::model::assignment::{AssignedInstance, GENERATIONS_LOST, TaskAssignment};
+use crate::model::health::Verdict;
 use crate::model::ids::{AgentId, TaskId};
 use crate::model::reservation::VolumeKey;
 use crate::model::task::{Reason, Restarts, TaskSpec, TaskState, TaskStatus};
@@ -345,6 +346,29 @@ impl Ledger {
     /// drained.
     pub fn accepts(&self, generation: u64) -> bool {
         generation >= self.generation
+    }
+
+    /// The instances of apps in the newest assignment.
+    pub fn instances(&self) -> Vec<AssignedInstance> {
+        let describe = |(id, task): (&TaskId, &LedgerTask)| {
+            let serves = |status: &&TaskStatus| {
+                let (checks, health) = (&task.spec.checks, &status.health);
+                (status.state == TaskState::Running && !status.is_provisional && task.kill.is_none())
+                    && (health.checks.len() == checks.health.len() && health.verdict() == Verdict::Healthy)
+                    && (checks.readiness.is_none()
+                        || health.readiness.as_ref().is_some_and(|it| it.verdict == Verdict::Healthy))
+            };
+            Some(AssignedInstance {
+                task: id.clone(),
+                app: task.spec.instance_of()?.clone(),
+                serving: task.status.as_ref().filter(serves).map(|status| status.seq),
+                resources: task.spec.resources.clone(),
+                limits: task.spec.options.limits,
+                ports: task.ports.clone(),
+                address: task.spec.cluster_address(),
+            })
+        };
+        self.tasks.iter().filter(|(_, task)| task.is_assigned && !task.is_step()).filter_map(describe).collect_vec()
     }
 
     /// Applies a record. Never fails: a record of an unknown task has no effect.
