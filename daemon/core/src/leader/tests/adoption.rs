@@ -85,6 +85,18 @@ fn newer_instances_serve_until_their_replacements_are_up() {
 }
 
 #[test]
+fn an_instance_that_only_the_backup_has_replaces_none() {
+    let (mut sim, listed) = restored(&["a1", "b1"], |app| app.instances = 1);
+    let (with, without): (Vec<_>, Vec<_>) = listed.iter().partition(|(_, instances)| !instances.is_empty());
+    assert_eq!(sim.state.task_count_of_agent(without[0].0), 1);
+    for (agent, instances) in with.into_iter().chain(without) {
+        reconnect(&mut sim, agent, instances);
+        assert_eq!(serving(&sim), 1);
+        sim.pass_with_decisions(2);
+    }
+}
+
+#[test]
 fn only_a_serving_instance_that_fits_the_definition_is_adopted() {
     type Edit = fn(&mut AssignedInstance);
     let cases: [(Edit, usize); 8] = [
