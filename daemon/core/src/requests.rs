@@ -2,6 +2,7 @@
 //! Changes of apps are planned in [`crate::decide::change`], because the leader also rolls apps back by itself.
 
 pub mod access;
+pub mod ambiguous_paths;
 pub mod declaration;
 pub mod definition_change;
 pub mod dry_run;

@@ -35,6 +35,13 @@ impl ClusterState {
         id.as_str() == "/" || self.apps_below(id.as_str()).next().is_some() || self.groups_within(id.as_str()).next().is_some()
     }
 
+    /// Whether an app or a job is in a group, or in one below it.
+    pub fn has_workloads_in(&self, group: &str) -> bool {
+        let (low, high) = bounds_below(group);
+        let mut below = self.index.by_group.range::<str>((Bound::Excluded(low.as_str()), Bound::Excluded(high.as_str())));
+        self.apps_below(group).next().is_some() || self.index.by_group.contains_key(group) || below.next().is_some()
+    }
+
     /// The dependencies of an app: its own, and those of the groups that contain it.
     pub fn dependencies_of<'a>(&'a self, app: &'a App) -> impl Iterator<Item = &'a str> {
         let inherited = self.groups_above(app.id.as_str()).flat_map(|group| &group.dependencies);

@@ -7,7 +7,8 @@ use crate::model::constraint::CompiledConstraint;
 use crate::model::deployment::Deployment;
 use crate::model::framework::StatusUpdates;
 use crate::model::ids::{
-    AgentId, AppId, DeploymentId, FrameworkId, FrameworkTaskId, JobName, PrincipalName, RunId, SecretName, TaskId, VolumeId,
+    AgentId, AppId, DeploymentId, FrameworkId, FrameworkTaskId, GroupId, JobName, PrincipalName, RunId, SecretName, TaskId,
+    VolumeId,
 };
 use crate::model::instance::Instance;
 use crate::model::job::{Job, Run, RunState};
@@ -53,6 +54,8 @@ pub(super) struct Index {
     pub(super) locked_by: Table<AppId, DeploymentId>,
     /// Jobs by each of their parents, which need not exist.
     pub(super) children: Groups<JobName, JobName>,
+    /// The jobs that have a group, by that.
+    pub(super) by_group: Groups<GroupId, JobName>,
     /// The runs in each pool.
     pub(super) pools: Groups<PoolId, RunId>,
     /// The apps with `everyNode`.
@@ -241,8 +244,9 @@ impl Index {
         parent_successes.keys().for_each(|parent| take(&mut self.children, parent, job));
     }
 
-    /// Adds what follows from the policies of a job. `runs`: those of all jobs.
-    pub(super) fn add_policies(&mut self, job: &Job, runs: &Table<RunId, Run>) {
+    /// Adds what follows from the group and the policies of a job. `runs`: those of all jobs.
+    pub(super) fn add_job(&mut self, job: &Job, runs: &Table<RunId, Run>) {
+        job.options.group.iter().for_each(|group| put(&mut self.by_group, group, &job.name));
         for (pool, _) in job.pools() {
             let launched =
                 runs.range(RunId::range_of(&job.name)).filter(|(_, run)| !matches!(run.state, RunState::Queued { .. }));
@@ -250,7 +254,8 @@ impl Index {
         }
     }
 
-    pub(super) fn remove_policies(&mut self, job: &Job, runs: &Table<RunId, Run>) {
+    pub(super) fn remove_job(&mut self, job: &Job, runs: &Table<RunId, Run>) {
+        job.options.group.iter().for_each(|group| take(&mut self.by_group, group, &job.name));
         for (pool, _) in job.pools() {
             runs.range(RunId::range_of(&job.name)).for_each(|(id, _)| take(&mut self.pools, &pool, id));
         }

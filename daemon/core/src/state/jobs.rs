@@ -81,8 +81,8 @@ impl ClusterState {
         };
         self.index.byte_counts.replace_job_files(before, Some(job));
         let before = before.unwrap_or(job);
-        self.index.remove_policies(before, &self.runs);
-        self.index.add_policies(job, &self.runs);
+        self.index.remove_job(before, &self.runs);
+        self.index.add_job(job, &self.runs);
         self.index.byte_counts.define_job(&job.name, bytes);
         record.failures_by_agent = FailuresByAgent::default();
         record.next = next;
@@ -120,7 +120,7 @@ impl ClusterState {
         let removed = self.jobs.remove(name).expect("checked above");
         self.index.byte_counts.replace_job_files(Some(&removed.job), None);
         self.index.remove_child(name, &removed.record.parent_successes);
-        self.index.remove_policies(&removed.job, &self.runs);
+        self.index.remove_job(&removed.job, &self.runs);
         for child in children {
             self.define_job(&child.job, JobBytes::of(&child.job), child.next, child.remaining, events);
         }

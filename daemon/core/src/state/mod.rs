@@ -570,7 +570,7 @@ impl ClusterState {
         }
         for (name, entry) in &self.jobs {
             self.index.add_child(name, &entry.record.parent_successes);
-            self.index.add_policies(&entry.job, &self.runs);
+            self.index.add_job(&entry.job, &self.runs);
         }
         for (name, principal) in &self.principals {
             self.index.add_principal(name, principal);

@@ -7,6 +7,7 @@ use crate::command_log::CommandLog;
 use crate::metrics;
 use drover_consensus::{Proposal, ProposeError};
 use drover_core::requests::access::check_all;
+use drover_core::requests::ambiguous_paths;
 use drover_core::state::{ClusterState, Command, Rejection};
 use itertools::Itertools;
 
@@ -49,9 +50,10 @@ impl Api {
     /// Submits commands that were planned on `state`. Later proposals follow them in the log.
     ///
     /// # Errors
-    /// The caller may not write one of them, or the state would become too large. Then nothing is proposed.
+    /// The caller may not write one of them, one [admits too much](ambiguous_paths), or the state would become too large. Then nothing is proposed.
     fn submit(&self, caller: &Caller, commands: Vec<Command>, state: &ClusterState) -> Result<Submitted, ProposeError> {
         check_all(&caller.grant, &commands, state)?;
+        ambiguous_paths::check(state, &commands)?;
         state.check_size_limit(&commands)?;
         let logs = logs_of(&commands, state);
         let by_caller = |command| self.consensus.with_principal(Some(&caller.name), command);
@@ -68,6 +70,7 @@ impl Api {
         state: &mut ClusterState,
     ) -> Option<Submitted> {
         check_all(&caller.grant, &commands, state).ok()?;
+        ambiguous_paths::check(state, &commands).ok()?;
         let logs = logs_of(&commands, state);
         let mut proposed = Vec::with_capacity(commands.len());
         for command in commands {

@@ -33,6 +33,7 @@ use drover_consensus::ProposeError;
 use drover_core::model::ids::{DeploymentId, SecretName};
 use drover_core::model::secret::SealedValue;
 use drover_core::model::time::Timestamp;
+use drover_core::requests::ambiguous_paths;
 use drover_core::requests::definition_change::{self, fits::Fits};
 use drover_core::state::{ClusterState, Command};
 use hyper::StatusCode;
@@ -118,6 +119,7 @@ pub(super) fn preview(
     let plan = plan(request, &definitions, &secrets, state, limits, new_id())?;
     api.check_access(caller, plan.owner_scope.as_slice())?;
     api.check_access(caller, &plan.commands)?;
+    ambiguous_paths::check(state, &plan.commands).map_err(ProposeError::from)?;
     api.check_state_size(&plan.commands)?;
     Ok(plan)
 }
