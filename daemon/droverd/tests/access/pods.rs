@@ -89,7 +89,7 @@ async fn a_pod_is_created_scaled_changed_and_removed() {
 }
 
 #[tokio::test]
-async fn the_versions_of_a_group_hide_the_variables_of_a_deleted_app_from_viewers_and_go_with_the_group() {
+async fn the_versions_of_a_group_hide_the_variables_of_a_deleted_app_from_others_and_go_with_the_group() {
     let master = Master::start_with("", "").await;
     let (shop, viewer) =
         (token(&master, "shop", "deployer", Some("/shop")).await, token(&master, "viewer", "viewer", None).await);
@@ -98,7 +98,10 @@ async fn the_versions_of_a_group_hide_the_variables_of_a_deleted_app_from_viewer
     let created = send(&master, &shop, "POST /v2/groups/shop", &group, 201).await.json();
     let version = format!("GET /v2/groups/shop/versions/{}", created["version"].as_str().unwrap());
 
+    let blog = token(&master, "blog", "deployer", Some("/blog")).await;
+    assert!(ask(&blog, &version, 200).await.contains("s3cret"));
     ask(&shop, "DELETE /v2/apps/shop/app?force=true", 200).await;
+    assert!(!ask(&blog, &version, 200).await.contains("s3cret"));
     assert!(ask(&shop, &version, 200).await.contains("s3cret"));
     assert!(!ask(&viewer, &version, 200).await.contains("s3cret"));
 

@@ -8,12 +8,15 @@ use crate::http::response::ApiResponse;
 use drover_api::v2::Error;
 use drover_core::leader::LaunchQueue;
 use drover_core::model::ids::DeploymentId;
+use drover_core::model::principal::Grant;
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
 
 /// Everything that a decision may depend on, besides the request itself.
 pub(super) struct RequestContext<'a> {
     pub(super) state: &'a ClusterState,
+    /// That of the caller.
+    pub(super) grant: &'a Grant,
     /// The changes of apps that the request asks for.
     pub(super) updates: &'a Updates,
     pub(super) launch_queue: &'a LaunchQueue,

@@ -9,6 +9,7 @@ use crate::http::preconditions::etag;
 use crate::http::response::ApiResponse;
 use drover_api::files::Given;
 use drover_api::members::{Search, ignored};
+use drover_api::secret::reveal;
 use drover_api::v2::app::App;
 use drover_api::v2::deployment::Step;
 use drover_api::v2::embed::Embed;
@@ -16,8 +17,10 @@ use drover_api::v2::group::{Group, GroupResult, apps_below};
 use drover_api::v2::group_definition::{GroupUpdate, read_group, unknown_group};
 use drover_api::v2::{Error, Time, ValidationErrors};
 use drover_core::model::deployment::{Action, ActionKind};
+use drover_core::model::group::Member;
 use drover_core::model::ids::{AppId, GroupId};
 use drover_core::model::time::Timestamp;
+use drover_core::requests::access::{self, Object, Verb};
 use drover_core::requests::group_change::{self, GroupEdit, Plan};
 use hyper::StatusCode;
 use hyper::header::{ETAG, LOCATION};
@@ -33,8 +36,19 @@ pub(super) fn show(
 ) -> HandlerResult {
     check_exists(context, id)?;
     let version = version.map(|version| find_version(context, id, version)).transpose()?;
-    let response = ok(&Group::of(context.state, id, version, &request.embed(Embed::default()).or_whole_group(), context.now));
+    let render = || ok(&Group::of(context.state, id, version, &request.embed(Embed::default()).or_whole_group(), context.now));
+    let hides = version.is_some_and(|version| has_foreign_deleted_app(context, id, version));
+    let response = if hides { reveal(false, render) } else { render() };
     response.with_header(ETAG, &etag(version.unwrap_or_else(|| context.state.group_version(id)))).into()
+}
+
+/// The variables of a deleted app are only kept for a rollback, so only those read them who may write that app.
+fn has_foreign_deleted_app(context: &RequestContext<'_>, id: &GroupId, version: Timestamp) -> bool {
+    context.state.group_members(id, Some(version)).into_iter().any(|member| {
+        let Member::App(app) = member else { return false };
+        context.state.apps.get(&app.id).is_none_or(|record| !record.versions.contains_key(&app.version))
+            && access::check(context.grant, Verb::Write, Object::App(&app.id)).is_err()
+    })
 }
 
 /// The versions of a group, newest first.

@@ -33,6 +33,7 @@ use drover_api::routes::Marathon;
 use drover_api::v2::Error;
 use drover_core::leader::LaunchQueue;
 use drover_core::model::ids::DeploymentId;
+use drover_core::model::principal::Grant;
 use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::client::Body;
@@ -55,7 +56,8 @@ pub(super) async fn handle(
 ) -> Response<Body> {
     let request = ParsedRequest::new(route, path, head, &body);
     let server = ServerInfo::new(api);
-    let result = api.decide_and_propose(caller, &head.method, |state| decide(api, &request, &server, state)).await;
+    let result =
+        api.decide_and_propose(caller, &head.method, |state| decide(api, &caller.grant, &request, &server, state)).await;
     let response = match result {
         Ok((response, _)) if matches!(route, Marathon::DeleteLeader) => abdicate(api, caller, response),
         Ok((response, warning)) => response.with_warnings(warning),
@@ -77,11 +79,11 @@ fn abdicate(api: &Api, caller: &Caller, response: ApiResponse) -> ApiResponse {
     response
 }
 
-fn decide(api: &Api, request: &ParsedRequest, server: &ServerInfo, state: &ClusterState) -> HandlerResult {
+fn decide(api: &Api, grant: &Grant, request: &ParsedRequest, server: &ServerInfo, state: &ClusterState) -> HandlerResult {
     let launch_queue = &api.launch_queue.borrow().clone();
     let updates = &Updates::read(request, Updates::current_apps(request, state));
     let (now, new_id, limits) = (clock::now(), DeploymentId::new(clock::new_id()), api.config.limits);
-    route::decide(request, &RequestContext { state, updates, launch_queue, server, now, new_id, limits })
+    route::decide(request, &RequestContext { state, grant, updates, launch_queue, server, now, new_id, limits })
 }
 
 /// `GET /ping`: `pong`, as JSON if the client accepts nothing else.
@@ -106,8 +108,16 @@ pub(super) fn decide_on(
     let request = ParsedRequest::new(route, path, head, body);
     let updates = Updates::read(&request, Updates::current_apps(&request, state));
     let launch_queue = LaunchQueue::default();
-    let context =
-        RequestContext { state, updates: &updates, launch_queue: &launch_queue, server: &server, now, new_id, limits };
+    let context = RequestContext {
+        state,
+        grant: &Grant::Admin,
+        updates: &updates,
+        launch_queue: &launch_queue,
+        server: &server,
+        now,
+        new_id,
+        limits,
+    };
     let (ApiResponse { status, body, .. }, commands) = match route::decide(&request, &context) {
         Err(error) => (error_response(&error), Vec::new()),
         Ok(Decision::Respond(response)) => (response, Vec::new()),

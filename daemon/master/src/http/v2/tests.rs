@@ -114,6 +114,7 @@ impl Cluster {
         let updates = Updates::read(&request, Updates::current_apps(&request, &self.state));
         let context = RequestContext {
             state: &self.state,
+            grant: &drover_core::model::principal::Grant::Admin,
             updates: &updates,
             launch_queue: &self.launch_queue,
             server: &server,
