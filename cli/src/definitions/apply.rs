@@ -81,7 +81,7 @@ pub(crate) struct ApplyOptions {
     /// Only check the files, and show what would change, as drover plan does
     #[arg(long)]
     dry_run: bool,
-    /// Cancel conflicting deployments, and let files with variables take from another copy of them
+    /// Cancel conflicting deployments, and let files take from another copy of them
     #[arg(long)]
     force: bool,
 }

@@ -42,8 +42,10 @@ with subtest("a VOLUME of the image that no volume covers is a problem until the
     agents[0].wait_until_succeeds(f"grep row {STATE}/volumes/*/rows", timeout=SOON)
     agents[0].wait_until_succeeds("grep row /var/lib/drover/images/rescued/*/upper/var/db/rows", timeout=SOON)
 
-with subtest("a terminal is asked before a group loses its job, and a script is only warned"):
+with subtest("a copy takes no job without --force, and a terminal is asked even then"):
     write("/staging", "/var/db")
-    code, output = master.execute(f"echo n | script -qec '{APPLY}' /dev/null")
+    code, output = master.execute(f"{APPLY} 2>&1")
+    assert code == 2 and "/shop would lose its job backup" in output, output
+    code, output = master.execute(f"echo n | script -qec '{APPLY} --force' /dev/null")
     assert code == 1 and "/shop loses its job backup to /staging" in output and "[y/N]" in output, output
-    assert "/shop loses its job backup to /staging" in master.succeed(f"{APPLY} 2>&1")
+    assert "/shop loses its job backup to /staging" in master.succeed(f"{APPLY} --force 2>&1")

@@ -4,6 +4,7 @@
 //! *Configuration* that a definition leaves out has its default, so a line that is removed from a file has no effect any more. How
 //! things *run* stays unless the definition sets it: `instances` of an app, `disabled` of a job.
 
+mod copies;
 pub mod fits;
 mod other_writers;
 mod risks;
@@ -12,7 +13,7 @@ pub mod volumes;
 
 use crate::decide::change::{self, ChangeError, Edit};
 use crate::model::app::App;
-use crate::model::ids::{AppId, DeploymentId, JobName, NotifierName, OwnerName, SecretName};
+use crate::model::ids::{AppId, DeploymentId, GroupId, JobName, NotifierName, OwnerName, SecretName};
 use crate::model::job::{Job, Trigger};
 use crate::model::notifier::Notifier;
 use crate::model::ownership::Ownership;
@@ -45,7 +46,7 @@ pub struct Request {
     pub notifiers: Option<Vec<Notifier>>,
     /// Everything that belongs to the owner, if the request names one. It includes invalid definitions.
     pub declaration: Option<Declaration>,
-    /// Cancel conflicting deployments.
+    /// Cancel conflicting deployments, and let a copy of files take the jobs of the original.
     pub force: bool,
     /// How long the request has waited for a leader.
     pub waited: Option<Millis>,
@@ -94,6 +95,8 @@ pub enum Error {
     Volume(volumes::BadLoan),
     /// This job runs a service of this app, which is no system.
     NoSystem(JobName, AppId),
+    /// The request is a copy of the files of other apps, and would change their job. With the group that the job would leave.
+    TakenJob(JobName, Option<GroupId>),
     /// A job of the owner cannot be removed.
     Removal(JobChangeError),
     /// While the request waited, newer files of this owner were applied at this time.
@@ -129,6 +132,10 @@ pub fn plan(
     let change = change::Request { edits, force: request.force, kill_first: BTreeSet::new(), deployment, now };
     let apps = plan_apps(state, declaration, limits, change).map_err(|error| errors.push(Error::Apps(error)));
     let jobs = plan_jobs(state, request, jobs_max, &mut errors);
+    if !request.force && errors.is_empty() && !declaration.is_some_and(|declaration| declaration.take_over) {
+        let taken = copies::taken_jobs(state, &request.apps, declaration, &jobs);
+        errors.extend(taken.into_iter().map(|(name, group)| Error::TakenJob(name, group)));
+    }
     errors.extend(bad_loans(state, request));
     errors.extend(missing_systems(state, request));
     // `apply` checks notifiers before the first command of a list, so their secrets must exist by then.

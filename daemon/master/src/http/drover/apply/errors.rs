@@ -84,6 +84,14 @@ pub(super) fn problem(request: &ApplyRequest, mut listed: Vec<ValidationError>, 
             Error::NoSystem(name, app) => {
                 list(&format!("{}/app", job_path(&name)), &format!("there is no app {app} with a 'system'; define that too"));
             }
+            Error::TakenJob(name, group) => {
+                let loss = match group {
+                    Some(group) => format!("{group} would lose its job {name}"),
+                    None => format!("{name} exists, and would be changed"),
+                };
+                let remedy = "rename the job, because names of jobs are cluster-wide; or confirm it with --force";
+                list(&job_path(&name), &format!("{loss} for a copy of other apps: {remedy}"));
+            }
             Error::Removal(JobChangeError::HasChildren { parent, children }) => {
                 let children = children.iter().map(JobName::as_str).collect_vec().join(", ");
                 list(

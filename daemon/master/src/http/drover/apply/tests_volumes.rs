@@ -108,3 +108,31 @@ fn a_plan_warns_if_a_group_with_apps_loses_a_job() {
         assert_eq!(warnings.iter().any(|one| one.starts_with("/shop loses its job backup")), warns, "{app} {group}");
     }
 }
+
+#[test]
+fn a_copy_of_a_file_takes_no_job_from_its_original() {
+    let file = |apps: &str, group: Option<&str>, command: &str| {
+        let apps: Vec<Value> = apps.split_whitespace().map(|id| with(id, &[])).collect();
+        json!({"apps": apps, "jobs": [job("backup", json!({"schedule": "@daily", "group": group, "command": command}))]})
+    };
+    let (shop, staging, copy) = (Some("/shop"), Some("/staging"), "/staging/db /staging/web /staging/mail");
+    for (before, apps, group, command, error) in [
+        (shop, copy, staging, "dump", Some("/jobs/0: /shop would lose its job backup")),
+        (None, copy, None, "dump staging", Some("/jobs/0: backup exists, and would be changed")),
+        (None, copy, None, "dump", None),
+        (None, "/shop/db /shop/web", shop, "dump", None),
+        (shop, "", staging, "dump", None),
+        (shop, "/ops/db /ops/grafana", Some("/ops"), "dump", None),
+        (shop, "/shop/db /shop/web", Some("/ops"), "dump", None),
+    ] {
+        let mut cluster = Cluster::new();
+        cluster.apply_request(&file("/shop/db /shop/web", before, "dump")).unwrap();
+        cluster.settle();
+        let mut request = file(apps, group, command);
+        let found = cluster.plan(&request).err().map(errors).unwrap_or_default();
+        assert_eq!(found.len(), usize::from(error.is_some()), "{request}: {found:?}");
+        assert!(error.is_none_or(|start| found[0].starts_with(start)), "{found:?}");
+        request["force"] = true.into();
+        assert!(cluster.plan(&request).is_ok());
+    }
+}
