@@ -21,15 +21,14 @@ use std::collections::BTreeSet;
 
 /// The next prefetch on `agent` that the stop of an `old` instance waits for.
 pub(crate) fn missing(state: &ClusterState, record: &AppRecord, old: &Task, agent: &AgentId) -> Option<TaskSpec> {
-    let (app, rollout) = (&record.app, record.rollout.as_ref()?);
     let is_supported = state.has(Feature::Prefetches) && state.agents.get(agent)?.info.can(Ability::Prefetches);
     // The replacement of a lost instance is about to serve.
-    let serves = old.is_running() || old.app_version() == rollout.healthy;
-    if !is_supported || !serves {
+    let serves = old.is_running() || record.rollout.as_ref().is_some_and(|rollout| old.app_version() == rollout.healthy);
+    if !is_supported || !serves || !record.may_prefetch() {
         return None;
     }
-    let mut all = of_app(app, old, false).into_iter();
-    all.find(|spec| spec.prefetched().is_some_and(|what| !rollout.prefetched.contains(&(agent.clone(), what.to_owned()))))
+    let mut all = of_app(&record.app, old, false).into_iter();
+    all.find(|spec| spec.prefetched().is_some_and(|what| !record.prefetched.contains(&(agent.clone(), what.to_owned()))))
 }
 
 /// The prefetches for the instance that follows `old`. `is_moved`: it follows its volumes to a node that may have nothing.
@@ -72,7 +71,7 @@ pub(crate) fn skip_pulls(state: &ClusterState, app: &App, agent: &AgentId, spec:
 }
 
 fn done<'a>(state: &'a ClusterState, app: &App) -> Option<&'a BTreeSet<(AgentId, String)>> {
-    Some(&state.apps.get(&app.id).filter(|record| record.app.version == app.version)?.rollout.as_ref()?.prefetched)
+    Some(&state.apps.get(&app.id).filter(|record| record.app.version == app.version)?.prefetched)
 }
 
 fn pull_secrets(options: &TaskOptions) -> impl Iterator<Item = Option<&SecretName>> {

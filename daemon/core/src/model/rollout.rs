@@ -8,11 +8,10 @@
 //! ```
 //! A rollout belongs to its app, so it continues when its deployment is cancelled or replaced.
 
-use crate::model::ids::{AgentId, AppId, DeploymentId, TaskId};
+use crate::model::ids::{AppId, DeploymentId, TaskId};
 use crate::model::table::Table;
 use crate::model::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 
 /// The start of the reason of an app that has only failed because it has waited for another one. Clients look for it.
 pub const NOT_UPDATED: &str = "not updated, because";
@@ -77,9 +76,6 @@ pub struct Rollout {
     pub old_failures: u32,
     /// Time of the last of these.
     pub old_failed_at: Timestamp,
-    /// What nodes have [prefetched](crate::model::task::TaskSpec::prefetched) for the new instances that they have yet to get.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub prefetched: BTreeSet<(AgentId, String)>,
     /// What has happened in the [seats](crate::state::Seats) of an app that stops first, by the number of the instance or the id of the agent.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub seats: Table<String, SeatUse>,

@@ -254,6 +254,7 @@ impl AppRecord {
             ownership: before.and_then(|record| record.ownership.clone()),
             data_nodes: before.map(|record| record.data_nodes.clone()).unwrap_or_default(),
             finished: before.map(|record| record.finished_with(app)).unwrap_or_default(),
+            prefetched: BTreeSet::new(),
             rollout: None,
             failed_rollout: None,
             one_offs: before.map(|record| record.one_offs.clone()).unwrap_or_default(),

@@ -183,6 +183,10 @@ pub struct AppRecord {
     /// The numbers of the instances that have exited successfully with its current configuration, and are not launched again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub finished: BTreeSet<u32>,
+    /// What nodes have [prefetched](crate::model::task::TaskSpec::prefetched) for the new instances that they have yet to get.
+    /// A node that a rollout has [left out](crate::decide::every_node) does so after its end.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub prefetched: BTreeSet<(AgentId, String)>,
 }
 
 /// A job with its record.

@@ -11,6 +11,11 @@ use crate::model::task::{Task, TaskState, Workload};
 use itertools::Itertools;
 
 impl AppRecord {
+    /// Whether instances may wait for a prefetch. With `everyNode`, old ones can outlive the rollout.
+    pub(crate) fn may_prefetch(&self) -> bool {
+        self.rollout.is_some() || self.app.every_node
+    }
+
     /// The one-off task with this id, as long as it is kept.
     pub fn one_off(&self, task: &TaskId) -> Option<&OneOff> {
         self.one_offs.iter().find(|one| one.task == *task)
@@ -116,20 +121,22 @@ impl ClusterState {
     pub(super) fn use_prefetches(&mut self, task: &Task) {
         let Some(record) = task.spec.instance_of().and_then(|id| self.apps.get(id)) else { return };
         let is_new = |task: &Task| task.app_version() >= Some(record.app.last_config_change_at);
-        if record.rollout.as_ref().is_some_and(|rollout| !rollout.prefetched.is_empty())
+        if !record.prefetched.is_empty()
             && is_new(task)
             && self.instances_on(&task.agent, &record.app.id).iter().all(|it| is_new(it.task()))
-            && let Some(rollout) = self.apps.get_mut(task.spec.workload.name()).and_then(|record| record.rollout.as_mut())
+            && let Some(record) = self.apps.get_mut(task.spec.workload.name())
         {
-            rollout.prefetched.retain(|(agent, _)| *agent != task.agent);
+            record.prefetched.retain(|(agent, _)| *agent != task.agent);
         }
     }
 
     fn tasks_of_rollout<'a>(&'a self, id: &'a AppId, kind: OneOffKind) -> impl Iterator<Item = &'a Task> {
-        let has_rollout = self.apps.get(id).is_some_and(|record| record.rollout.is_some());
+        let may_have =
+            |record: &AppRecord| if kind == OneOffKind::Prefetch { record.may_prefetch() } else { record.rollout.is_some() };
+        let may_have = self.apps.get(id).is_some_and(may_have);
         let prefix = TaskId::of_app(id, "");
         let tasks = self.tasks.range::<TaskId>(prefix.clone()..).map(|(_, task)| task);
-        let similar = tasks.take_while(move |task| has_rollout && task.id.as_str().starts_with(prefix.as_str()));
+        let similar = tasks.take_while(move |task| may_have && task.id.as_str().starts_with(prefix.as_str()));
         similar.filter(move |task| task.spec.options.one_off == Some(kind) && task.spec.workload.name() == id.as_str())
     }
 
@@ -235,10 +242,8 @@ impl ClusterState {
         let (Workload::App { app, version }, Some(_)) = (&task.spec.workload, task.spec.options.one_off) else { return };
         let Some(record) = self.apps.get_mut(app) else { return };
         if let Some(what) = task.spec.prefetched() {
-            if let Some(rollout) =
-                record.rollout.as_mut().filter(|_| task.state == TaskState::Finished && *version == record.app.version)
-            {
-                rollout.prefetched.insert((task.agent.clone(), what.to_owned()));
+            if record.may_prefetch() && task.state == TaskState::Finished && *version == record.app.version {
+                record.prefetched.insert((task.agent.clone(), what.to_owned()));
             }
             return;
         }

@@ -5,7 +5,6 @@ use crate::model::app::{App, Failures};
 use crate::model::feature::Feature;
 use crate::model::rollout::{Held, Rollout, RolloutPhase, SeatUse};
 use crate::model::time::Timestamp;
-use std::collections::BTreeSet;
 
 impl ClusterState {
     /// Gives the record with a new definition its rollout. To be called while the state has the record before, and after instances
@@ -78,7 +77,6 @@ impl ClusterState {
             breaks: 0,
             old_failures: 0,
             old_failed_at: Timestamp::default(),
-            prefetched: BTreeSet::new(),
             seats: seats.map(|(seat, used)| (seat.clone(), *used)).collect(),
             deleted_dependency: None,
         };

@@ -214,6 +214,7 @@ impl ClusterState {
             record.failed_rollout = None;
         }
         record.rollout = None;
+        record.prefetched.clear();
         if record.app.instances > 0 {
             record.unproven.retain(|version| *version < record.app.last_config_change_at);
         }
@@ -279,8 +280,6 @@ impl ClusterState {
             }
             RolloutStep::Resume if is_paused => {
                 rollout.paused = None;
-                // Nodes may have collected it meanwhile.
-                rollout.prefetched.clear();
                 ("resumed", String::new())
             }
             RolloutStep::FailRollout { failure, kept } => {
@@ -296,6 +295,10 @@ impl ClusterState {
         rollout.since = events.at;
         let record = self.apps.get_mut(id).ok_or_else(stale)?;
         record.rollout = Some(rollout);
+        if *step == RolloutStep::Resume {
+            // Nodes may have collected it meanwhile.
+            record.prefetched.clear();
+        }
         if !state.is_empty() {
             events.push(EventKind::RolloutChanged { app: id.clone(), state: state.to_owned(), message });
         }

@@ -77,6 +77,7 @@ pub(super) fn cluster() -> ClusterState {
         unprepared: Vec::new(),
         unproven: Vec::new(),
         finished: Default::default(),
+        prefetched: Default::default(),
     };
     state.apps.insert(web.id, record);
     add_task(&mut state, "shop_web.1", json!({ "app": { "app": "/shop/web", "version": NOW } }), &[31000]);

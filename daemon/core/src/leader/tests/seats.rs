@@ -183,6 +183,26 @@ fn no_instance_stops_before_the_pull_and_its_replacement_does_not_pull_again() {
 }
 
 #[test]
+fn a_node_that_was_left_out_pulls_before_it_stops_its_instance() {
+    let mut sim = running(on_every_node, 2);
+    let info = Box::new(AgentInfo::clone(&sim.state.agents["b1"].info));
+    sim.cut.insert(AgentId::new("b1"));
+    sim.pass_with_decisions(20);
+    deploy_image(&mut sim);
+    terminate(&mut sim, is_prefetch, TaskState::Finished);
+    sim.pass_with_decisions(25);
+    assert!(sim.state.apps["/web"].rollout.is_none());
+    sim.cut.clear();
+    assert_eq!(sim.apply(Command::AdmitAgent { info, at: sim.now }).result, Ok(()));
+    sim.settle();
+    assert_eq!(placed(&sim), "a1:v2 b1:v1");
+    terminate(&mut sim, is_prefetch, TaskState::Failed);
+    assert_eq!(placed(&sim), "a1:v2 b1:v1");
+    terminate(&mut sim, is_prefetch, TaskState::Finished);
+    assert_eq!((placed(&sim).as_str(), sim.state.apps["/web"].prefetched.len()), ("a1:v2 b1:v2", 0));
+}
+
+#[test]
 fn instances_without_a_minimum_stay_if_no_replacement_fits() {
     let mut sim = running(without_minimum, 2);
     change(&mut sim, |app| app.resources.cpus_milli = 100_000);
