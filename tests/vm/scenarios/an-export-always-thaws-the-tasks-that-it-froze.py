@@ -37,7 +37,8 @@ def check_thawed():
 
 
 with subtest("the command says what was done"):
-    assert "frozen for" in "".join(drover_on(client, "volumes export /counter:data /var/tmp/data.tar"))
+    said = "".join(drover_on(client, "volumes export /counter:data /var/tmp/data.tar"))
+    assert "frozen for" in said and "other moments" not in said, said
     client.succeed("rm /var/tmp/data.tar")
     check_thawed()
 

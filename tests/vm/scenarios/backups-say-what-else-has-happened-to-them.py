@@ -62,6 +62,7 @@ with subtest("a restore names the tasks of others that it stops"):
 with subtest("a backup that lacks a volume is not mixed with it"):
     change("/db", {"volumes": [DATA, {"name": "wal", "path": "wal"}]})
     tasks = ids(wait_running("/db", 1))
+    assert "at other moments" in n1.succeed("drover volumes export /db:wal 2>&1 >/dev/null")
     assert "lacks /db:wal" in backups("restore /db --yes", fails=True)
     assert ids(running("/db")) == tasks
     change("/db", {"volumes": [DATA]})

@@ -135,6 +135,13 @@ pub(super) async fn export(api: &Api, caller: &Caller, text: &str) -> Result<Res
     let export = api.agents.export_volume(&place_of(&volume)).await;
     let export = export.map_err(|error| failure(format!("{volume} cannot be exported"), &error))?;
     info!(%volume, "{} exports the volume {volume}", caller.name);
+    let mut consistency = export.consistency;
+    if api.read(|state| state.tasks_of_volume(&volume.id).any(|task| task.spec.volumes.len() > 1)) {
+        consistency.push_str(
+            "; the other volumes of its tasks are exported at other moments, so a database on several may not start from the \
+             archives: stop the app first, or use a backup",
+        );
+    }
     let file = format!("attachment; filename=\"{}-{}.tar\"", volume.name, volume.instance);
     let body = export.body.map_err(move |error| {
         warn!(%volume, "the export of {volume} has failed: {error}");
@@ -145,7 +152,7 @@ pub(super) async fn export(api: &Api, caller: &Caller, text: &str) -> Result<Res
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(TAR));
     // With this header, the response ends when the caller's token does.
     headers.insert(CONTENT_DISPOSITION, HeaderValue::try_from(file).unwrap_or(HeaderValue::from_static("attachment")));
-    if let Ok(consistency) = HeaderValue::try_from(export.consistency) {
+    if let Ok(consistency) = HeaderValue::try_from(consistency) {
         headers.insert(CONSISTENCY_HEADER, consistency);
     }
     Ok(response)
