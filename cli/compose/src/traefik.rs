@@ -18,9 +18,11 @@ const DEPTH_MAX: usize = 16;
 
 const SECURE_ENTRY_POINTS: [&str; 3] = ["websecure", "https", "web-secure"];
 
-/// Only Traefik's own files define the options, and their name does not show what they demand.
 const TLS_OPTIONS: &str = "TLS options can demand client certificates, which edges do not check; if these do, give the routers a basicauth \
                            middleware. Then replace this with tls=true in the routers";
+
+/// Parts of the usual names of TLS options that demand them. Only Traefik's own files define the options, and most just choose ciphers.
+const CLIENT_CERTIFICATES: [&str; 5] = ["auth", "cert", "client", "mtls", "mutual"];
 
 /// The labels that start with `traefik.`, by the rest of their names in lower case.
 type Labels<'a> = BTreeMap<String, Field<'a>>;
@@ -129,7 +131,13 @@ pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app:
                     label.refuse("every edge serves a route, on its ports 80 and 443; if that is right, name web or websecure");
                 }
             }
-            ["http", "routers", _, "tls", "options"] => label.refuse(TLS_OPTIONS),
+            ["http", "routers", _, "tls", "options"] => {
+                let name = label.text().unwrap_or_default().to_ascii_lowercase();
+                match CLIENT_CERTIFICATES.iter().any(|word| name.contains(word)) {
+                    true => label.refuse(TLS_OPTIONS),
+                    false => label.report(TLS_OPTIONS),
+                }
+            }
             ["enable"]
             | ["docker" | "swarm", "network"]
             | ["http", "routers", _, "service" | "tls" | "middlewares"]
