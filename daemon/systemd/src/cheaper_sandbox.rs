@@ -1,5 +1,5 @@
 //! Rewrites the sandbox of a dynamic user without capabilities, so that systemd builds it faster. The unit can read and write the same
-//! files as before. Other units keep their properties.
+//! files as before. Other units keep their properties, except for [`NETWORK`].
 //!
 //! Most of a start is spent reading `/proc/self/mountinfo`. systemd parses all of it twice for each read-only path and three times for
 //! each inaccessible one, also if the path does not exist, and not at all for a writable bind mount.
@@ -39,9 +39,16 @@ const DIRECTORIES: &[(&str, &str)] =
 /// The directory that systemd itself mounts for `InaccessiblePaths=`.
 const INACCESSIBLE: &str = "/run/systemd/inaccessible/dir";
 
+/// Has a mount for each task without an image. To make it inaccessible, systemd 252 would unmount these one by one, and read `mountinfo`
+/// after each. A read-only bind mount hides as much from any user, since later mounts reach a unit's `mountinfo` in both cases.
+const NETWORK: &str = "/run/drover-network";
+
 /// Returns the properties for a unit that starts now. `root` is the root directory of the node, as this process sees it.
 pub(crate) fn rewrite(properties: &[(String, V)], root: &Path) -> Vec<(String, V)> {
     let mut unit = Unit(properties.to_vec());
+    if look(&root.join(&NETWORK[1..])) == Found::Directory && !unit.mounts_at(NETWORK) && unit.unhide(NETWORK) {
+        unit.0.push(("BindReadOnlyPaths".to_owned(), V::Binds(vec![(INACCESSIBLE.to_owned(), NETWORK.to_owned(), false)])));
+    }
     if !unit.is_on("DynamicUser") || unit.get("AmbientCapabilities").is_some_and(|mask| *mask != V::U64(0)) {
         return unit.0;
     }
@@ -209,6 +216,7 @@ mod tests {
             "proc/sys",
             "run/containerd",
             "run/dbus",
+            "run/drover-network/tasks",
             "run/udev",
             "run/user",
             "sys",
@@ -220,7 +228,9 @@ mod tests {
         for file in ["proc/kallsyms", "run/docker.sock"] {
             write(at(file), "").unwrap();
         }
-        write(at("proc/1/mountinfo"), "41 25 0:35 / /run/containerd/secret-name/rootfs rw - overlay overlay rw\n").unwrap();
+        let mounts = "41 25 0:35 / /run/containerd/secret-name/rootfs rw - overlay overlay rw\n\
+                      42 25 0:4 net:[4026532000] /run/drover-network/tasks/web.1 rw - nsfs nsfs rw\n";
+        write(at("proc/1/mountinfo"), mounts).unwrap();
         symlink("hidden/from/the/agent", at("var/lib/incus")).unwrap();
         set_permissions(at("run/udev"), Permissions::from_mode(0o000)).unwrap();
         let unit = Unit(rewrite(planned, node.path()));
@@ -246,7 +256,7 @@ mod tests {
     fn only_paths_that_certainly_do_not_exist_are_not_hidden() {
         let unit = started(&planned(None, &[("InaccessiblePaths", "-/dev/own")]));
         assert_eq!(covered(&unit), ["/run/dbus", "/run/user", "/etc/drover", "/usr/lib/modules", "/home", "/root"]);
-        assert_eq!(paths(&unit, "BindReadOnlyPaths"), ["/run/systemd"]);
+        assert_eq!(paths(&unit, "BindReadOnlyPaths"), ["/run/systemd", NETWORK]);
         let hidden = [
             "-/dev/own",
             "-/run/containerd",
@@ -262,9 +272,13 @@ mod tests {
     }
 
     #[test]
-    fn accounts_and_capabilities_keep_the_planned_sandbox() {
+    fn accounts_and_capabilities_keep_the_planned_sandbox_but_unmount_no_namespaces() {
         for planned in [planned(Some("backup"), &[]), planned(None, &[("AmbientCapabilities", "CAP_DAC_OVERRIDE")])] {
-            assert_eq!(started(&planned).0, planned);
+            let (mut unit, mut planned) = (started(&planned), Unit(planned));
+            let cover = V::Binds(vec![(INACCESSIBLE.to_owned(), NETWORK.to_owned(), false)]);
+            assert_eq!(unit.0.pop(), Some(("BindReadOnlyPaths".to_owned(), cover)));
+            assert!(planned.unhide(NETWORK));
+            assert_eq!(unit.0, planned.0);
         }
     }
 

@@ -93,7 +93,7 @@ def is_outside(pid):
         return True
 
 outside = sorted({"1"} | {pid for pid in os.listdir("/proc") if pid.isdigit() and is_outside(pid)}, key=int)
-drovers = ["/var/lib/droverd", "/run/drover", "/run/droverd", "/etc/drover"]
+drovers = ["/var/lib/droverd", "/run/drover", "/run/drover-network", "/run/droverd", "/etc/drover"]
 tree = "/sys/fs/cgroup"
 # The files of systemd that programs may use, and the task's own files.
 ours = ("/run/systemd/journal", "/run/systemd/resolve", "/run/systemd/userdb", "/dev", "/proc", "/tmp", "/var/tmp", os.getcwd())
