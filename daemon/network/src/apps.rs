@@ -47,10 +47,11 @@ pub(crate) fn add_rules(table: &mut Table, plan: &Plan) {
 }
 
 /// The filters for the flows that would keep going to an instance that has left since `before`. Open connections of TCP may finish.
+/// An app that the plan lacks says nothing about its instances: in a large cluster, the node has only stopped using it.
 pub(crate) fn outdated_flows(plan: &Plan, before: Option<&Apps>) -> Vec<String> {
     let mut filters = Vec::new();
     for (app, instances) in before.into_iter().flatten() {
-        let left = instances.iter().filter(|instance| !plan.apps.get(app).is_some_and(|ready| ready.contains(*instance)));
+        let left = instances.iter().filter(|instance| plan.apps.get(app).is_some_and(|ready| !ready.contains(*instance)));
         filters.extend(left.map(|instance| format!("--orig-dst {app} --reply-src {instance}")));
     }
     if before.is_none() || filters.len() > FILTERS_MAX {

@@ -15,6 +15,9 @@ pub(crate) const SOCKET: &str = "/run/drover-network/socket";
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 const START_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Between the attempts to connect a container. Each can apply the plan again.
+const ATTACH_INTERVAL: Duration = Duration::from_millis(500);
+
 /// A plan may bring hundreds of tasks to a busy node.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -55,11 +58,18 @@ pub fn refresh() -> Result<Status, Error> {
 }
 
 /// Connects the network namespace of the process `pid` as that of the container `task` of the plan. It gets the link `eth0`.
+/// It tries for some seconds, because a plan that has come since the task was started may fail at first.
 ///
 /// # Errors
 /// The service does not respond, the plan has no such container, or the namespace cannot be connected.
 pub fn attach(task: &str, pid: u32) -> Result<(), Error> {
-    request(&Request::Attach { task: task.to_owned(), pid }).map(drop)
+    let deadline = Instant::now() + START_TIMEOUT;
+    loop {
+        match request(&Request::Attach { task: task.to_owned(), pid }) {
+            Err(_) if Instant::now() < deadline => thread::sleep(ATTACH_INTERVAL),
+            result => return result.map(drop),
+        }
+    }
 }
 
 fn request(request: &Request) -> Result<Status, Error> {

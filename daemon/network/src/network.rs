@@ -59,7 +59,7 @@ pub(crate) struct Network {
     uplink: Option<(u16, Transport)>,
     routes: BTreeMap<Ipv4Net, String>,
     router_table: Option<Table>,
-    /// Those of the last plan whose outdated flows were removed.
+    /// The instances of each app in the last plan that had it, and whose outdated flows were removed.
     apps: Option<Apps>,
     node_table: Option<Table>,
     /// See [`Firewall::own`].
@@ -215,7 +215,7 @@ impl Network {
         self.tasks.remove_unplanned(&self.router, Some(plan))?;
         self.router.enter(&mut || rules::of_router(plan).load(&mut self.router_table).map(drop))?;
         self.router.enter(&mut || remove_connections(&outdated_flows(plan, self.apps.as_ref())))?;
-        self.apps = Some(plan.apps.clone());
+        self.apps.get_or_insert_default().extend(plan.apps.clone());
         if self.uplink == Some((mtu, plan.transport)) {
             return Ok(());
         }

@@ -40,6 +40,7 @@ pub(super) fn plan(
         let endpoint = SocketAddr::new(other.map_or(node.address, |at| at.ip()), port);
         Some((block(peer.subnet)?, Peer { endpoint, public_key: peer.public_key.clone() }))
     });
+    let mut subnets = services.nodes.values().filter_map(|node| Some(node.peer.as_ref()?.subnet)).chain([subnet]);
     let control_group = |slice: &str| group_of_slice(slice).trim_start_matches('/').to_owned();
     let mut plan = Plan {
         range: block(settings.range)?,
@@ -55,7 +56,7 @@ pub(super) fn plan(
         control_groups: [(control_group(task_slice), BTreeSet::new())].into(),
         reachable: BTreeMap::new(),
         // Until the cluster has reserved it, nodes can have subnets in it.
-        app_range: settings.app_range().filter(|_| services.names.values().any(|name| name.address.is_some())).and_then(block),
+        app_range: settings.app_range().filter(|range| !subnets.any(|subnet| subnet.overlaps(*range))).and_then(block),
         apps: BTreeMap::new(),
     };
     let is_known = |task: &TaskId| previous.is_some_and(|plan| plan.tasks.contains_key(&container_name(task)));
@@ -165,6 +166,14 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn the_range_of_apps_is_routed_before_the_first_app_unless_a_node_is_in_it() {
+        let mut services = services();
+        let range = planned(&services, &Tasks::new(), None).app_range.unwrap();
+        services.subnet = Some(range.to_string().parse().unwrap());
+        assert_eq!(planned(&services, &Tasks::new(), None).app_range, None);
     }
 
     #[test]

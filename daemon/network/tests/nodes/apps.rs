@@ -2,7 +2,7 @@
 
 use super::lab::{Node, Place, echoes, task};
 use super::{WIREGUARD, pair};
-use drover_network::Transport;
+use drover_network::{ROUTER_NAMESPACE, Transport};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpStream, UdpSocket};
@@ -61,6 +61,15 @@ fn check(transport: Transport, of_node: &str) {
     lead(&mut one, &[1, 2]);
     let seen: BTreeSet<String> = (0..40).map(|_| near.connect(APP, LONG).expect("it connects").1).collect();
     assert_eq!(seen.len(), 2, "both instances get clients");
+
+    let unused = Ipv4Addr::new(10, 223, 128, 4);
+    for instances in [Some((100..120).map(|host| Ipv4Addr::new(10, 208, 2, host)).collect()), None] {
+        one.plan.apps.remove(&unused);
+        one.plan.apps.extend(instances.map(|instances| (unused, instances)));
+        assert_eq!(one.apply().problem, None);
+    }
+    let flows = one.place.at(ROUTER_NAMESPACE).sh(&format!("conntrack --dump --proto udp --orig-dst {ADDRESS}"));
+    assert_ne!(flows, "", "an app that leaves the node's copy does not move the flows of others");
 
     one.start();
     lead(&mut one, &[]);

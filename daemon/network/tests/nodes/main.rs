@@ -284,7 +284,14 @@ fn a_container_is_attached_and_the_next_holder_of_its_address_inherits_nothing()
     let attached = |node: &Node, name, pid| node.place.run(|| attach(name, pid)).map_err(|error| error.to_string());
     assert_eq!(attached(&node, "db", pid), Err("the plan of the network has no container \"db\"".to_owned()));
     assert_eq!(attached(&node, "box", of_node), Err(format!("the process {of_node} has no network namespace of its own")));
-    assert_eq!(attached(&node, "box", pid), Ok(()));
+    // A plan that fails for a moment does not fail the start.
+    node.place.sh(&format!("echo broken > {PLAN}.new && mv {PLAN}.new {PLAN}"));
+    std::thread::scope(|scope| {
+        let attaching = scope.spawn(|| attached(&node, "box", pid));
+        assert!(node.place.run(refresh).is_err());
+        node.place.run(|| node.plan.write(std::path::Path::new(PLAN))).unwrap();
+        assert_eq!(attaching.join().unwrap(), Ok(()));
+    });
     // A problem of the network does not stop a restart.
     node.place.sh("ip route add 10.209.0.0/16 via 192.0.2.9");
     wait_until("it has a problem", || node.apply().problem.is_some());
