@@ -380,10 +380,14 @@ impl Source {
             loop {
                 tokio::time::sleep(ATTEMPT_INTERVAL + started_at.elapsed() / 4).await;
                 let (answer, knowledge) = source.attempt(&query, transport, client)?;
-                if knowledge != Knowledge::Awaited || started_at.elapsed() >= questions::WAIT_MAX {
-                    drop(permit);
-                    return source.reply(answer, knowledge, &query, transport, client).wait().await;
+                if knowledge == Knowledge::Awaited {
+                    if started_at.elapsed() < questions::WAIT_MAX {
+                        continue;
+                    }
+                    source.names.lock().unwrap_or_else(PoisonError::into_inner).1.time_out();
                 }
+                drop(permit);
+                return source.reply(answer, knowledge, &query, transport, client).wait().await;
             }
         })))
     }
@@ -417,7 +421,7 @@ impl Source {
         };
         zones.set_services(&services);
         let answer = message::answer(is_known.then_some(&*zones), query, transport);
-        answer.zip(Some(questions.ask(zones.take_lookups(), &services)))
+        answer.zip(Some(questions.judge(zones.take_lookups(), &services)))
     }
 
     fn reply(&self, mut answer: Vec<u8>, knowledge: Knowledge, query: &[u8], transport: Transport, client: IpAddr) -> Reply {

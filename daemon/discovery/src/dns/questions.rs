@@ -2,12 +2,13 @@
 
 use drover_core::decide::services::{Services, Topic};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// How long responses wait for a topic. musl repeats its query after 2.5 s.
+/// How long a response waits for a topic. musl repeats its query after 2.5 s.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// How often the agent is told that a topic is still in use, and how often responses wait for one that does not arrive.
+/// How often the agent is told that a topic is still in use.
 const PERIOD: Duration = Duration::from_secs(60);
 
 /// With more topics, the period ends early.
@@ -16,8 +17,8 @@ const REMEMBERED_MAX: usize = 10 * Topic::ASKED_MAX;
 /// Sends a topic to the agent, and returns whether that has worked.
 pub type Ask = Box<dyn Fn(&Topic) -> bool + Send>;
 
-/// What a response is worth, from best to worst.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// What a response is worth.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Knowledge {
     Complete,
     /// The node may lack something for it, and no leader has replied.
@@ -31,35 +32,57 @@ pub(super) struct Questions {
     period_start: Instant,
     /// The topics whose use was reported in this period.
     reported: BTreeSet<Topic>,
-    /// Since when each is missing.
-    missing: BTreeMap<Topic, Instant>,
+    /// That of the last response.
+    copy: Weak<Services>,
+    /// Whether a wait has timed out since a leader last changed the copy.
+    has_timed_out: bool,
 }
 
 impl Questions {
     pub(super) fn new(ask: Ask) -> Self {
-        Self { ask, period_start: Instant::now(), reported: BTreeSet::new(), missing: BTreeMap::new() }
+        Self { ask, period_start: Instant::now(), reported: BTreeSet::new(), copy: Weak::new(), has_timed_out: false }
     }
 
     /// `lookups`: the topics of a response, and whether `services` have something for each.
-    pub(super) fn ask(&mut self, lookups: BTreeMap<Topic, bool>, services: &Services) -> Knowledge {
-        if self.period_start.elapsed() >= PERIOD || self.reported.len() + self.missing.len() > REMEMBERED_MAX {
-            (self.period_start, self.reported, self.missing) = (Instant::now(), BTreeSet::new(), BTreeMap::new());
+    pub(super) fn judge(&mut self, lookups: BTreeMap<Topic, bool>, services: &Arc<Services>) -> Knowledge {
+        if self.period_start.elapsed() >= PERIOD || self.reported.len() > REMEMBERED_MAX {
+            (self.period_start, self.reported) = (Instant::now(), BTreeSet::new());
+        }
+        if self.copy.as_ptr() != Arc::as_ptr(services) {
+            (self.copy, self.has_timed_out) = (Arc::downgrade(services), false);
         }
         let mut knowledge = Knowledge::Complete;
         for (topic, is_found) in lookups {
             if !is_found && !services.covers(&topic) {
                 // Each attempt asks again: the agent may have been busy or restarting.
                 (self.ask)(&topic);
-                let is_awaited = self.missing.entry(topic).or_insert_with(Instant::now).elapsed() < WAIT_MAX;
-                knowledge = knowledge.max(if is_awaited { Knowledge::Awaited } else { Knowledge::Incomplete });
-                continue;
-            }
-            self.missing.remove(&topic);
+                knowledge = if self.has_timed_out { Knowledge::Incomplete } else { Knowledge::Awaited };
             // Also with a whole copy, so that the name stays when the cluster grows.
-            if (is_found || services.is_partial) && !self.reported.contains(&topic) && (self.ask)(&topic) {
+            } else if (is_found || services.is_partial) && !self.reported.contains(&topic) && (self.ask)(&topic) {
                 self.reported.insert(topic);
             }
         }
         knowledge
+    }
+
+    /// No further response waits until the copy changes. Without a leader, each domain of a search would take [`WAIT_MAX`].
+    pub(super) fn time_out(&mut self) {
+        self.has_timed_out = true;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_timeout_no_name_waits_until_the_copy_changes() {
+        let copy = || Arc::new(Services { is_partial: true, ..Services::default() });
+        let lookup = |name| BTreeMap::from([(Topic::app(name), false)]);
+        let (mut questions, stale) = (Questions::new(Box::new(|_| true)), copy());
+        assert_eq!(questions.judge(lookup("shop.cache"), &stale), Knowledge::Awaited);
+        questions.time_out();
+        assert_eq!(questions.judge(lookup("cache"), &stale), Knowledge::Incomplete);
+        assert_eq!(questions.judge(lookup("shop.cache"), &copy()), Knowledge::Awaited);
     }
 }

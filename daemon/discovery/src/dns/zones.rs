@@ -210,14 +210,19 @@ impl Zones {
 
     fn apps_named(&self, labels: &[&str]) -> Option<&Vec<AppId>> {
         let name = join_from_root(labels);
-        self.look_up(Topic::app(&name), self.apps.contains_key(&name));
-        self.apps.get(&name)
+        let (topic, apps) = (Topic::app(&name), self.apps.get(&name));
+        // The copy may lack other apps with this alias, or the one that has it as its name.
+        let is_found = apps.is_some_and(|apps| self.services.covers(&topic) || apps.iter().any(|app| dns_name(app) == name));
+        self.look_up(topic, is_found);
+        apps
     }
 
     /// The apps with a task name of mesos-dns. There are none if it only has names below it.
     fn apps_labelled(&self, label: &str) -> Option<&[AppId]> {
         let (topic, apps) = (Topic::mesos(label), self.tasks.get(label).map(Vec::as_slice));
-        if self.look_up(topic.clone(), apps.is_some_and(|apps| !apps.is_empty())) {
+        let has_any = apps.is_some_and(|apps| !apps.is_empty());
+        // The copy may lack other apps with this label.
+        if self.look_up(topic.clone(), has_any && self.services.covers(&topic)) || has_any {
             return apps;
         }
         self.look_up(topic.below(), apps.is_some()).then_some(&[])

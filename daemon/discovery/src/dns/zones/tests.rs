@@ -39,12 +39,24 @@ fn zones(apps: impl IntoIterator<Item = (AppId, Arc<Service>)>) -> Zones {
     zones
 }
 
-/// The response in short form; `-` for a name without records of this type. A node of a large cluster must get to the same one.
+/// The response in short form; `-` for a name without records of this type. A node of a large cluster must get to the same one, also if it
+/// has the first app already.
 fn ask(zones: &Zones, question: &str) -> String {
-    let (expected, parts) = (ask_once(zones, question), Parts::from(&*zones.services));
+    let (expected, first) = (ask_once(zones, question), zones.services.apps.keys().next());
+    for asked in [None, first.map(|app| Topic::app(&dns_name(app)))] {
+        let interest = Interest {
+            asked: asked.into_iter().collect(),
+            needed: zones.is_on_network.then(Topic::nodes).into_iter().collect(),
+        };
+        assert_eq!(ask_partial(zones, question, interest.clone()), expected, "{question} with {interest:?}");
+    }
+    expected
+}
+
+fn ask_partial(zones: &Zones, question: &str, mut interest: Interest) -> String {
+    let parts = Parts::from(&*zones.services);
     let empty = Zones::new(zones.domain.clone(), zones.mesos.clone(), zones.api_port);
     let mut partial = Zones { is_on_network: zones.is_on_network, task: zones.task, ..empty };
-    let mut interest = Interest { needed: zones.is_on_network.then(Topic::nodes).into_iter().collect(), ..Interest::default() };
     loop {
         let mut copy = Services { leader: zones.services.leader, subnet: zones.services.subnet, ..Services::default() };
         for list in Selection::default().next(&parts, Some(&interest), 0).changes_since(&Selection::default()) {
@@ -53,7 +65,6 @@ fn ask(zones: &Zones, question: &str) -> String {
         partial.set_services(&Arc::new(copy));
         let (answer, lookups) = (ask_once(&partial, question), partial.take_lookups());
         if lookups.iter().all(|(topic, is_found)| *is_found || partial.services.covers(topic)) {
-            assert_eq!(answer, expected, "{question} with {interest:?}");
             return answer;
         }
         interest.asked.extend(lookups.into_keys());
