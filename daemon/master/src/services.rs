@@ -5,8 +5,9 @@
 //! [`PUBLISH_INTERVAL`], or immediately if it asks for more. The cluster network
 //! makes three exceptions: an agent gets them before a task that needs them, all agents get a new peer soon, and few agents get
 //! every change soon.
-//! Large updates are sent to few of them at a time, so that assignments and heartbeats do not wait behind gigabytes of changes. They also wait
-//! while many agents connect ([`Rush`]): a new leader has little time to admit thousands, and until then each has its previous copy.
+//! Large updates are sent to few of them at a time, so that assignments and heartbeats do not wait behind gigabytes of changes. Unless a task
+//! or a query needs them, they also wait while many agents connect ([`Rush`]): a new leader has little time to admit thousands, and until
+//! then each has its previous copy.
 
 use crate::clock;
 use crate::rush::Rush;
@@ -45,8 +46,8 @@ const REVISION_INTERVAL: Duration = Duration::from_millis(5);
 /// The pause after a revision is at least this many times as long as its computation.
 const PAUSE_FACTOR: u32 = 10;
 
-/// Total size of the updates that agents have not confirmed yet. Other messages of the leader wait behind them: for about 70 ms
-/// on a network with 1 Gbit/s.
+/// Total size of the updates that agents have not confirmed yet, once for urgent ones and once for the others. Other messages of the
+/// leader wait behind them: for about 70 ms each on a network with 1 Gbit/s.
 const UNCONFIRMED_BYTES_MAX: usize = 8 << 20;
 
 /// How much of an update counts for [`UNCONFIRMED_BYTES_MAX`]: the HTTP/2 window of a session. The leader sends no more until
@@ -379,7 +380,8 @@ impl ServiceSubscription {
 
     /// Without this call, the agent gets all services.
     pub(crate) fn set_interest(&mut self, interest: Interest) {
-        if self.interest.as_ref().is_some_and(|before| before.asked != interest.asked) {
+        let lacks_any = self.inventory.as_ref().is_some_and(|copy| !interest.asked.iter().all(|topic| copy.covers(topic)));
+        if self.interest.as_ref().map_or(lacks_any, |before| before.asked != interest.asked) {
             self.hurry();
         }
         if self.interest.as_ref() != Some(&interest) {
@@ -569,6 +571,13 @@ mod tests {
         assert!(of_task.next().now_or_never().is_none() && of_query.next().now_or_never().is_none());
         of_query.set_interest(Interest { asked: [Topic::app("app1")].into(), ..Interest::default() });
         assert!(of_task.up_to(0).now_or_never().is_some() && of_query.next().now_or_never().is_some());
+
+        // The names were asked for while there was no leader.
+        let mut resumed = subscription(&publisher);
+        resumed.resume(Inventory::of(&Services { is_partial: true, ..Services::default() }));
+        resumed
+            .set_interest(Interest { asked: names.iter().map(|name| Topic::app(&name[1..])).collect(), ..Interest::default() });
+        assert!(resumed.next().now_or_never().is_some());
     }
 
     /// Returns the number of changes.

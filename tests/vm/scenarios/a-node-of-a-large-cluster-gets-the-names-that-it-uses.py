@@ -33,16 +33,19 @@ bring_up_cluster()
 others = "".join(app(f"/{name}/api", right) for name in ("blog", "wiki", "mail", "chat", "news"))
 apply_file(others + app("/shop/db", right, 'aliases = ["sql"]') + app("/cache", right, 'reachableFrom = ["/shop"]'))
 
-with subtest("a node gets what its tasks may reach"):
+with subtest("a node without apps reaches the first at once"):
     t.assertEqual(saved_apps(), set())
+    eventually("the agent is connected", lambda: "NXDOMAIN" in dig("nothing", ""))
+    left.succeed("curl --silent --fail --max-time 30 http://$(dig +short +tries=1 -p 8653 @127.0.0.1 api.blog.drover.internal):8000/")
+
+with subtest("a node gets what its tasks may reach"):
     apply_file(app("/shop/web", left))
     [web] = wait_running("/shop/web", 1)
-    t.assertEqual(saved_apps(), {"/shop/web", "/shop/db", "/cache"})
+    t.assertEqual(saved_apps(), {"/shop/web", "/shop/db", "/cache", "/blog/api"})
     eventually("the task reaches them", lambda: all(reaches(name) for name in ("db", "sql", "cache")))
 
 with subtest("the first query for another name gets its address, from the node, a task and a local unit"):
-    eventually("the agent is connected", lambda: "NXDOMAIN" in dig("nothing", ""))
-    left.succeed("curl --silent --fail --max-time 30 http://$(dig +short +tries=1 -p 8653 @127.0.0.1 api.blog.drover.internal):8000/")
+    eventually("the agent is connected", lambda: "NXDOMAIN" in dig("nobody", ""))
     blog = dig("api.blog")
     t.assertRegex(blog, r"^10\.223\.")
     t.assertRegex(inside(web, "dig +short +tries=1 api.wiki.drover.internal")[1], r"^10\.223\.")
@@ -68,4 +71,5 @@ with subtest("a new leader only sends what the node lacks"):
     after = left.succeed(f"stat -c %i {SERVICES}; cat {SERVICES}")
     assert after.startswith(before), "the copy was replaced"
     changes = [change for line in after[len(before) :].splitlines() for change in json.loads(line)]
+    assert all(change["type"] != "set-node" for change in changes), changes
     t.assertEqual({change["app"] for change in changes if "app" in change}, {"/chat/api"})

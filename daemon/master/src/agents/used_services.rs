@@ -5,7 +5,12 @@ use drover_core::decide::services::{Interest, Topic};
 use drover_core::model::ids::AgentId;
 use drover_core::model::network::Scope;
 use drover_core::state::ClusterState;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A node keeps what its tasks have needed for at least this long. Otherwise each run of a short job would fetch all that it may reach.
+const KEPT_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// For an agent that lists its services.
 #[derive(Debug, Default)]
@@ -16,6 +21,8 @@ pub(super) struct UsedServices {
     pub(super) is_outdated: bool,
     /// `None` until it has replied.
     asked: Option<BTreeSet<Topic>>,
+    /// What it gets without asking, and since when it has not needed that.
+    kept: BTreeMap<Topic, Option<Instant>>,
 }
 
 impl UsedServices {
@@ -29,9 +36,15 @@ impl UsedServices {
     }
 
     pub(super) fn update(&mut self, subscription: &mut ServiceSubscription, needed: impl FnOnce() -> BTreeSet<Topic>) {
-        if let Some(asked) = self.asked.as_ref().filter(|_| std::mem::take(&mut self.is_outdated)) {
-            subscription.set_interest(Interest { asked: asked.clone(), needed: needed() });
+        if let Some(asked) = self.asked.as_ref().filter(|_| std::mem::take(&mut self.is_outdated)).cloned() {
+            subscription.set_interest(Interest { asked, needed: self.keep(needed(), Instant::now()) });
         }
+    }
+
+    fn keep(&mut self, needed: BTreeSet<Topic>, now: Instant) -> BTreeSet<Topic> {
+        self.kept.retain(|_, unused_since| now - *unused_since.get_or_insert(now) < KEPT_FOR);
+        self.kept.extend(needed.into_iter().map(|topic| (topic, None)));
+        self.kept.keys().cloned().collect()
     }
 }
 
@@ -41,4 +54,18 @@ pub(super) fn needed(state: &ClusterState, agent: &AgentId, is_on_network: bool,
     let tasks = state.tasks_of_agent(agent).take_while(|_| is_on_network);
     let scopes: BTreeSet<Scope> = tasks.map(|task| task.spec.network_scope()).collect();
     scopes.iter().flat_map(Topic::reached_by).chain((is_on_network || is_of_master).then(Topic::nodes)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_keeps_what_it_has_needed_until_the_next_run_of_a_job() {
+        let (mut used, start, topics) = (UsedServices::default(), Instant::now(), BTreeSet::from([Topic::app("db")]));
+        for (periods, is_needed, is_kept) in [(0, true, true), (5, false, true), (5, false, true), (6, false, false)] {
+            let needed = topics.iter().filter(|_| is_needed).cloned().collect();
+            assert_eq!(used.keep(needed, start + KEPT_FOR * periods) == topics, is_kept, "{periods}");
+        }
+    }
 }

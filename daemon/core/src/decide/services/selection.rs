@@ -42,6 +42,11 @@ impl Inventory {
         Self { digests: services.digests(), topics: services.topics.clone(), is_partial: services.is_partial }
     }
 
+    /// See [`Services::covers`].
+    pub fn covers(&self, topic: &Topic) -> bool {
+        !self.is_partial || self.topics.contains_key(topic)
+    }
+
     /// An empty selection from which the [next](Selection::next) has the extent of that copy.
     pub fn extent(&self) -> Selection {
         Selection { is_partial: self.is_partial, ..Selection::default() }
