@@ -143,7 +143,7 @@ const SERVER_MEMBERS: [&str; 20] = [
 /// Compares two definitions of an app or job, as the API returns them; `before` is null if there was none.
 pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
     let with_parts = |change: FieldChange| FieldChange { parts: parts(&change).unwrap_or_default(), ..change };
-    compare(fields(before), fields(after)).into_iter().map(with_parts).collect_vec()
+    compare(fields(before, after), fields(after, before)).into_iter().map(with_parts).collect_vec()
 }
 
 /// The changes within a list of objects that exists before and after.
@@ -166,10 +166,11 @@ fn compare(mut before: BTreeMap<String, Value>, mut after: BTreeMap<String, Valu
     paths.into_iter().filter_map(change).collect_vec()
 }
 
-/// The values of a definition by their paths. A list is one value.
-fn fields(definition: &Value) -> BTreeMap<String, Value> {
+/// The values by their paths, of those members of a definition that differ in the `other`. A list is one value.
+fn fields(definition: &Value, other: &Value) -> BTreeMap<String, Value> {
     let mut fields = BTreeMap::new();
-    for (key, value) in definition.as_object().into_iter().flatten().filter(|(key, _)| !SERVER_MEMBERS.contains(&key.as_str()))
+    let members = definition.as_object().into_iter().flatten();
+    for (key, value) in members.filter(|(key, value)| other.get(key) != Some(value) && !SERVER_MEMBERS.contains(&key.as_str()))
     {
         let path = format!("/{}", escape(key));
         match value {
