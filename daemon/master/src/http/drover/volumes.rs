@@ -13,6 +13,7 @@ use drover_consensus::ProposeError;
 use drover_core::model::feature::Feature;
 use drover_core::model::ids::AgentId;
 use drover_core::model::principal::Grant;
+use drover_core::model::task::Task;
 use drover_core::model::volume::Volume;
 use drover_core::model::volume_change::VolumeChange;
 use drover_core::model::volume_transfer::{Phase, Transfer};
@@ -136,7 +137,8 @@ pub(super) async fn export(api: &Api, caller: &Caller, text: &str) -> Result<Res
     let export = export.map_err(|error| failure(format!("{volume} cannot be exported"), &error))?;
     info!(%volume, "{} exports the volume {volume}", caller.name);
     let mut consistency = export.consistency;
-    if api.read(|state| state.tasks_of_volume(&volume.id).any(|task| task.spec.volumes.len() > 1)) {
+    let has_several = |task: &Task| !task.spec.options.volumes.iter().map(|it| (&it.of, &it.name)).all_equal();
+    if api.read(|state| state.tasks_of_volume(&volume.id).any(has_several)) {
         consistency.push_str(
             "; the other volumes of its tasks are exported at other moments, so a database on several may not start from the \
              archives: stop the app first, or use a backup",
