@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
 /// A file in the agent's runtime directory. It exists once the copy on disk is from a leader, and not from before the boot.
 pub const SERVICES_CONFIRMED: &str = "services-confirmed";
@@ -237,6 +237,11 @@ impl ServiceCopy {
             difference.iter_mut().for_each(|difference| difference.extend_from_slice(&update.changes));
             update.changes.drain(..).for_each(|change| services.apply(change));
             self.revision = update.revision;
+        }
+        match (self.services.is_partial, services.is_partial) {
+            (false, true) => info!("this node now only gets the names that it uses, because the cluster is large"),
+            (true, false) => info!("this node gets all names again"),
+            _ => {}
         }
         self.publish(services, difference).await;
         if let Some(path) = self.confirmation.take()

@@ -9,7 +9,7 @@ bring_up_cluster()
 make_edges([edge])
 # An instance needs some seconds, so that a stop before its start would show.
 routes, checks = [{"host": "shop.example.org", "https": False}], [{"protocol": "HTTP", "intervalSeconds": 1}]
-deploy(web_app(instances=2, cmd=f"sleep 3; {WEB}", routes=routes, healthChecks=checks))
+deploy(web_app(instances=2, cmd=f"test ! -e /etc/broken || exit 1; sleep 3; {WEB}", routes=routes, healthChecks=checks))
 wait_running("/web", 2)
 master.succeed("drover cluster snapshot save /var/tmp/backup")
 change("/web", {"env": {"VERSION": "newer"}})
@@ -18,9 +18,14 @@ eventually("the edge serves the app", lambda: edge.succeed(REQUEST).strip() == "
 
 write_file(edge, "/root/requests", f"while sleep 0.1; do {REQUEST}; done >/root/codes")
 edge.succeed("systemd-run --unit requests sh /root/requests")
+for agent in agents:
+    agent.succeed("touch /etc/broken")
 master.succeed("systemctl stop droverd-master", f"rm -r {STATE}/master")
 master.succeed(f"drover cluster snapshot restore /var/tmp/backup --name {master.name} --yes")
 eventually("the newer instances are adopted", lambda: newer <= set(ids(running("/web"))))
+eventually("the status explains them", lambda: "newer than the backup" in master.execute("drover status")[1])
+for agent in agents:
+    agent.succeed("rm /etc/broken")
 eventually("they are replaced", lambda: not newer & set(ids(tasks_of("/web"))))
 wait_running("/web", 2)
 edge.succeed("systemctl stop requests")

@@ -301,7 +301,7 @@ pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], problems: &m
         let kind = match row.state {
             _ if is_down(states, row) => Kind::AppDown,
             AppState::Failing if record.has_failed_rollout() => Kind::RolloutFailed,
-            AppState::Failing if tasks.are_all(record.wanted()) => Kind::AppRecovering,
+            AppState::Failing if tasks.are_all(record.wanted()) && !has_adopted(states, row) => Kind::AppRecovering,
             AppState::Failing | AppState::Waiting => Kind::AppDegraded,
             AppState::Unreachable if record.app.has_own_volumes() => Kind::AppDegraded,
             _ => continue,
@@ -422,6 +422,11 @@ pub(super) fn routing_warning(id: &AppId, routing_errors: &[NotServed]) -> Optio
     })
 }
 
+/// Such instances say nothing about the definition, and may not even listen where its routes lead.
+fn has_adopted(states: &AppStates<'_>, row: &AppRow<'_>) -> bool {
+    states.state.tasks_of_app(&row.record.app.id).any(|task| task.spec.is_adopted())
+}
+
 fn failing_app(states: &AppStates<'_>, row: &AppRow<'_>) -> Warning {
     let AppRow { record, tasks, .. } = row;
     let AppRecord { app, failures, .. } = record;
@@ -433,8 +438,10 @@ fn failing_app(states: &AppStates<'_>, row: &AppRow<'_>) -> Warning {
     let fails_checks = tasks.failing > 0;
     let runs_again =
         (1..=tasks.running).contains(&app.instances) && !fails_checks && !is_rolling_out && !record.has_failed_rollout();
-    let recovers_in = states.failing_for(record, row.waiting).filter(|_| runs_again);
+    let has_adopted = has_adopted(states, row);
+    let recovers_in = states.failing_for(record, row.waiting).filter(|_| runs_again && !has_adopted);
     let message = match () {
+        () if has_adopted => format!("the restored definition of {id} fails, so instances stay that are newer than the backup"),
         () if is_rolling_out => format!("{id} does not get past {} of {}", tasks.up_new, app.instances),
         () if fails_checks => format!("{id} fails its health checks"),
         () if recovers_in.is_some() => format!("{id} runs again after repeated failures"),
