@@ -110,7 +110,7 @@ impl Documents {
                 _ => return None,
             };
             let source = self.sources.get(&what)?;
-            let rest = rest.trim_start_matches(['/', ':', ' ']);
+            let rest = rest.trim_start_matches('/').trim_start_matches([':', ' ']);
             // A Compose file has no list of parameters in which a position could be found.
             let of_parameter = || {
                 self.project.as_ref().filter(|project| project.source == *source)?;
