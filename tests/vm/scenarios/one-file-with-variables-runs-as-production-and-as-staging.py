@@ -53,7 +53,7 @@ with subtest("a template has the value of its secret, which no response contains
     assert "/shop/web" in n1.fail("drover secrets delete /shop/password --yes 2>&1")
 
 with subtest("a copy takes neither the job, the host name nor the apps of the owner"):
-    assert "/shop would lose its job shop-report" in apply(f"{STAGING} --var job=shop-report", 2)
+    t.assertIn("/shop would lose its job shop-report", apply(f"{STAGING} --var job=shop-report", 2))
     assert "shop.test" in apply(f"{STAGING} --var host=shop.test --force", 2)
     assert "/shop/web would be removed" in apply(f"{STAGING} --owner shop", 2)
     assert not tasks_of("/staging/web")

@@ -101,6 +101,9 @@ def open_release(commit):
         ask("POST", f"/drover/v1/nodes/{names['n3']}/resume")
         wait_whole()
         wait_seen(seen["commands"])
+        # A held rollout replaces no instance, so those that were promoted since the backup stay until they end.
+        adopted = [task["id"] for app in seen["rollouts"] for task in running(app) if task["version"].startswith("1970")]
+        ask("POST", "/v2/tasks/delete", {"ids": adopted})
         wait_held(seen["rollouts"])
 
 
