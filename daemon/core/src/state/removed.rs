@@ -72,9 +72,14 @@ impl ClusterState {
             self.first_generation = self.first_generation.saturating_add(GENERATIONS_LOST).max(by_time);
         }
         let agents: Vec<AgentId> = self.agents.keys().cloned().collect_vec();
+        let awaits_listings = self.has(Feature::VolumeCopies);
         for id in agents {
             self.await_listing(&id, false);
             let agent = self.agents.get_mut(&id).expect("it was just found");
+            // It was announced before the backup. Instances with volumes wait for this agent, and would be down for all of it.
+            if awaits_listings {
+                agent.absence = Millis(0);
+            }
             agent.generation = agent.generation.saturating_add(GENERATIONS_LOST).max(self.first_generation);
         }
     }

@@ -451,3 +451,20 @@ fn a_sharer_waits_until_the_owner_shares() {
     sim.settle();
     assert_eq!([sim.placed("/web"), sim.placed("/worker")], [["0 b1 /web:data:0"], ["- b1 /web:data:0"]]);
 }
+
+#[test]
+fn after_a_restore_an_instance_does_not_wait_for_the_absence_that_another_node_has_announced() {
+    let mut sim = database();
+    let (absent, own) = (AgentId::new("a1"), AgentId::new("b1"));
+    sim.cut.insert(absent.clone());
+    let absence = Some(Millis::from_secs(600));
+    sim.apply(Command::MarkAgentAbsent { agent: absent, absence, at: sim.now }).result.unwrap();
+    sim.apply(Command::RecoverCluster { lost: Vec::new(), at: sim.now }).result.unwrap();
+    sim.new_leader();
+    sim.state.copies.unlisted.remove(&own);
+    sim.end_first("/web", TaskState::Lost, Reason::UnitMissing);
+    sim.pass_with_decisions(5);
+    assert_eq!(sim.placed("/web"), [""; 0]);
+    sim.pass_with_decisions(AGENT_TIMEOUT.0 / 1000);
+    assert_eq!(sim.placed("/web"), ["0 b1 /web:data:0"]);
+}
