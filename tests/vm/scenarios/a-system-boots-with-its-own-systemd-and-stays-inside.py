@@ -108,6 +108,10 @@ def is_slow_running():
     return in_system("/shop/all", "systemctl show -P MainPID slow") != "0"
 
 
+def reports_gap(job):
+    return "lines are missing" in drover_on(n1, f"logs job:{job} --lines all")[0]
+
+
 def identity():
     return in_system("/shop/all", "cat /etc/machine-id /proc/sys/kernel/hostname; id -u postgres").split()
 
@@ -183,7 +187,16 @@ with subtest("its root reaches nothing outside, and nothing that is read-only be
 
 with subtest("a flood of lines arrives whole, or the log says so"):
     run_job("flood")
-    eventually("its end is there", lambda: "15999" in lines_of("job:flood") or "lines are missing" in drover_on(n1, "logs /shop/all --lines all")[0])
+    eventually("it is whole", lambda: set(lines_of("job:flood")) >= set(map(str, range(16000))) or reports_gap("flood"))
+    drover_on(n1, "jobs run slow")
+    eventually("it runs", is_slow_running)
+    assert not reports_gap("slow")
+    # The job's reader sleeps for the whole life of a file of the journal.
+    n1.succeed("pkill -STOP -f '[j]ournalctl.*--since='")
+    in_system("/shop/all", "journalctl --rotate; echo lost | systemd-cat; journalctl --sync; journalctl --rotate --vacuum-size=1")
+    n1.succeed("pkill -CONT -f '[j]ournalctl.*--since='")
+    in_system("/shop/all", "systemctl stop slow")
+    eventually("the job's log has a notice", lambda: reports_gap("slow"))
 
 with subtest("it stops cleanly, and the next task has its machine id, its name and the ids of its users"):
     before = identity()

@@ -68,12 +68,21 @@ pub(super) struct Forwarder {
 }
 
 impl Forwarder {
-    /// Forwards the entries in the output of journalctl. `seen` gets each before that, with the number of entries that it follows but that
-    /// were not printed.
-    pub(super) fn forward(&mut self, output: impl Read, mut seen: impl FnMut(&Entry, u64)) {
-        for line in lines(output) {
-            if let Some((entry, missing)) = self.take_new(&line) {
-                seen(&entry, missing);
+    /// One that continues after this entry.
+    pub(super) fn after(line: &[u8]) -> Self {
+        let mut forwarder = Self::default();
+        forwarder.take_new(line);
+        forwarder
+    }
+
+    /// Forwards the wanted entries in the output of journalctl, and reports gaps. Only the numbers of all entries show these, so
+    /// journalctl must not filter by units.
+    pub(super) fn forward(&mut self, output: impl Read, mut is_wanted: impl FnMut(&Entry) -> bool) {
+        for (entry, missing) in lines(output).filter_map(|line| self.take_new(&line)) {
+            if missing > 0 {
+                eprintln!("drover: {missing} lines are missing here: the system has written faster than they could be copied");
+            }
+            if is_wanted(&entry) {
                 entry.send();
             }
         }

@@ -1,7 +1,7 @@
 //! Runs a service of a system for a job: starts it, and waits until it has finished.
 
 use super::inside::Inside;
-use super::journal::{Forwarder, OPTIONS};
+use super::journal::{Entry, Forwarder, OPTIONS};
 use super::units::{TARGET, Unit};
 use crate::image::check::kill_command;
 use crate::image::crun::keep_mounts_private;
@@ -63,22 +63,24 @@ pub(in crate::image) fn run_in_instance(
     let since = format!("--since=@{:.6}", SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64());
     let read = |more: &[&str]| {
         let mut command = inside.command("journalctl");
-        command.args(OPTIONS).args(["--lines=all", &since, "--unit", unit]).args(more).stdout(Stdio::piped());
+        command.args(OPTIONS).args(["--lines=all", &since]).args(more).stdout(Stdio::piped());
         command.stderr(Stdio::null()).spawn()
     };
-    let Ok(mut follower) = read(&["--follow"]) else {
+    let newest = inside.command("journalctl").args(OPTIONS).arg("--lines=1").output();
+    let (Ok(newest), Ok(mut follower)) = (newest, read(&["--follow"])) else {
         return Outcome(1, format!("the instance {instance} has stopped")).report();
     };
-    let (mut forwarder, lines) = (Forwarder::default(), follower.stdout.take().context("no pipe")?);
+    let (mut forwarder, lines) = (Forwarder::after(&newest.stdout), follower.stdout.take().context("no pipe")?);
+    let is_own = |entry: &Entry| entry.unit() == unit;
     let outcome = thread::scope(|scope| {
-        scope.spawn(|| forwarder.forward(lines, |_, _| {}));
+        scope.spawn(|| forwarder.forward(lines, is_own));
         let outcome = run(&inside, unit, false, Some(&record));
         kill_command(&mut follower).map(|()| outcome)
     })?;
     // journald announces new lines with a delay. If the system has stopped, they are only in the log of its app.
     inside.command("journalctl").arg("--sync").output().ok();
     if let Ok(mut last) = read(&[]) {
-        forwarder.forward(last.stdout.take().context("no pipe")?, |_, _| {});
+        forwarder.forward(last.stdout.take().context("no pipe")?, is_own);
         last.wait()?;
     }
     outcome.report()

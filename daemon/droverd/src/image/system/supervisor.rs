@@ -110,7 +110,10 @@ pub(in crate::image) fn supervise(
             }
         }),
         thread::spawn(move || {
-            Forwarder::default().forward(journal, |entry, missing| announce(entry, missing, &of_units, &sender))
+            Forwarder::default().forward(journal, |entry| {
+                announce(entry, &of_units, &sender);
+                true
+            })
         }),
     ];
     let mut supervisor = Supervisor {
@@ -142,10 +145,7 @@ fn spawn(events: &SyncSender<Event>, work: impl FnOnce() -> Event + Send + 'stat
     thread::spawn(move || drop(events.send(work())));
 }
 
-fn announce(entry: &Entry, missing: u64, last_lines: &LastLines, events: &SyncSender<Event>) {
-    if missing > 0 {
-        eprintln!("drover: {missing} lines are missing here: the system has written faster than they could be copied");
-    }
+fn announce(entry: &Entry, last_lines: &LastLines, events: &SyncSender<Event>) {
     let unit = || format!("{:.255}", entry.unit());
     let event = match ["UNIT_RESULT", "JOB_TYPE", "JOB_RESULT"].map(|name| entry.field(name)) {
         _ if !entry.is_of_manager() => return last_lines.add(entry.unit(), &entry.message()),
