@@ -42,6 +42,16 @@ with subtest("a VOLUME of the image that no volume covers is a problem until the
     agents[0].wait_until_succeeds(f"grep row {STATE}/volumes/*/rows", timeout=SOON)
     agents[0].wait_until_succeeds("grep row /var/lib/drover/images/rescued/*/upper/var/db/rows", timeout=SOON)
 
+with subtest("the node also keeps what a sidecar has written beside its volume"):
+    sidecar = {"name": "cache", "mem": "32M", "cmd": "mkdir -p /var/db; echo key > /var/db/keys; echo written; exec sleep 9999"}
+    app = {"id": "/cache", "image": f"{REGISTRY}/db", "cmd": "exec sleep 9999", "mem": "32M", "network": "host", "taskKillGracePeriodSeconds": 0}
+    app |= {"volumes": [{"name": "data", "path": "/var/db"}], "sidecars": [sidecar | {"volumes": [{"name": "data", "path": "/var/bd"}]}]}
+    write_file(master, "/root/cache.json", json.dumps({"apps": [app]}))
+    master.succeed("drover apply -f /root/cache.json")
+    master.wait_until_succeeds("drover logs /cache | grep written", timeout=SOON)
+    master.succeed("drover apps stop /cache")
+    agents[0].wait_until_succeeds("grep key /var/lib/drover/images/rescued/*/upper/var/db/keys", timeout=SOON)
+
 with subtest("a copy takes no job without --force, and a terminal is asked even then"):
     write("/staging", "/var/db")
     code, output = master.execute(f"{APPLY} 2>&1")

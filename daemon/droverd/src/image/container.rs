@@ -131,7 +131,7 @@ fn create(node: &NodeImages, mut plan: ContainerPlan) -> anyhow::Result<Created>
     let name = container_name(&plan.task);
     let sandbox = create_sandbox(&plan, bundle.owner()).context("cannot create its directory")?;
     create_layer(&node.layers().join(&name), &image).context("cannot create its layer")?;
-    if plan.volumes.iter().any(|volume| volume.is_own) {
+    if plan.volumes.iter().any(|volume| volume.is_own || !volume.is_read_only) {
         let uncovered = uncovered_volumes(&image.config.volumes, &mounts(&bundle));
         rescue::mark(&node.layers().join(&name), &uncovered).context("cannot create its layer")?;
     }

@@ -1,4 +1,4 @@
-//! Keeps the layer of a stopped instance that has volumes, but has written to a `VOLUME` of its image that none of them covers. The `path` of a
+//! Keeps the layer of a stopped container that has volumes, but has written to a `VOLUME` of its image that none of them covers. The `path` of a
 //! volume was probably mistyped, so the layer has the only copy of that data.
 
 use std::cmp::Reverse;
