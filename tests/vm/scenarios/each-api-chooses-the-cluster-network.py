@@ -63,6 +63,12 @@ with subtest("a job of Chronos in the network USER reaches an app by its name"):
     ask("POST", "/v1/scheduler/iso8601", {**job, "container": {"image": IMAGE, "network": "USER"}})
     eventually("the job has got the page", lambda: web["id"] in job_journal("visit"))
 
+with subtest("a job cannot take the path of a group that reachableFrom names"):
+    apply({**app, "reachableFrom": ["/shop"]}, "no instance is replaced")
+    status, response = request(master, "POST", "/v1/scheduler/iso8601", {**job, "name": "shop"})
+    assert status == 409 and "would admit both the group /shop and the job" in str(response), (status, response)
+    assert [job["name"] for job in ask("GET", "/v1/scheduler/jobs")] == ["visit"]
+
 with subtest("a framework gets the address of a task with network_infos"):
     framework = Framework(node)
     framework.subscribe(master)
