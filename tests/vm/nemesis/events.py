@@ -88,7 +88,9 @@ class Follower:
             self.segments.append(Segment(self.name, index))
         else:
             for event in events:
-                # This release does not send this field.
+                # These releases do not send these fields.
+                if self._cluster.release in ("b8d9ad82", "ec439aa9"):
+                    event.pop("appVersion", None)
                 if self._cluster.release == "b8d9ad82" and event["type"] == "deployment-failed":
                     event.pop("state", None)
             self.segments[-1].entries.append((index, events))
