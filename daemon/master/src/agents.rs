@@ -95,9 +95,14 @@ const EXECUTOR_MESSAGES_BYTES_MAX: usize = 64 << 20;
 /// The window of the [`Rush`] during which the timeouts of agents do not start.
 const FIRST_CONTACTS_WINDOW: Duration = Duration::from_secs(5);
 
+/// For how long an agent is expected back after its last message, or after this master has become the leader.
+const RECONNECT_WAIT: Duration = Duration::from_secs(5);
+
 /// The agents that are connected to this leader.
 pub(crate) struct Agents {
     contacts: Mutex<HashMap<AgentId, Contact>>,
+    /// When this master has become the leader, by the monotonic clock.
+    leads_since: Mutex<Duration>,
     /// The agents that have connected to this leader for the first time, and the last time at which that was a rush.
     first_contacts: Mutex<(Rush, Option<Duration>)>,
     /// Changes when an agent has connected, so that the scheduler runs immediately.
@@ -203,6 +208,7 @@ impl Agents {
     pub(crate) fn new(heartbeat: Millis, line_bytes_max: usize, agents_max: usize) -> Self {
         Self {
             contacts: Mutex::default(),
+            leads_since: Mutex::default(),
             first_contacts: Mutex::default(),
             agent_connected: watch::Sender::new(0),
             silences: Mutex::default(),
@@ -263,6 +269,15 @@ impl Agents {
         self.contacts().get(agent).is_some_and(|contact| contact.is_welcomed && contact.to_agent.is_some())
     }
 
+    /// Waits for an agent that is expected back. Its node still counts as up, so a request should not fail meanwhile.
+    async fn wait_for_reconnect(&self, agent: &AgentId) {
+        let last_contact = self.contacts().get(agent).map(|contact| contact.last_contact);
+        let since = last_contact.unwrap_or(*self.leads_since.lock().expect("nothing panics while it holds the lock"));
+        let mut connected = self.agent_connected();
+        let is_back = connected.wait_for(|_| self.is_connected(agent));
+        tokio::time::timeout_at(clock::instant(since + RECONNECT_WAIT), is_back).await.ok();
+    }
+
     /// The time of the last message of each agent, by the monotonic clock.
     pub(crate) fn last_contacts(&self) -> BTreeMap<AgentId, Duration> {
         self.contacts().iter().map(|(id, contact)| (id.clone(), contact.last_contact)).collect()
@@ -306,7 +321,8 @@ impl Agents {
 
     /// Removes the times of last contact of all agents without a session, when this master becomes the leader: they may have been
     /// connected to another leader since. A session stays open if it was busy until this master led again.
-    pub(crate) fn remove_old_contacts(&self) {
+    pub(crate) fn start_leading(&self) {
+        *self.leads_since.lock().expect("nothing panics while it holds the lock") = clock::time_and_monotonic().monotonic;
         self.contacts().retain(|_, contact| contact.to_agent.is_some());
     }
 
@@ -503,6 +519,24 @@ mod tests {
         assert_eq!(messages.len(), 1);
     }
 
+    #[tokio::test]
+    async fn a_query_to_a_new_leader_waits_until_its_agent_has_connected() {
+        let (agents, agent) = (Arc::new(Agents::new(Millis(1000), 1 << 20, 10)), AgentId::new("a"));
+        agents.start_leading();
+        let (to_agent, mut messages) = mpsc::channel(1);
+        let connect = async {
+            let contact = Contact { session: 1, to_agent: Some(to_agent), answers_queries: true, ..Contact::default() };
+            agents.add_contact(agent.clone(), contact);
+            agents.record_welcome(&agent, 1);
+            messages.recv().await
+        };
+        tokio::select! {
+            biased;
+            reply = agents.query(&agent, drover_api::agent::NodeQuery::Images) => panic!("{reply:?}"),
+            sent = connect => assert!(matches!(sent, Some(ToAgent::Message(MasterMessage::Query { .. })))),
+        }
+    }
+
     #[test]
     fn an_agent_whose_session_stays_open_keeps_its_last_contact_in_a_new_term() {
         let agents = Agents::new(Millis(1000), 1 << 20, 10);
@@ -510,7 +544,7 @@ mod tests {
         for (id, to_agent) in [("connected", Some(to_agent)), ("gone", None)] {
             agents.contacts().insert(AgentId::new(id), Contact { session: 1, to_agent, ..Contact::default() });
         }
-        agents.remove_old_contacts();
+        agents.start_leading();
         let connected = AgentId::new("connected");
         agents.record_contact(&connected, 1);
         assert!(agents.timeout_start(&connected).unwrap() > Duration::ZERO);

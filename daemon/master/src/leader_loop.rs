@@ -65,7 +65,7 @@ impl LeaderLoop {
         // First of all, because agents can connect already: an instance that is to be killed runs until no edge routes requests
         // to it.
         self.consensus.read(|state| self.agents.add_reconnecting_edges(state));
-        self.agents.remove_old_contacts();
+        self.agents.start_leading();
         info!(term, "leading");
         let mut scheduler =
             Scheduler::new(self.config.agent_timeout, self.config.limits.restart_pause, clock::time_and_monotonic());

@@ -18,6 +18,7 @@ struct Expected<'a>(&'a Agents, String);
 impl Agents {
     /// Gives the client's frames to the agent, and returns the agent's. `None` if it does not respond.
     pub(crate) async fn open_exec(&self, agent: &AgentId, order: NodeExec, input: Body) -> Option<Body> {
+        self.wait_for_reconnect(agent).await;
         let (expected, (waiting, opened)) = (Expected(self, clock::new_id()), oneshot::channel());
         self.transfers().insert(expected.1.clone(), (agent.clone(), waiting));
         if !self.send(agent, MasterMessage::Query { stream: expected.1.clone(), query: NodeQuery::Exec(order) }) {

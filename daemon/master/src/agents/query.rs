@@ -43,6 +43,7 @@ impl Agents {
     }
 
     async fn send_query(self: &Arc<Self>, agent: &AgentId, query: NodeQuery) -> Result<NodeReply, NoReply> {
+        self.wait_for_reconnect(agent).await;
         if !self.contacts().get(agent).ok_or(NoReply::NotConnected)?.answers_queries {
             return Err(NoReply::TooOld);
         }

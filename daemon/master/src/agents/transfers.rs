@@ -219,6 +219,7 @@ impl Agents {
 
     /// Sends a query, and waits until the agent has opened the stream of bytes.
     async fn ask(self: &Arc<Self>, agent: &AgentId, host: &str, query: NodeQuery) -> Result<(Side, Opened), TransferError> {
+        self.wait_for_reconnect(agent).await;
         let mut side = Side::new(host, self.expect_stream(agent));
         let stream = side.reports.name().to_owned();
         let (waiting, mut opened) = oneshot::channel();
