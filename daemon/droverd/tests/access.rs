@@ -376,16 +376,47 @@ async fn only_an_administrator_changes_something_with_the_operator_api_of_mesos(
     }
 }
 
+/// Returns the data directory of a new agent.
+async fn join_agent(master: &Master) -> tempfile::TempDir {
+    let join_token = master.administer("POST /drover/v1/tokens", br#"{"role":"agent","ttlSeconds":600,"uses":1}"#).await;
+    let join_token = join_token.json()["token"].as_str().unwrap().parse().unwrap();
+    let node = tempfile::tempdir().unwrap();
+    let options = JoinOptions { data_dir: node.path(), role: Role::Agent, name: "a1", advertise: None };
+    join(&join_token, &master.cluster.to_string(), options).await.unwrap();
+    node
+}
+
+#[tokio::test]
+async fn a_master_that_stops_responds_to_the_clients_on_nodes_that_are_on_their_way() {
+    let master = Master::start_with("", "").await;
+    let node = join_agent(&master).await;
+    let agent = Credentials::load(node.path(), Role::Agent).unwrap();
+    let connect = async |address: std::net::SocketAddr| {
+        let client = ClusterClient::new(&agent, address.to_string(), Expect::AnyMaster);
+        client.connect_to_api(drover_pki::tls::ForwardedApi::Masters).await.ok()
+    };
+    let ping = async |connection: Option<_>| {
+        let mut connection = Box::pin(connection?);
+        AsyncWriteExt::write_all(&mut connection, &request("GET /ping", &[], b"")).await.ok()?;
+        Reply::read(&mut connection).await.map(|reply| reply.status)
+    };
+    // The master accepts in this order, so it has both. A relay delays the handshake of the first.
+    let mut delayed = tokio::net::TcpStream::connect(master.cluster).await.unwrap();
+    let connected = connect(master.cluster).await;
+    let relay = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = relay.local_addr().unwrap();
+    tokio::spawn(async move { tokio::io::copy_bidirectional(&mut relay.accept().await?.0, &mut delayed).await });
+
+    master.begin_stop().await;
+    assert_eq!(tokio::join!(ping(connected), async { ping(connect(address).await).await }), (Some(200), Some(200)));
+}
+
 /// The agent of a node forwards what its tasks send, among them hostile ones.
 #[tokio::test]
 async fn a_client_on_a_node_needs_a_token_whatever_others_may_do_without_one() {
     let master = Master::start_with("api.anonymous = \"admin\"", "").await;
     let viewer = token(&master, "dashboard", "viewer", None).await;
-    let join_token = master.administer("POST /drover/v1/tokens", br#"{"role":"agent","ttlSeconds":600,"uses":1}"#).await;
-    let join_token = join_token.json()["token"].as_str().unwrap().parse().unwrap();
-    let (node, address) = (tempfile::tempdir().unwrap(), master.cluster.to_string());
-    let options = JoinOptions { data_dir: node.path(), role: Role::Agent, name: "a1", advertise: None };
-    join(&join_token, &address, options).await.unwrap();
+    let (node, address) = (join_agent(&master).await, master.cluster.to_string());
 
     let ask = async |credentials: &Credentials, line: &str, headers: &[&str]| {
         let client = ClusterClient::new(credentials, address.as_str(), Expect::AnyMaster);

@@ -7,7 +7,7 @@
 
 mod watch;
 
-use crate::connections::{ConnectionLimiter, LimitReached, accepted};
+use crate::connections::{ConnectionLimiter, LAST_REQUEST_TIMEOUT, LimitReached, accepted};
 use crate::http::{Api, KeepConnection, Origin};
 use crate::metrics;
 use drover_api::drover::{PROBLEM_JSON, Problem, code};
@@ -150,11 +150,11 @@ pub(crate) async fn serve(stream: Box<dyn Stream>, api: Arc<Api>, origin: Origin
     let limits = api.config.limits;
     let timeouts = Timeouts { head: limits.head_timeout, idle: limits.idle_timeout, stall: limits.stall_timeout };
     let activity = Activity::new(timeouts);
-    let watched = activity.clone();
+    let (watched, is_of_node) = (activity.clone(), origin.is_through_agent());
     let service = service_fn(move |request: Request<Incoming>| {
         let (api, origin, in_flight) = (Arc::clone(&api), origin.clone(), watched.start(request.version()));
         async move {
-            let (leadership, is_of_node) = (api.consensus.leadership(), origin.is_through_agent());
+            let leadership = api.consensus.leadership();
             let is_http1 = request.version() < Version::HTTP_2;
             let mut response = api.serve(request, origin).await;
             // The agent is about to close this connection, perhaps during the next request.
@@ -185,6 +185,12 @@ pub(crate) async fn serve(stream: Box<dyn Stream>, api: Arc<Api>, origin: Origin
         .max_send_buf_size(SEND_BUFFER);
     let connection = server.serve_connection_with_upgrades(TokioIo::new(stream), service);
     tokio::pin!(connection);
+    let stopping = async {
+        shutdown.cancelled().await;
+        if is_of_node {
+            tokio::time::sleep(LAST_REQUEST_TIMEOUT).await;
+        }
+    };
     let result = tokio::select! {
         result = connection.as_mut() => result,
         reason = activity.expired() => {
@@ -192,7 +198,7 @@ pub(crate) async fn serve(stream: Box<dyn Stream>, api: Arc<Api>, origin: Origin
             debug!(reason, "closing an unused connection");
             Ok(())
         }
-        () = shutdown.cancelled() => {
+        () = stopping => {
             connection.as_mut().graceful_shutdown();
             tokio::time::timeout(DRAIN_TIMEOUT, connection).await.unwrap_or(Ok(()))
         }

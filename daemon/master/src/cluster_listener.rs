@@ -51,11 +51,12 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::connections::{ConnectionLimiter, accepted};
+use crate::connections::{ConnectionLimiter, LAST_REQUEST_TIMEOUT, accepted};
 use crate::http::problem::ProblemResponse;
 use crate::http::{self, Origin, json};
 use crate::node_certificates::Shown;
 use drover_consensus::{AddMasterRequest, AddMasterResponse, Consensus, MEMBERS_PATH, MembershipError, RAFT_PREFIX};
+use futures_util::FutureExt;
 use futures_util::future::OptionFuture;
 use join::Admission;
 use peer::Peer;
@@ -180,7 +181,8 @@ impl ClusterListener {
             TlsAcceptor::from(self.tls.clone()).accept(stream).await
         };
         let stream = tokio::select! {
-            () = shutdown.cancelled() => return,
+            // An agent completes its side of the handshake first, and then sends the request of its client.
+            () = shutdown.cancelled().then(|()| tokio::time::sleep(LAST_REQUEST_TIMEOUT)) => return,
             () = unauthenticated.must_close() => return,
             accepted = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake) => match accepted {
                 Ok(Ok(stream)) => stream,

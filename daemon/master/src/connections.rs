@@ -20,6 +20,10 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Pause after `accept` failed. The usual cause is that there are no free file descriptors; retrying immediately would be a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
+/// How long a master that stops still waits for the request of a client on a node. Its agent may not know of the stop yet, and cannot send
+/// the request again. Agents close the connections to a former leader after two seconds.
+pub(crate) const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The result of `accept`; `None`, after a pause, if it failed.
 pub(crate) async fn accepted<T>(result: io::Result<T>) -> Option<T> {
     match result {

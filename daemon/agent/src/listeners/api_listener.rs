@@ -29,6 +29,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
@@ -107,17 +108,26 @@ pub(crate) async fn run(api: ForwardedApi, listener: TcpListener, leaders: Strea
 
 /// Forwards a connection until the client or the leader closes it, or another master leads.
 async fn forward(api: ForwardedApi, mut client: TcpStream, leaders: &StreamOpener) {
-    let Ok(Some((leader, mut current))) = tokio::time::timeout(LEADER_TIMEOUT, leaders.leader()).await else {
-        return reject(client, "this node has no connection to a leader".to_owned()).await;
-    };
-    let (mut from_leader, mut to_leader) = match leader.connect_to_api(api).await {
-        Ok(connection) => tokio::io::split(connection),
-        Err(error) if error.is_about_release() => {
-            let address = leader.address();
-            let reason = format!("the leader {address} runs an earlier release, which serves no clients of agents: upgrade it");
-            return reject(client, reason).await;
+    let deadline = Instant::now() + LEADER_TIMEOUT;
+    let ((mut from_leader, mut to_leader), mut current) = loop {
+        let Ok(Some((leader, mut current))) = timeout_at(deadline, leaders.leader()).await else {
+            return reject(client, "this node has no connection to a leader".to_owned()).await;
+        };
+        match leader.connect_to_api(api).await {
+            Ok(connection) => break (tokio::io::split(connection), current),
+            Err(error) if error.is_about_release() => {
+                let address = leader.address();
+                let reason =
+                    format!("the leader {address} runs an earlier release, which serves no clients of agents: upgrade it");
+                return reject(client, reason).await;
+            }
+            // The leader may just have stopped. It has nothing of the request, so its successor can get it.
+            Err(error) => {
+                if !matches!(timeout_at(deadline, current.changed()).await, Ok(Ok(()))) {
+                    return reject(client, error_chain(&error)).await;
+                }
+            }
         }
-        Err(error) => return reject(client, error_chain(&error)).await,
     };
     if let Err(error) = client.set_nodelay(true) {
         debug!(%error, "cannot switch off Nagle's algorithm, ignoring");
@@ -176,16 +186,24 @@ mod tests {
     use tokio_rustls::TlsAcceptor;
     use tokio_rustls::rustls::ServerConfig;
 
+    #[derive(PartialEq)]
+    enum Leader {
+        Usual,
+        OfEarlierRelease,
+        /// It takes over from one that closes the connection during the handshake.
+        Successor,
+    }
+
     /// Connects a client through an agent to a leader that returns all bytes. Returns also the agent's present leader.
-    async fn connect(is_earlier_release: bool) -> (TcpStream, watch::Sender<Option<Arc<StreamConnection>>>) {
+    async fn connect(kind: Leader) -> (TcpStream, watch::Sender<Option<Arc<StreamConnection>>>) {
         let bind = async || TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (master, listener) = (bind().await, bind().await);
+        let (master, former, listener) = (bind().await, bind().await, bind().await);
         let (address, api) = (master.local_addr().unwrap().to_string(), listener.local_addr().unwrap());
         let directory = tempfile::tempdir().unwrap();
         directory::init_cluster(directory.path(), "n1", &address, true).unwrap();
         let credentials = |role| Credentials::load(directory.path(), role).unwrap();
         let mut config = ServerConfig::clone(&tls::server_config(&credentials(Role::Master)));
-        if is_earlier_release {
+        if kind == Leader::OfEarlierRelease {
             config.alpn_protocols.truncate(1);
         }
         tokio::spawn(async move {
@@ -195,15 +213,23 @@ mod tests {
             let (mut received, mut sent) = tokio::io::split(stream);
             tokio::io::copy(&mut received, &mut sent).await.ok();
         });
-        let client = ClusterClient::new(&credentials(Role::Agent), address, Expect::AnyMaster);
-        let (leader, leaders) = watch::channel(Some(StreamConnection::for_session(&client)));
+        let session = |address: String| {
+            Some(StreamConnection::for_session(&ClusterClient::new(&credentials(Role::Agent), address, Expect::AnyMaster)))
+        };
+        let first = if kind == Leader::Successor { former.local_addr().unwrap().to_string() } else { address.clone() };
+        let (leader, leaders) = watch::channel(session(first));
         tokio::spawn(run(ForwardedApi::Masters, listener, StreamOpener::new(leaders), CancellationToken::new()));
-        (TcpStream::connect(api).await.unwrap(), leader)
+        let client = TcpStream::connect(api).await.unwrap();
+        if kind == Leader::Successor {
+            drop(former.accept().await.unwrap());
+            leader.send_replace(session(address));
+        }
+        (client, leader)
     }
 
     #[tokio::test]
     async fn a_client_is_connected_to_the_leader_until_another_master_leads() {
-        let (mut client, leader) = connect(false).await;
+        let (mut client, leader) = connect(Leader::Usual).await;
         let mut received = [0; 5];
         client.write_all(b"bytes").await.unwrap();
         client.read_exact(&mut received).await.unwrap();
@@ -216,8 +242,17 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_client_that_is_too_late_for_a_leader_gets_its_successor() {
+        let (mut client, _leader) = connect(Leader::Successor).await;
+        let (request, mut received) = (b"GET /ping HTTP/1.1\r\nHost: localhost\r\n\r\n", [0; 12]);
+        client.write_all(request).await.unwrap();
+        client.read_exact(&mut received).await.unwrap();
+        assert_eq!(String::from_utf8_lossy(&received), "GET /ping HT");
+    }
+
+    #[tokio::test]
     async fn a_leader_that_does_not_support_this_is_named() {
-        let (mut client, _leader) = connect(true).await;
+        let (mut client, _leader) = connect(Leader::OfEarlierRelease).await;
         client.write_all(b"GET /ping HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
         let mut response = String::new();
         client.read_to_string(&mut response).await.unwrap();

@@ -7,6 +7,8 @@ pub(crate) mod protobuf;
 use drover_pki::Role;
 use drover_pki::join::{JoinOptions, join};
 use drover_pki::secrets::AuthorityKey;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -107,6 +109,12 @@ impl Master {
         );
         std::fs::write(&config, text).unwrap();
         Self { api, cluster, process: command(&config).spawn().unwrap(), data_dir }
+    }
+
+    /// Sends SIGTERM, and waits until the master accepts no more connections of nodes.
+    pub(crate) async fn begin_stop(&self) {
+        kill(Pid::from_raw(self.process.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
+        eventually("the cluster listener is closed", async || TcpStream::connect(self.cluster).await.err()).await;
     }
 
     pub(crate) fn kill(&mut self) {
