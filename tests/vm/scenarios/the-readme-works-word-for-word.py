@@ -1,7 +1,7 @@
 # nodes: masters=3 agents=2 vm=false bare=true alone=true timeout=420 long=true
 """The commands of the README and of docs/operating/installing.md, used unchanged on machines with only the Debian package, create a cluster that
 runs the example app, also after a reboot of all machines. An upgrade of the package restarts no task. Its removal stops the tasks of the
-machine. After a purge nothing remains, and the machine can start a new cluster."""
+machine. After a purge nothing remains, and the machine can start a new cluster, also with only the two programs and the units."""
 
 import re
 from concurrent.futures import ThreadPoolExecutor
@@ -120,5 +120,13 @@ with subtest("after a purge nothing remains, and the machine can start its own c
     follow("Install", busy)
     follow("Run something", busy)
 
-followed = {"Install", "Start with several machines", "Run something"}
+with subtest("the programs and the units work without the package, also after a reboot"):
+    busy.succeed("apt purge --yes drover", "dpkg-deb --fsys-tarfile /root/drover_*.deb | tar -xC / ./usr/bin/drover ./usr/bin/droverd")
+    busy.copy_from_host(str(host.REPO / "units"), "/root/units")
+    follow("Without a package", busy)
+    follow("Run something", busy)
+    busy.reboot()
+    eventually("the app runs again", lambda: len(task_units(busy)) == 3)
+
+followed = {"Install", "Without a package", "Start with several machines", "Run something"}
 assert set(commands_below) == followed | NOT_FOR_NODES, f"the README has other sections with commands: {set(commands_below)}"
