@@ -187,7 +187,8 @@ impl Network {
 
         self.tunnel.inspect(&self.router)?;
         let opened = forwarding::choose(&self.surroundings)?;
-        has_changed |= opened != self.opened || self.tunnel.is_waiting();
+        has_changed |= opened != self.opened;
+        has_changed |= matches!(plan.transport, Transport::Wireguard { .. }) && !self.tunnel.is_applied();
         self.opened = opened;
         let firewall = Firewall::read()?;
         warnings::report(firewall.warnings(self.surroundings.uplink()).chain(self.surroundings.warning(plan.range)));

@@ -22,6 +22,9 @@ const GREETING_DELAY: Duration = Duration::from_millis(250);
 /// cross are both lost.
 const LATE_GREETING_DELAY: Duration = Duration::from_millis(750);
 
+/// When that node looks whether they have crossed all the same, because it has learnt of the other sooner, or a task was quick.
+const CHECK_DELAY: Duration = Duration::from_millis(1250);
+
 #[derive(Debug)]
 pub(crate) struct Tunnel {
     key_file: PathBuf,
@@ -31,6 +34,8 @@ pub(crate) struct Tunnel {
     applied: Option<Applied>,
     /// When to greet each new peer.
     greetings: BTreeMap<String, Instant>,
+    /// When to [check](Tunnel::repeat_crossed) the handshake with each new peer of a lower subnet.
+    checks: BTreeMap<String, Instant>,
 }
 
 /// What the link has been given.
@@ -46,7 +51,13 @@ type Peers = BTreeMap<String, String>;
 
 impl Tunnel {
     pub(crate) fn new(key_file: &Path) -> Self {
-        Self { key_file: key_file.to_owned(), needs_wireguard_go: false, applied: None, greetings: BTreeMap::new() }
+        Self {
+            key_file: key_file.to_owned(),
+            needs_wireguard_go: false,
+            applied: None,
+            greetings: BTreeMap::new(),
+            checks: BTreeMap::new(),
+        }
     }
 
     /// Whether wireguard-go has made a link that is not in the router yet.
@@ -57,6 +68,10 @@ impl Tunnel {
     /// Whether wireguard-go has not made its link yet.
     pub(crate) fn is_waiting(&self) -> bool {
         self.needs_wireguard_go && self.applied.is_none()
+    }
+
+    pub(crate) fn is_applied(&self) -> bool {
+        self.applied.is_some()
     }
 
     /// Notices that the link has gone, as it does when wireguard-go stops.
@@ -78,25 +93,53 @@ impl Tunnel {
             if let Some(key) = peer.public_key.as_ref().filter(|key| !before.contains_key(*key)) {
                 let delay = if plan.subnet > *subnet { LATE_GREETING_DELAY } else { GREETING_DELAY };
                 self.greetings.insert(key.clone(), Instant::now() + delay);
+                if plan.subnet > *subnet {
+                    self.checks.insert(key.clone(), Instant::now() + CHECK_DELAY);
+                }
             }
         }
         // Keepalives start handshakes too, and a greeting would turn them off.
-        self.greetings.retain(|key, _| peers.contains_key(key) && !plan.is_behind_nat);
+        for pending in [&mut self.greetings, &mut self.checks] {
+            pending.retain(|key, _| peers.contains_key(key) && !plan.is_behind_nat);
+        }
         self.applied = Some(Applied { port, mtu, peers });
         Ok(())
     }
 
     pub(crate) fn next_greeting(&self) -> Option<Instant> {
-        self.greetings.values().min().copied()
+        self.greetings.values().chain(self.checks.values()).min().copied()
     }
 
     /// Starts a handshake with the new peers that are due. One that was quicker to learn of this node may have sent its own in vain, and
     /// would repeat it only after 5 s. WireGuard sends a packet when its keepalives are turned on.
     pub(crate) fn greet(&mut self, router: &Namespace) -> Result<(), Error> {
         let now = Instant::now();
+        self.repeat_crossed(router, now)?;
         let due = self.greetings.extract_if(.., |_, at| *at <= now).filter(|_| self.applied.is_some());
         let greetings = due.map(|(key, _)| format!("peer {key} persistent-keepalive 25 peer {key} persistent-keepalive off"));
         set_peers(router, &greetings.collect::<Vec<_>>())
+    }
+
+    /// Greets the peers again whose handshake has arrived, but has made no session. Both nodes would wait for 5 s, and WireGuard only
+    /// forgets that with the peer.
+    fn repeat_crossed(&mut self, router: &Namespace, now: Instant) -> Result<(), Error> {
+        let due: BTreeMap<_, _> = self.checks.extract_if(.., |_, at| *at <= now).collect();
+        let Some(applied) = self.applied.as_ref().filter(|_| !due.is_empty()) else { return Ok(()) };
+        let mut again = Vec::new();
+        router.enter(&mut || {
+            for line in run("wg", &["show", TUNNEL_LINK, "dump"], "")?.lines() {
+                if let [key, _, _, _, handshake, received, ..] = line.split('\t').collect::<Vec<_>>()[..]
+                    && (due.contains_key(key) && handshake == "0" && received != "0")
+                    && let Some(settings) = applied.peers.get(key)
+                {
+                    again.push(format!("peer {key} remove peer {key} {settings}"));
+                    self.greetings.insert(key.to_owned(), now);
+                }
+            }
+            Ok(())
+        })?;
+        // After an error, the next inspection sets all peers again.
+        set_peers(router, &again).inspect_err(|_| self.applied = None)
     }
 
     pub(crate) fn remove(&mut self, router: &Namespace) -> Result<(), Error> {

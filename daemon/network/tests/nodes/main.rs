@@ -179,6 +179,20 @@ fn the_node_that_learns_of_the_other_last_starts_a_handshake() {
 
 #[test]
 #[ignore = "needs root"]
+fn a_node_starts_again_if_its_response_to_a_handshake_has_no_effect() {
+    let switch = Place::switch();
+    let mut nodes = pair(&switch, WIREGUARD);
+    // As when two handshakes cross.
+    nodes[1].place.sh("nft 'add table t; add chain t c { type filter hook output priority 0; }; add rule t c @th,64,8 2 drop'");
+    for node in &mut nodes {
+        node.apply();
+    }
+    let has_session = |node: &Node| node.place.at(ROUTER_NAMESPACE).sh("wg show drover-wg latest-handshakes | cut -f 2") != "0";
+    wait_until("they have a session", || nodes.iter().all(has_session));
+}
+
+#[test]
+#[ignore = "needs root"]
 fn connections_outlast_restarts_and_changes_of_the_underlying_network() {
     let switch = Place::switch();
     let [mut one, mut two] = pair(&switch, WIREGUARD);
