@@ -1,7 +1,10 @@
-# nodes: masters=3 agents=3 vm=false long=true
+# nodes: masters=3 agents=3 vm=false alone=true long=true
 """A chain of three jobs writes a file for each day. Its backfill stops at a day that fails, a rerun completes that day, and the backfill
 continues although the leader loses its power. Each job has processed each day once, in order, with the data of its parent."""
 
+for agent in agents:
+    # The root of a node is an overlay, which has no id-mapped mounts.
+    agent.give_disk(f"{STATE}/volumes", 16)
 bring_up_cluster()
 
 # Five slots have passed, and the next is half a day away.

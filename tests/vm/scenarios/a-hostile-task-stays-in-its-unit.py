@@ -211,7 +211,7 @@ with subtest("another task has a secret, and the users of the node cannot read i
     assert {f"{name}={value}" for name, value in secrets.items()} <= set(found), found
 
 with subtest("its environment is unchanged after restarts of systemd and the agent"):
-    file = f"/run/drover/environment/{node.succeed('ls /run/drover/environment').strip()}"
+    file = f"/run/drover/environment/{neighbour['unit'].removesuffix('.service')}"
     kept = node.succeed(f"stat --format '%a %U %i' {file} && cat {file}")
     assert kept.startswith("600 root ") and "s3cret" in kept, kept
     for command in ["daemon-reload", "daemon-reexec", "restart droverd-agent", "kill --signal KILL droverd-agent", "stop droverd-agent", "start droverd-agent"]:
