@@ -59,7 +59,9 @@ with subtest("a canary gets its share at its own port, and scaling releases noth
     apply([web("two", 8080, rollout={"canary": 1}), worker("two")], "--force", 124)
     drover_on(master, "apps scale /shop/web=3 /shop/worker=2")
     wait_served("one", "two")
-    assert len(running("/shop/web")) == 3 and set(waiting) < set(ids(running("/shop/worker")))
+    # The instance that never came up can still wait for the routers before it stops.
+    assert len([task for task in running("/shop/web") if not task.get("ending")]) == 3
+    assert set(waiting) < set(ids(running("/shop/worker")))
     waiting = ids(running("/shop/worker"))
     drover_on(master, "apps promote /shop/web")
     wait_served("two")
