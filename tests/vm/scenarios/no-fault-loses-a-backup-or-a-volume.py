@@ -204,8 +204,9 @@ with subtest("a destination that only accepts new files keeps all backups, and r
 
 with subtest("a check finds a damaged pack, and a restore of it leaves the volumes"):
     backups("check /bank")
-    largest = f"find /srv/shop/{backup_set('/bank')['repository']}/data -type f -printf '%s %p\\n' | sort -n | tail -n 1 | cut -d ' ' -f 2"
-    server.succeed(f"dd if=/dev/zero of=$({largest}) bs=1K seek=64 count=2048 conv=notrunc")
+    # All large ones: the largest can belong to the older backup alone, which this destination has kept.
+    packs = f"find /srv/shop/{backup_set('/bank')['repository']}/data -type f -size +1M"
+    log.log(server.succeed(f"{packs} -printf '%s bytes\\n' -exec dd if=/dev/zero of={{}} bs=1K seek=64 count=960 conv=notrunc ';'"))
     log.log(backups("check /bank", fails=True).splitlines()[-1])
     eventually("it is a problem", lambda: "/bank" in problems("backup_failed")[0])
     count = bank.count()
