@@ -4,8 +4,10 @@ every kind of network. They start in order and stop in reverse, a new agent adop
 
 import re
 
-bring_up_with_images()
 [node] = agents
+# The root of a node is an overlay, which has no id-mapped mounts.
+node.give_disk(f"{STATE}/volumes", 16)
+bring_up_with_images()
 TOOLS = f"{REGISTRY}/tools"
 
 
