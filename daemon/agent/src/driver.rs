@@ -234,6 +234,7 @@ impl Driver {
         loop {
             let (reconcile_at, send_at) = (self.state.reconcile_at(), self.state.send_at());
             let may_send = send_at.is_some_and(|at| at <= now().monotonic);
+            let lacks_key = self.session.hello.borrow().info.network.as_ref().is_some_and(|said| said.public_key.is_none());
             let input = tokio::select! {
                 () = shutdown.cancelled() => break,
                 input = Self::next(&mut self.session.from_leader, &mut self.changes, &mut self.results) => {
@@ -242,6 +243,11 @@ impl Driver {
                 (task, health) = self.prober.next() => Some(DriverInput::Health(task, Box::new(health))),
                 request = self.executors.next() => Some(DriverInput::Executor(request)),
                 _ = ticks.tick() => Some(DriverInput::Tick),
+                // The node's first tasks can be ready before the next tick, and other nodes cannot reach them without the key.
+                true = self.network.wait_for_key(), if lacks_key => {
+                    self.update_address();
+                    None
+                }
                 permit = self.session.to_leader.reserve(), if may_send => {
                     permit.context(SESSION_STOPPED)?.send(AgentMessage::Statuses { statuses: self.state.take_statuses(now()) });
                     None

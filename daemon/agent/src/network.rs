@@ -119,6 +119,12 @@ impl Network {
         self.reached.as_ref().map(|reached| reached.borrow().report.clone())
     }
 
+    /// Waits until the report has a key of WireGuard. Returns `false` if it will never have one.
+    pub(crate) async fn wait_for_key(&mut self) -> bool {
+        let Some(reached) = &mut self.reached else { return false };
+        reached.wait_for(|reached| reached.report.public_key.is_some()).await.is_ok()
+    }
+
     /// Waits until a task can start.
     pub(crate) async fn join(self, task: &TaskId) -> FetchOutcome {
         let Some(mut reached) = self.reached else {
