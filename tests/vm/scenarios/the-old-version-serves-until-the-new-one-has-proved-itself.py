@@ -57,11 +57,10 @@ with subtest("the old version serves beside one that has another port and does n
 with subtest("a canary gets its share at its own port, and scaling releases nothing"):
     waiting = ids(running("/shop/worker"))
     apply([web("two", 8080, rollout={"canary": 1}), worker("two")], "--force", 124)
+    eventually("the instance that never came up has stopped", lambda: len(running("/shop/web")) == 2)
     drover_on(master, "apps scale /shop/web=3 /shop/worker=2")
     wait_served("one", "two")
-    # The instance that never came up can still wait for the routers before it stops.
-    assert len([task for task in running("/shop/web") if not task.get("ending")]) == 3
-    assert set(waiting) < set(ids(running("/shop/worker")))
+    assert len(running("/shop/web")) == 3 and set(waiting) < set(ids(running("/shop/worker")))
     waiting = ids(running("/shop/worker"))
     drover_on(master, "apps promote /shop/web")
     wait_served("two")
