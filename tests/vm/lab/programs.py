@@ -7,11 +7,15 @@ from pathlib import Path
 
 from . import host
 from .host import CACHE, LabError
+from .roots import MIRROR
 
 # Program -> its package in Debian.
 FROM_DEBIAN = {"restic": "restic", "rclone": "rclone", "lego": "lego", "mkfs.xfs": "xfsprogs", "mkpasswd": "whois"}
 # Program -> its package in conda-forge. Both are linked statically.
 FROM_CONDA_FORGE = {"newest/restic": "restic==0.18.1", "weed": "seaweedfs==4.18"}
+
+# Program -> its package in Debian's sid. It needs no library but libc.
+FROM_SID = {"newest/lego": "lego"}
 
 # The libraries of mkfs.xfs that nodes lack.
 XFS_LIBRARIES = re.compile(r"=> (\S+/(?:libinih|liburcu)\.so\S*)")
@@ -33,6 +37,8 @@ def fetch(name: str) -> Path:
     if name in FROM_DEBIAN:
         host.require_tools({name: FROM_DEBIAN[name]})
         return Path(shutil.which(name) or name)
+    if name in FROM_SID:
+        return _from_sid(FROM_SID[name])
     package = FROM_CONDA_FORGE[name]
     program = CACHE / package.replace("==", "-")
     if not program.exists():
@@ -42,6 +48,23 @@ def fetch(name: str) -> Path:
         with host.step(f"fetching {package}"), tempfile.TemporaryDirectory(dir=CACHE) as place:
             host.run("micromamba", "create", "--quiet", "--yes", "--prefix", f"{place}/conda", "--override-channels", "--channel", "conda-forge", package)
             Path(place, "conda/bin", Path(name).name).rename(program)
+    return program
+
+
+def _from_sid(package: str) -> Path:
+    """Unpacks the program of a package, with package lists of its own, so that apt on this machine never sees sid."""
+    program = CACHE / f"{package}-sid"
+    if not program.exists():
+        CACHE.mkdir(parents=True, exist_ok=True)
+        with host.step(f"fetching {package} from sid"), tempfile.TemporaryDirectory(dir=CACHE) as place:
+            Path(place, "lists/partial").mkdir(parents=True)
+            Path(place, "sid.list").write_text(f"deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {MIRROR} sid main\n")
+            places = {"Etc::sourcelist": f"{place}/sid.list", "Etc::sourceparts": "/dev/null", "State::lists": f"{place}/lists", "Cache": place}
+            apt = ["apt-get", *(f"--option=Dir::{key}={value}" for key, value in places.items())]
+            host.run(*apt, "update", "--error-on=any")
+            host.run(*apt, "download", package, cwd=place)
+            host.run("dpkg-deb", "--extract", str(next(Path(place).glob("*.deb"))), f"{place}/files")
+            Path(place, "files/usr/bin", package).rename(program)
     return program
 
 
