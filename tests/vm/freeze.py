@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Freezes a release: its real programs fill the disks of a lab, write a backup, and respond to every route.
+"""Freezes a release: its real programs fill the disks of a lab, write backups, and respond to every route.
 
 usage: tests/vm/freeze.py COMMIT
 
-The files go to daemon/droverd/tests/released/COMMIT, where daemon/droverd/tests/released.rs and the scenario
-what-a-release-has-stored-opens-whole find them. Add the commit to `COMMITS` in lab/releases.py, so that its upgrade is tested, too.
+The files go to daemon/droverd/tests/released/COMMIT, where daemon/droverd/tests/released.rs and the scenarios
+what-a-release-has-… find them. Add the commit to `COMMITS` in lab/releases.py, so that its upgrade is tested, too.
 """
 
 import json
@@ -18,7 +18,7 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 
-from lab import frozen, host, releases, roots, session  # noqa: E402
+from lab import frozen, host, programs, releases, roots, session  # noqa: E402
 from lab.enclosure import Enclosure  # noqa: E402
 from lab.host import LabError  # noqa: E402
 
@@ -28,6 +28,7 @@ NEVER = "R/2100-01-01T00:00:00Z/P1D"
 DAY = 86400
 TOOLS = {"containerPath": "/tools", "hostPath": "/srv/tools", "mode": "RO"}
 ON_N2 = [["hostname", "IS", "n2"]]
+ON_N3 = [["hostname", "IS", "n3"]]
 
 # Files of each kind, for images and volumes, and a command that describes them.
 FILL = "echo row > rows; head -c 300 /dev/urandom > own; chmod 600 own; ln own hard; ln -s own soft; mkdir -m 710 empty; truncate -s 1M hole"
@@ -45,6 +46,23 @@ umoci config --image oci:tools --tag web --config.entrypoint /bin/serve --config
 
 ACME = 'acme = { contact = "ops@example.org", directory = "https://n1:14000/dir", trust = "/etc/drover/pebble.crt" }\n'
 PEBBLE = {"listenAddress": "0.0.0.0:14000", "certificate": "/etc/drover/pebble.crt", "privateKey": "/root/pebble.key", "httpPort": 80}
+
+# A program that depends on a text. Built without nixpkgs.
+CLOSURE = """
+{ release }: let
+  make = name: text: builtins.derivation {
+    inherit name text;
+    system = builtins.currentSystem;
+    builder = "/bin/sh";
+    args = [ "-c" "printf %s \\"$text\\" > $out; /bin/chmod +x $out" ];
+  };
+in make "tool" "#!/bin/sh\\n# ${make "greeting" "hello from ${release}"}\\nexec sleep infinity\\n"
+"""
+
+# The apps whose volumes have another content in each backup, with these volumes.
+SAVED = {"/saved/pair": ("data", "more"), "/saved/dump": ("data",), "/saved/late": ("data",)}
+# On n3, these hold the rotation: the backup of /saved/late waits, and a directory has the place of the draft of its new certificate.
+HOLDS = ("/etc/hold", "/var/lib/droverd/agent/pki/renewal.json.new")
 
 
 def start_authority(lab: session.Session) -> None:
@@ -75,6 +93,7 @@ def start(lab: session.Session, commit: str) -> None:
     lab.words["AGENT_SETTINGS"] = lab.AGENT_SETTINGS.replace('users = ["rower"]', GRANTS)
     lab.words["MAKE_BUSYBOX_IMAGES"] = MAKE_IMAGES
     lab.masters[0].give_disk(lab.STORE, 1)
+    frozen.give_destination(lab.machines)
     # Images are collected by the real clock.
     lab.bring_up_with_images(f"max_unused_seconds = {36500 * DAY}")
     lab.make_edges(lab.agents[:1])
@@ -122,7 +141,8 @@ def store_data(lab: session.Session) -> None:
     master.succeed("echo the first | drover secrets set /shop/password", "head -c 48 /dev/urandom | drover secrets set --raw /shop/key")
     shared = {
         "cpus": 0.1, "mem": 32, "settlingSeconds": 0, "taskKillGracePeriodSeconds": 1, "constraints": ON_N2, "notify": ["ops"],
-        "env": {"PASSWORD": {"secret": "password"}}, "volumes": [{"name": "data", "path": "/data", "size": "8M"}],
+        "env": {"PASSWORD": {"secret": "password"}, "DATABASE": {"template": "shop:${secret.password|url}@db"}},
+        "volumes": [{"name": "data", "path": "/data", "size": "8M"}],
         "files": [{"path": "/run/shop/key", "secret": "key"}, {"path": "/run/shop/motd", "text": "grüß dich\n", "mode": "0640"}],
     }  # fmt: skip
     boxed = {"image": f"{lab.REGISTRY}/tools", "container": {"volumes": [TOOLS]}, "user": "web", "network": "cluster"}
@@ -143,6 +163,86 @@ def store_data(lab: session.Session) -> None:
     lab.eventually("certificates are issued", lambda: {each["state"] for each in lab.ask("GET", "/drover/v1/certificates")["certificates"]} == {"valid"})
 
 
+def store_closure(lab: session.Session, commit: str) -> dict[str, str]:
+    """Leaves an app whose closure only the master's disk has, with a signature that the nodes need. Returns a command with its output."""
+    master = lab.masters[0]
+    key = master.succeed("nix-store --generate-binary-cache-key lab-1 /root/key.sec /root/key.pub && cat /root/key.pub").strip()
+    for machine in lab.machines:
+        lab.write_file(machine, "/etc/nix/nix.conf", f"sandbox = false\nsubstituters =\ntrusted-public-keys = {key}\n")
+        machine.succeed("systemctl restart nix-daemon.service")
+    lab.write_file(master, "/root/closure.nix", CLOSURE)
+    tool = master.succeed(f"nix-build --no-out-link --argstr release {commit} /root/closure.nix").strip()
+    lab.write_file(master, "/root/tool.json", json.dumps(lab.sleeper("/tool", 1, cmd=f"exec {tool}", constraints=ON_N2)))
+    master.succeed(f"nix --extra-experimental-features nix-command store sign --recursive --key-file /root/key.sec {tool}")
+    master.succeed("drover apply --push --owner nix -f /root/tool.json")
+    paths = master.succeed(f"nix-store --query --requisites {tool}").split()
+    command = in_task("/tool", f"cat {' '.join(paths)}")
+    return {command: master.succeed(command)}
+
+
+def deploy_saved(lab: session.Session) -> None:
+    """Leaves the apps of `SAVED`, and a superseded copy. A snapshot saves the first, and a command the others."""
+    master, tar = lab.masters[0], "tar -C data -cf - ."
+    policies = [{"schedule": "@weekly", "keep": {"daily": 3}}, {"cmd": tar}, {"cmd": f"while test -e {HOLDS[0]}; do sleep 1; done; {tar}"}]
+    for (app, names), backup, place in zip(SAVED.items(), policies, (ON_N2, ON_N2, ON_N3)):
+        lab.deploy(lab.sleeper(app, 1, mem=32, volumes=[{"name": name, "path": name} for name in names], backup=backup, constraints=place))
+        lab.wait_running(app, 1)
+        master.wait_until_succeeds(in_task(app, "true"), timeout=lab.SOON)
+        master.succeed(in_task(app, f"cd data; {FILL}"))
+    master.succeed("drover volumes export /saved/dump:data /root/dump.tar", "drover volumes import /saved/dump:data /root/dump.tar --replace")
+    lab.wait_running("/saved/dump", 1)
+
+
+def mark_saved(lab: session.Session, text: str) -> dict[str, dict[str, str]]:
+    """Writes a text into each volume of `SAVED`. Returns for each app a command that describes its volumes, with its output."""
+    seen = {}
+    for app, names in SAVED.items():
+        files = " ".join(f"{name}/mark" for name in names)
+        lab.masters[0].wait_until_succeeds(in_task(app, f"echo {text} | tee {files}"), timeout=lab.SOON)
+        command = in_task(app, f"cat {files}; cd data; {DESCRIBE}; test -O own")
+        seen[app] = {command: lab.masters[0].succeed(command)}
+    return seen
+
+
+def wait_backups(lab: session.Session, pending: list[str]) -> None:
+    """Waits until the rotation waits for these, all others are saved and checked, and the masters' backup is the newest."""
+
+    def is_complete() -> bool:
+        found = lab.ask("GET", "/drover/v1/backups")
+        sets = [each for each in found["backups"] if each["name"] not in pending]
+        assert all(each["state"] == "saved" and each.get("checkedAt") for each in sets), sets
+        assert max(sets, key=lambda each: each["generations"][0]["at"])["name"] == "@masters", sets
+        assert all(each["step"] == "succeeded" or each["name"] in pending for each in found["operations"]), found["operations"]
+        waiting = sorted(each["name"] for each in lab.ask("GET", "/drover/v1/rotation")["pending"])
+        assert waiting == pending, waiting
+        return True
+
+    lab.eventually("the backups are made and checked", is_complete, timeout=900)
+
+
+def back_up_and_rotate(lab: session.Session) -> list[dict[str, Any]]:
+    """Leaves backups with two recovery keys, and a rotation that waits for n3 and for a client that saves the new key. Returns for each
+    key the time and the content of the backups of `SAVED`."""
+    master = lab.masters[0]
+    deploy_saved(lab)
+
+    def record(key: str, contents: dict[str, dict[str, str]]) -> dict[str, Any]:
+        return {"key": key, "apps": {app: {"at": lab.generations(app)[0], "commands": commands} for app, commands in contents.items()}}
+
+    contents = mark_saved(lab, "former key")
+    key = master.succeed(f"drover backups init {frozen.BACKUPS}").strip()
+    master.succeed("drover backups create")
+    wait_backups(lab, [])
+    former = record(key, contents)
+
+    contents = mark_saved(lab, "new key")
+    del contents["/saved/late"]
+    lab.agents[1].succeed(f"mkdir {' '.join(HOLDS)}")
+    lab.ask("POST", "/drover/v1/rotation", {"recoveryKey": True})
+    wait_backups(lab, ["/saved/late:0", "n3"])
+    return [former, record(lab.ask("POST", "/drover/v1/rotation/recovery-key")["key"], contents)]
+
+
 def hold_rollout(lab: session.Session, app: str, instances: int) -> None:
     """Leaves a canary that waits for its promotion."""
     lab.deploy(lab.sleeper(app, instances, env={"VERSION": "old"}, rollout={"canary": 1}))
@@ -155,7 +255,7 @@ def observe(lab: session.Session) -> dict[str, Any]:
     """Returns what users see of the stored data."""
     master = lab.masters[0]
     now = master.succeed("date --utc +%FT%T.%3NZ").strip()
-    data = f'cd /data; {DESCRIBE}; test -O own; touch written; echo "$PASSWORD"; sha256sum /run/shop/key; cat /run/shop/motd'
+    data = f'cd /data; {DESCRIBE}; test -O own; touch written; echo "$PASSWORD $DATABASE"; sha256sum /run/shop/key; cat /run/shop/motd'
     commands = [
         in_task("/shop/plain", data),
         in_task("/shop/store", f"id; {data}"),
@@ -163,6 +263,7 @@ def observe(lab: session.Session) -> dict[str, Any]:
     ]
     return {
         "commands": {command: master.succeed(command) for command in commands},
+        "saved": mark_saved(lab, "no backup"),
         "history": {path: lab.ask("GET", path) for path in ("/drover/v1/jobs/often/history", f"/drover/v1/changes?until={now}")},
         "rollouts": {app: lab.ask("GET", f"/drover/v1/apps{app}")["rolloutStatus"]["state"] for app in ("/held/canary", "/held/paused")},
         "certificate": master.succeed("openssl s_client -connect n2:443 -servername shop.example < /dev/null | openssl x509"),
@@ -224,25 +325,29 @@ def after_snapshot(lab: session.Session) -> dict[str, str]:
     }
 
 
-def write_data(enclosure: Enclosure, commit: str, target: Path) -> int:
-    lab = session.Session(enclosure, SYSTEMD, 1, 2, lambda *_, **__: None, has_images=True)
+def write_data(enclosure: Enclosure, root: Path, commit: str, target: Path) -> int:
+    lab = session.Session(enclosure, SYSTEMD, 1, 2, lambda *_, **__: None, root=root)
+    lab.lab.more_programs = programs.files(has_restic=True, has_xfs=False)
     start(lab, commit)
     master: Any = lab.masters[0]
     names = before_snapshot(lab)
     store_data(lab)
     hold_rollout(lab, "/held/canary", 2)
+    seen = {"closure": store_closure(lab, commit), "backups": back_up_and_rotate(lab)}
     master.succeed("drover cluster snapshot save /root/backup")
     hold_rollout(lab, "/held/paused", 1)
     master.succeed("drover apps pause /held/paused")
     names |= after_snapshot(lab)
     target.mkdir()
-    (target / "seen.json").write_text(json.dumps(observe(lab), ensure_ascii=False) + "\n")
+    (target / "seen.json").write_text(json.dumps(observe(lab) | seen, ensure_ascii=False) + "\n")
     for agent in lab.agents:
         agent.crash()
     master.succeed("systemctl stop droverd-master")
     names["time"] = master.succeed("date --utc --date='1 second' '+%F %T'").strip()
+    (lab.agents[1].root / HOLDS[1].lstrip("/")).rmdir()
     for machine in lab.masters + lab.agents:
         frozen.pack(machine, commit)
+    frozen.pack_backups(master, commit)
     shutil.copy(lab.agents[0].root / "var/lib/droverd/agent/ledger", target)
     # A backup makes a new snapshot, so it comes after the copy, which has entries after its snapshot.
     master.succeed("systemctl start droverd-master")
@@ -262,10 +367,13 @@ def main(commit: str) -> int:
     host.require_tools(host.CONTAINER_TOOLS)
     host.build_drover()
     releases.build(commit)
-    with roots.hold(roots.node_root(SYSTEMD, has_images=True)):
+    programs.fetch("restic")
+    # Other scenarios have this root file system too, and there is none without PostgreSQL.
+    root = roots.node_root(SYSTEMD, has_nix=True, has_images=True, has_postgres=True)
+    with roots.hold(root):
         enclosure = Enclosure(f"freeze-{os.getpid()}")
         enclosure.claim()
-        status = enclosure.run(lambda: write_data(enclosure, commit, target))
+        status = enclosure.run(lambda: write_data(enclosure, root, commit, target))
     if status != 0:
         shutil.rmtree(target, ignore_errors=True)
         return status

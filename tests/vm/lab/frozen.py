@@ -18,7 +18,9 @@ from .container import Container
 
 DIRECTORY = host.REPO / "daemon/droverd/tests/released"
 STORE = "var/lib/drover/images"
-PATHS = ("etc/drover", "var/lib/droverd", "var/lib/drover", "var/lib/private", "srv/shop")
+# The destination of the backups: a disk of the master, which all machines share.
+BACKUPS = "/mnt/backups"
+PATHS = ("etc/drover", "etc/nix/nix.conf", "var/lib/droverd", "var/lib/drover", "var/lib/private", "srv/shop")
 TAR = ("tar", "--gzip", "--numeric-owner", "--sparse", "--acls", "--xattrs", "--xattrs-include=*")
 FAKETIME = Path(f"/usr/lib/{platform.machine()}-linux-gnu/faketime/libfaketimeMT.so.1")
 
@@ -28,13 +30,30 @@ def require_tools() -> None:
         host.install_packages(["libfaketime"])
 
 
-def commits() -> list[str]:
-    """The releases whose disks are frozen."""
-    return sorted(path.parent.name for path in DIRECTORY.glob("*/n1.tar.gz"))
+def commits(having: str = "n1.tar.gz") -> list[str]:
+    """The releases that have this file: by default, those whose disks are frozen."""
+    return sorted(path.parent.name for path in DIRECTORY.glob(f"*/{having}"))
 
 
 def read(commit: str, name: str) -> Any:
     return json.loads((DIRECTORY / commit / name).read_text())
+
+
+def give_destination(machines: list[Container]) -> None:
+    """Call it before the machines start."""
+    machines[0].give_disk(BACKUPS, 64)
+    for machine in machines[1:]:
+        machine.share_disk(BACKUPS, machines[0])
+
+
+def pack_backups(master: Container, commit: str) -> None:
+    host.run(*TAR, "--create", "--sort=name", f"--file={DIRECTORY / commit}/backups.tar.gz", f"--directory={master.disk_at(BACKUPS)}", ".")
+
+
+def unpack_backups(master: Container, commit: str) -> None:
+    """Replaces the content of the destination."""
+    host.run("find", str(master.disk_at(BACKUPS)), "-mindepth", "1", "-delete")
+    host.run(*TAR, "--extract", f"--file={DIRECTORY / commit}/backups.tar.gz", f"--directory={master.disk_at(BACKUPS)}")
 
 
 def furnish(machine: Container) -> None:
@@ -61,6 +80,11 @@ def unpack(machine: Container, commit: str) -> None:
         # The id of this account depends on the packages of the machine.
         host.run("chroot", str(machine.root), "chown", "--recursive", "drover:", "/var/lib/droverd/master")
     furnish(machine)
+
+
+def remove_data(machine: Container) -> None:
+    """Removes the identity, the state and the volumes of a machine that is off."""
+    shutil.rmtree(machine.root / "var/lib/droverd")
 
 
 def set_clocks(machines: list[Container], commit: str) -> str:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from .container import Container
 
 # The commits of all releases, oldest first.
-COMMITS = ("14f7732", "b8d9ad82", "ec439aa9")
+COMMITS = ("14f7732", "b8d9ad82", "ec439aa9", "27dba061")
 PROGRAMS = ("droverd", "drover")
 
 

@@ -23,10 +23,11 @@ VERBS = ("start", "crash", "shutdown", "reboot", "block", "unblock")
 class Session:
     def __init__(
         self, enclosure: Enclosure, systemd: str, masters: int, agents: int, log, in_memory: bool = True, anonymous: str = "admin",
-        has_images: bool = False, packages: tuple[str, ...] = (),
+        has_images: bool = False, packages: tuple[str, ...] = (), root: Path | None = None,
     ):  # fmt: skip
-        """`anonymous`: the role of requests without a token, as in `[master.api]`."""
-        self.lab = Lab(enclosure, roots.node_root(systemd, has_images=has_images, more=packages), log, Path("/nonexistent"), in_memory)
+        """`anonymous`: the role of requests without a token, as in `[master.api]`. `root`: another root file system for the nodes."""
+        root = root or roots.node_root(systemd, has_images=has_images, more=packages)
+        self.lab = Lab(enclosure, root, log, Path("/nonexistent"), in_memory)
         self.machines = self.lab.make_nodes(masters + agents, Container)
         shape = scenarios.Scenario(Path("try"), masters, agents, vm=False)
         # The functions of scenarios.

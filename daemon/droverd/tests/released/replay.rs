@@ -204,7 +204,7 @@ impl<'a> FrozenMaster<'a> {
 
 /// The part of a body that stays the same between releases.
 fn comparable_body(request: &Request, reply: &Reply) -> Value {
-    let (text, values) = (reply.text(), json_values(&reply.body));
+    let (text, mut values) = (reply.text(), json_values(&reply.body));
     if request.is_invalid {
         let errors = values.iter().flat_map(|value| value.as_object().unwrap().values()).filter_map(Value::as_array).flatten();
         return json!(errors.filter_map(|error| error["path"].as_str()).collect::<BTreeSet<_>>());
@@ -212,6 +212,15 @@ fn comparable_body(request: &Request, reply: &Reply) -> Value {
     if request.target == "/metrics" {
         let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
         return json!(types.collect::<BTreeMap<_, _>>());
+    }
+    if let ("POST", [body]) = (request.method.as_str(), &mut values[..])
+        && let Some(operations) = body.get_mut("operations").and_then(Value::as_array_mut)
+    {
+        // How far the backups that it has started have got depends on timing.
+        for operation in operations.iter_mut().filter_map(Value::as_object_mut) {
+            operation.retain(|member, _| !["step", "node", "message"].contains(&member.as_str()));
+        }
+        return body.take();
     }
     match serde_json::from_str(&text) {
         _ if request.is_stream => values.into_iter().next().unwrap_or_else(|| text.into()),
