@@ -74,7 +74,7 @@ let
       };
       cmd = mkMember types.nonEmptyStr {
         example = "pg_basebackup -Ft -X fetch -D -";
-        description = "Command line for `/bin/sh -c` in the instance that prints a tar archive of its only volume, instead of a snapshot.";
+        description = "Command line for `/bin/sh -c` in the instance that prints a tar archive of its only volume, instead of a snapshot. The example needs `wal_keep_size` in PostgreSQL.";
       };
       check = mkMember duration { description = "Time between two checks, or 0 for none. If `null`, it is 30 days."; };
     };

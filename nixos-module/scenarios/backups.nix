@@ -16,6 +16,12 @@
 
     apps."shop/db" = {
       image = "postgres:17";
+      # pg_basebackup needs all WAL that is written while it runs.
+      args = [
+        "postgres"
+        "-c"
+        "wal_keep_size=1GB"
+      ];
       env.POSTGRES_USER = "shop";
       env.POSTGRES_PASSWORD.secret = "/shop/db-password";
       volumes = [

@@ -1020,7 +1020,7 @@ install $tools postgres/rootfs/usr/bin && install -D -m 644 $zones/UTC postgres/
 cd postgres/rootfs && chmod 755 . && install /root/start start && mkdir -p etc && printf '%s:x:%s:999::/:/bin/sh\\n' root 0 postgres 999 > etc/passwd
 install -d -o 999 -g 999 -m 1777 var/lib/postgresql/data
 cd /root && umoci repack --image oci:postgres postgres
-umoci config --image oci:postgres --config.cmd /start --config.stopsignal SIGINT --config.env PATH=$pg/bin:/bin \\
+umoci config --image oci:postgres --config.entrypoint /start --config.cmd postgres --config.stopsignal SIGINT --config.env PATH=$pg/bin:/bin \\
     --config.env PGDATA=/var/lib/postgresql/data
 """
 

@@ -1,5 +1,11 @@
 # Functions for scenarios with backups. Only the lab has them: it inserts this text after story.py.
 
+import tutorial.reader
+from lab.host import REPO
+
+# The destination in the manual and the examples.
+EXAMPLE_BUCKET = "s3:https://s3.example.org/shop"
+
 
 def backups(arguments, fails=False):
     """Runs `drover backups` on a master. Returns all that it has printed."""
@@ -28,6 +34,59 @@ def place_of(volume):
     """The machine and the directory of a volume."""
     record = ask("GET", f"/drover/v1/volumes/{volume.replace('/', '%2F')}")["volume"]
     return machine_of(record), f"{VOLUMES}/{record['directory']}"
+
+
+def restic_alone(machine, destination, repository, commands, key_file="recovery.key"):
+    """Runs commands in /root, after the lines of the guide that open a repository."""
+    [recipe] = tutorial.reader.blocks("backups.md", "With restic alone")
+    recipe = recipe.partition("\nrestic ")[0].replace("shop-db-0-NAME", repository).replace(EXAMPLE_BUCKET, destination)
+    script = "\n".join([recipe.replace("recovery.key", key_file), commands])
+    return machine.succeed(f"cd; sh -ec {shlex.quote(script)}")
+
+
+class Bucket:
+    """Starts SeaweedFS with a bucket on a machine that has `install_program("weed")`, behind the proxy of tutorial/gate.py."""
+
+    ENV = "AWS_ACCESS_KEY_ID=shop\nAWS_SECRET_ACCESS_KEY=s3-s3cret\n"
+
+    def __init__(self, machine):
+        self.machine, self.address = machine, f"s3:http://{machine.name}:9000/shop"
+        identity = {"name": "shop", "credentials": [{"accessKey": "shop", "secretKey": "s3-s3cret"}], "actions": ["Admin"]}
+        write_file(machine, "/root/s3.json", json.dumps({"identities": [identity]}))
+        machine.copy_from_host(str(REPO / "tests/vm/tutorial/gate.py"), "/root/gate.py")
+        machine.succeed(
+            f"mkdir /var/lib/weed && systemd-run --unit=weed weed server -dir=/var/lib/weed -ip={machine.name} -ip.bind=0.0.0.0 "
+            "-master.telemetry=false -master.volumeSizeLimitMB=256 -volume.max=32 -s3 -s3.config=/root/s3.json -s3.port.iceberg=0",
+            "systemd-run --unit=gate python3 /root/gate.py",
+        )
+        self._curl = f"curl --silent --show-error --fail --aws-sigv4 aws:amz:us-east-1:s3 --user shop:s3-s3cret {machine.name}:9000/shop"
+        machine.wait_until_succeeds(f"{self._curl} --request PUT", timeout=SOON)
+
+    def objects(self):
+        return sorted(part.split("</Key>")[0] for part in self.machine.succeed(self._curl).split("<Key>")[1:])
+
+    def inject(self, repository, kind, effect, start=None):
+        """Gives the repository at this path in the bucket a fault. gate.py explains the arguments."""
+        self._control("PUT", repository, json.dumps({"kind": kind, "effect": effect, "start": start}))
+
+    def heal(self, repository):
+        """Removes its fault. Returns the requests since that has begun."""
+        return self._control("DELETE", repository)
+
+    def requests(self):
+        return self._control("GET", "")
+
+    def _control(self, method, repository, body=""):
+        curl = f"curl --silent --show-error --fail --request {method} --data {shlex.quote(body)}"
+        return json.loads(self.machine.succeed(f"{curl} {self.machine.name}:9000/faults/{repository}"))
+
+
+def pgbench_transactions(sql):
+    """Their number. Requires that the balances agree. `sql` runs a statement, and returns its output."""
+    sums = ", ".join(f"(SELECT sum({table[0]}balance) FROM pgbench_{table})" for table in ("accounts", "tellers", "branches"))
+    count, *sums = eventually("the database responds", lambda: sql(f"SELECT count(*), sum(delta), {sums} FROM pgbench_history")).split("|")
+    assert len(set(sums)) == 1, (count, sums)
+    return int(count)
 
 
 # Each transfer is a transaction of SQLite in one volume, and then a byte in another. At its start the program reports what it has found.

@@ -40,18 +40,20 @@ def offer_two_cpus(nodes):
 
 class Shop:
     """Starts such a cluster, and deploys examples/shop/shop.toml with the commands at its top. The header needs
-    `masters=3 agents=1 images=true postgres=true restic=true alone=true`. The image has the tags 42 and 43."""
+    `masters=3 agents=1 images=true postgres=true restic=true alone=true`. The image has the tags 42 and 43. Backups go to a
+    shared directory, or with `has_bucket` to a `Bucket` on `outside`."""
 
-    def __init__(self):
+    def __init__(self, has_bucket=False):
         self.outside = agents[0]
         self.internet = bring_up_company()
         self.internet.push_shop("42", "43")
         self.internet.point("shop.example.org", masters[0])
+        self.bucket = Bucket(self.outside) if has_bucket else None
         for master in masters:
             master.copy_from_host(str(REPO / "examples/shop"), "/root/shop")
-        self.recovery_key = self.run("drover backups init /mnt/backups")
-        self.run("drover secrets generate /shop/db-password")
-        self.run("drover apply -f shop.toml")
+            write_file(master, "/root/shop/s3.env", Bucket.ENV)
+        commands = (REPO / "examples/shop/shop.toml").read_text().split("\n#\n")[1].replace("#   drover", "drover")
+        self.recovery_key = self.run(commands.replace(EXAMPLE_BUCKET, self.bucket.address if has_bucket else "/mnt/backups"))
         self.wait_served("shop.example.org", "hello")
 
     def run(self, script):

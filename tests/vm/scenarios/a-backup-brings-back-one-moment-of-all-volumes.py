@@ -2,10 +2,6 @@
 """SQLite is backed up to a directory while it writes. A restore has all transfers up to the backup, and both volumes at one moment. It can
 be undone, or go to another app, and restic alone gets the data too. Only a whole archive is a backup."""
 
-import re
-
-from lab import host
-
 MOUNT = "/mnt/backups"
 # The machine of a scenario can be very busy.
 SETTINGS = {"maxFreeze": "1min"}
@@ -26,10 +22,7 @@ def status_line():
 
 
 def restic(name, commands):
-    """Runs commands in the repository of an instance, with the variables of the guide."""
-    guide = (host.REPO / "docs/guide/backups.md").read_text()
-    exports = "\n".join(re.findall(r"^export RESTIC_.*", guide, re.MULTILINE)).replace("s3:https://s3.example.org/shop", MOUNT)
-    return n1.succeed(f"cd; name={backup_set(name)['repository']}\n{exports}\n{commands}")
+    return restic_alone(n1, MOUNT, backup_set(name)["repository"], commands)
 
 
 with subtest("without a destination, the status names the volumes and stays healthy"):

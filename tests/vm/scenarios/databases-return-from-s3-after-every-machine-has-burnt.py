@@ -3,32 +3,24 @@
 the loss of a node and the loss of all machines, they have all rows up to the backup, and the balances agree. Secrets, jobs and their
 history return too. A rehearsal runs no schedule and writes nothing. Debian's restic and the newest one read each other's backups."""
 
-from tutorial.internet import START_POSTGRES
+import tomllib
 
-# n1 is not part of the cluster. It has the registry and the bucket.
-S3 = "s3:http://n1:8333/shop"
-IDENTITIES = {"identities": [{"name": "shop", "credentials": [{"accessKey": "shop", "secretKey": "s3-s3cret"}], "actions": ["Admin"]}]}
-BUCKET = "curl --silent --show-error --fail --aws-sigv4 aws:amz:us-east-1:s3 --user shop:s3-s3cret http://n1:8333/shop"
-WEED = (
-    "weed server -dir=/srv -ip=n1 -master.telemetry=false -master.volumeSizeLimitMB=256 -volume.max=32 "
-    "-s3 -s3.config=/root/s3.json -s3.port.iceberg=0"
-)
-DATABASES = {"/shop/frozen": {"maxFreeze": "1min"}, "/shop/dumped": {"cmd": "pg_basebackup -U shop -Ft -X fetch -c fast -D -"}}
-SUMS = (
-    "SELECT count(*), sum(delta), (SELECT sum(abalance) FROM pgbench_accounts), (SELECT sum(tbalance) FROM pgbench_tellers), "
-    "(SELECT sum(bbalance) FROM pgbench_branches) FROM pgbench_history"
-)
+from tutorial.internet import START_POSTGRES
+from tutorial.reader import blocks
+
+[RECIPE] = tomllib.loads(blocks("backups.md", "A database")[0])["apps"]
+DATABASES = {"/shop/frozen": {"maxFreeze": "1min"}, "/shop/dumped": {"cmd": RECIPE["backup"]["cmd"]}}
 
 for machine in (n2, n3, n4):
     machine.give_disk(STORE, 512)
     machine.give_disk(VOLUMES, 2048)
+# n1 is not part of the cluster. It has the registry and the bucket.
 n1.start()
 n1.install_program("weed")
-write_file(n1, "/root/s3.json", json.dumps(IDENTITIES))
-n1.succeed(f"systemd-run --unit=weed {WEED}")
+bucket = Bucket(n1)
+S3 = bucket.address
 start_registry(n1)
-push_postgres(START_POSTGRES.replace("-c jit=off", "-c jit=off -c wal_keep_size=32MB"))
-n1.wait_until_succeeds(f"{BUCKET} --request PUT", timeout=SOON)
+push_postgres(START_POSTGRES)
 masters[:], agents[:] = [n2], [n2, n3, n4]
 
 
@@ -40,7 +32,7 @@ def unpack(machine, has_newest):
     write_file(machine, "/etc/drover/registry", "shop:secret\n")
     registry = f'[agent.images.registries."{REGISTRY}"]\ninsecure = true\ncredentials_file = "/etc/drover/registry"\n'
     write_file(machine, "/etc/drover/drover.toml", f"{config_of(machine)}\n{registry}".replace('agent_timeout = "5s"', 'agent_timeout = "15s"'))
-    write_file(machine, "/root/s3.env", "AWS_ACCESS_KEY_ID=shop\nAWS_SECRET_ACCESS_KEY=s3-s3cret\n")
+    write_file(machine, "/root/s3.env", bucket.ENV)
 
 
 def burn(*chosen):
@@ -54,10 +46,7 @@ def sql(app, statement):
 
 
 def transactions(app):
-    """Their number. Requires that the balances agree."""
-    count, *sums = eventually(f"{app} responds", lambda: sql(app, SUMS)).split("|")
-    assert len(set(sums)) == 1, (app, count, sums)
-    return int(count)
+    return pgbench_transactions(lambda statement: sql(app, statement))
 
 
 def back_up_under_load():
@@ -91,10 +80,6 @@ def history():
     return ask("GET", "/drover/v1/jobs/invoices/history")["runs"]
 
 
-def objects():
-    return sorted(part.split("</Key>")[0] for part in n1.succeed(BUCKET).split("<Key>")[1:])
-
-
 def restore_masters(key, more=""):
     write_file(n2, "/root/recovery.key", key)
     return n2.execute(f"cd; drover cluster init --agent --restore {S3} --env-file s3.env --key-file recovery.key {more} 2>&1")
@@ -109,11 +94,7 @@ join(n4, "agent")
 wait_whole()
 # Until their first start, the databases have one node each.
 for (app, backup), machine in zip(DATABASES.items(), (n3, n4)):
-    definition = {
-        "id": app, "image": f"{REGISTRY}/postgres", "mem": 256, "backup": backup, "constraints": [["hostname", "IS", machine.name]],
-        "volumes": [{"name": "data", "path": "/var/lib/postgresql/data"}],
-        "env": {"POSTGRES_USER": "shop", "POSTGRES_PASSWORD": {"secret": "/shop/db-password"}},
-    }  # fmt: skip
+    definition = {**RECIPE, "id": app, "image": f"{REGISTRY}/postgres", "backup": backup, "constraints": [["hostname", "IS", machine.name]]}
     ask("POST", "/drover/v1/apply", {"apps": [definition]})
 for app in DATABASES:
     wait_running(app, 1)
@@ -163,7 +144,7 @@ with subtest("another key opens nothing"):
     n2.fail(f"test -e {STATE}/master/pki/identity.json")
 
 with subtest("a rehearsal has the data, runs no schedule and writes nothing"):
-    before = objects()
+    before = bucket.objects()
     code, message = restore_masters(key, "--rehearsal")
     assert code == 0, message
     backups("restore --all --yes")
@@ -171,7 +152,7 @@ with subtest("a rehearsal has the data, runs no schedule and writes nothing"):
     assert "rehearsal" in backups("create", fails=True)
     n2.succeed("drover jobs run invoices --wait")
     assert not journal(n2, "DROVER_JOB=tick")
-    assert before and objects() == before, set(objects()) ^ set(before)
+    assert before and bucket.objects() == before, set(bucket.objects()) ^ set(before)
 
 burn(n2)
 

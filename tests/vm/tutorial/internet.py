@@ -22,18 +22,20 @@ $new -subj /CN=internet -keyout key.pem -out certificate.pem -CA authority.pem -
     -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:{HUB},DNS:{CHAT},DNS:{REGISTRY},DNS:{AUTHORITY}
 """
 
-# As in the official image, it starts as root, creates a database with the name of the user, and asks only other machines for the password.
+# As the entry point of the official image, it starts as root, creates a database with the name of the user, and asks only other machines
+# for the password. It passes options on to `postgres`, and runs any other command unchanged.
 START_POSTGRES = r"""#!/bin/sh -e
+[ "${1:-postgres}" = postgres ] || exec "$@"
 if [ "$(id -u)" = 0 ]; then
     mkdir -p /var/run/postgresql && chown postgres "$PGDATA" /var/run/postgresql && chmod 700 "$PGDATA"
-    exec setpriv --reuid postgres --regid 999 --clear-groups /start
+    exec setpriv --reuid postgres --regid 999 --clear-groups /start "$@"
 fi
 if [ ! -e "$PGDATA/PG_VERSION" ]; then
     initdb --username="$POSTGRES_USER" --auth=trust --no-locale --wal-segsize=1 --no-sync
     echo "host all all all scram-sha-256" >> "$PGDATA/pg_hba.conf"
     printf '%s\n' "alter role $POSTGRES_USER password '$POSTGRES_PASSWORD'" "create database $POSTGRES_USER" | postgres --single postgres
 fi
-exec postgres -h '*' -c shared_buffers=8MB -c jit=off -c max_wal_size=16MB
+exec "${@:-postgres}" -h '*' -c shared_buffers=8MB -c jit=off -c max_wal_size=16MB
 """
 
 MAKE_PYTHON_IMAGE = r"""
