@@ -45,7 +45,7 @@ from .roots import CRON_PACKAGES, EXPORTER_PACKAGES, MAIL_PACKAGES, NIXOS, RELEA
 
 DIRECTORY = Path(__file__).resolve().parents[1] / "scenarios"
 STORY = Path(__file__).resolve().parents[1] / "story.py"
-STORIES = (STORY, STORY.with_name("story_backups.py"), STORY.with_name("story_shop.py"), STORY.with_name("story_systems.py"))
+STORIES = (STORY, STORY.with_name("story_backups.py"), STORY.with_name("story_releases.py"), STORY.with_name("story_shop.py"), STORY.with_name("story_systems.py"))
 KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "emulated", "alone", "bare", "nix", "images", "postgres", "cron", "mail", "exporter", "restic", "xfs", "nixos", "long"], bool)
 EACH = "each"
 

@@ -1,23 +1,9 @@
-# nodes: masters=1 agents=2 vm=false alone=true images=true systemd=257
+# nodes: masters=1 agents=2 vm=false alone=true nix=true images=true postgres=true restic=true systemd=257 timeout=900
 """The current programs boot on the frozen disks of a release, without its registry and its authority. Tasks find the same images, volumes,
-secrets and files, edges have the same certificate, the history has its records, and held rollouts wait. Its backup restores them too."""
+secrets and files, edges have the same certificate, the history has its records, and held rollouts wait. The masters serve their closures,
+a rotation completes, and the backups of both recovery keys restore. The file of `cluster snapshot save` restores the master."""
 
 from lab import frozen
-
-
-def wait_seen(seen):
-    """Each command prints what it printed with the release."""
-    for command, output in seen.items():
-        eventually(command, lambda: t.assertEqual(n1.succeed(command), output) or True, timeout=90)
-
-
-def known_part(given, recorded):
-    """A response without the members that are newer than the release."""
-    if isinstance(given, dict) and isinstance(recorded, dict):
-        return {key: known_part(value, recorded[key]) for key, value in given.items() if key in recorded}
-    if isinstance(given, list) and isinstance(recorded, list) and len(given) == len(recorded):
-        return list(map(known_part, given, recorded))
-    return given
 
 
 def wait_certificate(edge, certificate):
@@ -53,11 +39,24 @@ def read_volume_of(framework_id):
     framework.machine.succeed("systemctl stop framework")
 
 
+def complete_rotation(former, newest):
+    """It has waited for n3, for the backup of its instance, and for a client that saves the key."""
+    t.assertIn(newest["key"], n1.succeed("drover cluster rotate --follow"))
+    rotation = eventually("nothing is pending", lambda: not (found := ask("GET", "/drover/v1/rotation"))["pending"] and found)
+    assert rotation["rotations"] == 1 and not problems("recovery_key_unsaved"), rotation
+    t.assertEqual(n3.succeed(f"cat {STATE}/agent/pki/ca.pem"), rotation["authority"])
+    for app, backup in former["apps"].items():
+        t.assertIn(backup["at"], generations(app)[1:])
+
+
 def open_release(commit):
     names, seen = frozen.read(commit, "names.json"), frozen.read(commit, "seen.json")
     for machine in machines:
         machine.crash()
         frozen.unpack(machine, commit)
+    if "backups" in seen:
+        frozen.unpack_backups(n1, commit)
+        assert len({(agent.root / f".{STATE}/agent/pki/ca.pem").read_text() for agent in agents}) == 2, "n3 has the former authority"
     clock = frozen.set_clocks(machines, commit)
 
     with subtest(f"{commit}: without a master, the edge serves the certificate that it has stored"):
@@ -71,6 +70,22 @@ def open_release(commit):
         wait_whole()
         wait_seen(seen["commands"])
         read_volume_of(names["framework"])
+
+    if "closure" in seen:
+        with subtest(f"{commit}: a node fetches the closure from the master, with its signature"):
+            wait_seen(seen["closure"])
+
+    if "backups" in seen:
+        with subtest(f"{commit}: the rotation completes"):
+            complete_rotation(*seen["backups"])
+            for commands in seen["saved"].values():
+                wait_seen(commands)
+
+        with subtest(f"{commit}: snapshots and the archives of commands are restored, with the former and with the new recovery key"):
+            for of_key in seen["backups"]:
+                for app, backup in of_key["apps"].items():
+                    backups(f"restore {app} --at {backup['at']} --yes")
+                    wait_seen(backup["commands"])
 
     with subtest(f"{commit}: the history has the runs and changes"):
         for path, recorded in seen["history"].items():
@@ -109,6 +124,7 @@ def open_release(commit):
 
 for machine in machines:
     machine.give_disk(STORE, 64)
+frozen.give_destination(machines)
 assert frozen.commits()
 for commit in frozen.commits():
     open_release(commit)
