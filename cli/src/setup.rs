@@ -6,6 +6,7 @@ pub(crate) mod doctor;
 pub(crate) mod from_backups;
 pub(crate) mod init;
 pub(crate) mod join;
+pub(crate) mod key_file;
 pub(crate) mod machine;
 pub(crate) mod recover;
 pub(crate) mod service;

@@ -23,8 +23,8 @@ export const isActive = ({ step }) => step === "waiting" || step === "running";
 /** `restoring on n2: 1 of 2 GiB`. Only a backup that is read has a known size. @param {Api["BackupOperation"]} operation */
 export function progressOf({ kind, step, node, backup, bytes: done = 0 }) {
   if (step !== "running") return `${kind} ${step === "waiting" ? "waits" : step}`;
-  const amount = backup && kind !== "backup" ? `: ${bytesOf(Math.min(done, backup.bytes), backup.bytes)}` : done ? `: ${bytes(done)}` : "";
-  return `${{ backup: "backing up", check: "checking", restore: "restoring" }[kind] ?? kind}${node ? ` on ${node}` : ""}${amount}`;
+  const amount = kind === "deletion" ? "" : backup && kind !== "backup" ? `: ${bytesOf(Math.min(done, backup.bytes), backup.bytes)}` : done ? `: ${bytes(done)}` : "";
+  return `${{ backup: "backing up", check: "checking", restore: "restoring", deletion: "deleting" }[kind] ?? kind}${node ? ` on ${node}` : ""}${amount}`;
 }
 
 /**
@@ -39,15 +39,16 @@ export const setOf = (sets, volume) => sets?.find(({ name }) => name === nameOf(
 /** The age of the last backup as a link, with a mark unless all is well. @param {{ set?: Api["BackupSet"] }} props */
 export function LastBackup({ set }) {
   if (!set) return html`<span class="dim">–</span>`;
-  const { name, state, generations: [last] } = set, isTrouble = state === "failed" || state === "late";
+  const { name, state, generations: [last] } = set, isTrouble = ["failed", "late", "partial"].includes(state);
   const link = html`<a href=${href("backups", name)}>${last ? html`<${Ago} at=${last.at} />` : state === "off" ? "off" : "none"}</a>`;
   return isTrouble ? html`<${State} mark=${markOf("backup", state)}>${state}<//> ${link}` : html`${link}${last && state === "off" && html` <span class="dim">now off</span>`}`;
 }
 
 /** The backups of the whole cluster in a few words. */
 export function BackupSummary() {
-  const { destination, oldestAt, missingCount = 0 } = status.value?.backups ?? {};
+  const { destination, oldestAt, missingCount = 0, unsavedCount = 0 } = status.value?.backups ?? {};
   const missing = missingCount > 0 && html`<${State} mark="warn">${count(missingCount, "instance has", "instances have")} none<//>`;
+  const unsaved = unsavedCount > 0 && html`<${State} mark="warn">${count(unsavedCount, "path of a node is", "paths of nodes are")} not backed up<//>`;
   return html`<span class="dim">${!destination ? "no destination" : destination.isRehearsal ? "none are written in a rehearsal"
-    : oldestAt ? html`the last ones are at most <${Ago} at=${oldestAt} plain /> old` : "none yet"}</span> ${missing}`;
+    : oldestAt ? html`the last ones are at most <${Ago} at=${oldestAt} plain /> old` : "none yet"}</span> ${missing} ${unsaved}`;
 }

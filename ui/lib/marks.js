@@ -16,7 +16,7 @@ const OF = {
     pending: "off", draining: "busy", upgrading: "busy", rebooting: "busy", recovering: "busy", done: "ok",
   },
   volume: { "in-use": "ok", unused: "off", moving: "busy", importing: "busy", unreachable: "lost", lost: "bad", deleting: "off", found: "bad", superseded: "off" },
-  backup: { failed: "bad", late: "warn", missing: "warn", saved: "ok", off: "off", kept: "off" },
+  backup: { failed: "bad", late: "warn", missing: "warn", saved: "ok", partial: "warn", unsaved: "warn", off: "off", kept: "off" },
   operation: { waiting: "off", running: "busy", succeeded: "ok", failed: "bad" },
   framework: { connected: "ok", disconnected: "warn" },
   task: {

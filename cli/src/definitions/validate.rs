@@ -34,6 +34,7 @@ pub(crate) async fn run(context: &CommandContext, args: ValidateArgs) -> Result<
     if !errors.is_empty() {
         return Err(documents::invalid_files(errors));
     }
+    warn(&context.screen, &request.doubts());
     let bytes = serde_json::to_vec(&request).expect("plain data encodes").len();
     if bytes > APPLY_BYTES_DEFAULT {
         let (size, limit) = (text::size(bytes as u64), text::size(APPLY_BYTES_DEFAULT as u64));

@@ -107,6 +107,9 @@ Its certificate is no longer accepted. To add the machine again, delete its agen
         /// Somebody else has its disk: also remove it as a master, replace the cluster's keys, and list what it could read
         #[arg(long)]
         compromised: bool,
+        /// With --compromised: write the new recovery key to this new file
+        #[arg(long, value_name = "FILE", requires = "compromised")]
+        save_key: Option<std::path::PathBuf>,
         /// Do not ask for confirmation
         #[arg(short, long)]
         yes: bool,
@@ -132,13 +135,13 @@ pub(crate) async fn run(context: &CommandContext, command: NodesCommand) -> Resu
         NodesCommand::Drain(args) => drain::run(context, args).await,
         NodesCommand::Resume { nodes } => change(context, &nodes, routes::ResumeNode::at, "can run tasks again").await,
         NodesCommand::Upgrade(args) => upgrade::run(context, args).await,
-        NodesCommand::Remove { node: name, compromised: true, force, yes } => {
+        NodesCommand::Remove { node: name, compromised: true, force, save_key, yes } => {
             context.client.avoid(&name)?;
             let all = context.client.read(routes::ListNodes::at()).await?;
             for node in all.nodes.iter().filter(|node| node.id == name || node.name.eq_ignore_ascii_case(&name)) {
                 warn_of_data(context, node).await?;
             }
-            super::rotation::remove_compromised(context, &name, force, yes).await
+            super::rotation::remove_compromised(context, &name, force, save_key.as_deref(), yes).await
         }
         NodesCommand::Remove { node, force, yes, .. } => remove(context, &node, force, yes).await,
         NodesCommand::Join(args) => join::join(context, args).await,

@@ -5,11 +5,12 @@ use crate::exit::{Exit, Failure};
 use crate::follow::{detachable, poll};
 use crate::retry::retry;
 use crate::setup::cluster_secrets::read_authority;
+use crate::setup::key_file;
 use crate::text;
 use drover_api::drover::{Exposed, PendingKey, RecoveryKeyRequest, RotationRequest, RotationStatus};
 use drover_api::routes;
 use serde_json::json;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -18,6 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 const FOLLOW: &str = "drover cluster rotate --follow";
+const SAVE_KEY: &str = "drover cluster rotate --follow --save-key NEW_FILE";
 
 /// Arguments of `drover cluster rotate`.
 #[derive(Debug, clap::Args)]
@@ -28,13 +30,16 @@ pub(crate) struct RotateArgs {
     /// Also replace the recovery key, and print the new one. Backups start again in new repositories
     #[arg(long)]
     recovery_key: bool,
+    /// Write the new recovery key to this new file. Without --follow, it implies --recovery-key
+    #[arg(long, value_name = "FILE")]
+    save_key: Option<PathBuf>,
     /// Also if machines have not connected since an upgrade or a recovery of the cluster. These must join again
     #[arg(long)]
     force: bool,
     /// Start nothing: show what remains of the last rotation
-    #[arg(long, conflicts_with_all = ["authority_file", "recovery_key", "force", "follow"])]
+    #[arg(long, conflicts_with_all = ["authority_file", "recovery_key", "save_key", "force", "follow"])]
     status: bool,
-    /// Start nothing: wait for the last rotation, and print its recovery key if nobody has got that
+    /// Start nothing: wait for the last rotation, and get its recovery key if nobody has got that
     #[arg(long, conflicts_with_all = ["authority_file", "recovery_key", "force"])]
     follow: bool,
     /// Exit with 124 after this time; the rotation continues [default: 10min]
@@ -50,32 +55,41 @@ pub(crate) async fn rotate(context: &CommandContext, args: RotateArgs) -> Result
     if args.status {
         return show(context, &context.client.read(routes::ShowRotation::at()).await?, None).map(|()| Exit::Ok);
     }
+    let save_key = args.save_key.as_deref();
     if !args.follow {
+        save_key.map(key_file::check_new).transpose()?;
         let read = async || args.authority_file.as_deref().map(read_authority).transpose();
         let authority = retry(&context.screen, Some(Duration::ZERO), read).await?.map(|key| key.to_text());
         context.confirm(
             "This replaces the keys of the cluster. All join tokens become invalid, and clients need a new ca.pem",
             args.yes,
         )?;
-        let request = RotationRequest { authority, recovery_key: args.recovery_key, force: args.force };
+        let request = RotationRequest { authority, recovery_key: args.recovery_key || save_key.is_some(), force: args.force };
         context.client.send(routes::RotateKeys::at(), &request).await?;
     }
-    follow(context, args.timeout.unwrap_or(TIMEOUT)).await
+    follow(context, args.timeout.unwrap_or(TIMEOUT), save_key).await
 }
 
 /// `drover nodes remove --compromised`.
-pub(crate) async fn remove_compromised(context: &CommandContext, name: &str, force: bool, yes: bool) -> Result<Exit, Failure> {
+pub(crate) async fn remove_compromised(
+    context: &CommandContext,
+    name: &str,
+    force: bool,
+    save_key: Option<&Path>,
+    yes: bool,
+) -> Result<Exit, Failure> {
+    save_key.map(key_file::check_new).transpose()?;
     context.confirm(
         &format!("This removes {name} permanently, as a node and as a master, and replaces the keys of the cluster"),
         yes,
     )?;
     context.client.call(routes::RemoveCompromised::at(name).with("force", force)).await?;
     context.screen.notice(&format!("{name} is removed"));
-    follow(context, TIMEOUT).await
+    follow(context, TIMEOUT, save_key).await
 }
 
 /// Waits for all but the machines that are away.
-async fn follow(context: &CommandContext, timeout: Duration) -> Result<Exit, Failure> {
+async fn follow(context: &CommandContext, timeout: Duration, save_key: Option<&Path>) -> Result<Exit, Failure> {
     let (screen, started, mut printed) = (&context.screen, Instant::now(), String::new());
     let awaited = |status: &RotationStatus| status.pending.iter().find(|pending| !pending.is_away).map(line);
     let waiting = poll(screen, POLL_INTERVAL, async || {
@@ -93,7 +107,17 @@ async fn follow(context: &CommandContext, timeout: Duration) -> Result<Exit, Fai
     let status = detachable(screen, &format!("it continues in the cluster: {FOLLOW}"), waiting).await?;
     let take = async |saved| context.client.send(routes::TakeRecoveryKey::at(), &RecoveryKeyRequest { saved }).await?.decode();
     let unsaved = if status.has_unsaved_key { Some(take(None).await?) } else { None };
-    show(context, &status, unsaved.as_ref().and_then(|unsaved| unsaved.key.as_deref()))?;
+    let key = unsaved.as_ref().and_then(|unsaved| unsaved.key.as_deref());
+    if let Some(file) = save_key {
+        key.map(|key| key_file::save(file, key)).transpose().map_err(|failure| failure.remedy(SAVE_KEY))?;
+        show(context, &RotationStatus { has_unsaved_key: false, ..status.clone() }, None)?;
+        screen.notice(&match key {
+            Some(_) => format!("{}, with the former key", key_file::advice(file)),
+            None => format!("there is no new recovery key, so {} was not written", file.display()),
+        });
+    } else {
+        show(context, &status, key)?;
+    }
     // Only after it has been written.
     if let Some(unsaved) = unsaved {
         take(Some(unsaved.id)).await?;
@@ -145,7 +169,7 @@ fn show(context: &CommandContext, status: &RotationStatus, recovery_key: Option<
             "\nThis is the new recovery key. It is never shown again: keep it outside the cluster, with the former one.\n{key}"
         ));
     } else if status.has_unsaved_key {
-        lines.push(format!("\nNobody has saved the new recovery key: {FOLLOW}"));
+        lines.push(format!("\nNobody has saved the new recovery key: {SAVE_KEY}"));
     }
     context.screen.object(&value, recovery_key.unwrap_or_default(), || lines.join("\n") + "\n")
 }

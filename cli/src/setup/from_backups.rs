@@ -6,6 +6,7 @@ use crate::exit::{Exit, Failure};
 use crate::setup::recover;
 use crate::text;
 use drover_api::drover::Time;
+use drover_api::restic::errors::{is_missing, is_retrying, unread_snapshots};
 use drover_api::restic::{self, Access, MASTERS_REPOSITORY, Repository};
 use drover_pki::authority::cluster_of;
 use drover_pki::backup::Backup;
@@ -34,7 +35,7 @@ pub(crate) struct RestoreArgs {
     /// Restore the cluster whose backups are there, as its only master
     #[arg(long, value_name = "REPOSITORY", requires = "key_file", conflicts_with = "authority_file")]
     pub(crate) restore: Option<String>,
-    /// The recovery key that `drover backups init` has printed
+    /// The recovery key of `drover backups init`
     #[arg(long, value_name = "FILE", requires = "restore")]
     key_file: Option<PathBuf>,
     /// The credentials of the destination, as for `drover backups init`
@@ -60,16 +61,23 @@ pub(crate) async fn fetch(context: &CommandContext, args: &RestoreArgs, data_dir
         },
     )?;
     let name = MASTERS_REPOSITORY.to_owned() + &key.suffix();
-    let repository = Repository { access, password: key.password_of(&name), name };
+    let mut repository = Repository { access, password: key.password_of(&name), name };
+    // 0.2.0 has taken such an address for the root.
+    if let Some(access) = repository.access.at_home(args.restore.as_deref().unwrap_or_default()) {
+        let at_home = Repository { access, ..repository.clone() };
+        if !run(context, &at_home, &["cat", "config"], |_| Ok(())).await.is_err_and(|why| is_missing(&why)) {
+            repository = at_home;
+        }
+    }
 
     let mut list = Vec::new();
-    let listed =
-        run(&repository, &["snapshots", "--json"], |bytes| list.write_all(bytes).map_err(|error| error.to_string())).await;
+    let collect = |bytes: &[u8]| list.write_all(bytes).map_err(|error| error.to_string());
+    let listed = run(context, &repository, &["snapshots", "--json"], collect).await;
     let errors = listed.map_err(|why| match why.contains("wrong password") {
         true => failed(format!("the backups in {} have another recovery key than {}", repository.access.shown(), key.id())),
-        false => failed(why),
+        false => failed(format!("{} cannot be read: {why}", repository.access.shown())),
     })?;
-    restic::unread_snapshots(&errors).iter().for_each(|warning| context.screen.notice(&format!("warning: {warning}")));
+    unread_snapshots(&errors).iter().for_each(|warning| context.screen.notice(&format!("warning: {warning}")));
     let backups = restic::backups(&list).map_err(failed)?;
     if at.is_none() && restic::is_retired(&list) {
         return Err(failed(format!("the recovery key {} has been replaced, and there are newer backups", key.id()))
@@ -107,7 +115,7 @@ pub(crate) async fn fetch(context: &CommandContext, args: &RestoreArgs, data_dir
         Ok(())
     };
     let archive = &backup.archives[0];
-    let read = run(&repository, &["dump", "--", &archive.id, &format!("/{}", archive.file())], open).await;
+    let read = run(context, &repository, &["dump", "--", &archive.id, &format!("/{}", archive.file())], open).await;
     read.and_then(|_| opener.finish().map_err(|error| error.to_string()))
         .map_err(|why| failed(why).remedy(format!("if that backup is damaged, the same command with an --at before {when}")))?;
     let mut backup = Backup::parse(state, Path::new(archive.file()))
@@ -173,8 +181,9 @@ fn read_text(file: &Path) -> Result<String, Failure> {
     drover_api::encoding::decode(&bytes).map(Into::into).map_err(unreadable)
 }
 
-/// Runs a command of restic that only reads. `output` gets what it prints. Returns its standard error.
+/// Runs a command of restic that only reads. `output` gets what it prints, and the user why it retries. Returns its standard error.
 async fn run(
+    context: &CommandContext,
     repository: &Repository,
     arguments: &[&str],
     mut output: impl FnMut(&[u8]) -> Result<(), String>,
@@ -199,7 +208,17 @@ async fn run(
             }
         }
     };
-    match tokio::try_join!(read, async { stderr.read_to_end(&mut errors).await.map_err(|error| error.to_string()) })? {
+    let show_retries = async {
+        let mut shown = String::new();
+        while stderr.read_buf(&mut errors).await.map_err(|error| error.to_string())? > 0 {
+            let text = String::from_utf8_lossy(&errors);
+            if is_retrying(&text) && std::mem::replace(&mut shown, repository.access.reason(&text)) != shown {
+                context.screen.notice(&format!("{}: {shown}", repository.access.shown()));
+            }
+        }
+        Ok(())
+    };
+    match tokio::try_join!(read, show_retries)? {
         (true, _) => Ok(String::from_utf8_lossy(&errors).into_owned()),
         (false, _) if errors.is_empty() => Err(format!("{} does not respond", repository.access.shown())),
         (false, _) => {

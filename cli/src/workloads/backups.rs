@@ -2,14 +2,18 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
-use crate::setup::from_backups::{read_env_file, read_key_file};
-use drover_api::drover::{BackupRequest, DestinationRequest};
+use crate::setup::key_file;
+use deletion::DeleteArgs;
+use drover_api::drover::BackupRequest;
 use drover_api::routes;
 use drover_pki::recovery::RecoveryKey;
+use init::InitArgs;
 use restore::RestoreArgs;
 use std::path::PathBuf;
 
+mod deletion;
 mod follow;
+mod init;
 mod restore;
 pub(crate) mod view;
 
@@ -18,27 +22,22 @@ pub(crate) enum BackupsCommand {
     /// Test a destination, and back up every volume and the masters there from now on
     #[command(after_help = "\
 Examples:
-  drover backups init s3:https://s3.example.org/shop --env-file s3.env > recovery.key
-  drover backups init sftp:backup@nas.example.org:/srv/shop
-  drover backups init /mnt/backups             a directory that all nodes have mounted
+  drover backups init s3:https://s3.example.org/shop --env-file s3.env --save-key recovery.key
+  drover backups init sftp:backup@nas.example.org:/srv/shop --save-key recovery.key
+  drover backups init /mnt/backups --save-key recovery.key      a directory that all nodes have mounted
 
-The recovery key is printed once. Keep it outside the cluster. To change the credentials, run the command again.")]
-    Init {
-        /// `s3:…`, `rest:…`, `sftp:…`, or a directory
-        repository: String,
-        /// A file with lines NAME=VALUE, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
-        #[arg(long, value_name = "FILE")]
-        env_file: Option<PathBuf>,
-        /// Use this recovery key, in place of a new one
-        #[arg(long, value_name = "FILE")]
-        key_file: Option<PathBuf>,
-    },
-    /// Print a new recovery key for --key-file, without a cluster
+You get the recovery key once. Keep it outside the cluster. To change the credentials, run the command again.")]
+    Init(InitArgs),
+    /// Make a new recovery key for --key-file, without a cluster
     #[command(after_help = "\
 Examples:
-  drover backups key > recovery.key
+  drover backups key --save-key recovery.key
   drover backups key | systemd-creds encrypt --name=recovery-key - recovery.cred")]
-    Key,
+    Key {
+        /// Write it to this new file, in place of printing it
+        #[arg(long, value_name = "FILE")]
+        save_key: Option<PathBuf>,
+    },
     /// List the instances with the age of their last backup, or the backups of one
     #[command(
         visible_alias = "ls",
@@ -78,40 +77,58 @@ Examples:
 
 The instances are stopped meanwhile. Their former data stays as superseded copies, until you delete it.")]
     Restore(RestoreArgs),
+    /// End the backups, checks, restores and deletions in progress
+    #[command(after_help = "\
+Examples:
+  drover backups cancel /shop/db
+
+An instance whose restore is cancelled keeps its volumes. A backup starts again at its next slot, or after an hour.")]
+    Cancel {
+        /// An app, `APP:INSTANCE`, a job, or `@masters` [default: all]
+        name: Option<String>,
+    },
+    /// Delete backups at the destination
+    #[command(after_help = "\
+Examples:
+  drover backups delete /shop/db --at '2027-03-01 09:00:12'
+  drover backups delete /staging/db --all      after the app was deleted")]
+    Delete(DeleteArgs),
 }
 
 /// `drover backups …`.
 pub(crate) async fn run(context: &CommandContext, command: BackupsCommand) -> Result<Exit, Failure> {
-    let (client, screen) = (&context.client, &context.screen);
-    let started = match command {
-        BackupsCommand::Init { repository, env_file, key_file } => {
-            let key = key_file.as_deref().map(read_key_file).transpose()?.map(|key| key.to_text());
-            let request = DestinationRequest { repository, env: read_env_file(env_file.as_deref())?, key };
-            return init(context, &request).await.map(|()| Exit::Ok);
+    let client = &context.client;
+    match command {
+        BackupsCommand::Init(args) => init::run(context, args).await,
+        BackupsCommand::Key { save_key } => new_key(context, save_key),
+        BackupsCommand::List { name } => view::list(context, name).await,
+        BackupsCommand::Restore(args) => restore::run(context, args).await,
+        BackupsCommand::Delete(args) => deletion::run(context, args).await,
+        BackupsCommand::Cancel { name } => follow::report_cancelled(
+            context,
+            &client.send(routes::CancelBackups::at(), &BackupRequest { name }).await?.decode()?.operations,
+        ),
+        BackupsCommand::Create { name } => {
+            let is_of_all = name.is_none();
+            let started = client.send(routes::CreateBackups::at(), &BackupRequest { name }).await?.decode()?;
+            let finished = follow::wait(context, started.operations).await?;
+            if is_of_all {
+                view::warn_of_unsaved(context).await;
+            }
+            follow::report(context, &finished)
         }
-        BackupsCommand::Key => return screen.print(&format!("{}\n", RecoveryKey::generate().to_text())).map(|()| Exit::Ok),
-        BackupsCommand::List { name } => return view::list(context, name).await.map(|()| Exit::Ok),
-        BackupsCommand::Restore(args) => return restore::run(context, args).await.map(|()| Exit::Ok),
-        BackupsCommand::Create { name } => client.send(routes::CreateBackups::at(), &BackupRequest { name }).await?.decode()?,
-        BackupsCommand::Check { name } => client.send(routes::CheckBackups::at(), &BackupRequest { name }).await?.decode()?,
-    };
-    follow::report(context, &follow::wait(context, started.operations).await?).map(|()| Exit::Ok)
+        BackupsCommand::Check { name } => {
+            let started = client.send(routes::CheckBackups::at(), &BackupRequest { name }).await?.decode()?;
+            follow::report(context, &follow::wait(context, started.operations).await?)
+        }
+    }
+    .map(|()| Exit::Ok)
 }
 
-async fn init(context: &CommandContext, request: &DestinationRequest) -> Result<(), Failure> {
-    let reply = context.client.send(routes::SetDestination::at(), request).await?;
-    let (set, screen) = (reply.decode()?, &context.screen);
-    screen.notice(&format!("every volume and the masters are backed up to {}", set.destination.repository));
-    screen.notice(&match (&set.key, &request.key) {
-        (Some(_), _) => "this is the recovery key. It is never shown again: keep it outside the cluster".to_owned(),
-        (None, Some(_)) => format!("the recovery key has the id {}", set.destination.key_id),
-        (None, None) => format!(
-            "the recovery key is still the one with {} in its text; if you do not have it, choose an empty destination",
-            set.destination.key_id
-        ),
-    });
-    let key = set.key.unwrap_or_default();
-    screen.object(&reply.json, &key, || key.lines().map(|key| format!("{key}\n")).collect())?;
-    screen.hint("next: drover backups list");
-    Ok(())
+fn new_key(context: &CommandContext, file: Option<PathBuf>) -> Result<(), Failure> {
+    let key = RecoveryKey::generate().to_text();
+    match file {
+        Some(file) => key_file::save(&file, &key),
+        None => context.screen.print(&format!("{key}\n")),
+    }
 }

@@ -9,6 +9,7 @@
 //! When the leader closes the reply or is lost, all units are stopped.
 
 mod archives;
+mod progress;
 mod restic;
 
 use crate::inspect::exec;
@@ -16,7 +17,8 @@ use crate::prepare::transfers::{Running, TransferJob, TransferWork, Transfers, f
 use archives::Archives;
 use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, TransferProgress, TransferReport};
 use drover_api::exec::{Frame, Open};
-use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, RETIRED, is_missing, tags_of_mark, unread_snapshots};
+use drover_api::restic::errors::{is_missing, unread_snapshots};
+use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, RETIRED, tag_of_change, tags_of_mark};
 use drover_core::model::backup::Generation;
 use drover_core::model::ids::VolumeId;
 use drover_core::model::time::{Millis, Timestamp};
@@ -25,7 +27,7 @@ use drover_systemd::Systemd;
 use itertools::Itertools;
 use restic::Restic;
 use std::convert::Infallible;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
@@ -50,8 +52,6 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
 struct Step<'a> {
     running: &'a Running,
     restic: Restic<'a>,
-    /// The bytes that have passed, and a number that increases with any work.
-    progress: Mutex<(u64, u64)>,
     /// When the snapshot was complete.
     moment: OnceLock<Instant>,
 }
@@ -84,13 +84,13 @@ async fn serve(
 ) -> Result<Infallible, String> {
     let (mut leader, of_leader) = UnixStream::pair().map_err(|error| format!("a socket cannot be created: {error}"))?;
     let (_connection, to_socket, from_leader) = running.connect(of_leader).await?;
-    let may_be_empty = matches!(backup.order, BackupOrder::Open { may_be_empty: true } | BackupOrder::TestApart);
+    let may_be_empty = matches!(backup.order, BackupOrder::Open { may_be_empty: true, .. } | BackupOrder::TestApart);
     let restic = Restic::new(running, &backup.repository, may_be_empty).await?;
-    let step = Step { running, restic, progress: Mutex::default(), moment: OnceLock::new() };
+    let step = Step { running, restic, moment: OnceLock::new() };
     let result = async {
         tokio::select! {
             result = step.carry_out(&backup.order, &mut leader, command) => result?,
-            never = step.report_progress(&backup.order) => match never {},
+            never = step.report_progress() => match never {},
         }
         leader.shutdown().await.ok();
         running.report(&TransferReport::Done { progress: step.progress().0 }).await;
@@ -110,17 +110,11 @@ impl Step<'_> {
         command: Option<Result<exec::Unit, String>>,
     ) -> Result<(), String> {
         match order {
-            BackupOrder::Open { .. } => {
-                let started = Instant::now();
-                match self.restic.run(&["unlock"], OPEN_TIMEOUT).await {
-                    // No version of restic has to say that a repository is missing. `init` does not touch one that exists.
-                    Err(why) if started.elapsed() < OPEN_TIMEOUT => {
-                        let created = self.restic.run(&["init", "--quiet"], OPEN_TIMEOUT).await;
-                        created.map_err(|other| if is_missing(&why) { other } else { why })
-                    }
-                    result => result,
-                }
-            }
+            BackupOrder::Open { must_exist, .. } => match self.restic.run(&["unlock"], OPEN_TIMEOUT).await {
+                // `init` of restic 0.14 overwrites a repository whose `config` it cannot read, for whatever reason.
+                Err(why) if !must_exist && is_missing(&why) => self.restic.run(&["init", "--quiet"], OPEN_TIMEOUT).await,
+                result => result,
+            },
             BackupOrder::Test { writes } => {
                 self.restic.run(&["cat", "config", &format!("--no-lock={}", !writes)], OPEN_TIMEOUT).await
             }
@@ -134,14 +128,14 @@ impl Step<'_> {
                 }
                 Ok(())
             }
-            BackupOrder::Forget { snapshots } if snapshots.is_empty() => {
-                self.restic.run(&["prune", "--quiet"], PRUNE_TIMEOUT).await
-            }
+            BackupOrder::Forget { snapshots } if snapshots.is_empty() => self.restic.run(&["prune"], PRUNE_TIMEOUT).await,
             BackupOrder::Forget { snapshots } => {
-                let arguments = ["forget", "--quiet", "--prune", "--"].into_iter().chain(snapshots.iter().map(String::as_str));
+                let arguments = ["forget", "--"].into_iter().chain(snapshots.iter().map(String::as_str));
                 self.restic.run(&arguments.collect_vec(), PRUNE_TIMEOUT).await
             }
-            BackupOrder::Save { id, now, source } => self.save(id, *now, source, leader, command).await,
+            BackupOrder::Save { id, now, changed_at, source } => {
+                self.save(id, (*now, *changed_at), source, leader, command).await
+            }
             BackupOrder::Read { snapshot, file, target } => self.read(snapshot, file, target, leader).await,
         }
     }
@@ -149,7 +143,7 @@ impl Step<'_> {
     async fn save(
         &self,
         id: &str,
-        now: Timestamp,
+        (now, changed_at): (Timestamp, Option<Timestamp>),
         source: &BackupSource,
         leader: &mut UnixStream,
         command: Option<Result<exec::Unit, String>>,
@@ -210,7 +204,8 @@ impl Step<'_> {
         // The archive of a command can have data up to its end.
         let moment = *self.moment.get_or_init(Instant::now);
         let generation = Generation { at: now + Millis((moment - started).as_millis() as u64), bytes: self.progress().0.bytes };
-        let tags = format!("backup={id},{}", tags_of_mark(generation, files.len(), is_of_command));
+        let tags = [format!("backup={id}"), tags_of_mark(generation, files.len(), is_of_command)];
+        let tags = tags.into_iter().chain(changed_at.map(tag_of_change)).join(",");
         let names = files.iter().map(|(_, file)| format!("{file}\n")).join("");
         self.mark(&files[0].0, MARK, &tags, &names).await
     }
@@ -230,8 +225,8 @@ impl Step<'_> {
             let write = |mut to: UnixStream| async move {
                 while let Some(bytes) = piece {
                     to.write_all(&bytes).await.map_err(|error| format!("restic does not read: {error}"))?;
-                    self.count(bytes.len());
-                    piece = archives.next_piece().await?;
+                    self.restic.progress.advance(bytes.len());
+                    piece = self.restic.progress.aside(archives.next_piece()).await?;
                 }
                 Ok(())
             };
@@ -270,7 +265,7 @@ impl Step<'_> {
         let last = self.running.run_job(job, bytes, |report| match report {
             TransferReport::Running { steps, .. } => {
                 if std::mem::replace(&mut steps_of_unit, *steps) != *steps {
-                    self.count(0);
+                    self.restic.progress.step();
                 }
                 false
             }
@@ -293,33 +288,24 @@ impl Step<'_> {
             match from.read(&mut piece).await.map_err(|error| format!("the output of restic cannot be read: {error}"))? {
                 0 => return Ok(()),
                 length => {
-                    to.write_all(&piece[..length]).await.ok();
-                    self.count(length);
+                    self.restic.progress.advance(length);
+                    self.restic.progress.aside(to.write_all(&piece[..length])).await.ok();
                 }
             }
         }
     }
 
-    async fn report_progress(&self, order: &BackupOrder) -> Infallible {
+    async fn report_progress(&self) -> Infallible {
         loop {
             tokio::time::sleep(REPORT_INTERVAL).await;
-            // It shows no progress, and has a time limit of its own.
-            if matches!(order, BackupOrder::Forget { .. }) {
-                self.count(0);
-            }
-            let (progress, steps) = self.progress();
+            let ((progress, steps), obstacle) = (self.progress(), self.restic.progress.obstacle());
             // restic takes no bytes while it sends a pack, which can take minutes.
-            self.running.report(&TransferReport::Running { progress, steps, waits_for_disk: true }).await;
+            self.running.report(&TransferReport::Running { progress, steps, waits_for_disk: true, obstacle }).await;
         }
     }
 
-    fn count(&self, bytes: usize) {
-        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
-        *progress = (progress.0 + bytes as u64, progress.1 + 1);
-    }
-
     fn progress(&self) -> (TransferProgress, u64) {
-        let (bytes, steps) = *self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let (bytes, steps) = self.restic.progress.bytes_and_steps();
         (TransferProgress { bytes, ..TransferProgress::default() }, steps)
     }
 }

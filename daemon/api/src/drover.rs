@@ -67,8 +67,8 @@ pub use app::{
 };
 pub use apply::{APPLY_BYTES_DEFAULT, Applied, ApplyRequest, Change, OwnerChange};
 pub use backup::{
-    BackupDestination, BackupGeneration, BackupOperation, BackupOperations, BackupRequest, BackupSet, BackupState,
-    BackupStatus, Backups, DestinationRequest, DestinationSet, RestoreRequest,
+    BackupDeletion, BackupDestination, BackupGeneration, BackupOperation, BackupOperations, BackupRequest, BackupSet,
+    BackupState, BackupStatus, Backups, DestinationRequest, DestinationSet, RestoreRequest,
 };
 pub use certificate::{CertificateItem, CertificateState, Certificates};
 pub use closure::{Closure, ClosureOffer, ClosureReceipt, Closures, PathInfo};

@@ -6,7 +6,9 @@
 //! | Snapshot | Path        | Host                     | Tags                                                           |
 //! |----------|-------------|--------------------------|----------------------------------------------------------------|
 //! | archive  | `/NAME.tar` | the lasting id of its volume | `backup=ID`                                                |
-//! | mark     | `/complete` | that of the first archive | `backup=ID`, `complete`, `at=MS`, `bytes=N`, `archives=N`, `cmd` |
+//! | mark     | `/complete` | that of the first archive | `backup=ID`, `complete`, `at=MS`, `bytes=N`, `archives=N`, `cmd`, `changed=MS` |
+
+pub mod errors;
 
 use crate::drover::ValidationError;
 use drover_core::model::backup::{BackupSubject, Generation};
@@ -98,6 +100,8 @@ pub struct Backup {
     pub generation: Option<Generation>,
     /// Whether a command of the task has written its archive.
     pub is_of_command: bool,
+    /// The last change of a definition, a secret or a token before it. Backups of 0.2.0 have none.
+    pub changed_at: Option<Timestamp>,
     /// Its mark, if it has one.
     marks: Vec<Snapshot>,
     /// Its archives.
@@ -122,6 +126,11 @@ pub fn tags_of_mark(Generation { at, bytes }: Generation, archives: usize, is_of
     format!("{MARK},at={},bytes={bytes},archives={archives}{}", at.0, if is_of_command { ",cmd" } else { "" })
 }
 
+/// The tag of a mark for [`Backup::changed_at`].
+pub fn tag_of_change(at: Timestamp) -> String {
+    format!("changed={}", at.0)
+}
+
 /// Reads the output of `restic snapshots --json`. Returns the newest backup first, and the incomplete ones last. Snapshots that drover has
 /// not made are left out.
 ///
@@ -141,7 +150,8 @@ pub fn backups(json: &[u8]) -> Result<Vec<Backup>, String> {
         let mark = marks.first().filter(|mark| mark.value("archives") == Some(archives.len()) && !archives.is_empty());
         let generation =
             mark.and_then(|mark| Some(Generation { at: Timestamp(mark.value("at")?), bytes: mark.value("bytes")? }));
-        Backup { id, generation, is_of_command: marks.iter().any(|mark| mark.has("cmd")), marks, archives }
+        let changed_at = mark.and_then(|mark| mark.value("changed")).map(Timestamp);
+        Backup { id, generation, is_of_command: marks.iter().any(|mark| mark.has("cmd")), changed_at, marks, archives }
     });
     Ok(backups.sorted_by_key(|backup| std::cmp::Reverse(backup.generation.map(|generation| generation.at))).collect_vec())
 }
@@ -149,17 +159,6 @@ pub fn backups(json: &[u8]) -> Result<Vec<Backup>, String> {
 /// Whether the same output has the snapshot [`RETIRED`].
 pub fn is_retired(json: &[u8]) -> bool {
     serde_json::from_slice::<Vec<Snapshot>>(json).is_ok_and(|all| all.iter().any(|snapshot| snapshot.has(RETIRED)))
-}
-
-/// A sentence if the standard error of `restic snapshots` shows that its list lacks some. It exits with 0 all the same.
-pub fn unread_snapshots(errors: &str) -> Option<String> {
-    let lacks_some = errors.contains("could not load snapshot") || errors.contains("Ignoring \"");
-    lacks_some.then(|| "restic could not read some snapshots, so backups may be missing from the list".to_owned())
-}
-
-/// Whether restic's error says that a repository does not exist.
-pub fn is_missing(error: &str) -> bool {
-    ["does not exist", "no such file"].iter().any(|words| error.contains(words))
 }
 
 /// The newest complete one of such a list, up to the second of `at`.
@@ -171,6 +170,11 @@ pub fn newest(backups: &[Backup], at: Option<crate::drover::Time>) -> Option<(&B
 /// Whether a backup is not later than the second of `at`.
 pub fn is_up_to(generation: Generation, at: Option<crate::drover::Time>) -> bool {
     at.is_none_or(|at| generation.at.0.div_euclid(1000) <= at.millis().div_euclid(1000))
+}
+
+/// Whether a backup was made in the second of `at`.
+pub fn is_made_at(generation: Generation, at: crate::drover::Time) -> bool {
+    generation.at.0.div_euclid(1000) == at.millis().div_euclid(1000)
 }
 
 impl Backup {
@@ -242,6 +246,12 @@ impl Access {
         if errors.is_empty() { Ok(Self { address: address.to_owned(), env }) } else { Err(errors) }
     }
 
+    /// The home directory that a user means by `sftp:USER@HOST:`. An address that is stored in that form means the root.
+    pub fn at_home(&self, typed: &str) -> Option<Self> {
+        (self.address.starts_with("sftp:") && typed.trim().ends_with(':'))
+            .then(|| Self { address: format!("{}.", self.address), env: self.env.clone() })
+    }
+
     /// Its directory, if it is one.
     pub fn directory(&self) -> Option<&str> {
         self.address.starts_with('/').then_some(&self.address)
@@ -254,16 +264,7 @@ impl Access {
 
     /// Why restic has failed, from its standard error: one line without the credentials.
     pub fn reason(&self, output: &str) -> String {
-        // With `--json`, newer versions write their last error as JSON.
-        let message = |line: &str| Some(serde_json::from_str::<serde_json::Value>(line).ok()?["message"].as_str()?.to_owned());
-        let text = output.lines().map(|line| message(line).unwrap_or_else(|| line.to_owned())).join("\n");
-        // Older ones follow an error with the frames of a stack trace.
-        let is_sentence = |line: &&str| line.contains(": ") && !line.starts_with('\t');
-        let lines = text.lines().filter(is_sentence).unique().collect_vec();
-        let mut reason = lines[lines.len().saturating_sub(2)..].join("; ").replace("Fatal: ", "");
-        if reason.is_empty() {
-            reason = text.split_whitespace().join(" ");
-        }
+        let mut reason = errors::cause(output);
         let hidden = self
             .env
             .iter()
@@ -292,7 +293,9 @@ impl Repository {
             address = address.replacen("://", &format!("://{user}:{password}@"), 1);
         }
         let own = [("RESTIC_REPOSITORY", address), ("RESTIC_PASSWORD", self.password.clone())];
-        self.access.env.clone().into_iter().chain(own.map(|(name, value)| (name.to_owned(), value))).collect()
+        // restic only reads the other name.
+        let region = self.access.env.get("AWS_REGION").map(|region| ("AWS_DEFAULT_REGION".to_owned(), region.clone()));
+        region.into_iter().chain(self.access.env.clone()).chain(own.map(|(name, value)| (name.to_owned(), value))).collect()
     }
 }
 
@@ -369,15 +372,20 @@ mod tests {
         let access = Access::new("rest:https://ann:s3cret@host/shop", BTreeMap::new()).unwrap();
         assert_eq!(access.shown(), "rest:https://ann:***@host/shop");
         for (output, reason) in [
-            (
-                "Fatal: unable to open config file: 401\nIs there a repository at the following location?\nrest:https://x\n",
-                "unable to open config file: 401",
-            ),
-            ("{\"message_type\":\"exit_error\",\"message\":\"Fatal: wrong password\"}\n", "wrong password"),
             ("Head https://ann:s3cret@host: refused\nmain.run\n\t/src/main.go:1\n", "Head https://ann:***@host: refused"),
             ("killed\n", "killed"),
         ] {
             assert_eq!(access.reason(output), reason);
         }
+    }
+
+    #[test]
+    fn restic_gets_the_region_and_the_home_directory_that_users_mean() {
+        let variables = |access| Repository { access, name: "masters".into(), password: String::new() }.variables();
+        let access = Access::new("sftp:ann@host:", [("AWS_REGION".to_owned(), "eu".to_owned())].into()).unwrap();
+        assert_eq!(variables(access.clone())["AWS_DEFAULT_REGION"], "eu");
+        assert_eq!(variables(access.clone())["RESTIC_REPOSITORY"], "sftp:ann@host:/masters");
+        assert_eq!(variables(access.at_home("sftp:ann@host:").unwrap())["RESTIC_REPOSITORY"], "sftp:ann@host:./masters");
+        assert!(access.at_home("sftp:ann@host:/").is_none());
     }
 }

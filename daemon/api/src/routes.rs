@@ -464,6 +464,10 @@ table! {
         CheckBackups POST "/drover/v1/backups/check" WriteApps, () d::BackupRequest => d::BackupOperations { statuses: &[202], is_body_optional: true };
         /// Stops instances, and starts to replace their volumes with a backup. The former content stays as superseded copies.
         RestoreBackup POST "/drover/v1/backups/restore" WriteApps, () d::RestoreRequest => d::BackupOperations { statuses: &[202], is_slow: true };
+        /// Ends the backups, checks, restores and deletions in progress, and responds with their results.
+        CancelBackups POST "/drover/v1/backups/cancel" WriteApps, () d::BackupRequest => d::BackupOperations { is_body_optional: true };
+        /// Starts to delete backups at the destination.
+        DeleteBackups POST "/drover/v1/backups/delete" WriteApps, () d::BackupDeletion => d::BackupOperations { statuses: &[202] };
         /// The volumes of apps and jobs, and the directories that their nodes still have to delete.
         ListVolumes GET "/drover/v1/volumes" Read, () () => d::Volumes { kind: Kind::SharedList, query: &[
             many("app", "Only volumes of this app."),

@@ -30,7 +30,7 @@ bodies! {
     DefinedFiles ServiceList ServiceLine EdgeList TargetGroup Timeline JobGraph Upcoming Masters HeldState NodeRemoval RaiseRequest Why
     DrainRequest DrainPreview Images PullRequest ImageOperation Network NetworkTest Certificates Closures ClosureOffer ClosureReceipt
     Volumes VolumeDetail MoveRequest RebalanceRequest RebalancePlan RolloutRequest RolloutChanged OneOffCommand OneOffQueued
-    Backups BackupOperations BackupRequest DestinationRequest DestinationSet RestoreRequest
+    Backups BackupDeletion BackupOperations BackupRequest DestinationRequest DestinationSet RestoreRequest
     RotationRequest RotationStatus RecoveryKeyRequest UnsavedKey
     UpgradeRequest UpgradeCancellation UpgradeStatus
     RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled

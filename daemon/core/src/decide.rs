@@ -17,6 +17,7 @@ pub(crate) mod prefetches;
 pub(crate) mod preparations;
 pub mod released_ports;
 pub mod repairs;
+pub mod restores;
 pub mod rollout_steps;
 pub mod runs;
 pub mod scaling;

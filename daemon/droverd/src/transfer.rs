@@ -66,7 +66,7 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
                 _ => break,
             }
             let numbers @ Numbers { steps, waits_for_disk, .. } = PROGRESS.numbers();
-            report(&TransferReport::Running { progress: shown(numbers), steps, waits_for_disk });
+            report(&TransferReport::Running { progress: shown(numbers), steps, waits_for_disk, obstacle: None });
             // Tasks fill the disk too, and with reflinks each block that they overwrite counts twice.
             if let Err(error) = drover_volumes::check_snapshot_room(&watched, 0)
                 && watched.is_dir()

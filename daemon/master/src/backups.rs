@@ -1,5 +1,5 @@
 //! Starts backups and checks while this master leads, when they are [due](drover_core::decide::backups) or requested, and carries out
-//! restores. Nodes run restic; [`steps`] has their orders.
+//! restores and deletions. Nodes run restic, by the orders of a [`remote`].
 //!
 //! Only results are replicated. An operation ends with its leader: the next one finds a backup still due, and aborts the imports of a restore.
 
@@ -7,37 +7,45 @@ pub(crate) mod listing;
 pub(crate) mod local;
 mod masters;
 pub(crate) mod operation;
+pub(crate) mod probe;
 mod readers;
-pub(crate) mod steps;
+pub(crate) mod remote;
+mod removal;
+pub(crate) mod restore;
+mod steps;
 
 use crate::agents::Agents;
 use crate::clock;
 use crate::leading::{lead_once, propose_until_decided};
 use crate::secret_keys::{RESTORE_KEY, SecretKeys, seal};
 use crate::volume_transfers::VolumeTransfers;
+use drover_api::drover::Time;
 use drover_api::restic::{Access, Repository, repository_name};
 use drover_consensus::Consensus;
-use drover_core::decide::backups::{Work, next_work};
+use drover_core::decide::backups::{Work, end_of_pause, next_work, saved_before, waits_for_dependency};
 use drover_core::model::ability::Ability;
 use drover_core::model::agent::Agent;
 use drover_core::model::backup::{BackupChange, BackupSubject, Destination};
+use drover_core::model::feature::Feature;
 use drover_core::model::time::Timestamp;
+use drover_core::model::volume::VolumeOwner;
 use drover_core::state::{ClusterState, Command};
 use drover_history::History;
 use drover_pki::Credentials;
 use drover_pki::backup::RESTORED_DESTINATION;
 use drover_pki::recovery::RecoveryKey;
 use drover_pki::sealing::SealingKey;
-use futures_util::future::OptionFuture;
+use futures_util::future::{OptionFuture, join_all};
 use itertools::Itertools;
-use operation::{Kind, Operation};
+use operation::{CANCELLED, Kind, Operation};
+use probe::Reach;
 use readers::Readers;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
-use tokio::sync::{OwnedMutexGuard, Semaphore};
+use tokio::sync::{OwnedMutexGuard, Semaphore, watch};
 use tracing::{info, warn};
 
 /// What the settings of the destination are sealed for. No secret has this name.
@@ -68,6 +76,7 @@ pub(crate) struct Backups {
     turns: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
     permits: Semaphore,
     pub(crate) readers: Readers,
+    pub(crate) reach: watch::Sender<Reach>,
     /// Held while a destination is tested and set, or keys are replaced. With the key of the last attempt that has failed, which may have made a repository.
     pub(crate) setting_up: tokio::sync::Mutex<OnceLock<RecoveryKey>>,
 }
@@ -121,7 +130,7 @@ impl Backups {
         (keys, transfers, history): (Arc<SecretKeys>, Arc<VolumeTransfers>, Arc<History>),
         (credentials, data_dir): (Credentials, PathBuf),
     ) -> Self {
-        let (operations, turns, readers, setting_up) = Default::default();
+        let (operations, turns, readers, reach, setting_up) = Default::default();
         let permits = Semaphore::new(RUNNING_MAX);
         Self {
             consensus,
@@ -135,6 +144,7 @@ impl Backups {
             turns,
             permits,
             readers,
+            reach,
             setting_up,
         }
     }
@@ -158,16 +168,31 @@ impl Backups {
         self.lock().clone()
     }
 
-    /// Starts a backup or a check, unless the same one waits already. It first waits for the operations `after`.
-    pub(crate) fn start(self: &Arc<Self>, work: Work, subject: BackupSubject, after: Vec<Arc<Operation>>) -> Arc<Operation> {
+    /// Starts a backup or a check, unless the same one waits already. It first waits for the operations `after`, and a backup also for
+    /// those of the dependencies that are in progress.
+    pub(crate) fn start(
+        self: &Arc<Self>,
+        work: Work,
+        subject: BackupSubject,
+        mut after: Vec<Arc<Operation>>,
+    ) -> Arc<Operation> {
         let (kind, others) = (if work == Work::Backup { Kind::Backup } else { Kind::Check }, self.operations());
         if let Some(same) = others.iter().find(|other| other.kind == kind && other.subject == subject && other.is_waiting()) {
             return Arc::clone(same);
         }
+        self.consensus.read(|state| {
+            let dependencies = saved_before(state, &subject);
+            let is_awaited = |other: &Arc<Operation>| {
+                let is_dependency = matches!(other.subject.owner(), Some(VolumeOwner::App(app)) if dependencies.contains(app));
+                is_dependency && (kind, other.kind) == (Kind::Backup, Kind::Backup)
+            };
+            after.extend(others.into_iter().filter(is_awaited));
+        });
         let operation = Arc::new(Operation::new(kind, subject.clone(), subject));
         let (backups, running) = (Arc::clone(self), Arc::clone(&operation));
         self.spawn(&operation, async move {
-            for other in after {
+            for other in after.iter().filter(|other| !other.is_finished()) {
+                running.wait_for(Some(format!("the {} of {}", other.kind.label(), other.subject)));
                 other.finished().await;
             }
             running.wait_for(Some("its previous backup or check".to_owned()));
@@ -177,13 +202,41 @@ impl Backups {
             running.wait_for(node.as_ref().map(|node| format!("another backup or check on {node}")));
             let _node = OptionFuture::from(node.map(|node| backups.turn(format!("node {node}")))).await;
             running.wait_for(Some(format!("one of {RUNNING_MAX} other backups")));
-            let _permit = backups.permits.acquire().await;
+            let _permit = OptionFuture::from(running.subject.owner().map(|_| backups.permits.acquire())).await;
             backups.back_up_or_check(work, &running).await
         });
         operation
     }
 
-    /// Lists an operation, and runs its `work` for as long as this master leads.
+    /// Starts to delete the backups of one second, or all.
+    pub(crate) fn start_deletion(self: &Arc<Self>, subject: BackupSubject, at: Option<Time>) -> Arc<Operation> {
+        let operation = Arc::new(Operation::new(Kind::Deletion, subject.clone(), subject));
+        let (backups, running) = (Arc::clone(self), Arc::clone(&operation));
+        self.spawn(&operation, async move {
+            running.wait_for(Some("its backup or check".to_owned()));
+            let _repository = backups.turn(running.subject.key()).await;
+            running.wait_for(Some(format!("one of {RUNNING_MAX} other backups")));
+            let _permit = backups.permits.acquire().await;
+            backups.delete(&running, at).await
+        });
+        operation
+    }
+
+    /// Ends operations, and waits for their results. A backup or a check may still be due, so its subject gets a pause first.
+    pub(crate) async fn cancel(&self, operations: &[Arc<Operation>]) {
+        let ((_, state), now) = (self.consensus.copy(), clock::now());
+        let scheduled = operations.iter().filter(|one| matches!(one.kind, Kind::Backup | Kind::Check));
+        let subjects: BTreeSet<_> = scheduled.map(|one| &one.subject).filter(|_| state.has(Feature::PromptBackups)).collect();
+        let pause = |subject: &BackupSubject| BackupChange::Pause {
+            subject: subject.clone(),
+            until: end_of_pause(&state, subject, now),
+        };
+        join_all(subjects.into_iter().map(|subject| self.propose(pause(subject)))).await;
+        operations.iter().for_each(|one| one.cancellation.cancel());
+        join_all(operations.iter().map(|one| one.finished())).await;
+    }
+
+    /// Lists an operation, and runs its `work` for as long as this master leads, and it is not cancelled.
     pub(crate) fn spawn(&self, operation: &Arc<Operation>, work: impl Future<Output = Result<(), String>> + Send + 'static) {
         let mut operations = self.lock();
         let surplus = operations.iter().filter(|other| other.is_finished()).count().saturating_sub(FINISHED_MAX);
@@ -193,6 +246,8 @@ impl Backups {
         tokio::spawn(async move {
             let result = tokio::select! {
                 result = work => result,
+                // A restore aborts its imports itself.
+                () = operation.cancellation.cancelled(), if operation.kind != Kind::Restore => Err(CANCELLED.to_owned()),
                 _ = async { leadership.wait_for(|leadership| !leadership.is_me).await.is_ok() } => Err("the leader has changed".to_owned()),
             };
             let (kind, subject) = (operation.kind.label(), &operation.subject);
@@ -214,6 +269,11 @@ impl Backups {
         if let Err(why) = self.adopt_restored_destination().await {
             warn!("backups keep the address and the credentials that they had before the restore: {why}");
         }
+        tokio::join!(self.start_what_is_due(), self.probe_destination());
+    }
+
+    /// Never returns.
+    async fn start_what_is_due(self: &Arc<Self>) {
         let mut pause = INTERVAL;
         loop {
             tokio::time::sleep(pause).await;
@@ -235,9 +295,14 @@ impl Backups {
         let (_, state) = self.consensus.copy();
         let since = state.backups.destination.as_ref().map_or_else(clock::now, |destination| destination.since);
         let (_, change) = self.change_to(Vault { access, ..self.vault(&state)? }, since).await?;
+        self.propose(change).await;
+        tokio::fs::remove_file(&file).await.map_err(|error| error.to_string())
+    }
+
+    /// Proposes a change until it is applied or rejected.
+    async fn propose(&self, change: BackupChange) {
         let command = || Command::ChangeBackups { change: Box::new(change.clone()), at: clock::now() };
         propose_until_decided(&self.consensus, INTERVAL, command).await;
-        tokio::fs::remove_file(&file).await.map_err(|error| error.to_string())
     }
 
     /// Seals a destination. Returns it with the change that sets it.
@@ -248,7 +313,7 @@ impl Backups {
         Ok((destination.clone(), BackupChange::SetDestination { destination, key_before: state.secret_key.clone() }))
     }
 
-    /// What can start now. Those with the oldest backup come first.
+    /// What can start now. The masters come first, and then those with the oldest backup.
     fn due(&self) -> Vec<(Work, BackupSubject)> {
         // Before the state, which then has the results of the others.
         let unfinished = self.operations().into_iter().filter(|operation| !operation.is_finished()).collect_vec();
@@ -263,13 +328,20 @@ impl Backups {
         let due = state.instances_to_back_up().chain(masters).filter(|subject| !busy.contains(subject));
         let due = due.filter_map(|subject| Some((next_work(&state, &subject, now)?, subject)));
         let saved_at = |subject: &BackupSubject| state.backups.record_of(subject).and_then(|record| record.saved_at);
-        let due = due.sorted_by_cached_key(|(work, subject)| (*work == Work::Check, saved_at(subject)));
-        let can_start = |(_, subject): &(Work, BackupSubject)| {
-            let is_connected = |agent: &&Agent| self.agents.is_connected(&agent.info.id);
-            node_of(&state, subject).ok().filter(is_connected).is_some()
+        let due =
+            due.sorted_by_cached_key(|(work, subject)| (*work == Work::Check, subject.owner().is_some(), saved_at(subject)));
+        let has_node =
+            |subject: &BackupSubject| node_of(&state, subject).is_ok_and(|agent| self.agents.is_connected(&agent.info.id));
+        let can_start = |(work, subject): &(Work, BackupSubject)| {
+            has_node(subject)
+                && !(*work == Work::Backup && waits_for_dependency(&state, subject, now, has_node))
                 && node_taken_by(&state, subject).is_none_or(|agent| nodes.insert(&agent.info.id))
         };
-        due.filter(can_start).take(RUNNING_MAX.saturating_sub(unfinished.len())).collect_vec()
+        // The masters wait for no backups of instances, which can take hours.
+        let room = RUNNING_MAX.saturating_sub(unfinished.len());
+        let started =
+            due.filter(can_start).enumerate().take_while(|(index, (_, subject))| *index < room || subject.owner().is_none());
+        started.map(|(_, one)| one).collect_vec()
     }
 
     /// Whether no rotation is due, and this master's disk has the result of the last.

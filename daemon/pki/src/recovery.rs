@@ -85,11 +85,17 @@ impl RecoveryKey {
         if self.is_rotated { format!("-{}", self.id()) } else { String::new() }
     }
 
-    /// Finds the result of [`Self::to_text`] among the words of a text. `None`: there is none, or it has been changed.
+    /// Finds the result of [`Self::to_text`] in a text, also in quotes or wrapped by a mail program. The manual shows how a shell does the
+    /// same. `None`: there is none, or it has been changed.
     pub fn parse(text: &str) -> Option<Self> {
-        let rest = text.split_whitespace().find_map(|word| word.strip_prefix(PREFIX))?;
-        let key = SealingKey::parse(&format!("{}{}", sealing::PREFIX, rest.trim_start_matches(ROTATED)))?;
-        Some(Self { key, is_rotated: rest.starts_with(ROTATED) })
+        let text: String = text.chars().filter(|letter| matches!(letter, 'a'..='z' | '0'..='9' | '-')).collect();
+        text.split(PREFIX).skip(1).find_map(|rest| {
+            let digits = rest.trim_start_matches(ROTATED).get(..sealing::BYTES_AFTER_PREFIX)?;
+            Some(Self {
+                key: SealingKey::parse(&format!("{}{digits}", sealing::PREFIX))?,
+                is_rotated: rest.starts_with(ROTATED),
+            })
+        })
     }
 
     /// The key itself, as one word.
@@ -226,7 +232,15 @@ mod tests {
     fn a_key_is_found_in_a_note_and_a_typing_error_is_noticed() {
         let key = RecoveryKey::generate();
         let text = key.to_text();
-        assert_eq!(RecoveryKey::parse(&format!("# shop\r\n{text}\r\n")).unwrap().id(), key.id());
+        let (start, end) = text.split_at(72);
+        for saved in [
+            format!("# shop\r\n{text}\r\n"),
+            format!("key=\"{text}\" # of the shop"),
+            format!("it starts with drover-recovery-key-:\n> {start}\n> {end}\nbye"),
+            format!("{start}=\r\n{end}"),
+        ] {
+            assert_eq!(RecoveryKey::parse(&saved).unwrap().to_text(), key.to_text(), "{saved}");
+        }
         let mistyped = format!("{}{}", &text[..text.len() - 1], if text.ends_with('0') { 1 } else { 0 });
         assert!(RecoveryKey::parse(&mistyped).is_none() && RecoveryKey::parse(&key.key.to_text()).is_none());
     }

@@ -20,6 +20,9 @@ pub(crate) const PREFIX: &str = "drover-secret-key-";
 /// The length of an id.
 const ID_DIGITS: usize = 16;
 
+/// The length of a key's text without its prefix: the id, a hyphen, and the digits.
+pub(crate) const BYTES_AFTER_PREFIX: usize = ID_DIGITS + 1 + 64;
+
 /// A key for ChaCha20-Poly1305.
 #[derive(Clone)]
 pub struct SealingKey {

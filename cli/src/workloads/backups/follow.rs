@@ -1,4 +1,4 @@
-//! Follows the leader's backups, checks and restores.
+//! Follows the leader's backups, checks, restores and deletions.
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
@@ -50,13 +50,12 @@ pub(super) fn report(context: &CommandContext, operations: &[BackupOperation]) -
         let backup =
             backup.map(|it| format!("{} ({})", text::instant(it.at, screen.now_zoned().time_zone()), text::size(it.bytes)));
         let (backup, node) = (backup.unwrap_or_default(), node.as_deref().unwrap_or_default());
+        let more = message.as_ref().map(|more| format!(": {more}")).unwrap_or_default();
         match kind.as_str() {
             "restore" => format!("{name} has the backup of {backup}, on {node}\n"),
-            "check" => format!("{name}: the backup of {backup} can be restored\n"),
-            _ => format!(
-                "{name} is saved as of {backup}{}\n",
-                message.as_ref().map(|how| format!(": {how}")).unwrap_or_default()
-            ),
+            "check" => format!("{name}: the backup of {backup} can be restored{more}\n"),
+            "deletion" => format!("{name}: deleted {}\n", message.as_deref().unwrap_or_default()),
+            _ => format!("{name} is saved as of {backup}{more}\n"),
         }
     };
     let names: Vec<&str> = succeeded.iter().map(|operation| operation.name.as_str()).collect();
@@ -69,10 +68,24 @@ pub(super) fn report(context: &CommandContext, operations: &[BackupOperation]) -
     Err(failed.iter().map(reason).fold(failure, Failure::because))
 }
 
-/// `restore on n2: 1.2G of 2.0G`.
-pub(super) fn progress(BackupOperation { kind, node, backup, bytes, .. }: &BackupOperation) -> String {
+/// Prints the results of `drover backups cancel`.
+pub(super) fn report_cancelled(context: &CommandContext, operations: &[BackupOperation]) -> Result<(), Failure> {
+    if operations.is_empty() {
+        context.screen.notice("nothing is in progress");
+    }
+    let line = |BackupOperation { kind, name, step, .. }: &BackupOperation| {
+        format!("the {kind} of {name} {}\n", if step == "succeeded" { "was complete already" } else { "is cancelled" })
+    };
+    let names: Vec<&str> = operations.iter().map(|operation| operation.name.as_str()).collect();
+    let value = json!({"apiVersion": "drover/v1", "operations": operations});
+    context.screen.object(&value, &names.join("\n"), || operations.iter().map(line).collect())
+}
+
+/// `restore on n2: 1.2G of 2.0G`, and why it makes no progress.
+pub(super) fn progress(BackupOperation { kind, node, backup, bytes, obstacle, .. }: &BackupOperation) -> String {
+    let obstacle = obstacle.as_ref().map(|why| format!("; {why}")).unwrap_or_default();
     let total = backup.map(|backup| format!(" of {}", text::size(backup.bytes))).unwrap_or_default();
-    format!("{kind} on {}: {}{total}", node.as_deref().unwrap_or_default(), text::size(*bytes))
+    format!("{kind} on {}: {}{total}{obstacle}", node.as_deref().unwrap_or_default(), text::size(*bytes))
 }
 
 fn is_finished(operation: &BackupOperation) -> bool {

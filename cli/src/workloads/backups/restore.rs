@@ -126,6 +126,12 @@ async fn lost(context: &CommandContext) -> Result<(Vec<String>, Vec<Node>), Fail
     for set in context.client.read(routes::ListBackups::at()).await?.backups {
         if set.is_node_lost && set.state == BackupState::Off && set.generations.is_empty() {
             context.screen.notice(&format!("{} has `backup = false`, and waits for its node: drover volumes list", set.name));
+        } else if set.is_node_lost && set.state == BackupState::Unsaved {
+            let (name, paths) = (&set.name, set.unsaved_paths.join(" "));
+            context.screen.notice(&format!(
+                "{name} has its data in {paths}, which is not backed up, and waits for its node: drover why {}",
+                set.app.as_ref().unwrap_or(name)
+            ));
         } else {
             by_owner.entry(set.app.clone().unwrap_or_else(|| set.name.clone())).or_default().push(set);
         }

@@ -5,6 +5,7 @@ use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Format, Listing, StatusDot, Table};
 use crate::text;
+use crate::warning::warn;
 use drover_api::drover::{BackupSet, BackupState, BackupStatus};
 use drover_api::routes;
 use jiff::Timestamp;
@@ -34,23 +35,49 @@ pub(super) async fn list(context: &CommandContext, name: Option<String>) -> Resu
         error.iter().chain(warning).for_each(|why| screen.notice(&format!("{name}: {why}")));
         prune_error.iter().for_each(|why| screen.notice(&format!("{name}: old backups were not removed: {why}")));
     }
-    if all.destination.is_none() {
-        screen.notice("backups have no destination: drover backups init REPOSITORY");
+    unsaved(&all.backups).iter().for_each(|line| screen.notice(line));
+    match &all.destination {
+        None => screen.notice("backups have no destination: drover backups init REPOSITORY --save-key FILE"),
+        Some(to) => to.error.iter().for_each(|why| screen.notice(&format!("{} fails: {why}", to.repository))),
     }
     Ok(())
+}
+
+/// Names the paths of nodes that no backup has, after a command that seems to cover everything.
+pub(super) async fn warn_of_unsaved(context: &CommandContext) {
+    match context.client.read(routes::ListBackups::at()).await {
+        Ok(all) => warn(&context.screen, &unsaved(&all.backups)),
+        Err(failure) => {
+            warn(&context.screen, &[format!("paths of nodes are not backed up, and cannot be listed: {}", failure.error)])
+        }
+    }
+}
+
+/// A line for each app or job that writes such paths, unless it opts out.
+fn unsaved(sets: &[BackupSet]) -> Vec<String> {
+    let line = |set: &BackupSet| {
+        let (owner, paths) = (set.app.as_ref().unwrap_or(&set.name), set.unsaved_paths.join(" "));
+        format!("{owner}: what it writes to {paths} on its node is not backed up")
+    };
+    let mut lines: Vec<String> =
+        sets.iter().filter(|set| !set.unsaved_paths.is_empty() && set.state != BackupState::Off).map(line).collect();
+    lines.dedup();
+    lines
 }
 
 /// The line of `drover status`.
 pub(crate) fn summary(status: &BackupStatus, now: Timestamp) -> String {
     let missing = text::listed(status.missing.iter().map(String::as_str), status.missing_count as usize);
-    let Some(destination) = &status.destination else { return format!("none of {missing} (drover backups init)") };
-    let mut parts = vec![if destination.is_rehearsal {
-        "none: this is a rehearsal".to_owned()
-    } else {
-        format!("to {}", destination.repository)
+    let mut parts = vec![match &status.destination {
+        None if status.missing_count == 0 => "none".to_owned(),
+        None => format!("none of {missing} (drover backups init)"),
+        Some(destination) if destination.is_rehearsal => "none: this is a rehearsal".to_owned(),
+        Some(destination) => format!("to {}", destination.repository),
     }];
     parts.extend(status.oldest_at.map(|at| format!("oldest {}", text::relative(at, now))));
-    parts.extend((status.missing_count > 0).then(|| format!("none yet of {missing}")));
+    parts.extend((status.missing_count > 0 && status.destination.is_some()).then(|| format!("none yet of {missing}")));
+    let unsaved = text::listed(status.unsaved.iter().map(String::as_str), status.unsaved_count as usize);
+    parts.extend((status.unsaved_count > 0).then(|| format!("not backed up: {unsaved}")));
     parts.join("; ")
 }
 
@@ -98,6 +125,11 @@ fn status_dot(state: BackupState) -> StatusDot {
     match state {
         BackupState::Failed | BackupState::Late => StatusDot::Bad,
         BackupState::Saved => StatusDot::Good,
-        BackupState::Missing | BackupState::Off | BackupState::Kept | BackupState::Unknown => StatusDot::Off,
+        BackupState::Partial
+        | BackupState::Unsaved
+        | BackupState::Missing
+        | BackupState::Off
+        | BackupState::Kept
+        | BackupState::Unknown => StatusDot::Off,
     }
 }

@@ -11,6 +11,15 @@ const PIECE_BYTES: usize = 256 << 10;
 /// How much of the end of a command's standard error is kept.
 const ERRORS_BYTES_MAX: usize = 400;
 
+/// Errors of commands that repeat as long as their app is busy, and their remedies.
+const REMEDIES: [(&[&str], &str); 2] = [
+    (
+        &["changed as we read it", "File removed before we read it", "File shrank by"],
+        "if the app needs no single moment of its files, end cmd with `|| [ $? = 1 ]`; otherwise leave cmd out, for a snapshot",
+    ),
+    (&["has already been removed"], "raise PostgreSQL's wal_keep_size above the WAL that it writes during a backup"),
+];
+
 pub(super) struct Archives<'a> {
     source: &'a mut UnixStream,
     decoder: Decoder,
@@ -54,7 +63,10 @@ impl<'a> Archives<'a> {
                 }
                 Some(Frame::Exit(status)) => {
                     let errors = String::from_utf8_lossy(&self.errors).split_whitespace().collect::<Vec<_>>().join(" ");
-                    return Err(format!("cmd exited with status {status}: {errors}").trim_end_matches([':', ' ']).to_owned());
+                    let reason = format!("cmd exited with status {status}: {errors}");
+                    let remedy = REMEDIES.iter().find(|(words, _)| words.iter().any(|words| errors.contains(words)));
+                    let remedy = remedy.map(|(_, remedy)| format!("; {remedy}")).unwrap_or_default();
+                    return Err(format!("{}{remedy}", reason.trim_end_matches([':', ' '])));
                 }
                 Some(Frame::Error(reason)) => return Err(format!("cmd has failed: {reason}")),
                 Some(_) => {}
@@ -82,6 +94,7 @@ mod tests {
             (vec![Frame::Started, out.clone(), out.clone(), Frame::Exit(0)], Ok(8)),
             (vec![out.clone()], Err("was cut off")),
             (vec![out.clone(), Frame::Stderr("no\nspace\n".into()), Frame::Exit(2)], Err("status 2: no space")),
+            (vec![Frame::Stderr("tar: ./log: file changed as we read it".into()), Frame::Exit(1)], Err("|| [ $? = 1 ]")),
             (vec![out, Frame::Error("the task has terminated".into())], Err("has terminated")),
         ] {
             let (verifier, mut copy) = UnixStream::pair().unwrap();

@@ -1,9 +1,11 @@
 //! Runs restic in a unit. It is root, for the keys of SSH and so that all nodes can use one directory. But it can write nothing else, and
 //! reaches neither systemd nor drover's files.
 
+use super::progress::Progress;
 use crate::prepare::programs;
 use crate::prepare::transfers::{Running, socket_pair};
 use crate::prober::output::Output;
+use drover_api::restic::errors::is_retrying;
 use drover_api::restic::{Access, MASTERS_REPOSITORY, Repository};
 use drover_core::model::sandbox::{self, Manager};
 use drover_core::node::unit::{EnvironmentFile, PropertyValue, SKELETON, exec, volumes_directory};
@@ -12,6 +14,7 @@ use drover_systemd::RunResult;
 use itertools::Itertools;
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::io::Write;
 use std::net::Shutdown;
 use std::os::fd::{AsFd, OwnedFd};
@@ -19,11 +22,16 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::UnixStream;
 use tracing::debug;
 
 /// How much is kept of its standard error.
 const OUTPUT_BYTES_MAX: usize = 8 << 10;
+
+/// restic transfers data if it reads and writes this much in this time. Its counters and timers take less.
+const TRAFFIC_BYTES: u64 = 16 << 10;
+const TRAFFIC_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long it has after SIGINT to remove its lock, in microseconds.
 const STOP_TIMEOUT_US: u64 = 10_000_000;
@@ -47,6 +55,7 @@ pub(super) struct Restic<'a> {
     commands: Mutex<Vec<OwnedFd>>,
     /// The file with its variables. Every user can read the properties of a unit.
     environment: String,
+    pub(super) progress: Progress,
 }
 
 impl<'a> Restic<'a> {
@@ -77,7 +86,8 @@ impl<'a> Restic<'a> {
         }
         let program = programs::find("restic", None)?.to_string_lossy().into_owned();
         let file = EnvironmentFile::new(format!("{}/restic-{}", facts.runtime, running.name), &repository.variables());
-        let restic = Self { running, access, program, commands: Mutex::default(), environment: file.path };
+        let (commands, progress) = Default::default();
+        let restic = Self { running, access, program, commands, environment: file.path, progress };
         // The directory is in memory.
         let created = std::fs::File::options().write(true).create_new(true).mode(0o600).open(&restic.environment);
         let written = created.and_then(|mut created| created.write_all(file.content.as_bytes()));
@@ -101,10 +111,19 @@ impl<'a> Restic<'a> {
         }
     }
 
-    /// Runs a command without input, and drops its output.
+    /// Runs a command without input. Each new line of its output counts as progress.
     pub(super) async fn run(&self, arguments: &[&str], timeout: Duration) -> Result<(), String> {
-        self.read(arguments, timeout, |mut from| async move {
-            tokio::io::copy(&mut from, &mut tokio::io::sink()).await.map(drop).map_err(|error| error.to_string())
+        self.read(arguments, timeout, |from| async move {
+            let (mut lines, mut before) = (BufReader::new(from).split(b'\n'), Vec::new());
+            while let Some(line) = lines.next_segment().await.map_err(|error| error.to_string())? {
+                // A counter is printed regularly, after the time in brackets: `[0:10] 50.00%  2 / 4 packs repacked`.
+                let counter = line.rsplit(|byte| *byte == b']').next().unwrap_or_default();
+                if counter != before {
+                    before = counter.to_vec();
+                    self.progress.advance(0);
+                }
+            }
+            Ok(())
         })
         .await
         .map(drop)
@@ -153,13 +172,20 @@ impl<'a> Restic<'a> {
             let (properties, mut streams) = (self.properties(arguments, timeout), [None, None, Some(pipe.as_fd())]);
             streams[descriptor] = Some(of_unit.as_fd());
             let run = self.running.systemd.run_with_streams(&name, &properties, streams);
-            let (result, output) = output.keeping(OUTPUT_BYTES_MAX).of(run).await;
+            let watch = |errors: &[u8]| {
+                let errors = String::from_utf8_lossy(errors);
+                self.progress.set_retried(is_retrying(&errors).then(|| self.access.reason(&errors)));
+            };
+            let (result, output) = output.keeping(OUTPUT_BYTES_MAX).watching(run, watch).await;
             let what = match result.map_err(|error| error_chain(&error))? {
                 // `talk` sees the end only now, so the reason of a failure is always restic's.
                 RunResult::Succeeded => {
                     return of_unit.shutdown(Shutdown::Both).map(|()| output).map_err(|error| error.to_string());
                 }
-                RunResult::Failed(unit) if unit.result == "timeout" => format!("got no result in {} s", timeout.as_secs()),
+                RunResult::Failed(unit) if unit.result == "timeout" && !is_retrying(&output) => {
+                    return Err(format!("the destination has not responded for {} s", timeout.as_secs()));
+                }
+                RunResult::Failed(unit) if unit.result == "timeout" => format!("has tried for {} s", timeout.as_secs()),
                 RunResult::Failed(unit) if unit.result != "exit-code" => format!("was killed ({})", unit.result),
                 RunResult::Failed(unit) if output.trim().is_empty() => format!("exited with status {}", unit.exec_main_status),
                 RunResult::Failed(_) => "has failed".to_owned(),
@@ -169,7 +195,31 @@ impl<'a> Restic<'a> {
             let command = if matches!(arguments[0], "unlock" | "cat") { String::new() } else { format!(" {}", arguments[0]) };
             Err(format!("restic{command} {what}: {}", self.access.reason(&output)).trim_end_matches([':', ' ']).to_owned())
         };
-        tokio::try_join!(unit, talk(own)).map(|(errors, ())| errors)
+        self.progress.advance(0);
+        let result = tokio::select! {
+            result = async { tokio::try_join!(unit, talk(own)) } => result.map(|(errors, ())| errors),
+            never = self.watch_traffic(&name) => match never {},
+        };
+        self.progress.stop_waiting();
+        result
+    }
+
+    /// Tells a slow destination from one that hangs. The agent may not look at a restic that writes a directory, which has more capabilities.
+    async fn watch_traffic(&self, unit: &str) -> Infallible {
+        let counted = async || {
+            let pid = self.running.systemd.describe(unit).await.ok()??.main_pid?;
+            let counters = tokio::fs::read_to_string(format!("/proc/{pid}/io")).await.ok()?;
+            counters.lines().filter_map(|line| line.split_once("char: ")?.1.parse::<u64>().ok()).sum1::<u64>()
+        };
+        let mut before = 0;
+        loop {
+            tokio::time::sleep(TRAFFIC_INTERVAL).await;
+            if let Some(bytes) = counted().await
+                && bytes.saturating_sub(std::mem::replace(&mut before, bytes)) >= TRAFFIC_BYTES
+            {
+                self.progress.note_traffic();
+            }
+        }
     }
 
     /// Each command has its own, because systemd takes a moment to unload that of the one before.
@@ -184,8 +234,11 @@ impl<'a> Restic<'a> {
         let own = vec![
             ("ExecStart", exec(words.collect_vec())),
             ("EnvironmentFiles", V::Files(vec![self.environment.clone()])),
-            // For ssh.
-            ("Environment", V::Texts(vec![format!("PATH={}", programs::DIRECTORIES.join(":"))])),
+            // The path is for ssh. Commands without `--quiet` print their counters every 5 s.
+            (
+                "Environment",
+                V::Texts(vec![format!("PATH={}", programs::DIRECTORIES.join(":")), "RESTIC_PROGRESS_FPS=0.2".to_owned()]),
+            ),
             ("KillSignal", V::I32(nix::libc::SIGINT)),
             ("TimeoutStopUSec", V::U64(STOP_TIMEOUT_US)),
             // No memory is reserved for it, and it can be repeated.

@@ -38,10 +38,15 @@ impl Output {
     }
 
     /// Reads while `command` runs, and returns its result with the end of the output.
-    pub(crate) async fn of<T>(mut self, command: impl Future<Output = T>) -> (T, String) {
+    pub(crate) async fn of<T>(self, command: impl Future<Output = T>) -> (T, String) {
+        self.watching(command, |_| {}).await
+    }
+
+    /// The same, and `watch` gets the end of the output whenever that grows.
+    pub(crate) async fn watching<T>(mut self, command: impl Future<Output = T>, watch: impl FnMut(&[u8])) -> (T, String) {
         let result = tokio::select! {
             result = command => result,
-            never = self.read() => match never {},
+            never = self.read(watch) => match never {},
         };
         // The pipe may stay open in systemd, so this does not wait for its end.
         let mut rest = vec![0; READ_BYTES];
@@ -51,13 +56,14 @@ impl Output {
         (result, String::from_utf8_lossy(&self.last).into_owned())
     }
 
-    async fn read(&mut self) -> Infallible {
+    async fn read(&mut self, mut watch: impl FnMut(&[u8])) -> Infallible {
         loop {
             self.last.reserve(READ_BYTES);
             if !matches!(self.pipe.read_buf(&mut self.last).await, Ok(1..)) {
                 return std::future::pending().await;
             }
             self.shorten();
+            watch(&self.last);
         }
     }
 

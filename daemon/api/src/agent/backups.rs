@@ -19,10 +19,13 @@ pub struct NodeBackup {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
 pub enum BackupOrder {
-    /// Removes the locks of killed processes, or creates the repository.
+    /// Removes the locks of killed processes, or creates the repository if it [is missing](crate::restic::errors::is_missing).
     Open {
         /// Whether the destination may be empty. Otherwise an empty directory is taken for one whose file system is not mounted.
         may_be_empty: bool,
+        /// Whether it fails in place of creating the repository.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        must_exist: bool,
     },
     /// Reads the repository. It fails sooner than other orders if the destination is gone.
     Test {
@@ -41,10 +44,13 @@ pub enum BackupOrder {
         id: String,
         /// The leader's time.
         now: Timestamp,
+        /// The last change of a definition, a secret or a token. The mark records it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        changed_at: Option<Timestamp>,
         /// What its archives are.
         source: BackupSource,
     },
-    /// Removes snapshots, and all data that no snapshot has.
+    /// Removes snapshots. Without any, it removes all data that no snapshot has, for which it may have to upload some again.
     Forget {
         /// Their ids.
         snapshots: Vec<String>,

@@ -70,6 +70,9 @@ pub enum TransferReport {
         steps: u64,
         /// Whether it waits for the disk in a call that shows no progress.
         waits_for_disk: bool,
+        /// Set while the destination of backups holds it up: the cause.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        obstacle: Option<String>,
     },
     /// The writers are about to be frozen. The agent does not pass this on.
     Freezing,

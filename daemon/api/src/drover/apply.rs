@@ -1,7 +1,7 @@
 //! Applying sets of app and job definitions.
 
 use super::{ApiVersion, Time, ValidationError};
-use crate::{chronos, notifier, v2};
+use crate::{chronos, notifier, template, v2};
 use drover_core::model::time::Timestamp;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
@@ -62,6 +62,17 @@ impl ApplyRequest {
         let (_, notifiers) = notifier::read_applied(&self.notifiers);
         let to_error = |(path, message): (&str, &str)| ValidationError { path: path.to_owned(), message: message.to_owned() };
         apps.iter().chain(jobs.iter()).chain(notifiers.iter()).map(to_error).collect_vec()
+    }
+
+    /// Warns of valid values that are probably read in another way than they were meant.
+    pub fn doubts(&self) -> Vec<String> {
+        let apps = self.apps.iter().map(|app| ("app", &app["id"], app));
+        let all = apps.chain(self.jobs.iter().map(|job| ("job", &job["name"], job)));
+        let doubts = all.flat_map(|(kind, name, definition)| {
+            let name = name.as_str().unwrap_or_default();
+            template::backup::doubts(&definition["backup"]).map(move |doubt| format!("{kind} {name}: {doubt}"))
+        });
+        doubts.collect_vec()
     }
 }
 

@@ -14,7 +14,7 @@ pub struct Backups {
     /// Where backups go; missing before `drover backups init`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<BackupDestination>,
-    /// The masters, and each instance that has volumes or backups.
+    /// The masters, each instance that has volumes or backups, and each app or job that writes paths of its node.
     pub backups: Vec<BackupSet>,
     /// What this leader works on, and the last that it has finished.
     pub operations: Vec<BackupOperation>,
@@ -32,6 +32,9 @@ pub struct BackupDestination {
     /// Whether this cluster is a rehearsal, which only reads it.
     #[serde(default)]
     pub is_rehearsal: bool,
+    /// Why the last regular test of it has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }
 
 /// The backups of one instance, or of the masters.
@@ -65,7 +68,7 @@ pub struct BackupSet {
     /// When a check has last succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checked_at: Option<Time>,
-    /// Why the last backup has failed, or else the last check.
+    /// Why the destination holds up an operation in progress, or else why the last backup or check has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// Why expired backups were not removed.
@@ -74,6 +77,9 @@ pub struct BackupSet {
     /// What the last backup has found that somebody else has done to the repository.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+    /// The paths of its node that it writes. No backup has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unsaved_paths: Vec<String>,
 }
 
 /// The state of a [`BackupSet`].
@@ -81,7 +87,7 @@ pub struct BackupSet {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum BackupState {
-    /// Its last backup or check has failed.
+    /// Its last backup or check has failed, or the destination holds up the present one.
     Failed,
     /// A backup has been due for an hour.
     Late,
@@ -89,6 +95,10 @@ pub enum BackupState {
     Missing,
     /// Its last backup has succeeded.
     Saved,
+    /// Its last backup has succeeded, but it also has `unsavedPaths`.
+    Partial,
+    /// It has `unsavedPaths`, and no volume with data.
+    Unsaved,
     /// Its definition has `backup = false`.
     Off,
     /// Its volumes or its definition no longer exist. Its backups stay.
@@ -106,6 +116,8 @@ impl BackupState {
             Self::Late => "late",
             Self::Missing => "missing",
             Self::Saved => "saved",
+            Self::Partial => "partial",
+            Self::Unsaved => "unsaved",
             Self::Off => "off",
             Self::Kept => "kept",
             Self::Unknown => "unknown",
@@ -123,14 +135,14 @@ pub struct BackupGeneration {
     pub bytes: u64,
 }
 
-/// A backup, a check or a restore of one instance. A change of the leader aborts it, and the new leader does not list it.
+/// A backup, a check, a restore or a deletion for one instance. A change of the leader aborts it, and the new leader does not list it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct BackupOperation {
     /// Its id.
     pub id: String,
-    /// `backup`, `check` or `restore`.
+    /// `backup`, `check`, `restore` or `deletion`.
     pub kind: String,
     /// The name of its [`BackupSet`]; for a restore, that of the target.
     pub name: String,
@@ -148,6 +160,9 @@ pub struct BackupOperation {
     /// What it waits for, how a backup was made consistent, warnings about a restore, or why the operation has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Why the destination holds it up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
 }
 
 /// The operations that a request has started. `GET /backups` has their progress.
@@ -190,7 +205,7 @@ pub struct DestinationSet {
     pub key: Option<String>,
 }
 
-/// Request to make or to check backups. The body is optional.
+/// Request to make or to check backups, or to cancel what is in progress. The body is optional.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -224,6 +239,24 @@ pub struct RestoreRequest {
     pub dry_run: bool,
 }
 
+/// Request to delete backups. It needs either `at` or `all`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct BackupDeletion {
+    /// Whose backups: an app with all its instances, `APP:INSTANCE`, a job, or `@masters`.
+    pub name: String,
+    /// Those that were made in exactly this second.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<Time>,
+    /// All, also incomplete ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all: bool,
+    /// Only responds with what would be deleted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
 /// The backups in the [status](super::Status).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -239,4 +272,10 @@ pub struct BackupStatus {
     pub missing: Vec<String>,
     /// The number of all these.
     pub missing_count: u32,
+    /// The first paths of nodes that apps and jobs write, and that no backup has: `/srv/photos of /photos/app`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unsaved: Vec<String>,
+    /// The number of all these.
+    #[serde(default)]
+    pub unsaved_count: u32,
 }

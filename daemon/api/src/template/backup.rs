@@ -8,6 +8,7 @@ use drover_core::model::schedule::{self, Schedule};
 use drover_core::model::task_options::TaskOptions;
 use drover_core::model::time::{Millis, Timestamp};
 use serde::Serialize;
+use serde_json::Value;
 use std::ops::RangeInclusive;
 
 const COMMAND_BYTES_MAX: usize = 16 << 10;
@@ -114,6 +115,23 @@ pub(crate) fn check(policy: &BackupPolicy, options: &TaskOptions, path: &str, er
     }
 }
 
+/// Warns of durations in `backup` that have no unit or are below an hour. The numbers beside them count days and months, and restic
+/// takes `6m` for six months.
+pub(crate) fn doubts(backup: &Value) -> impl Iterator<Item = String> {
+    let members = [("keep.within", &backup["keep"]["within"]), ("check", &backup["check"])];
+    members.into_iter().filter_map(|(name, value)| {
+        let seconds = value.as_f64().or_else(|| Some(units::duration(value.as_str()?)?.as_secs_f64()))?;
+        let read = match seconds as u64 {
+            whole if whole >= 60 && whole % 60 == 0 && value.is_string() => units::count(whole / 60, "minute"),
+            whole => units::count(whole, "second"),
+        };
+        // A `check` of 0 means none.
+        let is_doubtful = (value.is_number() || seconds < 3600.0) && (seconds > 0.0 || name != "check");
+        is_doubtful
+            .then(|| format!("backup.{name} = {value} is read as {read}; for days write \"7d\", and for six months \"180d\""))
+    })
+}
+
 fn read_keep(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Keep {
     at.reject_unknown();
     let default = Keep::default();
@@ -153,7 +171,7 @@ mod tests {
     use super::*;
     use crate::read::{Dialect, Reading};
     use drover_core::model::volume::VolumeRequest;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     /// What the API shows, or the errors.
     fn shown(backup: &Value, volumes: usize) -> Result<Value, String> {
@@ -179,6 +197,20 @@ mod tests {
         ] {
             assert_eq!(shown(&backup, 1).as_ref(), Ok(&expected));
             assert!(expected.is_null() || shown(&expected, 1) == Ok(expected.clone()), "{expected}");
+        }
+    }
+
+    #[test]
+    fn a_retention_without_a_unit_or_below_an_hour_gets_a_warning() {
+        for (backup, expected) in [
+            (json!({"keep": {"within": 7}}), "backup.keep.within = 7 is read as 7 seconds"),
+            (json!({"keep": {"within": 86400}}), "backup.keep.within = 86400 is read as 86400 seconds"),
+            (json!({"keep": {"within": "6m"}}), "backup.keep.within = \"6m\" is read as 6 minutes"),
+            (json!({"check": "1m"}), "backup.check = \"1m\" is read as 1 minute"),
+            (json!({"keep": {"within": "1h", "daily": 7}, "check": 0, "maxFreeze": 5}), ""),
+            (json!(false), ""),
+        ] {
+            assert_eq!(doubts(&backup).collect::<String>().split(';').next(), Some(expected));
         }
     }
 

@@ -1,7 +1,9 @@
-//! When the backups and checks of a [subject](BackupSubject) are due, and which backups expire.
+//! When the backups and checks of a [subject](BackupSubject) are due, in which order they run, and which backups expire.
 
-use crate::model::backup::{BackupFailure, BackupPolicy, BackupSubject, CHECK_DEFAULT, Keep};
+use crate::model::backup::{BackupFailure, BackupPolicy, BackupRecord, BackupSubject, CHECK_DEFAULT, Keep};
+use crate::model::ids::AppId;
 use crate::model::time::{Millis, Timestamp, clock_was_set_back};
+use crate::model::volume::VolumeOwner;
 use crate::state::ClusterState;
 use itertools::Itertools;
 use jiff::tz::TimeZone;
@@ -21,6 +23,11 @@ const PAUSE_MAX: Millis = Millis::from_secs(3600);
 /// Backups of instances cause one of the masters at most this often.
 const MASTERS_PAUSE: Millis = Millis::from_secs(3600);
 
+/// Changes cause one at most this often. Each uploads the whole archive, so the pause after a large one is longer.
+const CHANGES_PAUSE: Millis = Millis::from_secs(60);
+const CHANGES_BYTES_PER_SECOND: u64 = 256 << 10;
+
+const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 86_400_000;
 
 /// What the leader does with the backups of a subject.
@@ -34,6 +41,45 @@ pub enum Work {
 
 /// When the next backup of a subject is due, whatever has failed since. `None`: it gets none.
 pub fn due_at(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> Option<Timestamp> {
+    Some(slot_of(state, subject, now)?).max(paused_until(state.backups.record_of(subject), now))
+}
+
+/// Until when a subject gets no backup or check by itself, if an operator cancels one now.
+pub fn end_of_pause(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> Timestamp {
+    slot_after(state.backup_policy(subject), now).min(now + PAUSE_MAX)
+}
+
+/// The apps that a subject depends on, also through others. It is saved after them: then no row of a database is newer than the files that
+/// it names.
+pub fn saved_before<'a>(state: &'a ClusterState, subject: &BackupSubject) -> BTreeSet<&'a AppId> {
+    let Some(VolumeOwner::App(id)) = subject.owner() else { return BTreeSet::new() };
+    let (mut found, mut added) = (BTreeSet::new(), Vec::from_iter(state.apps.get(id)));
+    while let Some(record) = added.pop() {
+        let direct =
+            state.dependencies_of(&record.app).flat_map(|path| state.apps.get(path).into_iter().chain(state.apps_below(path)));
+        added.extend(direct.filter(|other| other.app.id != *id && found.insert(&other.app.id)));
+    }
+    found
+}
+
+/// Whether a backup that is due waits for that of a dependency. It waits for one backup of each, and for none that cannot start or whose
+/// attempt has just failed.
+pub fn waits_for_dependency(
+    state: &ClusterState,
+    subject: &BackupSubject,
+    now: Timestamp,
+    can_start: impl Fn(&BackupSubject) -> bool,
+) -> bool {
+    let due_at = due_at(state, subject, now);
+    let volumes = saved_before(state, subject).into_iter().flat_map(|id| state.volumes_of(&VolumeOwner::App(id.clone())));
+    let others = volumes.map(|volume| BackupSubject::Instance { owner: volume.owner.clone(), instance: volume.instance });
+    others.dedup().any(|other| {
+        let saved_at = state.backups.record_of(&other).and_then(|record| record.saved_at);
+        saved_at < due_at.min(Some(now)) && next_work(state, &other, now) == Some(Work::Backup) && can_start(&other)
+    })
+}
+
+fn slot_of(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> Option<Timestamp> {
     let since = state.backups.destination.as_ref().filter(|_| !state.backups.is_rehearsal)?.since;
     let policy = Some(state.backup_policy(subject)).filter(|policy| !policy.is_off)?;
     let record = state.backups.record_of(subject);
@@ -51,7 +97,12 @@ pub fn due_at(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> 
         });
         // Nodes reject a master that is restored with a former authority.
         let rotated_at = state.rotation.authority.as_ref().map(|authority| authority.at).filter(|at| *at > saved_at);
-        return because_of_newer.chain(rotated_at).chain([slot_after(policy, saved_at)]).min();
+        let is_saved = |changed_at: &Timestamp| record.and_then(|record| record.saved_up_to) == Some(*changed_at);
+        let bytes = record.and_then(BackupRecord::newest).map_or(0, |newest| newest.bytes);
+        let pause = Millis::from_secs(bytes / CHANGES_BYTES_PER_SECOND).clamp(CHANGES_PAUSE, MASTERS_PAUSE);
+        // The time of a change is in the future if the clock was set back.
+        let changed_at = state.backups.changed_at.filter(|at| !is_saved(at)).map(|at| at.min(now).max(saved_at + pause));
+        return because_of_newer.chain(rotated_at).chain(changed_at).chain([slot_after(policy, saved_at)]).min();
     }
     let created_at = state.volumes_to_back_up(subject).iter().map(|volume| volume.created_at).max()?;
     let created_at = record.and_then(|record| record.replaced_at).map_or(created_at, |at| at.max(created_at));
@@ -66,6 +117,9 @@ pub fn due_at(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> 
 /// What is to start now.
 pub fn next_work(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> Option<Work> {
     let record = state.backups.record_of(subject);
+    if paused_until(record, now).is_some() {
+        return None;
+    }
     let failure = record.and_then(|record| record.failure.as_ref());
     // One that was requested is repeated too.
     if (due_at(state, subject, now)? <= now || failure.is_some()) && has_paused(failure, now) {
@@ -78,13 +132,23 @@ pub fn next_work(state: &ClusterState, subject: &BackupSubject, now: Timestamp) 
 }
 
 /// Those of the `times` of backups that expire after the one at `newest`. A later one is from before the clock was set back, and stays.
-pub fn expired(times: &[Timestamp], newest: Timestamp, keep: Keep) -> BTreeSet<Timestamp> {
+/// The masters can get one each minute, so they keep all of the last hour, and then one of each hour.
+pub fn expired(subject: &BackupSubject, times: &[Timestamp], newest: Timestamp, keep: Keep) -> BTreeSet<Timestamp> {
     let earlier = times.iter().copied().filter(|at| *at <= newest).sorted_by_key(|at| Reverse(*at)).collect_vec();
     let date = |at: &Timestamp| at.to_jiff().to_zoned(TimeZone::UTC).date();
     let daily = earlier.iter().dedup_by(|a, b| date(a) == date(b)).take(keep.daily as usize);
     let monthly = earlier.iter().dedup_by(|a, b| date(a).first_of_month() == date(b).first_of_month());
-    let kept: BTreeSet<&Timestamp> = daily.chain(monthly.take(keep.monthly as usize)).collect();
-    earlier.iter().filter(|at| newest.since(**at) > keep.within && !kept.contains(at)).copied().collect()
+    let is_within = |at: &Timestamp, span: Millis| newest.since(*at) <= span;
+    let hourly = earlier.iter().dedup_by(|a, b| a.0.div_euclid(HOUR_MS) == b.0.div_euclid(HOUR_MS));
+    let hourly = hourly.filter(|at| is_within(at, keep.within));
+    let kept: BTreeSet<&Timestamp> = hourly.chain(daily).chain(monthly.take(keep.monthly as usize)).collect();
+    let all_within = if *subject == BackupSubject::Masters { MASTERS_PAUSE } else { keep.within };
+    earlier.iter().filter(|at| !is_within(at, all_within) && !kept.contains(at)).copied().collect()
+}
+
+/// The end of a pause in progress. One that is too far ahead is from before the clock was set back.
+fn paused_until(record: Option<&BackupRecord>, now: Timestamp) -> Option<Timestamp> {
+    record?.paused_until.filter(|until| now < *until && *until <= now + PAUSE_MAX)
 }
 
 /// A schedule that has run out is like none.

@@ -1,5 +1,6 @@
 //! Backups of volumes and of the masters. The destination has the backups; the state has its address, and what the leader last saw there.
 
+use crate::model::feature::Feature;
 use crate::model::ids::SecretKeyId;
 use crate::model::schedule::Schedule;
 use crate::model::secret::SealedValue;
@@ -74,6 +75,12 @@ pub struct Backups {
     pub records: Table<String, BackupRecord>,
     /// Whether the cluster is a copy of one that still runs. It has no schedules, notices, orders of certificates or new backups.
     pub is_rehearsal: bool,
+    /// When a definition, a secret or a token has last changed. It increases with each change, whatever the clock says.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_at: Option<Timestamp>,
+    /// The value of `changed_at` when the masters were last restored. They lack what their predecessors changed after that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_up_to: Option<Timestamp>,
 }
 
 /// Where backups go.
@@ -129,6 +136,12 @@ pub struct BackupRecord {
     /// When a restore, an import or an adoption has last replaced one of its volumes. A new record keeps this of the old one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_at: Option<Timestamp>,
+    /// Until then no backup or check starts by itself, because an operator has cancelled one. A new record keeps this too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused_until: Option<Timestamp>,
+    /// For the masters: the [last change](Backups::changed_at) in their last backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved_up_to: Option<Timestamp>,
 }
 
 /// One backup.
@@ -162,6 +175,19 @@ pub enum BackupChange {
     Record { record: BackupRecord, since: Timestamp },
     /// Makes the cluster a rehearsal, permanently.
     Rehearse,
+    /// Sets [`BackupRecord::paused_until`].
+    Pause { subject: BackupSubject, until: Timestamp },
+}
+
+impl BackupChange {
+    /// What a cluster needs for it.
+    pub(crate) fn feature(&self) -> Feature {
+        match self {
+            Self::Pause { .. } => Feature::PromptBackups,
+            Self::Record { record, .. } if record.paused_until.or(record.saved_up_to).is_some() => Feature::PromptBackups,
+            Self::SetDestination { .. } | Self::Record { .. } | Self::Rehearse => Feature::Backups,
+        }
+    }
 }
 
 impl BackupSubject {
@@ -206,18 +232,19 @@ impl Backups {
 impl BackupRecord {
     /// The record of a subject without backups.
     pub fn new(subject: BackupSubject) -> Self {
-        let (generations, saved_at, failure, checked_at, check_failure, prune_error, warning, replaced_at) = Default::default();
         Self {
             subject,
-            generations,
+            generations: Vec::new(),
             earlier: Vec::new(),
-            saved_at,
-            failure,
-            checked_at,
-            check_failure,
-            prune_error,
-            warning,
-            replaced_at,
+            saved_at: None,
+            failure: None,
+            checked_at: None,
+            check_failure: None,
+            prune_error: None,
+            warning: None,
+            replaced_at: None,
+            paused_until: None,
+            saved_up_to: None,
         }
     }
 
@@ -246,6 +273,7 @@ impl fmt::Display for BackupChange {
             Self::SetDestination { destination, .. } => write!(f, "backups go to {}", destination.address),
             Self::Record { record, .. } => write!(f, "{} has {} backups", record.subject, record.generations.len()),
             Self::Rehearse => f.write_str("the cluster is a rehearsal"),
+            Self::Pause { subject, until } => write!(f, "the backups of {subject} pause until {until}"),
         }
     }
 }

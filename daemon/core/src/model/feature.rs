@@ -224,6 +224,8 @@ pub enum Feature {
     OmittedVariables,
     /// Nodes publish ports that they do not offer.
     PortsOnRequest,
+    /// The state records which changes the masters' backup lacks, and which backups an operator has cancelled.
+    PromptBackups,
 }
 
 impl Feature {
@@ -262,6 +264,7 @@ impl Feature {
             EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | ErrorLimits | EarlyRunNumbers | Prefetches
             | RuledOutJobs => 13,
             AppAddresses | Systems | Closures | SecretTemplates => 13,
+            PromptBackups => 14,
         }
     }
 }

@@ -111,6 +111,11 @@ impl VolumeRequest {
         self.of.is_none()
     }
 
+    /// Whether it stays empty, and only keeps services of Compose together that share a path of their node.
+    pub fn is_for_placement(&self) -> bool {
+        self.name.starts_with("at.") && self.path.strip_prefix("/.volumes/") == Some(&self.name)
+    }
+
     /// Whether its task may change the volume. The start of an owner may change the owners of all files, even if it only reads.
     pub fn may_write(&self) -> bool {
         self.is_own() || !self.is_read_only

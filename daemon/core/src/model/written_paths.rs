@@ -6,6 +6,7 @@
 
 use crate::model::app::{App, Constraint, Operator, UnreachableStrategy};
 use crate::model::container::ContainerOptions;
+use crate::model::job::Job;
 use crate::model::sandbox::{SERVICES, plain_path};
 use crate::model::task::{TaskSpec, Workload};
 use crate::model::task_options::TaskOptions;
@@ -32,6 +33,18 @@ impl WrittenPaths {
     pub fn of_app(app: &App) -> Self {
         let options = app.container.as_ref().map(|container| &container.options);
         Self::new(&app.properties, options, &app.options, &|| app.labels.get(SHARED_LABEL).map(String::as_str))
+    }
+
+    /// Those of an app that can have data, also if it shares them. No backup has these.
+    pub fn with_data_of_app(app: &App) -> Self {
+        let options = app.container.as_ref().map(|container| &container.options);
+        Self::new(&app.properties, options, &app.options, &|| Some("/dev"))
+    }
+
+    /// The same for a job.
+    pub fn with_data_of_job(job: &Job) -> Self {
+        let options = job.container.as_ref().map(|container| &container.options);
+        Self::new(&job.properties, options, &job.options, &|| Some("/dev"))
     }
 
     /// Those of a task.

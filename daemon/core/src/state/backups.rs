@@ -1,15 +1,17 @@
 //! The command about [backups](crate::model::backup), and what a rehearsal leaves out.
 
-use super::{ClusterState, EventSink, Rejection};
+use super::{ClusterState, Command, EventSink, Rejection};
 use crate::model::backup::{BackupChange, BackupPolicy, BackupRecord, BackupSubject, Destination};
 use crate::model::event::{Event, EventKind};
+use crate::model::feature::Feature;
 use crate::model::ids::JobName;
 use crate::model::job::StopReason;
 use crate::model::notice::Outbox;
 use crate::model::repair::RepairChange;
 use crate::model::sparse::Unset;
-use crate::model::time::Timestamp;
+use crate::model::time::{Millis, Timestamp};
 use crate::model::volume::{Volume, VolumeOwner};
+use crate::model::written_paths::WrittenPaths;
 use itertools::Itertools;
 use std::sync::Arc;
 
@@ -24,13 +26,38 @@ impl ClusterState {
         policy.unwrap_or(BackupPolicy::unset())
     }
 
-    /// The volumes in the next backup of a subject: those that its definition names, and that a task may have written.
+    /// The volumes in the next backup of a subject: those that its definition names for data, and that a task may have written.
     pub fn volumes_to_back_up(&self, subject: &BackupSubject) -> Vec<&Volume> {
         let BackupSubject::Instance { owner, instance } = subject else { return Vec::new() };
-        self.volumes_of_instance(owner, *instance).filter(|volume| !volume.is_new && self.is_volume_named(volume)).collect_vec()
+        let has_data = |volume: &Volume| self.requests_of(owner).iter().any(|it| it.names(volume) && !it.is_for_placement());
+        self.volumes_of_instance(owner, *instance).filter(|volume| !volume.is_new && has_data(volume)).collect_vec()
     }
 
-    /// The instances that have such volumes, in their order. Takes time for each volume.
+    /// The paths of its nodes that an app or a job writes. They are in no backup.
+    pub fn unsaved_paths(&self, owner: &VolumeOwner) -> WrittenPaths {
+        let paths = match owner {
+            VolumeOwner::App(id) => self.apps.get(id).map(|record| WrittenPaths::with_data_of_app(&record.app)),
+            VolumeOwner::Job { name, .. } => {
+                self.options_of(owner).and(self.jobs.get(name)).map(|entry| WrittenPaths::with_data_of_job(&entry.job))
+            }
+        };
+        paths.unwrap_or_default()
+    }
+
+    /// The apps and jobs that have such paths. Takes time for each app and job.
+    pub fn owners_of_unsaved_paths(&self) -> impl Iterator<Item = VolumeOwner> {
+        let apps = self.apps.values().map(|record| &record.app).filter(|app| !WrittenPaths::with_data_of_app(app).is_empty());
+        let jobs = self.jobs.values().map(|entry| &entry.job).filter(|job| !WrittenPaths::with_data_of_job(job).is_empty());
+        apps.map(|app| VolumeOwner::App(app.id.clone())).chain(jobs.map(VolumeOwner::of_job))
+    }
+
+    /// When a definition, a secret or a token has last changed. `None` if the cluster does not record that.
+    pub fn last_change(&self) -> Option<Timestamp> {
+        let is_recorded = self.backups.destination.is_some() && self.has(Feature::PromptBackups);
+        is_recorded.then(|| self.backups.changed_at.unwrap_or(self.definitions_changed_at))
+    }
+
+    /// The instances that have volumes to back up, in their order. Takes time for each volume.
     pub fn instances_to_back_up(&self) -> impl Iterator<Item = BackupSubject> {
         let numbers = self.index.volumes.iter().flat_map(|(owner, ids)| ids.keys().map(move |(number, _)| (owner, *number)));
         let instances = numbers.dedup().map(|(owner, instance)| BackupSubject::Instance { owner: owner.clone(), instance });
@@ -56,12 +83,44 @@ impl ClusterState {
                 return Err(Rejection::Stale("the destination of backups".to_owned()));
             }
             BackupChange::Record { record, .. } => {
-                let replaced_at = self.backups.record_of(&record.subject).and_then(|old| old.replaced_at);
-                self.backups.records.insert(record.subject.key(), BackupRecord { replaced_at, ..record.clone() });
+                let old = self.backups.record_of(&record.subject);
+                let (replaced_at, paused_until) = (old.and_then(|old| old.replaced_at), old.and_then(|old| old.paused_until));
+                self.backups.records.insert(record.subject.key(), BackupRecord { replaced_at, paused_until, ..record.clone() });
+            }
+            BackupChange::Pause { subject, until } => {
+                let old = self.backups.record_of(subject).cloned().unwrap_or_else(|| BackupRecord::new(subject.clone()));
+                self.backups.records.insert(subject.key(), BackupRecord { paused_until: Some(*until), ..old });
             }
             BackupChange::Rehearse => self.start_rehearsal(events),
         }
         Ok(())
+    }
+
+    /// Makes a backup of the masters due if a command that was applied has changed what a user would miss after their restore.
+    pub(super) fn note_unsaved_change(&mut self, command: &Command) {
+        let would_be_missed = matches!(
+            command,
+            Command::ChangeApps { .. }
+                | Command::ChangeGroups { .. }
+                | Command::PutJob { .. }
+                | Command::RemoveJob { .. }
+                | Command::SetOwners { .. }
+                | Command::ChangeNotifier { .. }
+                | Command::SetQuotas { .. }
+                | Command::SetRoleWeight { .. }
+                | Command::PutSecret { .. }
+                | Command::RemoveSecret { .. }
+                | Command::PutPrincipal { .. }
+                | Command::RemovePrincipal { .. }
+        );
+        if would_be_missed && self.last_change().is_some() {
+            self.backups.changed_at = self.backups.changed_at.map(|before| before + Millis(1)).max(Some(command.at()));
+        }
+    }
+
+    /// The lost masters may have had later changes, and backups of data that belongs to these.
+    pub(super) fn note_restore_of_masters(&mut self) {
+        self.backups.restored_up_to = self.last_change();
     }
 
     /// Sets the same destination with other keys. Another recovery key has empty repositories, so all backups are due.

@@ -64,7 +64,7 @@ impl Command {
             }),
             Self::SetNetwork { .. } | Self::AssignSubnet { .. } => used.add(Feature::ClusterNetwork),
             Self::ChangeKeys { .. } => used.add(Feature::Rotations),
-            Self::ChangeBackups { .. } => used.add(Feature::Backups),
+            Self::ChangeBackups { change, .. } => used.add(change.feature()),
             Self::ChangeCertificates { change: CertificateChange::SetHost { to: Some(to), .. }, .. }
                 if !to.to_revoke.is_empty() =>
             {

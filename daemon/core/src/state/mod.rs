@@ -420,7 +420,10 @@ impl ClusterState {
         let mut events = EventSink { at: command.at(), by: by.map(str::to_owned), events: Vec::new() };
         let result = self.dispatch(command, &mut events);
         if result.is_ok() {
-            command.members().iter().for_each(|command| self.record_declaration(command));
+            for member in command.members() {
+                self.record_declaration(member);
+                self.note_unsaved_change(member);
+            }
         }
         self.update_coverage(&events.events);
         self.update_app_addresses(&events.events);

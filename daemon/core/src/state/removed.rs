@@ -61,6 +61,7 @@ impl ClusterState {
             self.revoke_node(id, at);
         }
         self.forget_transfers();
+        self.note_restore_of_masters();
         self.forget_present_pins();
         self.app_range.iter_mut().for_each(|range| Arc::make_mut(range).record_recovery());
         if self.has(Feature::TokenUpkeep) {

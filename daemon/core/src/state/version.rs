@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The newest cluster version that this release supports. It also reads all older ones.
-pub const STATE_VERSION: u32 = 13;
+pub const STATE_VERSION: u32 = 14;
 
 /// Whether this process plays the next release.
 static IS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);

@@ -81,6 +81,8 @@ struct Side {
     reported_at: Instant,
     steps: u64,
     waits_for_disk: bool,
+    /// Why the destination of backups holds it up.
+    obstacle: watch::Sender<Option<String>>,
     is_done: bool,
 }
 
@@ -156,16 +158,18 @@ impl Agents {
     }
 
     /// Has a node carry out a step of a backup. `output` gets the bytes that it sends. Returns what it has done for a consistent state.
+    /// `obstacle` has a sentence while the destination holds it up.
     pub(crate) async fn run_backup(
         self: &Arc<Self>,
         node: &AgentInfo,
         backup: NodeBackup,
         input: Body,
-        progress: &watch::Sender<TransferProgress>,
+        (progress, obstacle): (&watch::Sender<TransferProgress>, &watch::Sender<Option<String>>),
         mut output: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<Option<String>, TransferError> {
-        let (side, Opened { mut from_agent, to_agent }) =
+        let (mut side, Opened { mut from_agent, to_agent }) =
             self.ask(&node.id, &node.host, NodeQuery::Backup(Box::new(backup))).await?;
+        side.obstacle = obstacle.clone();
         to_agent.send(input).ok();
         let mut sides = [side];
         let reports = async {
@@ -245,7 +249,16 @@ impl Agents {
 impl Side {
     fn new(host: &str, reports: Stream) -> Self {
         let (host, unread, reported_at) = (host.to_owned(), BytesMut::new(), Instant::now());
-        Self { host, reports, unread, reported_at, steps: 0, waits_for_disk: false, is_done: false }
+        Self {
+            host,
+            reports,
+            unread,
+            reported_at,
+            steps: 0,
+            waits_for_disk: false,
+            obstacle: watch::Sender::default(),
+            is_done: false,
+        }
     }
 
     fn sentence(&self, reason: &str) -> String {
@@ -277,6 +290,7 @@ impl Side {
 impl Drop for Side {
     fn drop(&mut self) {
         self.reports.agents.transfers().remove(self.reports.name());
+        self.obstacle.send_replace(None);
     }
 }
 
@@ -292,7 +306,8 @@ async fn follow(
         let is_shown = index + 1 == sides.len();
         let side = &mut sides[index];
         let reported = match report {
-            Ok(TransferReport::Running { progress, steps, waits_for_disk }) => {
+            Ok(TransferReport::Running { progress, steps, waits_for_disk, obstacle }) => {
+                side.obstacle.send_replace(obstacle.map(|cause| side.sentence(&cause)));
                 if (steps, waits_for_disk) != (side.steps, side.waits_for_disk) {
                     (side.steps, side.waits_for_disk, advanced_at) = (steps, waits_for_disk, Instant::now());
                 }
@@ -318,7 +333,9 @@ async fn follow(
         if advanced_at.elapsed() > limit {
             let hosts = sides.iter().map(|side| side.host.as_str()).collect_vec().join(" and ");
             let minutes = limit.as_secs() / 60;
-            return Err(TransferError::Interrupted(format!("the transfer on {hosts} made no progress for {minutes} minutes")));
+            let obstacle = sides.iter().find_map(|side| side.obstacle.borrow().clone());
+            let stalled = || format!("the transfer on {hosts} made no progress for {minutes} minutes");
+            return Err(TransferError::Interrupted(obstacle.unwrap_or_else(stalled)));
         }
     }
     Ok(None)

@@ -4,15 +4,16 @@ use crate::clock;
 use drover_api::drover::Time;
 use drover_api::restic::{self, Backup};
 use drover_core::decide::backups::expired;
-use drover_core::model::backup::{BackupRecord, GENERATIONS_MAX, Generation, Keep};
+use drover_core::model::backup::{BackupRecord, BackupSubject, GENERATIONS_MAX, Generation, Keep};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 
-/// Most snapshots that are removed after one backup. Their ids are arguments of restic.
-const FORGOTTEN_MAX: usize = 1000;
+/// Most snapshots that one order removes. Their ids are arguments of restic.
+pub(super) const FORGOTTEN_MAX: usize = 1000;
 
 /// What a repository has.
+#[derive(Default)]
 pub(crate) struct Listing {
     /// The newest first.
     pub(crate) backups: Vec<Backup>,
@@ -31,8 +32,8 @@ impl Listing {
 
     /// Leaves out what other copies of this cluster have written since its own first backup. Earlier ones are those of its predecessors.
     pub(crate) fn without_foreign(mut self, state: &ClusterState) -> Self {
-        let (own, at) = (new_id(state, ""), |backup: &Backup| backup.generation.map(|generation| generation.at));
-        let is_own = |backup: &Backup| backup.id.starts_with(&own);
+        let at = |backup: &Backup| backup.generation.map(|generation| generation.at);
+        let is_own = |backup: &Backup| is_own(state, backup);
         let Some(first) = self.backups.iter().filter(|backup| is_own(backup)).filter_map(at).min() else { return self };
         self.foreign_at = self.backups.iter().filter(|backup| !is_own(backup)).filter_map(at).filter(|at| *at > first).max();
         if self.foreign_at.is_some() {
@@ -58,6 +59,16 @@ pub(super) fn new_id(state: &ClusterState, unique: &str) -> String {
     format!("{}-{unique}", state.first_generation)
 }
 
+/// Whether these masters have made a backup since they were last restored.
+pub(crate) fn is_own(state: &ClusterState, backup: &Backup) -> bool {
+    backup.id.starts_with(&new_id(state, ""))
+}
+
+/// The ids of all their snapshots.
+pub(super) fn snapshots_of<'a>(backups: impl Iterator<Item = &'a Backup>) -> Vec<String> {
+    backups.flat_map(Backup::snapshots).map(|snapshot| snapshot.id.clone()).collect_vec()
+}
+
 pub(super) fn set_generations(record: &mut BackupRecord, backups: &[Backup]) {
     record.generations = backups.iter().filter_map(|backup| backup.generation).take(GENERATIONS_MAX).collect_vec();
     // Somebody has emptied the destination, so a backup is due.
@@ -66,17 +77,26 @@ pub(super) fn set_generations(record: &mut BackupRecord, backups: &[Backup]) {
 
 /// The snapshots of the backups that have expired or were never completed. Only those count whose volumes are all among the present ones,
 /// whose lasting ids are `hosts`: the backups of a deleted volume may be all that is left of it.
-pub(super) fn to_forget(backups: &[Backup], newest: Generation, hosts: &[&str], keep: Keep) -> Vec<String> {
+pub(super) fn to_forget(
+    subject: &BackupSubject,
+    backups: &[Backup],
+    newest: Generation,
+    hosts: &[&str],
+    keep: Keep,
+) -> Vec<String> {
     let own = backups.iter().filter(|backup| backup.snapshots().all(|snapshot| hosts.contains(&snapshot.hostname.as_str())));
-    let expired = expired(&own.clone().filter_map(|backup| Some(backup.generation?.at)).collect_vec(), newest.at, keep);
+    let expired =
+        expired(subject, &own.clone().filter_map(|backup| Some(backup.generation?.at)).collect_vec(), newest.at, keep);
     let forgotten = own
         .filter(|backup| backup.is_useless() || backup.generation.is_some_and(|generation| expired.contains(&generation.at)));
-    forgotten.flat_map(Backup::snapshots).map(|snapshot| snapshot.id.clone()).take(FORGOTTEN_MAX).collect_vec()
+    snapshots_of(forgotten)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use drover_core::model::ids::AppId;
+    use drover_core::model::volume::VolumeOwner;
     use serde_json::json;
 
     #[test]
@@ -100,7 +120,8 @@ mod tests {
         });
         let backups = restic::backups(json!(snapshots.collect_vec()).to_string().as_bytes()).unwrap();
         let keep = Keep { within: Millis(0), daily: 0, monthly: 0 };
-        assert_eq!(to_forget(&backups, generation(4), &["data", "log"], keep), ["3", "3", "4"]);
+        let subject = BackupSubject::Instance { owner: VolumeOwner::App(AppId::parse("/db").unwrap()), instance: 0 };
+        assert_eq!(to_forget(&subject, &backups, generation(4), &["data", "log"], keep), ["3", "3", "4"]);
     }
 
     #[test]

@@ -1,10 +1,14 @@
-//! A backup, a check or a restore, as clients follow it.
+//! A backup, a check, a restore or a deletion, as clients follow it.
 
 use crate::clock;
 use drover_api::agent::TransferProgress;
 use drover_api::drover::{BackupGeneration, BackupOperation};
 use drover_core::model::backup::{BackupSubject, Generation};
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+/// The reason of an operation that an operator has ended.
+pub(super) const CANCELLED: &str = "it was cancelled";
 
 /// What an operation does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,6 +16,7 @@ pub(crate) enum Kind {
     Backup,
     Check,
     Restore,
+    Deletion,
 }
 
 pub(crate) struct Operation {
@@ -21,6 +26,9 @@ pub(crate) struct Operation {
     pub(crate) subject: BackupSubject,
     /// Whose repository it uses.
     pub(crate) source: BackupSubject,
+    pub(super) cancellation: CancellationToken,
+    /// Why the destination holds it up.
+    pub(super) obstacle: watch::Sender<Option<String>>,
     status: watch::Sender<Status>,
 }
 
@@ -32,6 +40,7 @@ struct Status {
     /// One for each stream.
     streams: Vec<watch::Receiver<TransferProgress>>,
     message: Option<String>,
+    awaited: Option<String>,
     result: Option<Result<(), String>>,
 }
 
@@ -41,13 +50,19 @@ impl Kind {
             Self::Backup => "backup",
             Self::Check => "check",
             Self::Restore => "restore",
+            Self::Deletion => "deletion",
         }
     }
 }
 
 impl Operation {
     pub(crate) fn new(kind: Kind, subject: BackupSubject, source: BackupSubject) -> Self {
-        Self { id: clock::new_id(), kind, subject, source, status: watch::Sender::default() }
+        let (cancellation, obstacle, status) = Default::default();
+        Self { id: clock::new_id(), kind, subject, source, cancellation, obstacle, status }
+    }
+
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        self.obstacle.borrow().clone()
     }
 
     pub(crate) fn is_waiting(&self) -> bool {
@@ -64,14 +79,14 @@ impl Operation {
     }
 
     pub(crate) fn wait_for(&self, what: Option<String>) {
-        self.status.send_modify(|status| status.message = what.map(|what| format!("waits for {what}")));
+        self.status.send_modify(|status| status.awaited = what.map(|what| format!("waits for {what}")));
     }
 
     pub(crate) fn start_on(&self, node: &str) {
-        self.status.send_modify(|status| (status.node, status.message) = (Some(node.to_owned()), None));
+        self.status.send_modify(|status| (status.node, status.awaited) = (Some(node.to_owned()), None));
     }
 
-    /// Sets the backup that it reads or has made, and how that was made consistent, or the warnings of a restore.
+    /// Sets the backup that it reads or has made, and how that was made consistent, or what else a user should know.
     pub(crate) fn set_backup(&self, backup: Generation, message: Option<String>) {
         self.status.send_modify(|status| (status.backup, status.message) = (Some(backup), message));
     }
@@ -85,12 +100,19 @@ impl Operation {
         self.status.send_modify(|status| status.result = Some(result));
     }
 
+    /// As the response to a dry run.
+    pub(crate) fn to_plan(&self) -> BackupOperation {
+        BackupOperation { step: "planned".to_owned(), ..self.to_api() }
+    }
+
     pub(crate) fn to_api(&self) -> BackupOperation {
         let status = self.status.borrow();
         let (step, message) = match &status.result {
             Some(Ok(())) => ("succeeded", status.message.clone()),
             Some(Err(why)) => ("failed", Some(why.clone())),
-            None => (if status.node.is_some() { "running" } else { "waiting" }, status.message.clone()),
+            None => {
+                (if status.node.is_some() { "running" } else { "waiting" }, status.awaited.clone().or(status.message.clone()))
+            }
         };
         BackupOperation {
             id: self.id.clone(),
@@ -101,6 +123,7 @@ impl Operation {
             backup: status.backup.map(generation_to_api),
             bytes: status.streams.iter().map(|stream| stream.borrow().bytes).sum(),
             message,
+            obstacle: self.obstacle(),
         }
     }
 }

@@ -2,12 +2,12 @@ use super::*;
 use crate::model::agent::test_agent;
 use crate::model::app::{App, Program};
 use crate::model::backup::{BackupChange, BackupRecord, Destination, Generation};
-use crate::model::ids::{AgentId, AppId, SecretKeyId, VolumeId};
+use crate::model::ids::{AgentId, AppId, Role, SecretKeyId, VolumeId};
 use crate::model::secret::SealedValue;
 use crate::model::volume::{Volume, VolumeOwner, VolumeRequest};
 use crate::model::volume_change::VolumeChange;
 use crate::model::volume_transfer::{Phase, Transfer};
-use crate::state::{AppRecord, Command, Rejection};
+use crate::state::{AppRecord, ClusterVersion, Command, Rejection};
 use proptest::prelude::*;
 
 fn minute(number: i64) -> Timestamp {
@@ -128,6 +128,100 @@ fn the_masters_follow_a_first_backup_immediately_and_later_ones_hourly() {
 }
 
 #[test]
+fn the_masters_follow_a_change_within_a_minute_unless_their_archive_is_large() {
+    let weigh = |at| Command::SetRoleWeight { role: Role::any(), weight_milli: 2000, at: minute(at) };
+    for (version, megabytes, changed_at, expected) in [
+        (14, 1, 200, 201),
+        (14, 1, 250, 250),
+        (14, 150, 201, 210),
+        (14, 9000, 201, 260),
+        (14, 1, 9000, 300),
+        (13, 1, 250, 1440),
+    ] {
+        let mut state = cluster(BackupPolicy::default());
+        state.version = ClusterVersion(version);
+        let mut masters = saved(BackupSubject::Masters, &[200]);
+        masters.generations[0].bytes = megabytes << 20;
+        record(&mut state, masters.clone());
+        state.apply(&weigh(changed_at)).result.unwrap();
+        assert_eq!(due_at(&state, &BackupSubject::Masters, minute(300)), Some(minute(expected)), "{megabytes} at {changed_at}");
+
+        let saved_up_to = state.backups.changed_at;
+        record(&mut state, BackupRecord { saved_up_to, ..masters });
+        assert_eq!(due_at(&state, &BackupSubject::Masters, minute(300)), Some(minute(1440)));
+        // A change in the same millisecond is not in that backup.
+        state.apply(&weigh(changed_at)).result.unwrap();
+        assert_eq!(due_at(&state, &BackupSubject::Masters, minute(300)) < Some(minute(1440)), version == 14);
+    }
+}
+
+#[test]
+fn a_cancelled_backup_is_not_repeated_before_its_pause_is_over() {
+    let mut state = cluster(BackupPolicy::default());
+    let until = end_of_pause(&state, &db(), minute(2000));
+    change(&mut state, BackupChange::Pause { subject: db(), until }).unwrap();
+    record(&mut state, saved(db(), &[110]));
+    // At 1500 the clock was set back.
+    for (now, expected) in [(2000, None), (2059, None), (2060, Some(Work::Backup)), (1500, Some(Work::Backup))] {
+        assert_eq!(next_work(&state, &db(), minute(now)), expected, "{now}");
+    }
+    assert_eq!(end_of_pause(&state, &db(), minute(1430)), minute(1440));
+}
+
+#[test]
+fn an_app_waits_for_one_backup_of_what_it_depends_on() {
+    let mut state = cluster(BackupPolicy::default());
+    for (name, dependency) in [("/api", "/db"), ("/web", "/api")] {
+        let mut record = AppRecord::clone(&state.apps["/db"]);
+        (record.app.id, record.app.dependencies) = (AppId::parse(name).unwrap(), [dependency.to_owned()].into());
+        state.apps.insert(record.app.id.clone(), record);
+    }
+    let owner = VolumeOwner::App(AppId::parse("/web").unwrap());
+    let volume = Volume { id: VolumeId::new("w"), owner: owner.clone(), ..state.volumes.values().next().unwrap().clone() };
+    state.volumes.insert(volume.id.clone(), volume);
+    state.rebuild_indexes();
+    let web = BackupSubject::Instance { owner, instance: 0 };
+    record(&mut state, saved(web.clone(), &[110]));
+    let failure = Some(BackupFailure { at: minute(1445), count: 1, why: String::new() });
+    for (of_db, can_start, expected) in [
+        (saved(db(), &[110]), true, true),
+        (saved(db(), &[110]), false, false),
+        (saved(db(), &[1441, 110]), true, false),
+        (BackupRecord { failure, ..saved(db(), &[110]) }, true, false),
+    ] {
+        record(&mut state, of_db.clone());
+        assert_eq!(waits_for_dependency(&state, &web, minute(1445), |_| can_start), expected, "{of_db:?}");
+        assert!(!waits_for_dependency(&state, &db(), minute(1445), |_| true));
+    }
+}
+
+#[test]
+fn a_volume_for_placement_gets_no_backup_and_the_paths_of_the_node_are_named() {
+    let mut state = cluster(BackupPolicy::default());
+    let volume = Volume { name: "at.srv".into(), ..state.volumes.values().next().unwrap().clone() };
+    state.volumes.insert(volume.id.clone(), volume);
+    let app = &mut state.apps.get_mut("/db").unwrap().app;
+    app.options.volumes = vec![VolumeRequest { name: "at.srv".into(), path: "/.volumes/at.srv".into(), ..Default::default() }];
+    app.properties.insert("ReadWritePaths".into(), "/srv/photos /mnt/nas /run/dbus /dev/net/tun".into());
+    app.labels.insert(crate::model::written_paths::SHARED_LABEL.into(), "/mnt/nas".into());
+    state.rebuild_indexes();
+    assert_eq!(state.instances_to_back_up().count(), 0);
+    let paths = state.owners_of_unsaved_paths().map(|owner| format!("{owner} {}", state.unsaved_paths(&owner)));
+    assert_eq!(paths.collect_vec(), ["/db /mnt/nas /srv/photos"]);
+}
+
+#[test]
+fn two_days_of_changes_leave_the_masters_one_backup_for_each_hour_before_the_last() {
+    let mut times = Vec::new();
+    for at in (0..2 * 1440).map(minute) {
+        times.push(at);
+        let gone = expired(&BackupSubject::Masters, &times, at, Keep::default());
+        times.retain(|at| !gone.contains(at));
+    }
+    assert_eq!(times.len(), 61 + 23);
+}
+
+#[test]
 fn failures_pause_and_checks_follow_backups() {
     let failed = |count| Some(BackupFailure { at: minute(2000), count, why: String::new() });
     let (old, fresh) = (saved(db(), &[110]), saved(db(), &[1990]));
@@ -165,7 +259,7 @@ fn a_year_of_hourly_backups_leaves_a_day_14_days_and_6_months() {
     let mut times = Vec::new();
     for at in (0..365 * 24).map(|hour| minute(hour * 60)) {
         times.push(at);
-        let gone = expired(&times, at, Keep::default());
+        let gone = expired(&db(), &times, at, Keep::default());
         times.retain(|at| !gone.contains(at));
     }
     let days = times.iter().map(|at| at.to_string()[5..10].to_owned()).dedup().join(" ");
@@ -180,6 +274,6 @@ proptest! {
     ) {
         let times = hours.iter().map(|hour| minute(hour * 60)).collect_vec();
         let keep = Keep { within: Millis::from_secs(within * 3600), daily, monthly };
-        prop_assert!(expired(&times, times[0], keep).iter().all(|at| *at + keep.within < times[0]));
+        prop_assert!(expired(&db(), &times, times[0], keep).iter().all(|at| *at + keep.within < times[0]));
     }
 }

@@ -3,6 +3,7 @@
 //!
 //! With `If-Match`, nothing changes unless each app and job has one of the given versions; with `If-None-Match: *`, unless all are new.
 
+mod backup_warnings;
 mod changes;
 mod definitions;
 mod errors;
@@ -161,6 +162,8 @@ fn plan(
     ProposeError::check_cluster_version(state, &plan.commands)?;
     plan.warnings.extend(job_warnings::of(state, &plan.commands));
     plan.warnings.extend(network_warnings::of(state, &plan.commands));
+    plan.warnings.extend(backup_warnings::of(&plan.commands));
+    plan.warnings.extend(request.doubts());
     let response = changes::response(state, definitions, &plan);
     Ok(ApplyPlan { commands: plan.commands, response, fits: plan.fits, owner_scope: plan.owner_scope })
 }

@@ -6,14 +6,16 @@ use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{ApiVersion, BackupOperations, BackupRequest};
 use drover_consensus::ProposeError;
-use drover_core::decide::backups::Work;
+use drover_core::decide::backups::{Work, saved_before};
 use drover_core::model::backup::BackupSubject;
 use drover_core::model::principal::Grant;
+use drover_core::model::volume::VolumeOwner;
 use drover_core::requests::access::{self, Forbidden, Object, Verb};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::sync::Arc;
 
+pub(super) mod deletion;
 pub(super) mod destination;
 pub(super) mod restore;
 
@@ -24,9 +26,7 @@ pub(super) fn start(api: &Api, caller: &Caller, work: Work, body: &[u8]) -> Resu
     let mut subjects = state.instances_to_back_up().chain([BackupSubject::Masters]).collect_vec();
     if let Some(name) = &name {
         subjects.retain(|subject| subject.is_named(name));
-        subjects.first().ok_or_else(|| {
-            unknown(name).because("only an app or a job has backups, once a task has started with a volume of its own")
-        })?;
+        subjects.first().ok_or_else(|| without_volumes(&state, name))?;
         subjects.iter().try_for_each(|subject| check_grant(&caller.grant, subject))?;
     } else {
         let has_some =
@@ -45,12 +45,36 @@ pub(super) fn start(api: &Api, caller: &Caller, work: Work, body: &[u8]) -> Resu
         return Err(ProblemResponse::conflict(format!("{subject} has no backup with the present recovery key"))
             .remedy(format!("drover backups create {subject}")));
     }
+    // An app has more dependencies than each of these.
+    subjects.sort_by_cached_key(|subject| (subject.owner().is_none(), saved_before(&state, subject).len()));
     let mut operations = Vec::new();
     for subject in subjects {
         // So that their backup lists those of the instances.
         let after = if subject == BackupSubject::Masters { operations.clone() } else { Vec::new() };
         operations.push(api.backups.start(work, subject, after));
     }
+    Ok(started(&operations))
+}
+
+/// Ends what is in progress.
+pub(super) async fn cancel(api: &Api, caller: &Caller, body: &[u8]) -> Result<BackupOperations, ProblemResponse> {
+    let BackupRequest { name } = if body.is_empty() { BackupRequest::default() } else { parse(body)? };
+    let mut operations = api.backups.operations();
+    operations.retain(|one| !one.is_finished());
+    if let Some(name) = &name {
+        operations.retain(|one| one.subject.is_named(name));
+        operations.iter().try_for_each(|one| check_grant(&caller.grant, &one.subject))?;
+        let is_known = |state: &ClusterState| {
+            let recorded = state.backups.records.values().map(|record| record.subject.clone());
+            recorded.chain(state.instances_to_back_up()).chain([BackupSubject::Masters]).any(|subject| subject.is_named(name))
+        };
+        if operations.is_empty() && !api.read(is_known) {
+            return Err(unknown(name));
+        }
+    } else {
+        operations.retain(|one| check_grant(&caller.grant, &one.subject).is_ok());
+    }
+    api.backups.cancel(&operations).await;
     Ok(started(&operations))
 }
 
@@ -63,6 +87,16 @@ fn started(operations: &[Arc<Operation>]) -> BackupOperations {
 
 fn unknown(name: &str) -> ProblemResponse {
     ProblemResponse::not_found(format!("instance {name} with volumes")).remedy("drover backups list")
+}
+
+fn without_volumes(state: &ClusterState, name: &str) -> ProblemResponse {
+    let is_named = |owner: &VolumeOwner| BackupSubject::Instance { owner: owner.clone(), instance: 0 }.is_named(name);
+    unknown(name).because(match state.owners_of_unsaved_paths().find(is_named) {
+        Some(owner) => {
+            format!("it writes {} on its node, and paths of the node are not backed up", state.unsaved_paths(&owner))
+        }
+        None => "only an app or a job has backups, once a task has started with a volume of its own".to_owned(),
+    })
 }
 
 /// Who may write an app or a job may read and change its data.

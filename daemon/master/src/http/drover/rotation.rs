@@ -108,7 +108,7 @@ pub(super) async fn take_recovery_key(api: &Api, caller: &Caller, body: &[u8]) -
     let (_, state) = api.consensus.copy();
     if !state.rotation.has_unsaved_key {
         return Err(ProblemResponse::not_found("recovery key that has not been shown")
-            .remedy("drover cluster rotate --recovery-key   # makes a new one"));
+            .remedy("drover cluster rotate --save-key NEW_FILE   # makes a new one"));
     }
     let key = api.backups.vault(&state).map_err(ProblemResponse::conflict)?.key;
     Ok(UnsavedKey { api_version: ApiVersion, id: key.id().to_owned(), key: Some(key.to_text()) })

@@ -180,6 +180,8 @@ async fn respond(
         Drover::SetDestination => ok::<r::SetDestination>(&backups::destination::set(api, caller, &body).await?),
         Drover::CreateBackups => ok::<r::CreateBackups>(&backups::start(api, caller, Work::Backup, &body)?),
         Drover::CheckBackups => ok::<r::CheckBackups>(&backups::start(api, caller, Work::Check, &body)?),
+        Drover::CancelBackups => ok::<r::CancelBackups>(&backups::cancel(api, caller, &body).await?),
+        Drover::DeleteBackups => ok::<r::DeleteBackups>(&backups::deletion::start(api, caller, &body)?),
         Drover::RestoreBackup => ok::<r::RestoreBackup>(&backups::restore::start(api, caller, &body).await?),
         Drover::ListVolumes => ok::<r::ListVolumes>(&run_blocking(api, move |api| volumes::list(api, &parameters)).await?),
         Drover::ShowVolume => ok::<r::ShowVolume>(&volumes::show(api, id)?),
@@ -287,6 +289,7 @@ pub(in crate::http) fn decide_on(
         Drover::SetDestination => backups::destination::read_request(body).map(|_| Vec::new()),
         Drover::RotateKeys => rotation::read_request(body).map(|_| Vec::new()),
         Drover::RestoreBackup => parse(body).and_then(|request| backups::restore::pairs(state, &request)).map(|_| Vec::new()),
+        Drover::DeleteBackups => parse(body).and_then(|request| backups::deletion::plan(state, &request)).map(|_| Vec::new()),
         Drover::OfferClosures => closures::read_offer(body).map(|_| Vec::new()),
         Drover::PullImage => images::read_request(body).map(|_| Vec::new()),
         Drover::ShowSchedule => schedule::upcoming(state, &query(head), now).map(|_| Vec::new()),
@@ -307,7 +310,8 @@ pub(in crate::http) fn decide_on(
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
         | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove | Drover::AdoptVolume
         | Drover::ShowRotation | Drover::RemoveCompromised | Drover::TakeRecoveryKey
-        | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups | Drover::ListClosures | Drover::UploadClosures
+        | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups | Drover::CancelBackups
+        | Drover::ListClosures | Drover::UploadClosures
         | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier

@@ -1,7 +1,7 @@
 //! `PUT /backups/destination`: tests a destination from the nodes, and seals its credentials in the state.
 
 use super::reject_rehearsal;
-use crate::backups::steps::Remote;
+use crate::backups::remote::Remote;
 use crate::backups::{Vault, able_nodes};
 use crate::clock;
 use crate::http::api::Api;
@@ -10,7 +10,7 @@ use crate::http::drover::views;
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::agent::BackupOrder;
 use drover_api::drover::{ApiVersion, DestinationRequest, DestinationSet, ValidationError};
-use drover_api::restic::Access;
+use drover_api::restic::{Access, Repository};
 use drover_consensus::ProposeError;
 use drover_core::model::backup::BackupSubject;
 use drover_core::model::feature::Feature;
@@ -24,12 +24,14 @@ use std::collections::BTreeSet;
 const NODES_MAX: usize = 8;
 
 pub(in crate::http::drover) async fn set(api: &Api, caller: &Caller, body: &[u8]) -> Result<DestinationSet, ProblemResponse> {
-    let (access, given) = read_request(body)?;
+    let (access, at_home, given) = read_request(body)?;
     let mut unsaved_key = api.backups.setting_up.lock().await;
     let (_, state) = api.consensus.copy();
     ProposeError::require(state.version, Feature::Backups)?;
     reject_rehearsal(&state)?;
-    let (before, address) = (state.backups.destination.as_deref(), access.shown());
+    let before = state.backups.destination.as_deref();
+    let access = at_home.filter(|_| before.is_none_or(|before| before.address != access.shown())).unwrap_or(access);
+    let address = access.shown();
     let present = api.backups.vault(&state).ok();
     let known = match (given, &present) {
         // A machine may still declare a key that has been stolen since.
@@ -56,8 +58,10 @@ pub(in crate::http::drover) async fn set(api: &Api, caller: &Caller, body: &[u8]
     Ok(DestinationSet { api_version: ApiVersion, destination: shown, key: is_new.then(|| vault.key.to_text()) })
 }
 
-/// The destination, and the key if the request has one.
-pub(in crate::http::drover) fn read_request(body: &[u8]) -> Result<(Access, Option<RecoveryKey>), ProblemResponse> {
+/// The destination, what it means [unless it is the present one](Access::at_home), and the key if the request has one.
+pub(in crate::http::drover) fn read_request(
+    body: &[u8],
+) -> Result<(Access, Option<Access>, Option<RecoveryKey>), ProblemResponse> {
     let DestinationRequest { repository, env, key } = parse(body)?;
     let (access, parsed) = (Access::new(&repository, env), key.as_deref().and_then(RecoveryKey::parse));
     let of_key = (key.is_some() && parsed.is_none()).then(|| ValidationError {
@@ -65,9 +69,27 @@ pub(in crate::http::drover) fn read_request(body: &[u8]) -> Result<(Access, Opti
         message: "must be a recovery key as `drover backups init` or `drover backups key` prints it".to_owned(),
     });
     match (access, of_key) {
-        (Ok(access), None) => Ok((access, parsed)),
+        (Ok(access), None) => Ok((access.clone(), access.at_home(&repository), parsed)),
         (access, of_key) => Err(ProblemResponse::invalid(access.err().into_iter().flatten().chain(of_key).collect_vec())),
     }
+}
+
+/// Creates the masters' repository if it is missing. If it had backups, a new repository first has to prove that the destination shows its files.
+async fn open_or_create(state: &ClusterState, vault: &Vault, remote: &Remote) -> Result<(), String> {
+    const CREATE: BackupOrder = BackupOrder::Open { may_be_empty: true, must_exist: false };
+    if remote.unlock(true).await? {
+        return Ok(());
+    }
+    let is_present = state.backups.destination.as_ref().is_some_and(|present| present.address == vault.access.shown());
+    if is_present && state.backups.record_of(&BackupSubject::Masters).is_some_and(|record| !record.generations.is_empty()) {
+        let name = format!("test-{}", clock::new_id());
+        let test = remote.beside(Repository { access: vault.access.clone(), password: vault.key.password_of(&name), name });
+        test.order(CREATE).await?;
+        if !test.unlock(true).await? {
+            return Err("it does not show a file that it has just accepted, so it may hide the backups too".to_owned());
+        }
+    }
+    remote.order(CREATE).await
 }
 
 /// One node opens or creates the masters' repository, and then all read it and write to it. Returns whether it has a backup.
@@ -91,7 +113,7 @@ async fn test(api: &Api, state: &ClusterState, vault: &Vault) -> Result<bool, Pr
     if remotes.len() == 1 {
         first.order(BackupOrder::TestApart).await.map_err(failed)?;
     }
-    first.order(BackupOrder::Open { may_be_empty: true }).await.map_err(failed)?;
+    open_or_create(state, vault, first).await.map_err(failed)?;
     let (listing, tests) =
         tokio::join!(first.list(), join_all(remotes.iter().map(|remote| remote.order(BackupOrder::Test { writes: false }))));
     let errors = tests.into_iter().filter_map(Result::err).join("\n");

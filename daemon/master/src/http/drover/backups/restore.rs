@@ -1,17 +1,19 @@
 //! `POST /backups/restore`: finds the backups from the nodes that are to get them, and only then stops the instances, all together.
 
 use super::{check_grant, started, unknown};
-use crate::backups::Vault;
-use crate::backups::listing::Listing;
+use crate::backups::listing::{Listing, is_own};
 use crate::backups::operation::{Kind, Operation};
-use crate::backups::steps::{Remote, Replaced};
+use crate::backups::remote::Remote;
+use crate::backups::restore::Replaced;
+use crate::backups::{Vault, able_nodes};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::drover::volumes::{self, node_for_restore};
 use crate::http::problem::{ProblemResponse, parse};
-use drover_api::drover::{BackupOperations, RestoreRequest, Time};
+use drover_api::drover::{ApiVersion, BackupOperations, RestoreRequest, Time};
 use drover_api::restic::{self, Backup};
+use drover_core::decide::restores::{self, RestorePlan, is_newer_than_masters, is_scaled_away};
 use drover_core::model::agent::Agent;
 use drover_core::model::backup::{BackupSubject, Generation};
 use drover_core::model::one_off::OneOffKind;
@@ -23,6 +25,18 @@ use std::time::Duration;
 
 /// How long a request waits, after a restore of the masters, until the former nodes have connected or are unreachable.
 const NODES_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The restore of one instance, before it is proposed.
+struct Planned {
+    operation: Arc<Operation>,
+    generation: Generation,
+    warnings: Vec<String>,
+    /// Keeps prunes away.
+    reader: Option<Arc<BackupSubject>>,
+    remote: Remote,
+    replaced: Vec<Replaced>,
+    is_privileged: bool,
+}
 
 pub(in crate::http::drover) async fn start(
     api: &Api,
@@ -38,34 +52,41 @@ pub(in crate::http::drover) async fn start(
     // Each instance is planned on the state with the imports of those before it.
     let (_, mut state) = api.consensus.copy();
     let vault = api.backups.vault(&state).map_err(ProblemResponse::conflict)?;
-    let (mut commands, mut planned) = (Vec::new(), Vec::new());
+    let (mut commands, mut planned, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
     for (source, target) in pairs {
         let BackupSubject::Instance { owner, instance } = &target else { continue };
         let cannot = |why: String| ProblemResponse::conflict(format!("{target} cannot be restored")).because(why);
         let reader = (!request.dry_run).then(|| api.backups.readers.add(&source));
-        let bytes = state.backups.record_of(&source).and_then(|record| record.newest()).map_or(0, |last| last.bytes);
-        let node = node_for_restore(&state, owner, *instance, request.node.as_deref(), bytes)?.clone();
-        let (remote, listing) = open(api, &state, &vault, &node, &source, request.at).await.map_err(|why| match bytes {
-            0 => cannot(format!("the masters know no backup of {source}, and {why}")).remedy("drover backups list"),
-            _ => cannot(why),
-        })?;
+        let node = node_for(&state, &source, (owner, *instance), request.node.as_deref())?.clone();
+        let (remote, listing) = open(api, &state, &vault, &node, &source, request.at).await.map_err(cannot)?;
         let listing = if request.of_any_cluster { listing } else { listing.without_foreign(&state) };
-        let (backup, generation) = listing.newest(request.at).ok_or_else(|| {
+        let Some((backup, generation)) = listing.newest(request.at) else {
+            listing.warning.clone().map_or(Ok(()), |why| Err(cannot(why)))?;
             let until = request.at.map(|at| format!(" up to {at}")).unwrap_or_default();
-            cannot(format!("{source} has no backup{until}")).remedy(format!("drover backups list {source}"))
-        })?;
-        let mut warnings = warnings(&state, (owner, *instance), backup)?;
-        warnings.extend(listing.warning.clone());
-        let skipped =
-            restic::newest(&listing.backups, request.at).map(|(_, newest)| newest.at).filter(|at| *at > generation.at);
-        warnings.extend(skipped.map(|at| format!("there is one of {at}, which is in the future and needs --at")));
-        let newer = listing.foreign_at.filter(|at| *at > generation.at);
-        warnings
-            .extend(newer.map(|at| format!("another copy of this cluster has made one at {at}, which needs --of-any-cluster")));
+            let why = format!("{source} has no backup{until}");
+            let failure = cannot(why.clone()).remedy(format!("drover backups list {source}"));
+            skipped.push((format!("{why}, so {target} stays as it is"), failure));
+            continue;
+        };
+        let before = state.clone();
+        let archives = backup.archives.iter().filter_map(|archive| Some((archive.file().strip_suffix(".tar")?, archive)));
+        let archives = archives.filter(|(name, _)| drover_api::check_volume_name(name).is_ok()).collect_vec();
+        let saved = archives.iter().map(|(name, _)| *name).collect_vec();
+        let plan = restores::plan(&before, owner, *instance, &saved);
+        // The name is probably misspelt.
+        if saved.is_empty() || (request.into.is_some() && !plan.is_used && !is_undefined(&state, owner)) {
+            return Err(cannot(format!(
+                "the backup has the volumes {}, and {owner} has none of these names",
+                saved.join(", ")
+            )));
+        }
+        let mut warnings = about_backup(&state, &source, &listing, (backup, generation), request.at);
+        warnings.extend(
+            (request.into.is_none() && source != target).then(|| "it is from when the job had another group".to_owned()),
+        );
+        warnings.extend(about_target(&state, (owner, *instance), &plan));
         let (id, mut replaced) = (clock::new_id(), Vec::new());
-        for archive in &backup.archives {
-            let name = archive.file().strip_suffix(".tar").filter(|name| is_wanted(&state, owner, name));
-            let Some(name) = name else { continue };
+        for (name, from) in plan.volumes {
             let (volume, transfer, change) =
                 volumes::start_restore(&state, (owner, *instance, name), &node, (&id, clock::new_id(), clock::now()))?;
             let command = Command::ChangeVolumes { change: Box::new(change), at: clock::now() };
@@ -73,28 +94,54 @@ pub(in crate::http::drover) async fn start(
             state.apply(&command).result.map_err(|rejection| cannot(rejection.to_string()))?;
             commands.push(command);
             let progress = api.volume_transfers.track(transfer.copy_of(&volume.id));
-            replaced.push(Replaced { volume, transfer, archive: archive.clone(), progress });
+            let archive = archives.iter().find(|(name, _)| Some(*name) == from).map(|(_, archive)| (*archive).clone());
+            replaced.push(Replaced { volume, transfer, archive, progress });
         }
         let operation = Arc::new(Operation::new(Kind::Restore, target, source));
         operation.start_on(&node.info.host);
-        operation.set_backup(generation, (!warnings.is_empty()).then(|| warnings.join("; ")));
         replaced.iter().for_each(|one| operation.count(&one.progress));
-        planned.push((operation, reader, remote, replaced, !backup.is_of_command));
+        let (remote, is_privileged) = (remote.serving(&operation), !backup.is_of_command);
+        planned.push(Planned { operation, generation, warnings, reader, remote, replaced, is_privileged });
     }
-    let mut response = started(&planned.iter().map(|(operation, ..)| Arc::clone(operation)).collect_vec());
+    // Instances that were added since must not keep the others from their backups.
+    let Some(first) = planned.first_mut() else {
+        return Err(skipped.into_iter().next().map_or_else(|| unknown(&request.name), |(_, failure)| failure));
+    };
+    first.warnings.extend(skipped.into_iter().map(|(warning, _)| warning));
+    for Planned { operation, generation, warnings, .. } in &planned {
+        operation.set_backup(*generation, (!warnings.is_empty()).then(|| warnings.join("; ")));
+    }
+    let operations = planned.iter().map(|one| Arc::clone(&one.operation)).collect_vec();
     if request.dry_run {
-        response.operations.iter_mut().for_each(|operation| "planned".clone_into(&mut operation.step));
-        return Ok(response);
+        return Ok(BackupOperations {
+            api_version: ApiVersion,
+            operations: operations.iter().map(|one| one.to_plan()).collect(),
+        });
     }
+    let response = started(&operations);
     api.propose(caller, Command::Atomic(commands)).await?;
-    for (operation, reader, remote, replaced, is_privileged) in planned {
-        let backups = Arc::clone(&api.backups);
+    for Planned { operation, reader, remote, replaced, is_privileged, .. } in planned {
+        let (backups, running) = (Arc::clone(&api.backups), Arc::clone(&operation));
         api.backups.spawn(&operation, async move {
             let _reader = reader;
-            backups.restore(remote, replaced, is_privileged).await
+            backups.restore(&running, remote, replaced, is_privileged).await
         });
     }
     Ok(response)
+}
+
+/// The node that gets the data of an instance. One that its app no longer has needs none where it could run.
+fn node_for<'a>(
+    state: &'a ClusterState,
+    source: &BackupSubject,
+    (owner, instance): (&VolumeOwner, u32),
+    wanted: Option<&str>,
+) -> Result<&'a Agent, ProblemResponse> {
+    let bytes = state.backups.record_of(source).and_then(|record| record.newest()).map_or(0, |last| last.bytes);
+    node_for_restore(state, owner, instance, wanted, bytes).or_else(|problem| {
+        let roomiest = able_nodes(state).max_by_key(|agent| state.free_on(&agent.info.id).total().disk_bytes);
+        roomiest.filter(|_| wanted.is_none() && is_scaled_away(state, owner, instance)).ok_or(problem)
+    })
 }
 
 /// The repository with the newest backup up to a time: that of the present recovery key, or else that of a former one.
@@ -106,9 +153,9 @@ async fn open(
     source: &BackupSubject,
     at: Option<Time>,
 ) -> Result<(Remote, Listing), String> {
-    let list = async |vault: &Vault| {
-        let remote = Remote::new(&api.agents, node, vault.repository_of(source))?;
-        remote.open_and_list().await.map(|listing| (remote, listing))
+    let list = async |with_key: &Vault| {
+        let remote = Remote::new(&api.agents, node, with_key.repository_of(source))?;
+        remote.list_if_any(vault).await.map(|listing| (remote, listing))
     };
     let has_one = |generations: &[Generation]| generations.iter().any(|generation| restic::is_up_to(*generation, at));
     let record = state.backups.record_of(source).filter(|record| !has_one(&record.generations));
@@ -121,10 +168,8 @@ async fn open(
     let (remote, mut listing) = list(&former).await?;
     // A thief of that key could add others.
     listing.backups.retain(|backup| backup.generation.is_some_and(|generation| known.contains(&generation)));
-    let unread = present
-        .err()
-        .filter(|why| !restic::is_missing(why))
-        .map(|why| format!("it has a former recovery key, and none with the present key can be read: {why}"));
+    let unread =
+        present.err().map(|why| format!("it has a former recovery key, and none with the present key can be read: {why}"));
     listing.warning = listing.warning.or(unread);
     Ok((remote, listing))
 }
@@ -132,7 +177,7 @@ async fn open(
 /// The instances whose backups are read, each with the one that gets the data.
 pub(in crate::http::drover) fn pairs(
     state: &ClusterState,
-    RestoreRequest { name, into, .. }: &RestoreRequest,
+    RestoreRequest { name, into, at, .. }: &RestoreRequest,
 ) -> Result<Vec<(BackupSubject, BackupSubject)>, ProblemResponse> {
     if BackupSubject::Masters.is_named(name) {
         return Err(ProblemResponse::conflict("the masters are only restored as a new cluster")
@@ -142,9 +187,20 @@ pub(in crate::http::drover) fn pairs(
         state.backups.records.values().filter(|record| record.newest().is_some()).map(|record| record.subject.clone());
     let mut sources =
         recorded.chain(state.instances_to_back_up()).filter(|one| one.is_named(name)).sorted().dedup().collect_vec();
-    // A job that has changed its group has left backups with its name behind.
     let is_defined = |subject: &BackupSubject| subject.owner().is_some_and(|owner| !state.requests_of(owner).is_empty());
-    if sources.iter().any(is_defined) {
+    let is_job = |subject: &BackupSubject| matches!(subject.owner(), Some(VolumeOwner::Job { .. }));
+    let mut into = into.as_deref();
+    if sources.iter().all(is_job) {
+        // A job that has changed its group has left backups with its name behind. They count if the time is theirs, or there is no other.
+        let rank = |subject: &BackupSubject| {
+            let generations = state.backups.record_of(subject).into_iter().flat_map(|record| record.all());
+            let newest = generations.copied().find(|one| restic::is_up_to(*one, *at));
+            let is_exact = newest.zip(*at).is_some_and(|(newest, at)| restic::is_made_at(newest, at));
+            (is_exact, newest.is_some(), is_defined(subject), newest.map(|newest| newest.at))
+        };
+        sources = Vec::from_iter(sources.into_iter().max_by_key(rank));
+        into = into.or(Some(name.as_str()).filter(|name| state.jobs.contains_key(*name)));
+    } else if sources.iter().any(is_defined) {
         sources.retain(is_defined);
     }
     if sources.is_empty() {
@@ -156,7 +212,7 @@ pub(in crate::http::drover) fn pairs(
         return Err(ProblemResponse::bad_request(format!("{name} does not say whose backups are meant"))
             .remedy("the same command with the first slash of the app; for a job, define it first"));
     }
-    let Some((owner, number)) = into.as_deref().map(|into| volumes::instance_named(state, into)).transpose()? else {
+    let Some((owner, number)) = into.map(|into| volumes::instance_named(state, into)).transpose()? else {
         return Ok(sources.into_iter().map(|source| (source.clone(), source)).collect_vec());
     };
     if number.is_some() && sources.len() > 1 {
@@ -172,33 +228,36 @@ pub(in crate::http::drover) fn pairs(
     Ok(sources.iter().map(|source| (source.clone(), target_of(source))).collect_vec())
 }
 
-/// What else the restore of a backup into an instance does. Fails if the instance would not get one moment of all its volumes.
-fn warnings(
+/// What a user should know about the backup that was chosen.
+fn about_backup(
     state: &ClusterState,
-    (owner, instance): (&VolumeOwner, u32),
-    backup: &Backup,
-) -> Result<Vec<String>, ProblemResponse> {
-    let cannot = |why: String| ProblemResponse::conflict(format!("{owner} cannot be restored")).because(why);
-    let saved = backup.archives.iter().filter_map(|archive| archive.file().strip_suffix(".tar"));
-    let (wanted, unwanted): (Vec<&str>, Vec<&str>) = saved.partition(|name| is_wanted(state, owner, name));
-    if wanted.is_empty() {
-        return Err(cannot(format!("the backup has the volumes {}, and {owner} has none of these names", unwanted.join(", "))));
+    source: &BackupSubject,
+    listing: &Listing,
+    (backup, generation): (&Backup, Generation),
+    at: Option<Time>,
+) -> Vec<String> {
+    let mut warnings = Vec::from_iter(listing.warning.clone());
+    let skipped = restic::newest(&listing.backups, at).map(|(_, newest)| newest.at).filter(|at| *at > generation.at);
+    warnings.extend(skipped.map(|at| format!("there is one of {at}, which is in the future and needs --at")));
+    let newer = listing.foreign_at.filter(|at| *at > generation.at);
+    warnings.extend(newer.map(|at| format!("another copy of this cluster has made one at {at}, which needs --of-any-cluster")));
+    if !is_own(state, backup) && is_newer_than_masters(state, source, generation.at, backup.changed_at) {
+        let lacked = backup.changed_at.map_or("any later change".to_owned(), |at| format!("a change of {at}"));
+        warnings.push(format!(
+            "this data is newer than the restored definitions and secrets, which lack {lacked}: apply your newest files, and set newer \
+             secrets again"
+        ));
     }
-    let mut warnings = unwanted
-        .iter()
-        .map(|name| format!("its volume {name} is left out, because {owner} has none of that name"))
-        .collect_vec();
-    for request in
-        state.requests_of(owner).iter().filter(|request| request.is_own() && !wanted.contains(&request.name.as_str()))
-    {
-        if let Some(volume) = state.volume_of(owner, instance, &request.name) {
-            let remedy = format!("choose another backup, or take {volume} out of the definition, or export and delete it");
-            return Err(cannot(format!("the backup lacks {volume}, which would keep data of another moment")).remedy(remedy));
-        }
-        warnings.push(format!("it lacks the volume {}, which starts empty", request.name));
-    }
-    warnings.extend(is_undefined(state, owner).then(|| format!("no app {owner} is defined, so the volumes wait for one")));
-    let volumes = wanted.iter().filter_map(|name| state.volume_of(owner, instance, name));
+    warnings
+}
+
+/// What else a restore does to the instance that gets it, and to others.
+fn about_target(state: &ClusterState, (owner, instance): (&VolumeOwner, u32), plan: &RestorePlan<'_>) -> Vec<String> {
+    let mut warnings = match is_undefined(state, owner) {
+        true => vec![format!("no app {owner} is defined, so the volumes wait for one")],
+        false => plan.notes.clone(),
+    };
+    let volumes = plan.volumes.iter().filter_map(|(name, _)| state.volume_of(owner, instance, name));
     let others = volumes.flat_map(|volume| state.tasks_of_volume(&volume.id)).filter_map(|task| {
         let name = task.spec.workload.name();
         match task.spec.options.one_off {
@@ -208,15 +267,9 @@ fn warnings(
         }
     });
     warnings.extend(others.unique().map(|other| format!("it also stops {other}")));
-    Ok(warnings)
+    warnings
 }
 
 fn is_undefined(state: &ClusterState, owner: &VolumeOwner) -> bool {
     matches!(owner, VolumeOwner::App(app) if !state.apps.contains_key(app))
-}
-
-/// An app that is not defined yet gets all volumes.
-fn is_wanted(state: &ClusterState, owner: &VolumeOwner, name: &str) -> bool {
-    let is_named = state.requests_of(owner).iter().any(|request| request.is_own() && request.name == name);
-    is_named || (is_undefined(state, owner) && drover_api::check_volume_name(name).is_ok())
 }

@@ -1,0 +1,95 @@
+//! `drover backups init`: sets the destination, and gives the user its recovery key.
+
+use super::view;
+use crate::client::own_code;
+use crate::context::CommandContext;
+use crate::exit::{Exit, Failure};
+use crate::setup::from_backups::{read_env_file, read_key_file};
+use crate::setup::key_file;
+use drover_api::drover::DestinationRequest;
+use drover_api::restic::Access;
+use drover_api::routes;
+use drover_pki::recovery::RecoveryKey;
+use std::path::{Path, PathBuf};
+
+const NEW_KEY: &str = "drover cluster rotate --save-key NEW_FILE";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct InitArgs {
+    /// `s3:…`, `rest:…`, `sftp:…`, or a directory
+    repository: String,
+    /// A file with lines NAME=VALUE, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+    #[arg(long, value_name = "FILE")]
+    env_file: Option<PathBuf>,
+    /// Write the new recovery key to this file, in place of printing it. If the file exists, it must have the present key
+    #[arg(long, value_name = "FILE", conflicts_with = "key_file")]
+    save_key: Option<PathBuf>,
+    /// Use this recovery key, in place of a new one
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+}
+
+pub(super) async fn run(
+    context: &CommandContext,
+    InitArgs { repository, env_file, save_key, key_file }: InitArgs,
+) -> Result<(), Failure> {
+    let mut request = DestinationRequest { repository, env: read_env_file(env_file.as_deref())?, key: None };
+    let given = match &save_key {
+        Some(file) => saved_key(context, file, &request).await?,
+        None => key_file.as_deref().map(read_key_file).transpose()?,
+    };
+    request.key = given.map(|key| key.to_text());
+    let mut reply = context.client.send(routes::SetDestination::at(), &request).await?;
+    let (mut set, screen) = (reply.decode()?, &context.screen);
+    screen.notice(&format!("every volume and the masters are backed up to {}", set.destination.repository));
+    let saved = save_key.as_deref().filter(|_| request.key.is_none()).map(|file| match &set.key {
+        Some(key) => key_file::save(file, key).map(|()| file),
+        // The first response was lost, and the request was repeated.
+        None => Err(Failure::new(Exit::Failed, "the recovery key has not arrived").remedy(NEW_KEY)),
+    });
+    screen.notice(&match (&saved, &set.key, &request.key) {
+        (Some(Ok(file)), ..) => key_file::advice(file),
+        (_, Some(_), _) => "this is the recovery key. It is never shown again: keep it outside the cluster".to_owned(),
+        (_, None, Some(_)) => format!("the recovery key has the id {}", set.destination.key_id),
+        (_, None, None) => {
+            format!(
+                "the recovery key is still the one with {} in its text; if you do not have it: {NEW_KEY}",
+                set.destination.key_id
+            )
+        }
+    });
+    // A key that could not be saved is printed.
+    if let (Some(Ok(_)), Some(members)) = (&saved, reply.json.as_object_mut()) {
+        (set.key, _) = (None, members.remove("key"));
+    }
+    let key = set.key.unwrap_or_default();
+    screen.object(&reply.json, &key, || key.lines().map(|key| format!("{key}\n")).collect())?;
+    saved.transpose()?;
+    view::warn_of_unsaved(context).await;
+    screen.hint("next: drover backups list");
+    Ok(())
+}
+
+/// The present key, if the file of `--save-key` has it. Otherwise it fails unless the request makes a key, and the file can get it.
+async fn saved_key(
+    context: &CommandContext,
+    file: &Path,
+    request: &DestinationRequest,
+) -> Result<Option<RecoveryKey>, Failure> {
+    let present = context.client.read(routes::ListBackups::at().with("name", "@masters")).await?.destination;
+    let is_present = |key: &RecoveryKey| present.as_ref().is_some_and(|present| present.key_id == key.id());
+    // Whatever else is there, the next check reports it.
+    if let Some(key) = file.is_file().then(|| read_key_file(file).ok()).flatten().filter(is_present) {
+        return Ok(Some(key));
+    }
+    let address = Access::new(&request.repository, request.env.clone()).ok().map(|access| access.shown());
+    if let Some(present) = present.filter(|present| Some(&present.repository) == address.as_ref()) {
+        return Err(Failure::new(Exit::Failed, format!("{} does not have the present recovery key", file.display()))
+            .because(format!("the key stays the one with {} in its text, and is never shown again", present.key_id))
+            .remedy(format!(
+                "the same command with the file of that key, or without --save-key; if the key is lost, then {NEW_KEY}"
+            ))
+            .code(own_code::BAD_FILE));
+    }
+    key_file::check_new(file).map(|()| None)
+}
