@@ -83,7 +83,9 @@ pub(crate) async fn overview(context: &CommandContext) -> Result<Exit, Failure> 
     let status = reply.decode()?;
     let screen = &context.screen;
     screen.object(&reply.json, &status.cluster, || page(&status, screen.out, screen.now()))?;
-    if status.agents.total() == 0 {
+    if status.is_catching_up {
+        screen.hint("next: drover masters list --stale");
+    } else if status.agents.total() == 0 {
         screen.hint("next: drover token create, and drover node join on another machine");
     } else if status.apps.total == 0 && status.jobs.total == 0 {
         screen.hint("next: drover apps deploy -f FILE");
@@ -129,6 +131,9 @@ fn page(status: &Status, style: Style, now: Timestamp) -> String {
     );
     let mut out = format!("{} {cluster}  {word}        {leader}\n", style.dot(dot));
 
+    if status.is_catching_up {
+        return out + "  this master has not caught up with the cluster since its start, so it knows no nodes, apps or jobs\n";
+    }
     let (used, total) = (&status.capacity.used, &status.capacity.total);
     let agents = &status.agents;
     let nodes = counts(&[
@@ -138,6 +143,7 @@ fn page(status: &Status, style: Style, now: Timestamp) -> String {
         (agents.unreachable, "unreachable"),
         (agents.absent, "absent"),
         (agents.down, "down"),
+        (agents.awaited, "awaited"),
     ]);
     out.push_str(&format!("  nodes {}", if nodes.is_empty() { "none" } else { &nodes }));
     if total.cpus > 0.0 {
@@ -158,7 +164,8 @@ fn page(status: &Status, style: Style, now: Timestamp) -> String {
         let more = if status.apps.unsettled.len() > unhealthy.len() { ", …" } else { "" };
         out.push_str(&format!(" ({}{more})", unhealthy.join(", ")));
     }
-    let tasks = counts(&[(status.tasks.running, "running"), (status.tasks.staging, "starting")]);
+    let tasks =
+        counts(&[(status.tasks.running, "running"), (status.tasks.staging, "starting"), (status.tasks.awaited, "awaited")]);
     out.push_str(&format!("      tasks {}\n", if tasks.is_empty() { "none" } else { &tasks }));
 
     out.push_str(&format!("  jobs  {}", status.jobs.total));

@@ -104,10 +104,12 @@ export async function read(path, query, { abort, ask = /** @type {any} */ (reque
     if (error instanceof TypeError || late.aborted) connected("lost");
     if (!(error instanceof Problem) || !error.isNoLeader) throw error;
     connected("no-leader");
-    return ask("GET", path, { query: /** @type {Query<"GET", A>} */ ({ ...query, stale: 1 }), signal }).catch(() => {
-      // If this master does not know something, the cluster may still know it. So report the first error.
+    // If this master does not know something, the cluster may still know it. So report the first error.
+    const own = await ask("GET", path, { query: /** @type {Query<"GET", A>} */ ({ ...query, stale: 1 }), signal }).catch(() => {
       throw error;
     });
+    if (/** @type {any} */ (own)?.isCatchingUp) throw error;
+    return own;
   }
 }
 

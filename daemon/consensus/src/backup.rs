@@ -12,8 +12,11 @@ impl Consensus {
     /// Returns a snapshot file that contains at least every entry that is applied on this master now, and the index of its last.
     ///
     /// # Errors
-    /// Consensus has stopped, or the snapshot cannot be written or read.
+    /// This master has not caught up since its start, consensus has stopped, or the snapshot cannot be written or read.
     pub async fn backup(&self) -> io::Result<(u64, Body)> {
+        if !self.catches_up().await {
+            return Err(io::Error::other("this master has not caught up with the cluster since its start"));
+        }
         let wanted = *self.applied().borrow();
         let mut metrics = self.inner.raft.metrics();
         while metrics.borrow_and_update().snapshot.is_none_or(|end| end.index < wanted) {

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::catch_up::CatchUp;
 use crate::events::EventLog;
 use crate::leadership::{Leader, Leadership};
 use crate::network::Network;
@@ -62,6 +63,7 @@ pub(crate) struct Inner {
     pub(crate) proposer: Proposer,
     pub(crate) view: watch::Receiver<View>,
     pub(crate) leadership: watch::Receiver<Leadership>,
+    pub(crate) catch_up: CatchUp,
     pub(crate) is_handing_over: watch::Sender<bool>,
     /// See [`Consensus::write_in_progress`]. It is closed, so that its `wait` returns whenever it is empty.
     pub(crate) writes: TaskTracker,
@@ -119,6 +121,20 @@ impl Consensus {
     /// Clones this master's copy of the replicated state. Returns it after the index of the last applied entry.
     pub fn copy(&self) -> (u64, ClusterState) {
         self.inner.shared.copy()
+    }
+
+    /// Whether this master has applied all that was committed when it started. Until then its state, its events and its history may be
+    /// much older than before the start, so nothing may be concluded from them. A leader has always caught up.
+    pub fn has_caught_up(&self) -> bool {
+        self.inner.catch_up.is_done() || self.inner.leadership.borrow().is_me
+    }
+
+    /// As [`Consensus::has_caught_up`], but waits for that for up to five seconds.
+    pub async fn catches_up(&self) -> bool {
+        if !self.has_caught_up() {
+            self.inner.catch_up.wait().await;
+        }
+        self.has_caught_up()
     }
 
     /// The latest events, and subscriptions to new ones.

@@ -37,6 +37,7 @@ mod wire;
 mod propose;
 mod view;
 
+mod catch_up;
 mod fatal;
 mod handover;
 mod leadership;

@@ -16,7 +16,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use drover_core::model::backup::BackupChange;
-use drover_core::state::{ClusterState, ClusterVersion, Command, supported_version};
+use drover_core::model::feature::Feature;
+use drover_core::state::{ClusterState, ClusterVersion, Command};
 use openraft::{EntryPayload, Membership};
 use serde::Deserialize;
 use tokio::sync::watch;
@@ -37,6 +38,10 @@ const LOCATION: &str = "place";
 
 /// Number of entries in memory at a time. Each may have megabytes.
 const ENTRIES_PER_READ: usize = 32;
+
+/// A recovery keeps the cluster version, so that the masters can still return to the previous release. But below this one, the lost masters
+/// would not be rejected, used join tokens would be valid again, or agents that are newer than the state would ignore their assignments.
+const VERSION_MIN: ClusterVersion = ClusterVersion(Feature::FirstGeneration.version());
 
 /// What an operator requests for the next start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -145,8 +150,14 @@ pub(crate) fn become_only_member(
     }
     let at = clock::now();
     let lost: Vec<String> = nodes.keys().filter(|id| **id != local.id).map(ToString::to_string).collect();
-    // This master is the only one, so the newest version is supported everywhere.
-    let _raised = state.apply(&Command::RaiseVersion { to: ClusterVersion(supported_version()), at });
+    if state.version < VERSION_MIN {
+        tracing::warn!(
+            from = state.version.0,
+            to = VERSION_MIN.0,
+            "raising the cluster version, because a recovery needs that"
+        );
+        let _raised = state.apply(&Command::RaiseVersion { to: VERSION_MIN, at });
+    }
     let _recovered = state.apply(&Command::RecoverCluster { lost: lost.clone(), at });
     if is_rehearsal {
         let _started = state.apply(&Command::ChangeBackups { change: Box::new(BackupChange::Rehearse), at });

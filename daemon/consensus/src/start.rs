@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::catch_up::CatchUp;
 use crate::files::{self, LogIdentity, StoreError};
 use crate::handle::{Consensus, Inner};
 use crate::log::LogStore;
@@ -108,6 +109,7 @@ impl Consensus {
         let is_handing_over = watch::Sender::new(false);
         let leadership =
             leadership::watch(&raft, &network, &settings, view.clone(), is_handing_over.subscribe(), &tracker, stop.clone());
+        let catch_up = CatchUp::watch(&raft, shared.applied.subscribe(), &tracker, stop.clone());
         let writes = TaskTracker::new();
         writes.close();
         let unsupported_entry = watch::Sender::new(None);
@@ -124,6 +126,7 @@ impl Consensus {
             proposer,
             view,
             leadership,
+            catch_up,
             is_handing_over,
             writes,
             fatal,

@@ -201,8 +201,9 @@ impl Closures {
         let mut pause = ROUND_PAUSE;
         loop {
             tokio::time::sleep(pause).await;
-            // Without a leader, the state may be too old to say what is unused.
-            if self.consensus.leadership().borrow().leader.is_none() || !self.is_enabled() {
+            // Otherwise the state may be too old to say what is unused.
+            let is_current = self.consensus.has_caught_up() && self.consensus.leadership().borrow().leader.is_some();
+            if !is_current || !self.is_enabled() {
                 continue;
             }
             let (started, (index, state)) = (Instant::now(), self.consensus.copy());

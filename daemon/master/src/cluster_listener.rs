@@ -259,6 +259,13 @@ impl ClusterListener {
         if path == JOIN_PATH {
             return self.admission.admit(request).await;
         }
+        // An old state admits removed nodes, and lacks tasks, keys and tokens. These paths lead to a leader.
+        let needs_state =
+            !path.starts_with(RAFT_PREFIX) && ![MEMBERS_PATH, SESSION_PATH, RENEW_PATH, SHOW_PATH].contains(&path);
+        if peer.is_some() && needs_state && !self.consensus.catches_up().await {
+            http::body::discard(request);
+            return catching_up();
+        }
         let node = match self.check(peer, path) {
             Ok(peer) => peer,
             Err(problem) => {
@@ -301,7 +308,7 @@ impl ClusterListener {
         if !is_handled_there && self.consensus.read(|state| state.is_revoked(&peer.id)) {
             return Err(ProblemResponse::new(StatusCode::GONE, code::FORBIDDEN, "this node was removed from the cluster")
                 .because(format!("the peer is {peer}"))
-                .remedy("remove its data directory, and let the machine join with a new token"));
+                .remedy("delete only `agent` or `master` in its data directory, which also has the volumes, and let it join with a new token"));
         }
         let wanted = if path.starts_with(AGENT_PREFIX) { Role::Agent } else { Role::Master };
         if ![RENEW_PATH, SHOW_PATH].contains(&path) && peer.role != wanted {
@@ -349,6 +356,14 @@ async fn must_close(permit: Option<&UnauthenticatedPermit>) {
         None => std::future::pending().await,
         Some(permit) => tokio::time::timeout(UNAUTHENTICATED_TIMEOUT, permit.must_close()).await.unwrap_or(()),
     }
+}
+
+/// A master that has forwarded a request sends it to the next leader.
+fn catching_up() -> Response<Body> {
+    let mut response =
+        Response::from(ProblemResponse::no_leader("this master has not caught up with the cluster since its start"));
+    response.headers_mut().insert(http::forward::NOT_LEADER, hyper::header::HeaderValue::from_static("true"));
+    response
 }
 
 fn former_authority() -> ProblemResponse {

@@ -28,9 +28,11 @@ pub(crate) fn page(
 ) -> String {
     observe_process(&mut samples, env!("CARGO_PKG_VERSION"));
     observe_consensus(&mut samples, consensus, config);
-    observe_outbox(&mut samples, &consensus.copy().1, clock::now());
-    observe_leader(&mut samples, consensus, agents, &launch_queue.borrow());
-    observe_state(&mut samples, &consensus.copy().1, clock::now());
+    if consensus.has_caught_up() {
+        observe_outbox(&mut samples, &consensus.copy().1, clock::now());
+        observe_leader(&mut samples, consensus, agents, &launch_queue.borrow());
+        observe_state(&mut samples, &consensus.copy().1, clock::now());
+    }
     drover_telemetry::page(&[metrics::MASTER, drover_consensus::METRICS, PROCESS], samples, format)
 }
 

@@ -54,6 +54,9 @@ pub struct Status {
     /// Number of warnings that are left out: there are at most 20 with one code.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub more_warnings: u32,
+    /// Whether this master has not caught up with the cluster since its start. The response then has no leader, no version and no counts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_catching_up: bool,
 }
 
 /// The leader.
@@ -142,6 +145,9 @@ pub struct AgentCounts {
     /// Agents whose machine was shut down.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub down: u32,
+    /// Agents that have not connected since the masters were restored, and are not unreachable yet.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub awaited: u32,
     /// Those of `up` whose tasks are moved to other nodes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub draining: u32,
@@ -157,7 +163,7 @@ pub struct AgentCounts {
 impl AgentCounts {
     /// Number of all agents.
     pub fn total(&self) -> u32 {
-        self.up + self.unreachable + self.absent + self.down
+        self.up + self.unreachable + self.absent + self.down + self.awaited
     }
 }
 
@@ -306,6 +312,9 @@ pub struct TaskCounts {
     pub running: u32,
     /// Tasks that have been launched but do not run yet.
     pub staging: u32,
+    /// Tasks that restored masters only know from their backup, because their nodes have not connected yet.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub awaited: u32,
 }
 
 /// Amounts of resources.
@@ -428,6 +437,9 @@ pub struct Node {
     pub subnet: Option<String>,
     /// Whether the agent is reachable.
     pub state: NodeState,
+    /// Whether it has not connected since the masters were restored. Then `state` is that of their backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_awaited: bool,
     /// When the agent became unreachable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unreachable_since: Option<Time>,

@@ -126,8 +126,13 @@ impl Master {
     pub(crate) async fn restart_after(&mut self, change: impl FnOnce(&Path)) {
         self.kill();
         change(self.data_dir.path());
-        self.process = command(&self.data_dir.path().join("drover.toml")).spawn().unwrap();
+        self.start_again();
         self.leads().await;
+    }
+
+    /// Starts it after [`Master::kill`], and does not wait for it.
+    pub(crate) fn start_again(&mut self) {
+        self.process = command(&self.data_dir.path().join("drover.toml")).spawn().unwrap();
     }
 
     /// Restarts it with this `DROVER_LOG`. Returns the file that it logs to.

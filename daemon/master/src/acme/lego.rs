@@ -62,7 +62,6 @@ pub(super) async fn order(
         arguments.extend(["--dns.resolvers", resolver]);
     }
     arguments.extend(zone.arguments.iter().map(String::as_str));
-    // lego 5 has moved the options behind the command. Debian's lego reports no version.
     let explain = |interruption| match interruption {
         Interruption::RateLimit(line) => rate_limit(&provider_variables::hide(line, &hidden)),
         Interruption::Timeout => Failure::rejected("lego has not finished in an hour"),
@@ -71,6 +70,7 @@ pub(super) async fn order(
         }
     };
     let server = server_of(settings);
+    // lego 5 has moved the options behind the command. Debian's lego reports no version.
     let (_, help) = run(&zone.program, &["--help"], &variables, directory.path(), server).await.map_err(explain)?;
     arguments.insert(if help.contains("--csr") { arguments.len() } else { 0 }, "run");
     match run(&zone.program, &arguments, &variables, directory.path(), server).await.map_err(explain)? {

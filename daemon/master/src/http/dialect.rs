@@ -80,6 +80,13 @@ impl Dialect {
         response
     }
 
+    /// The response to a read of this master's own state, before it has caught up.
+    pub(super) fn catching_up(self) -> Response<Body> {
+        let message = "this master has not caught up with the cluster since its start, so it does not know the state";
+        let hint = "ask another master; this one needs a leader first: drover masters list --stale";
+        self.error(StatusCode::SERVICE_UNAVAILABLE, message, hint)
+    }
+
     /// The response to a request that needs a leader while there is none.
     pub(super) fn no_leader(self) -> Response<Body> {
         let message = match self {

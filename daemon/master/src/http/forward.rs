@@ -36,7 +36,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Marks the response of a master that has not handled a forwarded request, because another one leads.
-const NOT_LEADER: HeaderName = HeaderName::from_static("drover-not-leader");
+pub(crate) const NOT_LEADER: HeaderName = HeaderName::from_static("drover-not-leader");
 
 /// The cluster listener serves the API below this path.
 pub(crate) const FORWARD_PREFIX: &str = "/api";

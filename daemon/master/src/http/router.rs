@@ -15,7 +15,7 @@ use crate::metrics;
 use crate::scrape;
 use bytes::Bytes;
 use drover_api::request_id::REQUEST_ID_HEADER;
-use drover_api::routes::{Direct, Id, Kind, Mesos, Open};
+use drover_api::routes::{Direct, Drover, Id, Kind, Mesos, Open};
 use drover_consensus::computing;
 use drover_core::model::ids::TaskId;
 use drover_pki::client::{self, Body};
@@ -142,6 +142,11 @@ impl Api {
         if matches!(route.id, Id::Mesos(_)) && route.methods.contains(&Method::GET) && request.method() == Method::POST {
             *request.method_mut() = Method::GET;
         }
+        let is_local = route.kind == Kind::Local || allows_stale(&request);
+        if is_local && shows_state(route.id, &request) && !self.consensus.catches_up().await {
+            body::discard(request);
+            return dialect.catching_up();
+        }
         if let Id::Direct(route) = route.id
             && !matches!(origin, Origin::MesosAgent(_))
         {
@@ -169,7 +174,6 @@ impl Api {
         if let Origin::MesosAgent(agent) = origin {
             return Box::pin(mesos::agent::handle(&self, caller, agent, route.id, request)).await;
         }
-        let is_local = route.kind == Kind::Local || allows_stale(&request);
         // Requests that wait use up this limit, here and at the leader.
         if self.requests.available_permits() < self.config.limits.requests / 2 {
             request.headers_mut().remove(PREFER);
@@ -251,8 +255,8 @@ impl Api {
 
     /// `GET /metrics`: the metrics of this master, for Prometheus. Marathon's JSON of the same path describes its JVM and is not supported.
     fn metrics(&self, request: &Request<Incoming>) -> Response<Body> {
-        let accept = request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or("*/*");
-        if accept.contains("json") && !accept.contains("text/") && !accept.contains("*/*") && !accept.contains("openmetrics") {
+        let accept = accept_of(request);
+        if accepts_only_json(accept) {
             return chronos::metrics(self);
         }
         let format = Format::accepted(accept);
@@ -284,4 +288,24 @@ impl Api {
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(format.content_type()));
         response
     }
+}
+
+/// Whether a request that this master handles itself needs its state. The others explain a cluster without a leader, and leave out what
+/// they do not know.
+fn shows_state(route: Id, request: &Request<Incoming>) -> bool {
+    match route {
+        Id::Direct(Direct::Metrics) => accepts_only_json(accept_of(request)),
+        Id::Direct(Direct::OpenApi)
+        | Id::Drover(Drover::ShowStatus | Drover::ListMasters | Drover::ShowState)
+        | Id::Mesos(Mesos::Flags | Mesos::Health | Mesos::Redirect | Mesos::Version | Mesos::Metrics) => false,
+        _ => true,
+    }
+}
+
+fn accept_of(request: &Request<Incoming>) -> &str {
+    request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or("*/*")
+}
+
+fn accepts_only_json(accept: &str) -> bool {
+    accept.contains("json") && !accept.contains("text/") && !accept.contains("*/*") && !accept.contains("openmetrics")
 }

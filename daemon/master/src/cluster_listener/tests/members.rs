@@ -3,7 +3,7 @@
 use drover_consensus::{Member, MemberRole, Settings};
 use drover_core::model::join_token::NodeRole;
 use drover_core::model::time::Timestamp;
-use drover_core::state::{Command, STATE_VERSION};
+use drover_core::state::Command;
 use drover_pki::Role;
 use drover_pki::backup::{self, Backup};
 use drover_pki::join::{JoinError, JoinOptions, join};
@@ -226,7 +226,7 @@ async fn a_recovered_master_is_the_only_member_and_rejects_the_others() {
     machines[leading].leads().await;
     let consensus = machines[leading].consensus().clone();
     let after = machines[leading].state();
-    assert_eq!((&after.roles, after.removed.len(), after.version.0), (&before.roles, 2, STATE_VERSION));
+    assert_eq!((&after.roles, after.removed.len(), after.version.0), (&before.roles, 2, 8), "a recovery needs version 8");
     consensus.propose(weight(1)).await.unwrap();
     assert_eq!(consensus.members().len(), 1);
 

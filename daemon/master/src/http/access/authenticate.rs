@@ -19,19 +19,22 @@ use hyper::{Request, StatusCode};
 use std::sync::Arc;
 
 impl Api {
-    /// The caller whose token has this hash, from this master's copy of the state.
+    /// The caller whose token has this hash, from this master's copy of the state. Before it has caught up, that may have revoked tokens.
     pub(super) fn find_caller(&self, token_hash: &str) -> Option<Caller> {
+        self.consensus.has_caught_up().then_some(())?;
         self.consensus.read(|state| Caller::with_token(state, token_hash, clock::now()))
     }
 
     /// The caller whose token has this hash. Asks the leader about an unknown token, because a new one may not have been replicated to this
     /// master yet.
     pub(super) async fn authenticate(self: &Arc<Self>, token_hash: &str) -> Result<Caller, Rejection> {
+        // First, because only a state that is read afterwards is the leader's.
+        let is_leader = self.consensus.leadership().borrow().is_me;
         if let Some(caller) = self.find_caller(token_hash) {
             return Ok(caller);
         }
         let unknown = Rejection::Unauthenticated("this token is unknown or has expired");
-        if self.consensus.leadership().borrow().is_me {
+        if is_leader {
             return Err(unknown);
         }
         let _permit = self.token_lookups.try_acquire().map_err(|_| Rejection::TooManyLookups)?;

@@ -9,7 +9,7 @@ pub(crate) fn masters(api: &Api) -> Masters {
     let term = api.consensus.leadership().borrow().term;
     let mut masters: Vec<Master> = api.consensus.members().into_iter().map(to_api).collect_vec();
     masters.sort_by(|a, b| a.name.cmp(&b.name));
-    let version = api.read(|state| state.version.0);
+    let version = if api.consensus.has_caught_up() { api.read(|state| state.version.0) } else { 0 };
     let log_end = api.consensus.log_end().map(|(term, leader, index)| LogEnd { term, leader, index });
     Masters { api_version: ApiVersion, term, version, masters, log_end }
 }

@@ -11,7 +11,7 @@ use crate::http::listing::{ListQuery, Listed, count};
 use crate::http::task_index::TaskIndex;
 use drover_api::drover::{
     AgentCounts, AppCounts, AppProgress, AppState, Capacity, Cell, CordonState, InstanceCounts, JobCounts, JobState, Leader,
-    Master, MostFree, NextRun, Room, Status,
+    Master, MostFree, NextRun, Room, Status, TaskCounts,
 };
 use drover_core::leader::LaunchQueue;
 use drover_core::model::agent::Reachability;
@@ -38,14 +38,18 @@ pub(crate) fn status(api: &Api) -> Status {
     let leadership = api.consensus.leadership().borrow().clone();
     let queue = api.launch_queue.borrow().clone();
     let masters: Vec<Master> = api.consensus.members().into_iter().map(masters::to_api).collect_vec();
+    let (cluster, name, term) = (api.cluster.to_string(), api.config.cluster_name.clone(), leadership.term);
+    if !api.consensus.has_caught_up() {
+        return Status { cluster, name, term, masters, is_catching_up: true, ..Status::default() };
+    }
     let ((_, state), now, mut found) = (api.consensus.copy(), clock::now(), Problems::default());
     problems::add_of_leader(api, &state, now, &mut found);
     let status = summary(&state, &mut api.task_index.lock(), &queue, found, now);
     Status {
-        cluster: api.cluster.to_string(),
-        name: api.config.cluster_name.clone(),
+        cluster,
+        name,
         leader: leadership.leader.as_ref().map(|l| Leader { name: l.name.clone(), address: l.address.clone() }),
-        term: leadership.term,
+        term,
         masters,
         usage: api.agents.usage().of_all(),
         backups: backups::status(api, &state, now),
@@ -70,7 +74,7 @@ pub(super) fn summary(
         room,
         jobs: job_counts(state, &jobs),
         apps: app_counts(state, apps),
-        tasks: index.counts(),
+        tasks: task_counts(state, index),
         warnings: found.to_api(),
         more_warnings: found.left_out(),
         ..Status::default()
@@ -82,6 +86,7 @@ fn agent_counts(state: &ClusterState) -> AgentCounts {
     let mut states: BTreeMap<&str, u32> = BTreeMap::new();
     for agent in state.agents.values() {
         *match agent.reachability {
+            _ if state.is_awaited(agent) => &mut counts.awaited,
             Reachability::Up => &mut counts.up,
             Reachability::Unreachable(_) => &mut counts.unreachable,
             Reachability::Absent(_) => &mut counts.absent,
@@ -96,12 +101,25 @@ fn agent_counts(state: &ClusterState) -> AgentCounts {
     counts
 }
 
+fn task_counts(state: &ClusterState, index: &TaskIndex) -> TaskCounts {
+    let mut counts = index.counts();
+    for task in state.awaited_agents().flat_map(|agent| state.tasks_of_agent(&agent.info.id)) {
+        match task.state() {
+            "running" | "failing" => counts.running -= 1,
+            "staging" | "starting" => counts.staging -= 1,
+            _ => continue,
+        }
+        counts.awaited += 1;
+    }
+    counts
+}
+
 /// The total and the allocated resources of the nodes that are up, and the largest amounts that tasks can get on one node.
 fn capacity(state: &ClusterState) -> (Capacity, Option<Room>) {
     let (mut total, mut used) = (Scalars::default(), Scalars::default());
     let mut cpus: Option<(u64, &str)> = None;
     let mut memory: Option<(u64, &str)> = None;
-    for (id, agent) in state.agents.iter().filter(|(_, agent)| agent.is_up()) {
+    for (id, agent) in state.agents.iter().filter(|(_, agent)| agent.is_up() && !state.is_awaited(agent)) {
         let (has, free, host) = (agent.info.resources.total(), state.free_on(id).total(), agent.info.host.as_str());
         (total, used) = (total.plus(&has), used.plus(&has.minus(&free)));
         if agent.is_schedulable() {
@@ -120,12 +138,16 @@ fn app_counts(state: &ClusterState, rows: Vec<AppRow<'_>>) -> AppCounts {
     let is_healthy = |row: &AppRow<'_>| matches!(row.state, AppState::Healthy | AppState::Suspended | AppState::Finished);
     let is_deploying = |row: &AppRow<'_>| state.deployments_of(&row.record.app.id).next().is_some();
     let wanted = |row: &AppRow<'_>| row.record.wanted();
+    let awaited = |row: &AppRow<'_>| match row.state {
+        AppState::Unreachable => count(state.awaited_tasks_of(&row.record.app.id)),
+        _ => 0,
+    };
     let healthy = count(rows.iter().filter(|row| is_healthy(row)));
     let deploying = count(rows.iter().filter(|row| is_deploying(row)));
     let instances = InstanceCounts {
         wanted: rows.iter().map(wanted).sum(),
         // During a deployment, an app can have more instances than wanted.
-        up: rows.iter().map(|row| row.tasks.up().min(wanted(row))).sum(),
+        up: rows.iter().map(|row| row.tasks.up().saturating_sub(awaited(row)).min(wanted(row))).sum(),
     };
     let (worst, counts) = ListQuery::worst(CELLS_MAX).select(rows);
     let unsettled = worst.iter().filter(|row| !is_healthy(row)).take(UNHEALTHY_MAX).map(|row| AppProgress {
