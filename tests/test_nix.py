@@ -224,10 +224,13 @@ class NixFiles(unittest.TestCase):
     def test_a_secret_is_set_if_its_file_has_changed_or_the_cluster_lacks_it(self):
         with tempfile.TemporaryDirectory() as folder:
             file, calls, drover, systemctl = (Path(folder, name) for name in ("key", "calls", "drover", "systemctl"))
-            # The client and systemd. Without `LISTED` there is no leader, and with `FLAKY` only for the first call.
+            # The client and systemd. Without `LISTED` there is no leader, and with `FLAKY` only for the first call. `STALE`
+            # is the list of a master that is behind.
             drover.write_text(f"""#!/bin/sh
                 [ -z "$FLAKY" ] || [ "$2" = list ] || ! mkdir {folder}/failed 2>/dev/null || exit 69
+                if [ "$3" = --stale ] && [ -n "$STALE" ]; then printf '%s\\n' $STALE; exit; fi
                 [ -n "$LISTED" ] || exit 69
+                [ "$1" != status ] || exit 0
                 if [ "$2" = list ]; then printf '%s\\n' $LISTED; else echo "$2 $3 $(cat)" >> {calls}; fi""")
             systemctl.write_text('#!/bin/sh\n[ -n "$FLAKY" ]')
             drover.chmod(0o755)
@@ -240,6 +243,9 @@ class NixFiles(unittest.TestCase):
                 ("first time", "one", {"LISTED": "/other"}, 0, ["set /shop/key one", "generate /db "]),
                 ("unchanged", "one", both, 0, []),
                 ("unchanged, without a leader", "one", {}, 0, []),
+                ("only a master that is behind lacks them", "one", both | {"STALE": "/other"}, 0, []),
+                ("no leader can confirm that", "one", {"STALE": "/other"}, 69, []),
+                ("a master without a leader has them", "one", {"STALE": "/db /shop/key"}, 0, []),
                 ("the file comes after the boot", None, both, 0, []),
                 ("changed, and a switch waits for a leader", "two", both | {"FLAKY": "1"}, 0, ["set /shop/key two"]),
                 ("a new cluster", "two", {"LISTED": "/shop/key2"}, 0, ["set /shop/key two", "generate /db "]),

@@ -95,7 +95,9 @@ pub(crate) async fn run(context: &CommandContext, args: ApplyArgs) -> Result<Exi
         && (!documents.jobs.is_empty() || documents.apps.values().any(has_image_and_volumes));
     let mut request = Request { options: args.options, owner: args.owner.or_of(&documents), attempt: None, asks };
     if let (Some(path), Some(owner), []) = (args.record, &request.owner.owner, errors.as_slice()) {
-        let (boot, is_starting) = (service::current_boot().await, service::is_starting().await);
+        // The attempts during the boot may have failed before this command ran: for lack of a token, or of a leader for a secret.
+        let is_starting = service::is_starting().await || service::is_retry_of_apply().await;
+        let boot = service::current_boot().await;
         request.attempt = Some(Attempt::new(path, owner, &documents, boot, is_starting, args.wait.timeout)?);
     }
     let result = run_once(context, &documents, errors, &mut request, &args.copy, args.wait).await;

@@ -155,7 +155,7 @@ pub(crate) struct Attempt {
 
 impl Attempt {
     /// Reads the record, and compares it with an owner's files. `boot`: the current boot. `is_starting`: systemd has not started
-    /// all units yet. `timeout`: how long to wait for a leader.
+    /// all units yet, or repeats an attempt that may be from then. `timeout`: how long to wait for a leader.
     pub(crate) fn new(
         path: PathBuf,
         owner: &str,

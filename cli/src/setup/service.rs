@@ -203,6 +203,14 @@ pub(crate) async fn is_starting() -> bool {
     }
 }
 
+/// Whether this process is a part of `droverd-apply.service`, and systemd has started that again after a failure.
+pub(crate) async fn is_retry_of_apply() -> bool {
+    let Ok(invocation) = std::env::var("INVOCATION_ID") else { return false };
+    let shown = systemctl(&["show", "--property=InvocationID,NRestarts", "droverd-apply.service"]).await.unwrap_or_default();
+    let value = |name: &str| shown.lines().find_map(|line| line.strip_prefix(name));
+    value("InvocationID=") == Some(&invocation) && value("NRestarts=").is_some_and(|count| count != "0")
+}
+
 pub(crate) async fn systemctl(words: &[&str]) -> Result<String, String> {
     run("systemctl", words).await
 }
