@@ -89,7 +89,7 @@ pub(super) async fn fill(
                     by_hand(source, &volume)
                 ))
         })?;
-        upload(context, ImportArgs { volume, file: archive.path().to_owned(), replace: false, node }).await?;
+        upload(context, ImportArgs { volume, file: archive.path().to_owned(), replace: false, discard: false, node }).await?;
     }
     Ok(())
 }

@@ -15,6 +15,7 @@ use serde_json::json;
 use upgrade::UpgradeArgs;
 
 mod drain;
+mod removal;
 mod upgrade;
 
 /// The cgroup controllers that enforce the limits of tasks.
@@ -92,11 +93,11 @@ last, wait for healthy apps after each wave, and stop at the first failure.")]
 Examples:
   drover nodes remove n07
   drover nodes remove n07 --force    although it is up: its tasks are killed and start on other nodes
-  drover nodes remove n3 --compromised
+  drover nodes remove n3 --compromised --save-key recovery-2.key
 
 Apps that write paths of the node start on other nodes, without the data. Instances whose volumes are on it wait, until the volumes are
-imported elsewhere or deleted.
-Its certificate is no longer accepted. To add the machine again, delete its agent's data directory there and let it join again."
+restored or imported elsewhere. Nothing on its disk is deleted.
+Its certificate is no longer accepted. To add the machine again, delete only /var/lib/droverd/agent there, and let it join again."
     )]
     Remove {
         /// Its complete name or id
@@ -193,25 +194,21 @@ async fn remove(context: &CommandContext, text: &str, force: bool, yes: bool) ->
 
 async fn warn_of_data(context: &CommandContext, node: &Node) -> Result<(), Failure> {
     // Masters of the first release do not have this route.
-    let preview = context.client.read(routes::PreviewDrain::at(&node.id)).await;
-    if let Some(DrainPreview { data_of, .. }) = preview.ok().filter(|preview| !preview.data_of.is_empty()) {
+    let preview = context.client.find(routes::PreviewDrain::at(&node.id)).await?.map(|reply| reply.decode()).transpose()?;
+    if let Some(DrainPreview { data_of, .. }) = preview.filter(|preview| !preview.data_of.is_empty()) {
         let warning =
             format!("{} has the data of {}; new instances start on other nodes, without it", node.name, data_of.join(", "));
         crate::warning::warn(&context.screen, &[warning]);
     }
-    let there = volumes::of(context, "node", &node.id).await?;
-    if !there.is_empty() {
-        let warning = format!(
-            "this loses the volumes {}. Move them first; otherwise their instances wait for `drover volumes import --replace` or `drover backups restore`",
-            volumes::view::listed(&there)
-        );
-        crate::warning::warn(&context.screen, &[warning]);
-    }
+    let (warnings, notices) = removal::effects(node, volumes::of(context, "node", &node.id).await?);
+    crate::warning::warn(&context.screen, &warnings);
+    notices.iter().for_each(|notice| context.screen.notice(notice));
     Ok(())
 }
 
 fn status_dot(node: &Node) -> StatusDot {
     match node.state {
+        _ if node.is_awaited => StatusDot::Warning,
         NodeState::Up => match node.cordon.map(|cordon| cordon.state) {
             None => StatusDot::Good,
             Some(CordonState::Draining) => StatusDot::Busy,
@@ -226,6 +223,7 @@ fn status_dot(node: &Node) -> StatusDot {
 /// `up`, `draining`, `down, drained`.
 fn label(node: &Node) -> String {
     match (node.state, node.cordon) {
+        _ if node.is_awaited => "awaited".to_owned(),
         (state, None) => state.label().to_owned(),
         (NodeState::Up, Some(cordon)) => cordon.state.label().to_owned(),
         (state, Some(cordon)) => format!("{}, {}", state.label(), cordon.state.label()),
@@ -296,7 +294,7 @@ pub(crate) async fn show(context: &CommandContext, node: &Node) -> Result<bool, 
         }
         out + &volumes::view::section(&volumes, screen.out, screen.now())
     })?;
-    Ok(node.state == NodeState::Up)
+    Ok(node.state == NodeState::Up && !node.is_awaited)
 }
 
 fn page(node: &Node, style: Style, now: Timestamp) -> String {

@@ -60,9 +60,10 @@ Examples:
   drover volumes import /shop/db:data db.tar                       before the first start of the app
   drover volumes import /shop/db:data db.tar --replace
   drover volumes import /shop/db:data db.tar --replace --node n08  after the loss of its node
+  drover volumes import /staging/db:data db.tar --replace --discard
 
 The tasks that mount the volume are stopped meanwhile. Its content only changes when the whole archive is unpacked.
-The former content stays as a superseded copy, until you delete it.")]
+The former content stays as a superseded copy until you delete it, unless you add --discard.")]
     Import(ImportArgs),
     /// Move the volumes of an instance to another node, and the instance with them
     #[command(
@@ -93,7 +94,7 @@ Examples:
 Examples:
   drover volumes delete /shop/db:data
   drover volumes delete /shop/db:data@c1f90ae7   only this copy
-  drover volumes delete /shop/db:data --force    its node is lost: the instance starts elsewhere, with an empty volume"
+  drover volumes delete /shop/db:data --force    its node and its backups are lost: the instance starts elsewhere, with an empty volume"
     )]
     Delete {
         /// `OWNER:NAME[:INSTANCE]`, or their ids
@@ -170,6 +171,9 @@ async fn delete(context: &CommandContext, texts: &[String], force: bool, yes: bo
             volumes.push(volume);
         }
     }
+    let found = volumes.iter().filter(|volume| volume.state == VolumeState::Found);
+    let found: Vec<String> = found.map(|copy| format!("{} may have the newest data of its volume", copy.reference)).collect();
+    crate::warning::warn(&context.screen, &found);
     context.confirm(&format!("This permanently deletes the data of {}", view::listed(&volumes)), yes)?;
     for volume in &volumes {
         // By its id: the instance may have got a new volume of that name.
@@ -178,7 +182,9 @@ async fn delete(context: &CommandContext, texts: &[String], force: bool, yes: bo
     for volume @ Volume { reference, node, .. } in &volumes {
         context.screen.notice(&match volume.state {
             VolumeState::Lost => format!("{reference} is given up; its data stays on the disk of {node}, which was removed"),
-            VolumeState::Unreachable => format!("{reference} is given up; {node} deletes its data if it returns"),
+            VolumeState::Unreachable | VolumeState::Awaited => {
+                format!("{reference} is given up; {node} deletes its data if it returns")
+            }
             state if force && state.is_copy() => format!("{reference} is given up"),
             _ if is_deleted(context, volume).await => format!("{reference} is deleted"),
             _ => format!("{reference} is still being deleted on {node} after {}", text::span(text::millis(DELETE_TIMEOUT))),

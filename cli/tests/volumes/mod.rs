@@ -133,6 +133,33 @@ fn the_deletion_of_a_volume_is_confirmed() {
 }
 
 #[test]
+fn the_removal_of_a_node_only_warns_of_data_that_is_needed() {
+    let importing = |to: &str| json!({"state": "importing", "transfer": {"to": to, "step": "receiving", "since": V1}});
+    for (node_state, there, is_warning, expected) in [
+        ("up", json!({}), true, "Keep them with `drover volumes move` first"),
+        ("unreachable", json!({"state": "unreachable"}), true, "Its disk stays as it is, and so do backups"),
+        ("down", json!({"state": "unreachable"}), true, "whose tasks keep waiting"),
+        ("unreachable", json!({"state": "superseded"}), false, "no task uses the superseded copies"),
+        ("down", json!({"state": "unreachable", "isOrphaned": true}), false, "no definition needs the volumes"),
+        ("up", json!({"state": "unused", "isOrphaned": true}), true, "this loses the volumes"),
+        ("up", json!({"state": "superseded"}), false, "no task uses the superseded copies"),
+        ("unreachable", json!({"state": "found"}), true, "may have the newest data"),
+        ("unreachable", importing("n1"), false, "on another node continues"),
+        ("up", importing("n2"), false, "on another node continues"),
+        ("up", importing("n1"), true, "this loses the volumes"),
+    ] {
+        let server = Server::start();
+        let node = json!({"id": "n1", "name": "n1", "state": node_state, "resources": {}, "used": {}, "tasks": 0, "systemd": 252, "bootId": "b"});
+        server.on("GET /drover/v1/nodes", [ok(json!({"apiVersion": "drover/v1", "nodes": [node]}))]);
+        server.on("GET /drover/v1/volumes", [ok(json!({"apiVersion": "drover/v1", "volumes": [volume("n1", there)]}))]);
+        let outcome = run(&server, &["nodes", "remove", "n1"]);
+        outcome.expect(2, &[expected]);
+        assert_eq!(outcome.err.contains("warning"), is_warning, "{}", outcome.err);
+        assert!(!outcome.err.contains("backups restore") && !outcome.err.contains("--replace"), "{}", outcome.err);
+    }
+}
+
+#[test]
 fn a_node_is_not_drained_if_its_volumes_cannot_be_moved() {
     let server = Server::start();
     let node = json!({"id": "n1", "name": "n1", "state": "up", "resources": {}, "used": {}, "tasks": 1, "systemd": 252, "bootId": "b"});

@@ -493,6 +493,7 @@ table! {
         /// Creates a volume from the tar archive in the body, or replaces its content. The tasks that mount it are stopped meanwhile.
         ImportVolume PUT "/drover/v1/volumes/{id}/import" WriteApps, (id) () => d::VolumeDetail { kind: Kind::Upload, query: &[
             one("replace", Flag, "Replaces what the volume contains now, which stays as a superseded copy."),
+            one("discard", Flag, "With `replace`: deletes that copy when the import succeeds, and no other."),
             one("node", Text, "The name or id of the node that gets it."),
             DRY_RUN,
         ] };

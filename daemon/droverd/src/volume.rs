@@ -132,8 +132,8 @@ fn create(volume: &PlannedVolume) -> anyhow::Result<()> {
     };
     ensure!(
         !is_missing || volume.is_new,
-        "its directory {} is missing on the node. Mount its disk, look for a copy in `drover volumes list`, or use `drover volumes \
-         import --replace`",
+        "its directory {} is missing on the node. Mount its disk, look for a copy in `drover volumes list`, or use `drover backups \
+         restore` or `drover volumes import --replace`",
         directory.display()
     );
     if is_missing {

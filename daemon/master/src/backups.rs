@@ -10,7 +10,7 @@ pub(crate) mod operation;
 pub(crate) mod probe;
 mod readers;
 pub(crate) mod remote;
-mod removal;
+pub(crate) mod removal;
 pub(crate) mod restore;
 mod steps;
 
@@ -27,6 +27,7 @@ use drover_core::model::ability::Ability;
 use drover_core::model::agent::Agent;
 use drover_core::model::backup::{BackupChange, BackupSubject, Destination};
 use drover_core::model::feature::Feature;
+use drover_core::model::rotation::KeyChange;
 use drover_core::model::time::Timestamp;
 use drover_core::model::volume::VolumeOwner;
 use drover_core::state::{ClusterState, Command};
@@ -177,24 +178,30 @@ impl Backups {
         mut after: Vec<Arc<Operation>>,
     ) -> Arc<Operation> {
         let (kind, others) = (if work == Work::Backup { Kind::Backup } else { Kind::Check }, self.operations());
-        if let Some(same) = others.iter().find(|other| other.kind == kind && other.subject == subject && other.is_waiting()) {
-            return Arc::clone(same);
-        }
         self.consensus.read(|state| {
             let dependencies = saved_before(state, &subject);
-            let is_awaited = |other: &Arc<Operation>| {
+            let is_awaited = |other: &&Arc<Operation>| {
                 let is_dependency = matches!(other.subject.owner(), Some(VolumeOwner::App(app)) if dependencies.contains(app));
                 is_dependency && (kind, other.kind) == (Kind::Backup, Kind::Backup)
             };
-            after.extend(others.into_iter().filter(is_awaited));
+            after.extend(others.iter().filter(is_awaited).cloned());
         });
+        after.retain(|other| !other.is_finished());
+        let is_same = |other: &&Arc<Operation>| {
+            other.kind == kind && other.subject == subject && other.is_waiting() && other.is_deferred() != after.is_empty()
+        };
+        if let Some(same) = others.iter().find(is_same) {
+            return Arc::clone(same);
+        }
         let operation = Arc::new(Operation::new(kind, subject.clone(), subject));
+        operation.set_deferred(!after.is_empty());
         let (backups, running) = (Arc::clone(self), Arc::clone(&operation));
         self.spawn(&operation, async move {
-            for other in after.iter().filter(|other| !other.is_finished()) {
+            for other in after {
                 running.wait_for(Some(format!("the {} of {}", other.kind.label(), other.subject)));
                 other.finished().await;
             }
+            running.set_deferred(false);
             running.wait_for(Some("its previous backup or check".to_owned()));
             let _repository = backups.turn(running.subject.key()).await;
             let node =
@@ -225,7 +232,8 @@ impl Backups {
     /// Ends operations, and waits for their results. A backup or a check may still be due, so its subject gets a pause first.
     pub(crate) async fn cancel(&self, operations: &[Arc<Operation>]) {
         let ((_, state), now) = (self.consensus.copy(), clock::now());
-        let scheduled = operations.iter().filter(|one| matches!(one.kind, Kind::Backup | Kind::Check));
+        let scheduled =
+            operations.iter().filter(|one| matches!(one.kind, Kind::Backup | Kind::Check) && !follows_instances(one));
         let subjects: BTreeSet<_> = scheduled.map(|one| &one.subject).filter(|_| state.has(Feature::PromptBackups)).collect();
         let pause = |subject: &BackupSubject| BackupChange::Pause {
             subject: subject.clone(),
@@ -296,6 +304,11 @@ impl Backups {
         let since = state.backups.destination.as_ref().map_or_else(clock::now, |destination| destination.since);
         let (_, change) = self.change_to(Vault { access, ..self.vault(&state)? }, since).await?;
         self.propose(change).await;
+        // The operator has opened the backup with this key.
+        if let Some(destination) = state.backups.destination.as_ref().filter(|_| state.rotation.has_unsaved_key) {
+            let confirm = || crate::node_certificates::command(KeyChange::ConfirmKey { id: destination.key_id.clone() });
+            propose_until_decided(&self.consensus, INTERVAL, confirm).await;
+        }
         tokio::fs::remove_file(&file).await.map_err(|error| error.to_string())
     }
 
@@ -316,7 +329,8 @@ impl Backups {
     /// What can start now. The masters come first, and then those with the oldest backup.
     fn due(&self) -> Vec<(Work, BackupSubject)> {
         // Before the state, which then has the results of the others.
-        let unfinished = self.operations().into_iter().filter(|operation| !operation.is_finished()).collect_vec();
+        let unfinished =
+            self.operations().into_iter().filter(|one| !one.is_finished() && !follows_instances(one)).collect_vec();
         let ((_, state), now) = (self.consensus.copy(), clock::now());
         if state.backups.destination.is_none() {
             return Vec::new();
@@ -361,6 +375,11 @@ impl Backups {
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<Operation>>> {
         self.operations.lock().expect("nothing panics while it holds this")
     }
+}
+
+/// Whether it is for the masters, and waits for instances that were requested with it. That can take hours, so changes are saved meanwhile.
+fn follows_instances(operation: &Operation) -> bool {
+    operation.subject == BackupSubject::Masters && operation.is_deferred()
 }
 
 /// The nodes that can run restic.

@@ -113,6 +113,11 @@ impl VolumeTransfers {
         propose_until_decided(&self.consensus, RETRY_PAUSE, command).await
     }
 
+    /// The same for a command that is planned on the state of each attempt.
+    pub(crate) async fn propose_planned(&self, plan: impl Fn(&ClusterState) -> Command) -> bool {
+        propose_until_decided(&self.consensus, RETRY_PAUSE, || plan(&self.consensus.copy().1)).await
+    }
+
     fn lock(&self) -> MutexGuard<'_, HashMap<VolumeId, watch::Receiver<TransferProgress>>> {
         self.progress.lock().expect("nothing panics while it holds this")
     }

@@ -63,10 +63,13 @@ with subtest("an import before the first start, and one over a volume in use, br
     assert counter.wait_writing() == (first, counter.files)
     first.fail(f"test -e {counter.place()[1]}/later")
 
-with subtest("the replaced content stays until it is deleted"):
+with subtest("the replaced content stays until it is deleted, and --discard deletes only that of its own import"):
     assert not ask("GET", "/drover/v1/volumes?state=superseded")["volumes"]
     [copy] = ask("GET", "/drover/v1/volumes?copies=true&app=/counter&state=superseded")["volumes"]
     first.succeed(f"test -e {STATE}/volumes/{copy['directory']}/later")
+    assert "stays" not in volumes("import /counter:data /var/tmp/data.tar --replace --discard")
+    assert counter.wait_writing() == (first, counter.files)
+    assert [one["id"] for one in ask("GET", "/drover/v1/volumes?copies=true&app=/counter&state=superseded")["volumes"]] == [copy["id"]]
     assert "is deleted" in volumes(f"delete {copy['reference']} --yes")
     wait_for_directories(counter.record()["id"], [(first.name, counter.record()["directory"])])
 

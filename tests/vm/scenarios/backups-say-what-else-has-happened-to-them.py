@@ -61,13 +61,13 @@ with subtest("a restore names the tasks of others that it stops"):
 
 with subtest("a backup that lacks a volume is not mixed with it"):
     change("/db", {"volumes": [DATA, {"name": "wal", "path": "wal"}]})
-    tasks = ids(wait_running("/db", 1))
+    wait_running("/db", 1)
     assert "at other moments" in n1.succeed("drover volumes export /db:wal 2>&1 >/dev/null")
-    assert "lacks /db:wal" in backups("restore /db --yes", fails=True)
-    assert ids(running("/db")) == tasks
+    n1.succeed("drover exec /db -- touch wal/later")
+    out, text = restored()
+    assert text == "original" and "lacks the volume wal" in out and not n1.succeed("drover exec /db -- ls wal"), out
     change("/db", {"volumes": [DATA]})
     wait_running("/db", 1)
-    assert restored()[1] == "original"
 
 with subtest("backups that have disappeared are a problem"):
     n1.succeed(f"rm -r {repository}")
@@ -81,8 +81,12 @@ with subtest("so is a copy of the cluster that is no rehearsal, and its backups 
     assert "still has a master" in n2.fail(f"{RESTORE} 2>&1")
     n1.succeed("systemctl stop droverd-master")
     n2.succeed(RESTORE)
+    seen = json.loads(n2.succeed("drover status -o json"))
+    assert seen["agents"]["up"] <= 1 and not seen["tasks"]["running"] and not seen["apps"]["healthy"], "n1 has never connected"
     n1.succeed("systemctl start droverd-master")
     n2.succeed("drover backups restore --all --yes")
+    removal = n2.fail("drover nodes remove n1 2>&1")
+    assert "no task uses the superseded copies" in removal and "warning" not in removal, removal
     wait_whole()
     write(n2, "copy")
     n2.succeed("drover backups create /db")
@@ -93,6 +97,12 @@ with subtest("so is a copy of the cluster that is no rehearsal, and its backups 
     assert "another copy" in backup_set("/db")["warning"] and problems("backup_disturbed")
 
 with subtest("a former recovery key does not pass for the newest"):
-    n1.succeed("drover cluster rotate --recovery-key --yes")
+    new_key = n1.succeed("drover cluster rotate --recovery-key --yes | grep -o 'drover-recovery-key-[^ ]*'")
     n2.succeed("systemctl stop droverd-master", "rm -r /var/lib/droverd/master")
     assert "there are newer backups" in n2.fail(f"{RESTORE} --rehearsal 2>&1")
+
+with subtest("a restore with the newest key shows that it was saved"):
+    n2.succeed("systemctl stop droverd-agent", "rm -r /var/lib/droverd/agent")
+    write_file(n2, "/root/recovery.key", new_key)
+    n2.succeed(f"{RESTORE} --rehearsal")
+    eventually("no key is unsaved", lambda: not json.loads(n2.succeed("drover cluster rotate --status -o json")).get("hasUnsavedKey"))

@@ -54,9 +54,12 @@ pub(crate) struct ImportArgs {
     /// A tar archive, which may be compressed with gzip; - is standard input
     #[arg(default_value = STANDARD)]
     pub(crate) file: PathBuf,
-    /// Delete what the volume contains now
+    /// Replace what the volume contains now. That stays on its node as a superseded copy
     #[arg(long)]
     pub(crate) replace: bool,
+    /// Delete that copy when the import has succeeded. Other copies stay
+    #[arg(long, requires = "replace")]
+    pub(crate) discard: bool,
     /// The complete name or id of the node that gets it [default: where it is, or the best node that fits]
     #[arg(long)]
     pub(crate) node: Option<String>,
@@ -112,7 +115,7 @@ pub(crate) struct Uploaded {
 }
 
 pub(super) async fn import(context: &CommandContext, args: ImportArgs) -> Result<(), Failure> {
-    let (screen, replace) = (&context.screen, args.replace);
+    let (screen, replace, discard) = (&context.screen, args.replace, args.discard);
     let Uploaded { before: Volume { reference, directory, .. }, after, json, bytes, took } = upload(context, args).await?;
     let Volume { node, is_orphaned, .. } = after;
     if is_orphaned {
@@ -129,20 +132,26 @@ pub(super) async fn import(context: &CommandContext, args: ImportArgs) -> Result
         None
     };
     for copy in replaced.iter().flat_map(|list| &list.volumes).filter(|volume| volume.state.is_copy()) {
-        screen.notice(&format!("its former content stays on {} as {}", copy.node, copy.reference));
+        let stays = format!("its former content stays on {} as {}", copy.node, copy.reference);
+        if discard {
+            warn(screen, &[format!("{stays}, because the masters do not support --discard")])
+        } else {
+            screen.notice(&stays)
+        }
     }
     let size = text::size(bytes);
     screen.object(&json, &reference, || format!("{reference}: imported {size} on {node} in {took}\n"))
 }
 
 pub(crate) async fn upload(context: &CommandContext, args: ImportArgs) -> Result<Uploaded, Failure> {
-    let ImportArgs { volume, file, replace, node } = args;
+    let ImportArgs { volume, file, replace, discard, node } = args;
     let screen = &context.screen;
     let cannot_read = |error: io::Error| {
         Failure::new(Exit::Usage, format!("{} cannot be read", file.display())).caused_by(&error).code(own_code::BAD_FILE)
     };
     let (mut input, total) = open(&file).map_err(cannot_read)?;
     let target = routes::ImportVolume::at(&volume).with("replace", replace).with_all("node", node);
+    let target = target.with_all("discard", discard.then_some(true));
     // A master that rejects the request while the archive is sent may close the connection before its reason arrives.
     let (dry_run, mut start) = (target.clone().with("dryRun", true), Vec::new());
     let mut check = async || {

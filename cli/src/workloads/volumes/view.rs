@@ -48,6 +48,7 @@ pub(super) fn page(volume: &Volume, style: Style, now: Timestamp) -> String {
     let progress = |transfer: &VolumeTransfer| format!("{}, since {}", step(transfer), text::relative(transfer.since, now));
     list.line("Progress", volume.transfer.as_ref().map(progress).unwrap_or_default());
     list.line("Error", volume.last_error.clone().unwrap_or_default());
+    list.line("Way out", volume.way_out.clone().unwrap_or_default());
     list.line("Tasks", volume.tasks.join("\n"));
     list.line("Created", text::relative(volume.created_at, now));
     list.line("Directory", volume.directory.clone());
@@ -91,6 +92,7 @@ fn status_dot(volume: &Volume) -> StatusDot {
     match volume.state {
         VolumeState::Lost | VolumeState::Unreachable | VolumeState::Found => StatusDot::Bad,
         VolumeState::Moving | VolumeState::Importing | VolumeState::Deleting => StatusDot::Busy,
+        VolumeState::Awaited => StatusDot::Warning,
         VolumeState::InUse => StatusDot::Good,
         VolumeState::Unused | VolumeState::Superseded | VolumeState::Unknown => StatusDot::Off,
     }

@@ -87,6 +87,9 @@ pub struct Volume {
     /// Why its last move or import has not succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
+    /// What an operator can do if it is `lost`, `unreachable` or `found`, in sentences.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub way_out: Option<String>,
 }
 
 /// The state of a volume.
@@ -98,6 +101,8 @@ pub enum VolumeState {
     Lost,
     /// Its node is unreachable or down.
     Unreachable,
+    /// Its node has not connected since the masters were restored.
+    Awaited,
     /// It is moved to another node.
     Moving,
     /// It is replaced with an archive.
@@ -128,6 +133,7 @@ impl VolumeState {
         match self {
             Self::Lost => "lost",
             Self::Unreachable => "unreachable",
+            Self::Awaited => "awaited",
             Self::Moving => "moving",
             Self::Importing => "importing",
             Self::Deleting => "deleting",

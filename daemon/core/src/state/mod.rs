@@ -98,7 +98,7 @@ pub use replaced::Replaced;
 pub use seats::Seats;
 pub use size_limit::StateSize;
 pub use version::{ClusterVersion, STATE_VERSION, TooNew, check_supported, play_next_release, supported_version};
-pub use volume_sites::{VolumeSite, VolumeWait};
+pub use volume_sites::{Restorable, VolumeSite, VolumeWait};
 
 use crate::model::agent::Agent;
 use crate::model::app::{App, Failures};

@@ -9,7 +9,7 @@ use super::{ClusterState, Rejection};
 use crate::model::agent::Agent;
 use crate::model::backup::BackupSubject;
 use crate::model::framework::Launch;
-use crate::model::ids::{AgentId, VolumeId};
+use crate::model::ids::{AgentId, AppId, VolumeId};
 use crate::model::task::Task;
 use crate::model::time::Timestamp;
 use crate::model::volume::{BoundVolume, VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
@@ -33,10 +33,12 @@ pub struct VolumeSite<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "the names of the fields explain them; each variant is documented")]
 pub enum VolumeWait {
-    /// The node with the volume does not answer, or has stopped. `backup`: the argument that restores its last one, and its time.
-    Unreachable { volume: String, host: String, backup: Option<(String, Timestamp)> },
+    /// The node with the volume does not answer, or has stopped.
+    Unreachable { volume: String, host: String, backup: Option<Box<Restorable>> },
+    /// The same, and another node that is up has its name. That may be the same machine, with the same disk.
+    NameTaken { volume: String, host: String, backup: Option<Box<Restorable>> },
     /// An operator has removed the node with the volume.
-    Removed { volume: String, host: String, backup: Option<(String, Timestamp)> },
+    Removed { volume: String, host: String, backup: Option<Box<Restorable>> },
     /// The task needs volumes of two nodes that are up.
     Apart { volume: String, host: String, other: String, other_host: String },
     /// No task of the owner that `of` names has made the volume.
@@ -50,9 +52,19 @@ pub enum VolumeWait {
     /// The cluster has [`VOLUMES_MAX`] volumes.
     Limit,
     /// The masters were recovered, and a node may have directories that they do not know.
-    Unlisted { host: String },
+    Unlisted { host: String, is_name_taken: bool },
     /// A [copy](crate::model::volume_copy) may have the newest data. `current`: the node of the volume, if it has its directory.
-    Copy { volume: String, copy: String, host: String, current: Option<String> },
+    /// `backup` is only set if no node that is up has that directory.
+    Copy { volume: String, copy: String, host: String, current: Option<String>, backup: Option<Box<Restorable>> },
+}
+
+/// The backups from which a volume may come back.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Restorable {
+    /// The argument of `drover backups restore`.
+    argument: String,
+    /// The last one that the masters know. The destination can have later ones, above all after the masters were restored.
+    last_at: Option<Timestamp>,
 }
 
 impl ClusterState {
@@ -103,33 +115,83 @@ impl ClusterState {
     /// What a task waits for whose node does not answer. `None`: it holds no volume.
     pub fn wait_of_unreachable(&self, task: &Task) -> Option<VolumeWait> {
         let volume = task.spec.volume_ids().filter(|_| task.unreachable_since.is_some()).find_map(|id| self.volumes.get(id))?;
-        let of_copy = self.copies.found.values().find(|copy| copy.slot() == volume.slot()).map(|copy| self.wait_of_copy(copy));
-        let backup = self.last_backup_of(volume);
-        of_copy.or_else(|| Some(VolumeWait::Unreachable { volume: volume.to_string(), host: task.host.clone(), backup }))
+        Some(self.wait_of_lost(volume))
     }
 
-    fn last_backup_of(&self, volume: &Volume) -> Option<(String, Timestamp)> {
-        let subject = BackupSubject::Instance { owner: volume.owner.clone(), instance: volume.instance };
-        // Apps that share volumes only start when all these are back.
-        let is_tied = self.requests_of(&volume.owner).iter().any(|request| request.is_shared);
-        Some((if is_tied { "--all".to_owned() } else { subject.to_string() }, self.backups.record_of(&subject)?.newest()?.at))
+    /// What the tasks of a volume wait for whose node is not up.
+    pub fn wait_of_lost(&self, volume: &Volume) -> VolumeWait {
+        if matches!(volume.phase, Phase::Importing(_)) {
+            return VolumeWait::Busy { volume: volume.to_string(), phase: volume.phase.to_string() };
+        }
+        if let Some(copy) = self.newest_found(volume.slot()) {
+            return self.wait_of_copy(copy);
+        }
+        let (name, backup) = (volume.to_string(), self.restorable(volume));
+        match self.agents.get(&volume.agent).map(|agent| (agent.info.host.clone(), self.is_name_taken(agent))) {
+            None => VolumeWait::Removed { volume: name, host: volume.host.clone(), backup },
+            Some((host, true)) => VolumeWait::NameTaken { volume: name, host, backup },
+            Some((host, false)) => VolumeWait::Unreachable { volume: name, host, backup },
+        }
     }
 
     /// The decision that a copy needs.
     pub fn wait_of_copy(&self, copy: &Volume) -> VolumeWait {
         let current = self.volume_of(&copy.owner, copy.instance, &copy.name).filter(|volume| self.has_directory(volume));
+        // A copy can be much older than the last backup.
+        let backup = self.restorable(copy).filter(|_| !current.is_some_and(|volume| self.is_available(volume)));
         let current = current.map(|volume| volume.host.clone());
-        VolumeWait::Copy { volume: copy.to_string(), copy: copy.name_as_copy(), host: copy.host.clone(), current }
+        VolumeWait::Copy { volume: copy.to_string(), copy: copy.name_as_copy(), host: copy.host.clone(), current, backup }
+    }
+
+    /// Whether the directory of a volume is on a node that is up, as far as the masters know.
+    pub fn is_available(&self, volume: &Volume) -> bool {
+        self.has_directory(volume)
+            && self.agents.get(&volume.agent).is_some_and(|agent| agent.is_up() && !self.is_awaited(agent))
     }
 
     /// Whether restored masters still take a node for up that has not connected to them.
     pub fn awaits_nodes(&self) -> bool {
-        self.copies.unlisted.keys().any(|id| self.has_not_connected(id) && self.agents.get(id).is_some_and(Agent::is_up))
+        self.awaited_agents().any(Agent::is_up)
+    }
+
+    /// Whether the tasks of an agent count as running only because the backup of restored masters has them so.
+    pub fn is_awaited(&self, agent: &Agent) -> bool {
+        agent.tasks_count_as_running() && self.has_not_connected(&agent.info.id)
+    }
+
+    /// The agents that [are awaited](Self::is_awaited).
+    pub fn awaited_agents(&self) -> impl Iterator<Item = &Agent> {
+        self.copies.unlisted.keys().filter_map(|id| self.agents.get(id)).filter(|agent| self.is_awaited(agent))
+    }
+
+    /// The running instances of an app on these agents.
+    pub fn awaited_tasks_of(&self, app: &AppId) -> impl Iterator<Item = &Task> {
+        let is_awaited = |task: &&Task| self.agents.get(&task.agent).is_some_and(|agent| self.is_awaited(agent));
+        self.instances_of_app(app).map(|instance| instance.task()).filter(|task| task.is_running()).filter(is_awaited)
     }
 
     /// Whether restored masters only know an agent from their backup.
     pub(crate) fn has_not_connected(&self, agent: &AgentId) -> bool {
         self.copies.unlisted.get(agent) == Some(&false)
+    }
+
+    fn is_name_taken(&self, agent: &Agent) -> bool {
+        !agent.is_up() && self.agent_by_host(&agent.info.host).is_some()
+    }
+
+    /// `None` also for a volume that no definition names: a restore would only replace the others of its instance.
+    fn restorable(&self, volume: &Volume) -> Option<Box<Restorable>> {
+        let subject = BackupSubject::Instance { owner: volume.owner.clone(), instance: volume.instance };
+        let last_at = self.backups.record_of(&subject).and_then(|record| Some(record.newest()?.at));
+        let may_exist = last_at.is_some() || (self.backups.destination.is_some() && !self.backup_policy(&subject).is_off);
+        // Apps that share volumes only start when all these are back.
+        let is_tied = self.requests_of(&volume.owner).iter().any(|request| request.is_shared);
+        let argument = if is_tied { "--all".to_owned() } else { subject.to_string() };
+        (may_exist && self.is_volume_named(volume)).then(|| Box::new(Restorable { argument, last_at }))
+    }
+
+    fn newest_found(&self, slot: (&VolumeOwner, u32, &str)) -> Option<&Volume> {
+        self.copies.found.values().filter(|copy| copy.slot() == slot).max_by_key(|copy| self.copies.age_rank(copy))
     }
 
     fn has_directory(&self, volume: &Volume) -> bool {
@@ -143,14 +205,10 @@ impl ClusterState {
         }
         let unlisted = |all: bool| {
             let mut agents = self.copies.unlisted.keys().filter_map(|id| self.agents.get(id));
-            let agent =
-                agents.find(|agent| all || (agent.tasks_count_as_running() && self.has_not_connected(&agent.info.id)))?;
-            Some(VolumeWait::Unlisted { host: agent.info.host.clone() })
+            let agent = agents.find(|agent| all || self.is_awaited(agent))?;
+            Some(VolumeWait::Unlisted { host: agent.info.host.clone(), is_name_taken: self.is_name_taken(agent) })
         };
-        let of_copy = || {
-            let found = self.copies.found.values().filter(|copy| copy.slot() == slot);
-            found.max_by_key(|copy| self.copies.age_rank(copy)).map(|copy| self.wait_of_copy(copy))
-        };
+        let of_copy = || self.newest_found(slot).map(|copy| self.wait_of_copy(copy));
         let has_no_data = volume.is_none_or(|volume| self.copies.missing.contains_key(&volume.id));
         unlisted(false).or_else(of_copy).or_else(|| unlisted(has_no_data))
     }
@@ -165,12 +223,15 @@ impl ClusterState {
         if let Some(volume) = all().find(|volume| matches!(volume.phase, Phase::Importing(_))) {
             return Some(VolumeWait::Busy { volume: volume.to_string(), phase: volume.phase.to_string() });
         }
-        let (volume, host, backup) = (other.to_string(), host_of(other), self.last_backup_of(other));
-        Some(match lost {
-            Some(lost) if self.agents.contains_key(&lost.agent) => VolumeWait::Unreachable { volume, host, backup },
-            Some(_) => VolumeWait::Removed { volume, host, backup },
-            None => VolumeWait::Apart { volume: anchor.to_string(), host: host_of(anchor), other: volume, other_host: host },
-        })
+        Some(lost.map_or_else(
+            || VolumeWait::Apart {
+                volume: anchor.to_string(),
+                host: host_of(anchor),
+                other: other.to_string(),
+                other_host: host_of(other),
+            },
+            |lost| self.wait_of_lost(lost),
+        ))
     }
 
     fn wait_for(
@@ -280,36 +341,70 @@ impl<'a> VolumeSite<'a> {
 }
 
 impl VolumeWait {
-    /// The `backup` of a volume whose node is lost.
-    pub fn backup(&self) -> Option<&(String, Timestamp)> {
-        if let Self::Unreachable { backup, .. } | Self::Removed { backup, .. } = self { backup.as_ref() } else { None }
+    /// The time of the last backup that the masters know, if the [way out](Self::way_out) names one.
+    pub fn last_backup_at(&self) -> Option<Timestamp> {
+        self.backup()?.last_at
     }
 
-    /// What an operator can do about it; `None`: it passes by itself.
+    fn backup(&self) -> Option<&Restorable> {
+        match self {
+            Self::Unreachable { backup, .. }
+            | Self::NameTaken { backup, .. }
+            | Self::Removed { backup, .. }
+            | Self::Copy { backup, .. } => backup.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// What an operator can do about it, first the step that keeps the most data; `None`: it passes by itself.
     pub fn way_out(&self) -> Option<String> {
-        let import = |volume: &str| match self.backup() {
-            Some((name, _)) => format!("restore it on another node with `drover backups restore {name}`"),
-            None => format!("restore it on another node with `drover volumes import {volume} FILE --replace --node NODE`"),
+        let restore = |volume: &str| {
+            let import = format!("`drover volumes import {volume} FILE --replace --node NODE`");
+            let with = match self.backup() {
+                Some(Restorable { argument, last_at: Some(_) }) => format!("`drover backups restore {argument}`"),
+                Some(Restorable { argument, last_at: None }) => format!(
+                    "`drover backups restore {argument}` if the destination has a backup that the masters do not know, or with {import}"
+                ),
+                None => import,
+            };
+            format!("restore it on another node with {with}")
         };
         match self {
-            Self::Unreachable { volume, host, .. } => Some(format!("start {host}; if it is lost, {}", import(volume))),
-            Self::Removed { volume, host, .. } => Some(format!(
-                "get its data back with `drover volumes move {volume} --to {host}`, if that machine has joined again; otherwise {}, \
-                 or adopt an older copy from `drover volumes list`. If none of these is left, \
-                 `drover volumes delete {volume} --force` lets the instance start empty",
-                import(volume)
+            Self::Unreachable { volume, host, .. } => Some(format!("start {host}; if it is lost, {}", restore(volume))),
+            Self::NameTaken { volume, host, .. } => Some(format!(
+                "if the new {host} has the former disk, get its data back with `drover nodes remove {host}` and `drover volumes move \
+                 {volume} --to {host}`; if that disk is lost, {}",
+                restore(volume)
             )),
-            Self::Unlisted { host } => Some(format!(
+            Self::Removed { volume, host, .. } => {
+                let last_resort = format!(
+                    ", or adopt an older copy from `drover volumes list`. If none of these is left, `drover volumes delete {volume} \
+                     --force` lets the instance start empty"
+                );
+                Some(format!(
+                    "get its data back with `drover volumes move {volume} --to {host}`, if that machine has joined again; otherwise {}{}",
+                    restore(volume),
+                    if self.last_backup_at().is_some() { "" } else { &last_resort }
+                ))
+            }
+            Self::Unlisted { host, is_name_taken: true } => {
+                Some(format!("if its disk is lost, or the new {host} has it, run `drover nodes remove {host}`"))
+            }
+            Self::Unlisted { host, .. } => Some(format!(
                 "start {host}, and upgrade its agent if that is older than 0.2.0; if its disk is lost, run `drover nodes remove {host}`"
             )),
             Self::Copy { copy, .. } if copy.starts_with(UNKNOWN_OWNER) => {
                 Some(format!("its owner is unknown: read it with `drover volumes export {copy} FILE`, and import that"))
             }
-            Self::Copy { volume, copy, current, .. } => {
+            Self::Copy { volume, copy, current, backup, .. } => {
                 let keep = |host: &String| format!("keep the data on {host} with `drover volumes adopt {volume}`, or ");
+                let newer = |backup: &Restorable| {
+                    format!("; a backup may be newer than the copy: see `drover backups restore {} --dry-run`", backup.argument)
+                };
                 Some(format!(
-                    "{}use the copy with `drover volumes adopt {copy}`",
-                    current.as_ref().map(keep).unwrap_or_default()
+                    "{}use the copy with `drover volumes adopt {copy}`{}",
+                    current.as_ref().map(keep).unwrap_or_default(),
+                    backup.as_deref().map(newer).unwrap_or_default()
                 ))
             }
             Self::Apart { volume, other_host, .. } => {
@@ -331,6 +426,9 @@ impl fmt::Display for VolumeWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreachable { volume, host, .. } => write!(f, "the volume {volume} is on {host}, which does not answer"),
+            Self::NameTaken { volume, host, .. } => {
+                write!(f, "the volume {volume} is on the former {host}, whose name a new node has taken")
+            }
             Self::Removed { volume, host, .. } => {
                 write!(f, "the volume {volume} is on {host}, which was removed from the cluster")
             }
@@ -342,8 +440,9 @@ impl fmt::Display for VolumeWait {
             Self::Used { task } => write!(f, "the task {task} still uses its volume"),
             Self::Wanted { volume, app } => write!(f, "the volume {volume} has one writer at a time, and {app} has instances"),
             Self::Limit => write!(f, "the cluster has {VOLUMES_MAX} volumes, the most it takes"),
-            Self::Unlisted { host } => {
-                write!(f, "{host} has not reported its volumes since the masters were restored, and may have its data")
+            Self::Unlisted { host, is_name_taken } => {
+                let former = if *is_name_taken { "the former " } else { "" };
+                write!(f, "{former}{host} has not reported its volumes since the masters were restored, and may have its data")
             }
             Self::Copy { volume, host, .. } => {
                 write!(f, "{host} has a copy of the volume {volume}, which may be its newest data")

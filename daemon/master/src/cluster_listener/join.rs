@@ -152,9 +152,11 @@ impl Admission {
     /// Checks that no reachable node has the name of the new one: constraints, `drover logs` and users could not distinguish them. If a machine
     /// is installed again, its old node is unreachable.
     fn check_name_is_free(&self, name: &str) -> Result<(), ProblemResponse> {
-        let is_taken = |state: &ClusterState| state.agent_by_host(name).is_some();
-        if !self.consensus.read(is_taken) {
-            return Ok(());
+        let is_awaited = |state: &ClusterState| state.agent_by_host(name).map(|agent| state.is_awaited(agent));
+        let Some(is_awaited) = self.consensus.read(is_awaited) else { return Ok(()) };
+        if is_awaited {
+            return Err(ProblemResponse::conflict(format!("the restored cluster had a node {name}, which may still connect"))
+                .remedy("the same command in some seconds, when that node is unreachable"));
         }
         let remedy = format!(
             "drover node join … --name NAME   # or, if this is the same machine: drover nodes remove {name} --force, on a master"

@@ -123,7 +123,7 @@ impl TaskIndex {
             let counted = self.by_state.iter().filter(|(rank, _)| states.contains(&<&Task>::STATES[**rank]));
             u32::try_from(counted.map(|(_, tasks)| tasks.len()).sum::<usize>()).unwrap_or(u32::MAX)
         };
-        TaskCounts { running: in_states(["running", "failing"]), staging: in_states(["staging", "starting"]) }
+        TaskCounts { running: in_states(["running", "failing"]), staging: in_states(["staging", "starting"]), awaited: 0 }
     }
 
     /// The number of instances of an app in each state.

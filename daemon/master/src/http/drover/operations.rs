@@ -77,6 +77,11 @@ pub(super) async fn remove_node(
     // Older masters do not store the ids of removed nodes, so the node would register again.
     ProposeError::require(version, Feature::Revocations)?;
     if is_up && !request.force {
+        if api.read(|state| state.agents.get(&agent).is_some_and(|agent| state.is_awaited(agent))) {
+            return Err(ProblemResponse::conflict(format!("node {host} may still be up"))
+                .because("it has not connected since the masters were restored")
+                .remedy("the same command in some seconds, when it has connected or is unreachable"));
+        }
         return Err(ProblemResponse::conflict(format!("node {host} answers"))
             .because(format!("it has {tasks} tasks, which would be ended"))
             .remedy("stop droverd-agent there first, or remove it with --force"));

@@ -169,6 +169,11 @@ pub(super) async fn import(
     archive: Body,
 ) -> Result<VolumeDetail, ProblemResponse> {
     let (replaces, is_dry_run) = (flag(parameters, "replace")?, flag(parameters, "dryRun")?);
+    let discards = flag(parameters, "discard")?;
+    if discards && !replaces {
+        let error = api::ValidationError { path: "/query/discard".to_owned(), message: "needs `replace`".to_owned() };
+        return Err(ProblemResponse::invalid(vec![error]));
+    }
     let node = parameters.iter().find(|(name, _)| name == "node").map(|(_, node)| node.as_str());
     let (_, state) = api.consensus.copy();
     let (volume, transfer) = plan::start_import(&state, &request(caller, text, node), replaces)?;
@@ -188,11 +193,10 @@ pub(super) async fn import(
     drop(state);
     let receive = async {
         api.agents.import_volume(&to, size, caller.grant == Grant::Admin, archive, &progress).await?;
-        let switch = VolumeChange::Switch { transfer: transfer.id.clone() };
         let is_unused =
             |state: &ClusterState| state.volumes.get(&volume.id).is_some_and(|old| state.last_user_of(old, true).is_none());
         transfers.wait_for(|state| is_unused(state).then_some(())).await;
-        transfers.propose(switch).await;
+        transfers.propose_planned(|state| plan::end_import(state, &volume, &transfer, discards, clock::now())).await;
         Ok::<(), TransferError>(())
     };
     let has_ended = |state: &ClusterState| current(state, &volume, &transfer).is_none().then_some(());

@@ -105,6 +105,11 @@ pub(super) fn of_app(
                  `drover apps rollback {id}` undoes the change.",
             task.id, task.host
         )
+    } else if let Some(task) = state.awaited_tasks_of(id).next() {
+        format!(
+            "{} has not connected since the masters were restored, so it is unknown whether {} still runs",
+            task.host, task.id
+        )
     } else if let Some(unhealthy) = unhealthy(state, app) {
         unhealthy
     } else if drover_core::decide::deployment_steps::is_fully_up(state, id, now) {
@@ -223,7 +228,7 @@ fn left_out(state: &ClusterState, app: &App) -> Option<String> {
 /// What one of these tasks waits for that holds a volume on a node that does not answer.
 fn unreachable_volume<'a>(state: &ClusterState, mut tasks: impl Iterator<Item = &'a Task>) -> Option<String> {
     let wait = tasks.find_map(|task| state.wait_of_unreachable(task))?;
-    Some(format!("It waits, because {wait}. {}", way_out_of(&wait).unwrap_or_default()))
+    Some(format!("It waits, because {wait}. {}", way_out_of(&wait).unwrap_or_default()).trim_end().to_owned())
 }
 
 /// The instance that an app waits for that stops first, because no other can take its place yet.

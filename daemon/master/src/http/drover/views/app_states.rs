@@ -35,6 +35,8 @@ pub(super) struct AppStates<'a> {
     queue: &'a LaunchQueue,
     /// For each deployment, the apps of later steps.
     held_back: BTreeMap<&'a DeploymentId, BTreeSet<&'a AppId>>,
+    /// Whether restored masters wait for a node. Usually not, and then no task has to be examined.
+    awaits_nodes: bool,
 }
 
 /// An app with its state.
@@ -49,7 +51,7 @@ pub(super) struct AppRow<'a> {
 impl<'a> AppStates<'a> {
     pub(super) fn new(state: &'a ClusterState, queue: &'a LaunchQueue, now: Timestamp) -> Self {
         let held_back = state.deployments.values().map(|deployment| (&deployment.id, deployment.waiting_apps()));
-        Self { state, now, queue, held_back: held_back.collect() }
+        Self { state, now, queue, held_back: held_back.collect(), awaits_nodes: state.awaited_agents().next().is_some() }
     }
 
     /// All apps, in the order of their ids.
@@ -84,6 +86,7 @@ impl<'a> AppStates<'a> {
             },
             () if waiting.is_some_and(is_waiting) => AppState::Waiting,
             () if tasks.unreachable > 0 && tasks.up() < wanted => AppState::Unreachable,
+            () if self.awaits_nodes && self.state.awaited_tasks_of(&record.app.id).next().is_some() => AppState::Unreachable,
             () if self.state.deployments_of(&record.app.id).next().is_some() || !tasks.are_all(wanted) => AppState::Deploying,
             () => AppState::Healthy,
         }
@@ -177,6 +180,9 @@ impl<'a> AppStates<'a> {
             AppState::Waiting => {
                 let reasons = self.no_match_reasons(&record.app.id);
                 ClosestMatch::new(self.state, &reasons).map(|closest| closest.summary())
+            }
+            AppState::Unreachable if let Some(task) = self.state.awaited_tasks_of(&record.app.id).next() => {
+                Some(format!("{} has not connected since the masters were restored", task.host))
             }
             AppState::Unreachable => {
                 let first = tasks.first_unreachable.as_ref()?;

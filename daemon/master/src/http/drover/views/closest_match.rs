@@ -18,7 +18,8 @@ pub(in crate::http::drover) const VOLUME_WAY_OUT: &str =
 
 /// What an operator can do about a wait for a volume, as a sentence.
 pub(in crate::http::drover) fn way_out_of(wait: &VolumeWait) -> Option<String> {
-    let age = wait.backup().map(|(_, at)| format!(" The last backup is {} old.", words::span(crate::clock::now().since(*at))));
+    let age = wait.last_backup_at().map(|at| words::span(crate::clock::now().since(at)));
+    let age = age.map(|age| format!(" The last backup that the masters know is {age} old."));
     wait.way_out().map(|way_out| words::sentence(&way_out) + &age.unwrap_or_default())
 }
 

@@ -54,7 +54,8 @@ impl<'a> Row<'a> {
 }
 
 impl Listed for Row<'_> {
-    const STATES: &'static [&'static str] = &["unreachable", "down", "absent", "draining", "cordoned", "drained", "up"];
+    const STATES: &'static [&'static str] =
+        &["unreachable", "down", "absent", "awaited", "draining", "cordoned", "drained", "up"];
     const ORDERS: &'static [&'static str] = &["tasks", "cpus", "memory"];
 
     fn state(&self) -> &'static str {
@@ -85,6 +86,9 @@ impl Listed for Row<'_> {
 
 /// The state of a node in lists and counts: whether it is cordoned if it is up, and whether it is up otherwise.
 pub(super) fn state_of(state: &ClusterState, agent: &Agent) -> &'static str {
+    if state.is_awaited(agent) {
+        return "awaited";
+    }
     let cordon = cordon_of(state, agent).filter(|_| agent.is_up());
     cordon.map_or_else(|| NodeState::from(agent.reachability).label(), |cordon| cordon.state.label())
 }
@@ -105,6 +109,7 @@ fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, reports
         address: info.address,
         subnet: state.subnet_of(&info.id).map(|subnet| subnet.to_string()),
         state: NodeState::from(agent.reachability),
+        is_awaited: state.is_awaited(agent),
         unreachable_since: agent.reachability.since().map(Into::into),
         cordon: cordon_of(state, agent),
         resources: Resources::from(info.resources.total()).with_custom(&info.resources.custom()).with_ports(&all_ports),

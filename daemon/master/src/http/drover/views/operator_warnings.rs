@@ -1,7 +1,7 @@
 //! Warnings about rollouts and upgrades of machines that wait for an operator, or have ended without their result.
 
 use super::problem_list::{Kind, Problems, warning};
-use super::words::sentence;
+use super::words::{sentence, span};
 use drover_api::drover::{RolloutStatus, Severity, SubjectKind, Warning};
 use drover_core::model::node_upgrade::UpgradedNode;
 use drover_core::model::time::{Millis, Timestamp};
@@ -31,7 +31,10 @@ fn of_rollout(record: &AppRecord, now: Timestamp) -> Option<(Kind, Warning)> {
     let rolled_back = Warning {
         since: Some(failure.at.into()),
         because: Some(sentence(&failure.reason)),
-        next: Some("It keeps its last healthy definition until it is changed or applied again.".to_owned()),
+        next: Some(format!(
+            "It has its last healthy definition. This warning ends when another one is applied, or in {}.",
+            span((failure.at + REMEMBERED).since(now))
+        )),
         remedy: Some(format!("drover why {id}")),
         ..build(format!("{id} was rolled back"))
     };

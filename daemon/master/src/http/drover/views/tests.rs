@@ -31,6 +31,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+mod recovery;
+
 /// Nodes with 4 CPUs and 8 GiB. The program `false` fails immediately, every other one runs.
 struct Cluster {
     state: ClusterState,
@@ -402,6 +404,8 @@ fn a_waiting_canary_and_a_rollback_lead_to_warnings() {
     cluster.put("/web", |app| app.program = Program::Shell("false".into()));
     cluster.run(120);
     assert_eq!(messages(&cluster), ["/web was rolled back"]);
+    cluster.put("/web", |_| {});
+    assert!(text(&cluster.warnings()[0]).contains("ends when another one is applied, or in 23 h"), "{:?}", cluster.warnings());
     cluster.pass(86_400_000);
     assert!(messages(&cluster).is_empty());
 }
@@ -477,7 +481,7 @@ fn nodes_that_are_not_up_lead_to_warnings() {
     cluster.admit("n1-again", "n1");
     assert_eq!(
         cluster.warnings().iter().map(text).collect::<String>(),
-        "node n1 is registered twice\nIts machine was reinstalled, and the former node is still listed.\n\
+        "node n1 is registered twice\nIts machine was reinstalled or replaced, and the former node is still listed.\n\
          Remove the one that does not answer.\ndrover nodes remove n1   # removes the one that does not answer\n"
     );
 }

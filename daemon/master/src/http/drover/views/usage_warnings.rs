@@ -118,7 +118,9 @@ fn of_disk(host: &str, disk: &FileSystem) -> Warning {
     let (severity, how) = how_full(percent_of(disk), true);
     Warning {
         because: Some(describe(disk)),
-        next: Some("On a full disk, writes fail and no task starts. Remove files, images or volumes.".to_owned()),
+        next: Some(
+            "On a full disk, writes fail and no task starts. Remove files and unused images, or move volumes.".to_owned(),
+        ),
         remedy: Some(format!("drover nodes show {host}")),
         ..warning(SubjectKind::Node, host, severity, format!("the disk of node {host} is {how}"))
     }

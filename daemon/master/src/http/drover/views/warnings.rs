@@ -20,7 +20,8 @@ use drover_core::model::ids::{AppId, JobName};
 use drover_core::model::job::{Run, RunState};
 use drover_core::model::task::{Task, TaskState, Workload};
 use drover_core::model::time::{Millis, Timestamp};
-use drover_core::state::{AppRecord, ClusterState, JobEntry};
+use drover_core::model::volume::Volume;
+use drover_core::state::{AppRecord, ClusterState, JobEntry, VolumeWait};
 use itertools::Itertools;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -158,16 +159,29 @@ pub(super) fn add_edges(state: &ClusterState, edges: &Edges, problems: &mut Prob
     });
 }
 
-/// Nodes that are not up, the latest first.
+/// Nodes that are not up, the latest first, and those that restored masters have not heard from.
 pub(super) fn add_nodes(state: &ClusterState, now: Timestamp, problems: &mut Problems) {
-    let mut not_up: Vec<&Agent> = state.agents.values().filter(|agent| !agent.is_up()).collect_vec();
-    if not_up.is_empty() {
-        return;
+    if let Some(awaited) = awaited_warning(state) {
+        problems.add_named(Kind::NodesAwaited, "", awaited);
     }
+    let mut not_up: Vec<&Agent> =
+        state.agents.values().filter(|agent| !agent.is_up() && !state.is_awaited(agent)).collect_vec();
     not_up.sort_by_key(|agent| Reverse(agent.reachability.since()));
-    let up: BTreeSet<&str> =
-        state.agents.values().filter(|agent| agent.is_up()).map(|agent| agent.info.host.as_str()).collect();
-    problems.add(Kind::NodeLost, not_up, |agent| node_warning(state, agent, up.contains(agent.info.host.as_str()), now));
+    problems.add(Kind::NodeLost, not_up, |agent| node_warning(state, agent, now));
+}
+
+fn awaited_warning(state: &ClusterState) -> Option<Warning> {
+    let first = &state.awaited_agents().next()?.info.host;
+    let nodes = match state.awaited_agents().count() {
+        1 => format!("node {first} has"),
+        n => format!("{n} nodes have"),
+    };
+    Some(Warning {
+        because: Some("What is shown of the tasks and volumes there is from before the restore.".to_owned()),
+        next: Some("A node that does not connect soon counts as unreachable. Start those that still exist.".to_owned()),
+        remedy: Some("drover nodes list".to_owned()),
+        ..warning(SubjectKind::Cluster, "", Severity::Warning, format!("{nodes} not connected since the masters were restored"))
+    })
 }
 
 /// Nodes whose tasks the other nodes cannot reach.
@@ -186,24 +200,39 @@ pub(super) fn add_loopback_nodes(state: &ClusterState, problems: &mut Problems) 
     });
 }
 
-/// `is_duplicate`: another agent with the same host name is up.
-fn node_warning(state: &ClusterState, agent: &Agent, is_duplicate: bool, now: Timestamp) -> Option<Warning> {
+/// It does not advise removing a node that has volumes, because that leaves their tasks waiting.
+fn node_warning(state: &ClusterState, agent: &Agent, now: Timestamp) -> Option<Warning> {
     let host = &agent.info.host;
+    let is_duplicate = state.agent_by_host(host).is_some();
+    let is_there = |volume: &&Volume| volume.agent == agent.info.id && state.is_volume_named(volume);
+    let volumes = state.volumes.values().chain(state.copies.found.values()).filter(is_there).count() as u64;
     let tasks: Vec<&Task> = state.tasks_of_agent(&agent.info.id).collect_vec();
     let detail = (!tasks.is_empty()).then(|| format!("with {}", words::count(tasks.len() as u64, "task")));
-    let build = |severity, message: String, because: String, next: String, remedy: String| Warning {
-        since: agent.reachability.since().map(Into::into),
-        detail,
-        because: Some(because),
-        next: Some(next),
-        remedy: Some(remedy),
-        ..warning(SubjectKind::Node, host, severity, message)
+    let build = |severity, message: String, because: String, next: String, remedy: String| {
+        let (next, remedy) = match volumes > 0 && !agent.tasks_count_as_running() {
+            true => (
+                format!(
+                    "Tasks that need its {} wait; others start elsewhere. `drover volumes show` has the way out for a volume.",
+                    words::count(volumes, "volume")
+                ),
+                format!("drover volumes list --node {}", if is_duplicate { agent.info.id.as_str() } else { host }),
+            ),
+            false => (next, remedy),
+        };
+        Warning {
+            since: agent.reachability.since().map(Into::into),
+            detail,
+            because: Some(because),
+            next: Some(next),
+            remedy: Some(remedy),
+            ..warning(SubjectKind::Node, host, severity, message)
+        }
     };
     if is_duplicate {
         return Some(build(
             Severity::Warning,
             format!("node {host} is registered twice"),
-            "Its machine was reinstalled, and the former node is still listed.".to_owned(),
+            "Its machine was reinstalled or replaced, and the former node is still listed.".to_owned(),
             "Remove the one that does not answer.".to_owned(),
             format!("drover nodes remove {host}   # removes the one that does not answer"),
         ));
@@ -303,7 +332,7 @@ pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], problems: &m
             AppState::Failing if record.has_failed_rollout() => Kind::RolloutFailed,
             AppState::Failing if tasks.are_all(record.wanted()) && !has_adopted(states, row) => Kind::AppRecovering,
             AppState::Failing | AppState::Waiting => Kind::AppDegraded,
-            AppState::Unreachable if record.app.has_own_volumes() => Kind::AppDegraded,
+            AppState::Unreachable if record.app.has_own_volumes() && tasks.unreachable > 0 => Kind::AppDegraded,
             _ => continue,
         };
         problems.add(kind, vec![row], |row| app_warning(states, row));
@@ -382,6 +411,8 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
         }
         AppState::Unreachable => {
             let first = row.tasks.first_unreachable.as_ref()?;
+            let wait = states.state.wait_of_unreachable(first);
+            let former = if matches!(wait, Some(VolumeWait::NameTaken { .. })) { "The former " } else { "" };
             let message = match row.tasks.unreachable {
                 _ if is_down => format!("{id} is down"),
                 1 => format!("an instance of {id} is on a node that does not answer"),
@@ -389,9 +420,9 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
             };
             Some(Warning {
                 since,
-                because: Some(format!("{} does not answer.", first.host)),
+                because: Some(format!("{former}{} does not answer.", first.host)),
                 next: Some(match row.record.app.is_exclusive() {
-                    _ if let Some(way_out) = states.state.wait_of_unreachable(first).as_ref().and_then(way_out_of) => way_out,
+                    _ if let Some(wait) = &wait => way_out_of(wait).unwrap_or_else(|| sentence(&wait.to_string())),
                     _ if row.record.app.every_node => "No other node takes over the instance.".to_owned(),
                     true => format!("Its data is there. {DATA_WAY_OUT}"),
                     false => next_start(states.state, &[first], states.now),

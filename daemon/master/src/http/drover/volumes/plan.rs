@@ -17,7 +17,7 @@ use drover_core::model::volume::{Volume, VolumeOwner};
 use drover_core::model::volume_change::{VolumeChange, VolumeConflict};
 use drover_core::model::volume_transfer::{Phase, Transfer};
 use drover_core::requests::access::{self, Forbidden, Object, Verb};
-use drover_core::state::ClusterState;
+use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,8 +104,8 @@ pub(super) fn reattach<'a>(
         return Err(ProblemResponse::conflict(format!("{volume} cannot be moved"))
             .because(format!("its node was removed, and {host} {why}"))
             .remedy(format!(
-                "the same command, once {host} has joined with that disk and has measured it; without the disk, `drover volumes \
-                 import {volume} FILE --replace --node {host}`"
+                "the same command, once {host} has joined with that disk and has measured it; without the disk, see `drover volumes \
+                 show {volume}`"
             )));
     }
     let mut volumes = companions(state, &volume.owner, volume.instance);
@@ -217,6 +217,21 @@ pub(super) fn import_change(volume: &Volume, transfer: &Transfer) -> VolumeChang
     }
 }
 
+/// The command that ends an import. If it `discards`, it also deletes the copy that it supersedes. One command does both, so that copy
+/// cannot be adopted in between, and stays the volume if the import fails.
+pub(super) fn end_import(state: &ClusterState, old: &Volume, transfer: &Transfer, discards: bool, at: Timestamp) -> Command {
+    let command = |change| Command::ChangeVolumes { change: Box::new(change), at };
+    let switch = command(VolumeChange::Switch { transfer: transfer.id.clone() });
+    let leaves_copy = || {
+        let mut after = state.clone();
+        after.apply(&switch).result.is_ok() && after.copies.superseded.contains_key(&old.id)
+    };
+    match discards && leaves_copy() {
+        true => Command::Atomic(vec![switch, command(VolumeChange::DeleteVolume { volume: old.id.clone(), is_forced: true })]),
+        false => switch,
+    }
+}
+
 /// The `size` in the definition of the owner; `None` if that does not name the volume.
 pub(super) fn defined_size(state: &ClusterState, owner: &VolumeOwner, name: &str) -> Option<Option<u64>> {
     state.requests_of(owner).iter().find(|request| request.is_own() && request.name == name).map(|request| request.size)
@@ -231,18 +246,32 @@ pub(super) fn check(state: &ClusterState, change: &VolumeChange) -> Result<(), P
             Some(VolumeOwner::App(app)) => problem.remedy(format!("drover apps stop {app}   # or scale it down")),
             _ => problem.remedy(format!("drover tasks stop {task}   # or wait for the run")),
         },
-VolumeConflict::NodeLost { host, .. } if matches!(change, VolumeChange::DeleteVolume { .. }) => problem.remedy(format!("the same command with --force, to give up what is on the disk of {host}")),
-        VolumeConflict::NodeLost { volume, host, is_removed: true } => problem.remedy(format!(
-            "`drover volumes move {volume} --to {host}` gets its data back if that machine has joined again, and `drover volumes import \
-             {volume} FILE --replace --node NODE` restores it"
-        )),
-        VolumeConflict::NodeLost { volume, .. } => problem.remedy(format!(
-            "if the node does not return: `drover volumes import {volume} FILE --replace --node NODE` restores it"
-        )),
+        VolumeConflict::NodeLost { host, .. } => {
+            remedy_of_lost(state, change, &host).into_iter().fold(problem, ProblemResponse::remedy)
+        }
         VolumeConflict::Busy { volume, .. } => problem.remedy(format!("drover volumes move {volume} --cancel   # or wait")),
-VolumeConflict::NoDirectory { volume, .. } => problem.remedy(format!("drover volumes list {volume}   # adopt a copy, with its @TAG")),
+        VolumeConflict::NoDirectory { volume, .. } => {
+            problem.remedy(format!("drover volumes list {volume}   # adopt a copy, with its @TAG"))
+        }
         VolumeConflict::Outdated | VolumeConflict::TargetLost { .. } | VolumeConflict::TooMany => problem,
     })
+}
+
+/// For a deletion or a move that is rejected because `host` is not up.
+fn remedy_of_lost(state: &ClusterState, change: &VolumeChange, host: &str) -> Option<String> {
+    let way_out = |id: &VolumeId| state.wait_of_lost(state.volumes.get(id)?).way_out();
+    let give_up = format!("the same command with --force gives up what is on the disk of {host}");
+    match change {
+        VolumeChange::DeleteVolume { volume, .. } => {
+            let is_needed = state.volumes.get(volume).is_some_and(|volume| state.is_volume_named(volume));
+            Some(match way_out(volume).filter(|_| is_needed) {
+                Some(way_out) => format!("{way_out}. Only if the instance may start empty: {give_up}"),
+                None => give_up,
+            })
+        }
+        VolumeChange::StartMove { volumes, .. } => way_out(volumes.first()?),
+        _ => None,
+    }
 }
 
 fn reject_copy(state: &ClusterState, volume: &Volume) -> Result<(), ProblemResponse> {

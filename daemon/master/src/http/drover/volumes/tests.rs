@@ -1,6 +1,7 @@
 //! Tests for what requests about volumes change.
 
 use super::plan::{self, Request};
+use super::view;
 use crate::http::drover::apply::plan_on;
 use crate::http::drover::tests::{NOW, cluster};
 use crate::http::problem::ProblemResponse;
@@ -130,6 +131,53 @@ fn a_lost_volume_only_goes_to_a_node_that_reports_its_directory() {
     assert_eq!(reattach(&state, "n2"), Ok(Some(2)));
     assert!(reattach(&state, "n3").unwrap_err().contains("n3 does not report its directory id0-t0--t0"));
     assert!(reattach(&state, "n4").unwrap_err().contains("n4 is not up"));
+}
+
+#[test]
+fn a_volume_and_its_deletion_name_the_way_out_of_its_state() {
+    let n1 = || AgentId::new("n1");
+    for (command, label, way_out) in [
+        (Command::RecoverCluster { lost: Vec::new(), at: NOW }, "awaited", None),
+        (Command::MarkAgentUnreachable { agent: n1(), at: NOW }, "unreachable", Some("tart n1; if it is lost")),
+        (Command::RemoveAgent { agent: n1(), at: NOW }, "lost", Some("et its data back")),
+    ] {
+        let mut state = state();
+        let db = json!({"apps": [{"id": "/shop/db", "cmd": "x", "volumes": [{"name": "data", "path": "data"}]}]});
+        for command in plan_on(&state, db.to_string().as_bytes(), NOW).unwrap().commands.into_iter().chain([command]) {
+            assert_eq!(state.apply(&command).result, Ok(()));
+        }
+        let volume = &state.volumes["id0-t0--t0"];
+        assert_eq!(view::state_of(&state, volume).label(), label);
+        let refusal = plan::check(&state, &VolumeChange::DeleteVolume { volume: volume.id.clone(), is_forced: false }).err();
+        for said in [view::way_out(&state, volume), refusal.and_then(|refusal| refusal.problem.remedy)] {
+            assert_eq!(said.as_deref().zip(way_out).map(|(said, way_out)| &said[1..=way_out.len()]), way_out, "{said:?}");
+        }
+    }
+}
+
+#[test]
+fn an_import_discards_only_the_copy_that_it_supersedes() {
+    let (mut state, mut kept) = (state(), Vec::new());
+    // The first leaves a copy, the second is aborted, and the node of the last is unreachable.
+    for (id, text, discards, is_aborted) in [
+        ("a", "/queue:log:0", false, false),
+        ("b", "/queue:log:0", true, true),
+        ("c", "/queue:log:0", true, false),
+        ("d", "/queue:log:1", true, false),
+    ] {
+        let request = Request { id: id.to_owned(), ..request(&state, &Grant::Admin, text, Some("n2")) };
+        let (old, transfer) = plan::start_import(&state, &request, true).unwrap();
+        apply(&mut state, plan::import_change(&old, &transfer));
+        let end = plan::end_import(&state, &old, &transfer, discards, NOW);
+        if is_aborted {
+            apply(&mut state, VolumeChange::Abort { transfer: transfer.id, why: String::new() });
+        }
+        assert_eq!(state.apply(&end).result.is_err(), is_aborted, "{id}");
+        assert_eq!(state.volumes.contains_key(&old.id), is_aborted, "{id}");
+        assert_eq!(state.discarded.contains_key(&old.id), discards && !is_aborted, "{id}");
+        kept.extend((!discards).then_some(old.id));
+        assert!(state.copies.superseded.keys().eq(&kept), "{id}");
+    }
 }
 
 #[test]

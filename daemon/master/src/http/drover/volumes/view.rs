@@ -1,6 +1,7 @@
 //! A volume as clients see it.
 
 use crate::http::api::Api;
+use crate::http::drover::views::way_out_of;
 use crate::http::listing::{Listed, contains};
 use drover_api::drover::{self as api, VolumeState, VolumeTransfer};
 use drover_core::model::volume::{Volume, VolumeOwner};
@@ -13,17 +14,7 @@ use std::cmp::Ordering;
 pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Volume {
     let tasks: Vec<String> = state.tasks_of_volume(&volume.id).map(|task| task.id.to_string()).collect_vec();
     let agent = state.agents.get(&volume.agent);
-    let volume_state = match (&volume.phase, agent) {
-        _ if state.discarded.contains_key(&volume.id) => VolumeState::Deleting,
-        _ if state.copies.found.contains_key(&volume.id) => VolumeState::Found,
-        _ if state.copies.superseded.contains_key(&volume.id) => VolumeState::Superseded,
-        (Phase::Importing(_), _) => VolumeState::Importing,
-        (Phase::Copying(_) | Phase::Finishing(_), _) => VolumeState::Moving,
-        (_, None) => VolumeState::Lost,
-        (_, Some(agent)) if !agent.tasks_count_as_running() => VolumeState::Unreachable,
-        _ if tasks.is_empty() => VolumeState::Unused,
-        _ => VolumeState::InUse,
-    };
+    let volume_state = state_of(state, volume);
     let transfer = |transfer: &Transfer| {
         let step = match volume.phase {
             Phase::Importing(_) => "receiving",
@@ -60,14 +51,38 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
         created_at: volume.created_at.into(),
         transfer: volume.phase.transfer().map(transfer),
         last_error: if let Phase::Aborted(why) = &volume.phase { Some(why.clone()) } else { None },
+        way_out: way_out(state, volume),
         tasks,
+    }
+}
+
+pub(super) fn state_of(state: &ClusterState, volume: &Volume) -> VolumeState {
+    match (&volume.phase, state.agents.get(&volume.agent)) {
+        _ if state.discarded.contains_key(&volume.id) => VolumeState::Deleting,
+        _ if state.copies.found.contains_key(&volume.id) => VolumeState::Found,
+        _ if state.copies.superseded.contains_key(&volume.id) => VolumeState::Superseded,
+        (Phase::Importing(_), _) => VolumeState::Importing,
+        (Phase::Copying(_) | Phase::Finishing(_), _) => VolumeState::Moving,
+        (_, None) => VolumeState::Lost,
+        (_, Some(agent)) if !agent.tasks_count_as_running() => VolumeState::Unreachable,
+        (_, Some(agent)) if state.is_awaited(agent) => VolumeState::Awaited,
+        _ if state.tasks_of_volume(&volume.id).next().is_none() => VolumeState::Unused,
+        _ => VolumeState::InUse,
+    }
+}
+
+pub(super) fn way_out(state: &ClusterState, volume: &Volume) -> Option<String> {
+    match state_of(state, volume) {
+        VolumeState::Lost | VolumeState::Unreachable => way_out_of(&state.wait_of_lost(volume)),
+        VolumeState::Found => way_out_of(&state.wait_of_copy(volume)),
+        _ => None,
     }
 }
 
 #[allow(clippy::misnamed_getters, reason = "a list sorts volumes by their reference, and only their directory is unique")]
 impl Listed for api::Volume {
     const STATES: &'static [&'static str] =
-        &["lost", "unreachable", "found", "moving", "importing", "deleting", "superseded", "unused", "in-use"];
+        &["lost", "unreachable", "found", "awaited", "moving", "importing", "deleting", "superseded", "unused", "in-use"];
     const ORDERS: &'static [&'static str] = &["node", "used"];
 
     fn state(&self) -> &'static str {
