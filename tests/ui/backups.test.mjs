@@ -12,7 +12,6 @@ const { changeOf, definitionOf } = await import("../../ui/lib/definition.js");
 const { definitionFrom, typedOf } = await import("../../ui/lib/job-definition.js");
 const { backupFacts } = await import("../../ui/lib/task-data.js");
 const { VolumesOf } = await import("../../ui/lib/volumes.js");
-const { Volume } = await import("../../ui/screens/volume.js");
 const { default: Backups } = await import("../../ui/screens/backups.js");
 
 const ago = (hours) => new Date(Date.now() - hours * 3_600_000 - 10_000).toISOString();
@@ -117,12 +116,6 @@ test("a volume shows the age of its instance's backup, and a copy does not", asy
   const page = await draw(test, VolumesOf, { of: { app: "/shop/db" } });
   await until(() => page.find("time"));
   assert.deepEqual(page.find("tbody").all("tr").map((row) => row.all("td")[2].textContent), ["3 h ago", "late none", "–"]);
-});
-
-test("a lost volume with a backup names the command that restores it", async (test) => {
-  serve({ "GET /drover/v1/volumes/v1": () => ({ volume: { ...VOLUME, state: "lost" } }), "GET /drover/v1/backups": () => ({ backups: [SET] }) });
-  const page = await draw(test, Volume, { id: "v1" });
-  await until(() => page.find("code", "drover backups restore /shop/db:0"));
 });
 
 test("the overview says what has no backup", async (test) => {

@@ -10,6 +10,7 @@ const { describe } = await import("../../ui/lib/events.js");
 const { contentFacts, volumeFacts } = await import("../../ui/lib/task-data.js");
 const { noteOf } = await import("../../ui/lib/volumes.js");
 const { Volume } = await import("../../ui/screens/volume.js");
+const { Headline } = await import("../../ui/screens/volumes.js");
 const { Remove } = await import("../../ui/screens/node-changes.js");
 const { default: Secrets } = await import("../../ui/screens/secrets.js");
 const { default: Editor } = await import("../../ui/screens/editor.js");
@@ -65,6 +66,32 @@ test("deleting a volume names its data, needs its name, and is forced only if it
   }
 });
 
+test("the headline counts no copy, and nothing on a silent node, as available", async (test) => {
+  for (const [states, title] of [
+    [{ "in-use": 1, superseded: 2 }, "The only volume is available"], [{ "in-use": 2, deleting: 1 }, "All 2 volumes are available"], [{ superseded: 2 }, "No volumes"],
+    [{ "in-use": 1, awaited: 2 }, "2 of 3 volumes cannot be reached"], [{ lost: 1, superseded: 1 }, "1 of 1 volume cannot be reached"],
+    [{ "in-use": 1, importing: 1 }, "1 of 2 volumes is being restored or imported"], [{ "in-use": 1, found: 1 }, "1 copy must be adopted or superseded"],
+  ]) {
+    const page = await draw(test, Headline, { counts: { total: Object.values(states).reduce((sum, n) => sum + n), states }, where: "" });
+    assert.equal(page.find("h1").textContent.trim(), title);
+  }
+});
+
+test("a volume that tasks wait for shows the masters' way out, and is not called lost", async (test) => {
+  for (const state of ["unreachable", "lost", "found"]) {
+    const { page } = await drawVolume(test, { ...VOLUME, state, wayOut: "Restore it." });
+    assert.match(page.textContent, /Next Restore it\./);
+    assert.doesNotMatch(page.textContent, /was lost|only on that node/);
+  }
+});
+
+test("the dialog that deletes a copy does not call it the last of the data", async (test) => {
+  who.value = { role: "admin" };
+  const { page } = await drawVolume(test, { ...VOLUME, state: "superseded" });
+  page.find("button", "Delete").dispatch("click");
+  await until(() => page.textContent.includes("Only this copy is deleted."));
+});
+
 test("a found copy is adopted, or the current volume kept", async (test) => {
   who.value = { role: "admin" };
   for (const [confirm, id] of [["Adopt this copy", "v1"], ["Keep the current volume", "shop%2Fdb%3Adata%3A0"]]) {
@@ -90,7 +117,7 @@ test("a volume moves to the node that the dialog has shown", async (test) => {
 test("the dialog for removing a node names its volumes", async (test) => {
   serve({ "GET /drover/v1/volumes": ({ url }) => url.includes("node=id1") && { volumes: [VOLUME], matched: 3 } });
   const page = await draw(test, Remove, { node: { id: "id1", name: "n1" } });
-  await until(() => page.textContent.includes("It has 3 volumes: /shop/db:data:0 and 2 more. They count as lost"));
+  await until(() => page.textContent.includes("It has 3 volumes: /shop/db:data:0 and 2 more. Tasks that need them wait"));
 });
 
 test("a new secret replaces no existing one, and its value does not stay on the page", async (test) => {

@@ -14,6 +14,7 @@ test("a node offers the changes that are possible in its state", async (test) =>
   const cases = [
     [node("up"), "up ok", "Drain Cordon"], [node("up", "cordoned"), "cordoned off", "Drain Resume"], [node("up", "draining"), "draining busy", "Resume"],
     [node("down", "drained"), "down lost", "Resume Remove"], [node("unreachable"), "unreachable lost", "Drain Cordon Remove"],
+    [{ ...node("up"), isAwaited: true }, "awaited warn", "Drain Cordon"],
   ];
   for (const [one, state, buttons] of cases) {
     const page = await draw(test, Changes, { node: one, ask() {} });

@@ -253,7 +253,7 @@ export function Log({ query, follows = true, one, title, label = title ?? "Log",
     </div>
     ${problem && html`<${ErrorMessage} problem=${problem} />`}
     <ol class=${one ? "log one" : "log"} tabindex="0" aria-label=${label} ref=${view} onScroll=${scrolled}>
-      ${shown.length === 0 && html`<li><time /><p class="dim">${lines.length ? "No matching lines" : follows ? "No output yet" : "No output"}</p></li>`}
+      ${shown.length === 0 && html`<li><time /><p class="dim">${lines.length ? "No matching lines" : follows ? "No output yet" : "No output was found. A log stays on its node, so that of a removed or replaced machine is gone."}</p></li>`}
       ${shown.map((line) => html`<${LogLine} key=${line.id} line=${line} one=${one} />`)}
     </ol>
     ${fresh > 0 && html`<p class="more"><button type="button" class="btn" onClick=${() => {

@@ -19,7 +19,7 @@ export function pressureOf({ pressure }) {
 }
 
 /** The state of a node: whether it is cordoned if it is up, and whether it is up otherwise. @param {Api["Node"]} node @returns {string} */
-export const stateOf = ({ state, cordon }) => (state === "up" && cordon ? cordon.state : state);
+export const stateOf = ({ state, cordon, isAwaited }) => (isAwaited ? "awaited" : state === "up" && cordon ? cordon.state : state);
 
 /** @param {Api["Node"]} node @returns {Mark} */
 export const markOfNode = (node) => (stateOf(node) === "up" && (pressureOf(node)?.share ?? 0) >= SLOW ? "warn" : markOf("node", stateOf(node)));
@@ -30,7 +30,7 @@ export function NodeState({ node, short }) {
   const mark = markOfNode(node);
   const words = node.state === "unreachable" ? html`unreachable for <${Ago} at=${node.unreachableSince} plain />`
     : mark === "warn" && slow && node.state === "up" ? (short ? `waits for ${slow.of} ${percent(slow.share)}` : `short of ${slow.of}`)
-    : WORDS[node.state] ?? stateOf(node);
+    : WORDS[stateOf(node)] ?? stateOf(node);
   return short ? html`<span class=${mark === "ok" ? "dim" : mark}>${words}</span>` : html`<${State} mark=${mark}>${words}<//>`;
 }
 

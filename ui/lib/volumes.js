@@ -90,7 +90,7 @@ export function VolumesOf({ of }) {
 
 /** For a dialog about a node: a warning with its volumes, if it has any. @param {{ node: string, children?: any }} props  children: what happens to them */
 export function VolumesOn({ node, children }) {
-  const state = ["in-use", "unused", "moving", "importing", "unreachable", "found"];
+  const state = ["in-use", "unused", "moving", "importing", "unreachable", "awaited", "found"];
   const { volumes = [], matched = 0 } = useLive("/drover/v1/volumes", { node, state, copies: true, limit: 5 }, { concerns: isOfVolumes }).data ?? {};
   const names = [...volumes.map(({ reference }) => reference), ...(matched > volumes.length ? [`${matched - volumes.length} more`] : [])];
   return matched > 0 && html`<p><${State} mark="warn">It has ${count(matched, "volume")}:<//> ${list(names)}. ${children}</p>`;

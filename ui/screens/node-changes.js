@@ -77,6 +77,6 @@ export function Remove({ node, done, leave }) {
   return html`<${ConfirmDialog} title=${`Remove ${name} permanently?`} confirm="Remove" danger name=${name} command=${`drover nodes remove ${shell(id)}`} onAnswer=${answer}>
     <p>${tasks ? `Its ${count(tasks, "task")} ${tasks === 1 ? "counts" : "count"} as lost and ${tasks === 1 ? "is" : "are"} replaced on other nodes if necessary, without the data that is on this one.` : "No task is running there."} If the machine returns, it has to join again.</p>
     ${dataOf.length > 0 && html`<p><${State} mark="warn">It has the data of ${list(dataOf)}.<//></p>`}
-    <${VolumesOn} node=${id}>They count as lost, and their instances do not start until you restore or import them.<//>
+    <${VolumesOn} node=${id}>Tasks that need them wait until they are back on a node of the cluster. Its disk stays as it is, and so do backups.<//>
   <//>`;
 }

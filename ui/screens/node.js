@@ -32,7 +32,7 @@ export default function NodeScreen({ name }) {
 }
 
 /** Descriptions of states. @type {Record<string, string>} */
-const STATE_TEXTS = { up: "is up", unreachable: "is unreachable", absent: "has no running agent", down: "is shut down", cordoned: "is cordoned", draining: "is being drained", drained: "is drained" };
+const STATE_TEXTS = { up: "is up", unreachable: "is unreachable", absent: "has no running agent", awaited: "has not connected since the masters were restored", down: "is shut down", cordoned: "is cordoned", draining: "is being drained", drained: "is drained" };
 
 /** What is worth knowing about a node, although it is no problem. @param {Api["Node"]} node @returns {any[]} */
 function reasonsOf(node) {
@@ -52,7 +52,7 @@ function View({ node, others }) {
   const [left, setLeft] = useState(others);
   const isAdmin = myRole() === "admin";
   const said = problemsOf("node", name);
-  const again = left.map((other) => ({ state: "warn", message: `An old node ${name} is still listed`, because: `The machine was reinstalled and has a new id. The old node is ${other.state}.`, next: "Remove the old node.", other }));
+  const again = left.map((other) => ({ state: "warn", message: `An old node ${name} is still listed`, because: `The machine was reinstalled or replaced, and has a new id. The old node is ${other.state}.`, next: "Remove the old node. The dialog names the data that it still has.", other }));
   const reasons = [...said, ...(said.some(({ code }) => code === "node_cordoned") ? [] : reasonsOf(node)), ...again];
   const happened = events.value.filter((event) => ["node-changed", "cordon-changed"].includes(event.type) && event.node === name).reverse().map((event) => ({ at: event.at, text: event.state }));
   const marks = happened.length || !unreachableSince ? happened : [{ at: unreachableSince, text: state }];

@@ -73,7 +73,7 @@ function row(node) {
 
 /** Descriptions of states: singular and plural. @type {[string, string, string][]} */
 const STATE_TEXTS = [["unreachable", "is unreachable", "are unreachable"], ["down", "is shut down", "are shut down"], ["absent", "has no running agent", "have no running agent"],
-  ["draining", "is being drained", "are being drained"], ["cordoned", "is cordoned", "are cordoned"], ["drained", "is drained", "are drained"]];
+  ["awaited", "has not connected since the restore", "have not connected since the restore"], ["draining", "is being drained", "are being drained"], ["cordoned", "is cordoned", "are cordoned"], ["drained", "is drained", "are drained"]];
 
 /** @param {{ warnings: Api["Warning"][], total: number, states: Record<string, number> }} props */
 function Headline({ warnings, total, states }) {
@@ -180,7 +180,7 @@ function Location({ name, nodes }) {
   /** @type {Record<string, number>} */ const marks = {};
   const sum = (/** @type {(node: Api["Node"]) => number | undefined} */ of) => nodes.reduce((all, node) => all + (of(node) ?? 0), 0);
   for (const node of nodes) marks[markOfNode(node)] = (marks[markOfNode(node)] ?? 0) + 1;
-  const up = nodes.filter(({ state }) => state === "up").length;
+  const up = nodes.filter(({ state, isAwaited }) => state === "up" && !isAwaited).length;
   const memory = { total: sum(({ resources }) => resources.memBytes), taken: sum(({ used }) => used.memBytes), used: sum(({ use }) => use?.memBytes) };
   const cpu = { total: sum(({ resources }) => resources.cpus), taken: sum(({ used }) => used.cpus), used: sum(({ use }) => use?.cpus) };
   return html`<section><h3>${name}</h3><ul><li>

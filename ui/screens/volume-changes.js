@@ -82,7 +82,8 @@ export function Adopt({ volume: { id, reference, node, state }, close }) {
 export function Delete({ volume, close }) {
   // The request must do what the dialog says, even if the node fails while it is open.
   const [{ id, reference, app, job, node, usedBytes, isOrphaned, state }] = useState(volume);
-  const force = state === "lost" || state === "unreachable" || isCopy(state);
+  const force = state === "lost" || state === "unreachable" || state === "awaited" || isCopy(state);
+  const stays = isCopy(state) ? "Only this copy is deleted." : status.value?.backups?.destination ? "Only its backups and its copies stay, if it has any." : "It has no backup. Only its copies stay, if it has any.";
   const answer = async (/** @type {boolean} */ isYes) => {
     if (!isYes) return close();
     await request("DELETE", pathTo("/drover/v1/volumes/{id}", { id }), { query: { force } });
@@ -90,8 +91,9 @@ export function Delete({ volume, close }) {
   };
   return html`<${ConfirmDialog} title=${`Delete ${reference} with its data?`} confirm="Delete data" danger name=${reference}
     command=${`drover volumes delete ${shell(reference)}${force ? " --force" : ""}`} onAnswer=${answer}>
-    <p>The ${usedBytes === undefined ? "data" : bytes(usedBytes)} that ${app ?? job} has stored in it on ${node} ${usedBytes === undefined ? "is" : "are"} deleted permanently. ${status.value?.backups?.destination ? "Only its backups stay, if it has any." : "drover has no other copy of this data."}</p>
-    ${state === "unreachable" && html`<p><${State} mark="warn">${node} is only unreachable.<//> If it returns, the data is deleted there.</p>`}
+    <p>The ${usedBytes === undefined ? "data" : bytes(usedBytes)} that ${app ?? job} has stored in it on ${node} ${usedBytes === undefined ? "is" : "are"} ${state === "lost" ? "given up" : "deleted"} permanently. ${stays}</p>
+    ${state === "found" && html`<p><${State} mark="warn">It may have the newest data.<//></p>`}
+    ${(state === "unreachable" || state === "awaited") && html`<p><${State} mark="warn">${node} is only unreachable.<//> If it returns, the data is deleted there.</p>`}
     ${!isOrphaned && !isCopy(state) && html`<p><${State} mark="warn">It is still needed.<//> The next task of ${app ?? job} starts with an empty one.</p>`}
   <//>`;
 }

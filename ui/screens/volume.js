@@ -16,7 +16,7 @@ import { Adopt, Delete, Export, Move } from "./volume-changes.js";
 /** Descriptions of states. @type {Record<string, string>} */
 const STATE_TEXTS = {
   "in-use": "is in use", moving: "is being moved", importing: "is being imported", unreachable: "is on an unreachable node",
-  lost: "was lost with its node", deleting: "is being deleted", found: "waits for a decision",
+  awaited: "is on a node that has not connected since the restore", lost: "is on a removed node", deleting: "is being deleted", found: "waits for a decision",
 };
 
 /** @param {{ id: string }} props */
@@ -25,19 +25,15 @@ export function Volume({ id }) {
   return html`<${Loaded} of=${detail}>${(/** @type {Data<typeof detail>} */ { volume }) => html`<${View} volume=${volume} reload=${detail.reload} />`}<//>`;
 }
 
-/** @param {Api["Volume"]} volume @param {Api["BackupSet"]} [set] @returns {Api["Warning"][]} */
-function reasonsOf(volume, set) {
-  const { state, node, reference, lastError } = volume;
-  const [restore, source] = set?.generations.length ? [`drover backups restore ${shell(set.name)}`, `the backup of ${moment(set.generations[0].at)}`]
-    : [`drover volumes import ${shell(reference)} FILE --replace --node NODE`, "an export"];
+/** @param {Api["Volume"]} volume @returns {Api["Warning"][]} */
+function reasonsOf(volume) {
+  const { state, node, reference, lastError, wayOut: next } = volume;
   const subject = { kind: "node", name: node };
   return /** @type {Api["Warning"][]} */ ([
-    state === "unreachable" && { state: "lost", message: `${node} is unreachable`, subject, because: "The machine, its agent or its network is down.", try: restore,
-      next: `Its tasks wait for the node. If it will not return, restore ${source} on another node.` },
-    state === "lost" && { state: "bad", message: `${node} was removed`, because: "The data was only on that node.", try: restore,
-      next: `Its tasks do not start until you restore ${source} on another node. If ${node} has joined again, move the volume to it.` },
-    state === "found" && { state: "bad", message: "It may have the newest data", because: `The masters have no record of what happened to this directory on ${node}.`,
-      try: `drover volumes adopt ${shell(reference)}`, next: "No task starts with this volume until you adopt this copy or another, or keep the current one." },
+    state === "unreachable" && { state: "lost", message: `${node} is unreachable`, subject, because: "The machine, its agent or its network is down. Tasks that need the volume wait.", next },
+    state === "lost" && { state: "bad", message: `${node} was removed`, because: "Tasks that need the volume wait. The removal has deleted nothing.", next },
+    state === "found" && { state: "bad", message: "It may have the newest data", next,
+      because: `The masters have no record of what happened to this directory on ${node}. No task starts with this volume until you choose one.` },
     lastError && { state: "warn", message: "Its last move or import has not succeeded", because: lastError, next: "The volume is unchanged." },
     ...problemsOf(volume.app ? "app" : "job").filter(({ code, message }) => code === "volume_full" && message.includes(` ${reference} `)),
   ].filter(Boolean));
@@ -49,7 +45,7 @@ function View({ volume, reload }) {
   const [Asked, ask] = useState(/** @type {any} */ (null));
   const group = useLive(job && !isOrphaned ? definitionPath(job) : null, {}, { every: 60_000, concerns: () => false }).data?.group;
   const sets = useBackups(isBackedUp(volume), nameOf(volume)), set = setOf(sets, volume);
-  const isAway = state === "lost" || state === "unreachable", reasons = reasonsOf(volume, set);
+  const isAway = state === "lost" || state === "unreachable" || state === "awaited", reasons = reasonsOf(volume);
   const button = (/** @type {string} */ text, /** @type {any} */ View, /** @type {string | false} */ disabled, kind = "") =>
     html`<${Button} kind=${kind} disabled=${disabled} onClick=${() => ask({ View })}>${text}<//>`;
   const buttons = mayWrite(app ?? group) && (transfer

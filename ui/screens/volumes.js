@@ -44,12 +44,16 @@ function List({ query }) {
 }
 
 /** @param {{ counts: Api["Volumes"], where: string }} props */
-function Headline({ counts: { total, states }, where }) {
-  const away = (states.lost ?? 0) + (states.unreachable ?? 0), present = Object.keys(states).filter((state) => states[state] > 0);
-  const title = !total ? `No volumes${where}`
-    : away ? `${number(away)} of ${count(total, "volume")}${where} cannot be reached`
-    : states.found ? `${count(states.found, "volume")}${where} must be adopted or superseded`
-    : total === 1 ? `The only volume${where} is available` : `All ${number(total)} volumes${where} are available`;
+export function Headline({ counts: { total, states }, where }) {
+  const sum = (/** @type {string[]} */ ...some) => some.reduce((all, state) => all + (states[state] ?? 0), 0);
+  // Copies and directories that are being deleted are no volumes, and may be on any node.
+  const volumes = total - sum("found", "superseded", "deleting"), away = sum("lost", "unreachable", "awaited");
+  const present = Object.keys(states).filter((state) => states[state] > 0);
+  const title = away ? `${number(away)} of ${count(volumes, "volume")}${where} cannot be reached`
+    : states.found ? `${count(states.found, "copy", "copies")}${where} must be adopted or superseded`
+    : states.importing ? `${number(states.importing)} of ${count(volumes, "volume")}${where} ${states.importing === 1 ? "is" : "are"} being restored or imported`
+    : !volumes ? `No volumes${where}`
+    : volumes === 1 ? `The only volume${where} is available` : `All ${number(volumes)} volumes${where} are available`;
   const said = present.filter((state) => state !== "in-use").map((state) => `${number(states[state])} ${NAMES[state] ?? state}`);
   return html`<${Head} mark=${total ? worst(present.map((state) => markOf("volume", state)).filter((mark) => mark !== "off")) : "off"} title=${title} command="drover volumes list">
     ${said.length > 0 && `${list(said)}. `}A volume is named by its app or job, its name and its instance. It stays until you delete it.
