@@ -93,7 +93,7 @@ def start(lab: session.Session, commit: str) -> None:
     lab.words["AGENT_SETTINGS"] = lab.AGENT_SETTINGS.replace('users = ["rower"]', GRANTS)
     lab.words["MAKE_BUSYBOX_IMAGES"] = MAKE_IMAGES
     lab.masters[0].give_disk(lab.STORE, 1)
-    frozen.give_destination(lab.machines)
+    frozen.give_destination(lab.masters + lab.agents)
     # Images are collected by the real clock.
     lab.bring_up_with_images(f"max_unused_seconds = {36500 * DAY}")
     lab.make_edges(lab.agents[:1])

@@ -49,7 +49,8 @@ cmd = "exec sleep infinity"
 class Upgrade:
     """Starts a cluster of a release with tasks of each kind, under traffic and writes. It needs `masters=3 agents=2 images=true`."""
 
-    def __init__(self, release):
+    def __init__(self, release, apps=()):
+        """`apps`: more definitions, with one instance each."""
         self.release = release
         self._bring_up()
         make_edges(agents)
@@ -66,9 +67,12 @@ class Upgrade:
         n4.succeed("systemctl stop framework")
         for query, count in [("app=/web", 3), ("job=long", 1), (f"framework={framework.id}", 1)]:
             eventually(f"{query} runs", lambda: len(ask("GET", f"/drover/v1/tasks?{query}&state=running")["tasks"]) == count)
+        for app in apps:
+            deploy(app)
+            wait_running(app["id"], 1)
         self.wait_database()
         self.before, self.definitions = self._processes(), self._versions()
-        assert len(self.before) == 11, self.before
+        assert len(self.before) == 11 + len(apps), self.before
         self.visitors, self.clerk, self.start = Visitors(n1, agents, "shop.example"), Clerk(n4), start_ticking()
 
     def _bring_up(self):
@@ -98,13 +102,6 @@ class Upgrade:
     def wait_database(self):
         for task in wait_running("/shop/client", 2):
             eventually("the database responds", lambda: inside(task, "curl --silent --max-time 5 http://db:8000/") == (0, "sesame"))
-
-    def add(self, apps):
-        """Deploys more apps that the upgrade must not restart. Each has one instance."""
-        for app in apps:
-            deploy(app)
-            wait_running(app["id"], 1)
-        self.before, self.definitions = self._processes(), self._versions()
 
     def apply_compose(self):
         """The current client applies a Compose file."""

@@ -23,7 +23,7 @@ def restore_cluster(commit, key, options=""):
     clock = lose_cluster(commit)
     write_file(n1, "/root/recovery.key", key)
     n1.succeed(f"{clock} drover cluster init --restore {frozen.BACKUPS} --key-file /root/recovery.key {options}")
-    eventually("the former nodes are lost", lambda: "up" not in status()["agents"]["states"])
+    eventually("the former nodes are lost", lambda: status()["agents"]["states"] == {"unreachable": len(agents)})
     for agent in agents:
         token = n1.succeed("drover token create --role agent").split()[-1]
         agent.succeed(f"{clock} drover node join --token {token} --master n1:7071 --role agent")
