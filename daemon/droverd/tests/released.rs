@@ -129,8 +129,8 @@ async fn the_backup_of_a_release_is_restored_whole() {
         let saved = json_values(&std::fs::read(&path).unwrap()).pop().unwrap();
         assert!(saved["apps"].as_object().is_some_and(|apps| !apps.is_empty()), "{saved}");
         let mut found = differences(&saved, restored["body"].as_array().unwrap().last().unwrap());
-        // A recovery raises the cluster version and the generations of agents, and revokes the join tokens.
-        found.retain(|(at, _)| !(at == "/version" || at.ends_with("/generation") || at.starts_with("/tokens/")));
+        // A recovery raises the generations of agents, and revokes the join tokens.
+        found.retain(|(at, _)| !(at.ends_with("/generation") || at.starts_with("/tokens/")));
         // Since the backup, apps may have got addresses, and nodes may have renewed their certificates of the present authority.
         let rotations = saved["rotation"]["authority"]["predecessors"].as_array().map_or(0, Vec::len);
         let is_renewable = |at: &str| saved.pointer(at).is_some_and(|pins| pins["authority"] == rotations);
