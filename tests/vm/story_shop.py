@@ -53,7 +53,8 @@ class Shop:
             master.copy_from_host(str(REPO / "examples/shop"), "/root/shop")
             write_file(master, "/root/shop/s3.env", Bucket.ENV)
         commands = (REPO / "examples/shop/shop.toml").read_text().split("\n#\n")[1].replace("#   drover", "drover")
-        self.recovery_key = self.run(commands.replace(EXAMPLE_BUCKET, self.bucket.address if has_bucket else "/mnt/backups"))
+        self.run(commands.replace(EXAMPLE_BUCKET, self.bucket.address if has_bucket else "/mnt/backups"))
+        self.recovery_key = self.run("cat recovery.key")
         self.wait_served("shop.example.org", "hello")
 
     def run(self, script):

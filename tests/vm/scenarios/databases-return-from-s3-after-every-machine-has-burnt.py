@@ -109,10 +109,11 @@ secret, runs = password(), eventually("the run is in the history", history)
 
 with subtest("wrong credentials are rejected, and the right ones give a key"):
     n2.succeed("sed s/s3-s3cret/wrong/ /root/s3.env > /root/wrong.env")
-    message = backups(f"init {S3} --env-file /root/wrong.env", fails=True)
+    message = backups(f"init {S3} --env-file /root/wrong.env --save-key /root/recovery.key", fails=True)
     assert "signature" in message.lower() or "denied" in message.lower(), message
     assert "destination" not in ask("GET", "/drover/v1/backups")
-    key = n2.succeed(f"drover backups init {S3} --env-file /root/s3.env")
+    backups(f"init {S3} --env-file /root/s3.env --save-key /root/recovery.key")
+    key = n2.succeed("cat /root/recovery.key")
 
 with subtest("a dropped table returns"):
     ranges = back_up_under_load()
