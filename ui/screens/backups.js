@@ -87,8 +87,8 @@ function One({ set, data: { destination, operations }, isAll, reload }) {
   const isAllowed = destination && (name === MASTERS ? myRole() === "admin" : mayWrite(app ?? group)), mayRestore = isAllowed && name !== MASTERS;
   const own = operations.filter((operation) => operation.name === name), shown = isAll ? generations : generations.slice(0, GENERATIONS_MAX);
   const reasons = [
-    isNodeLost && { state: "lost", message: `${node ?? "Its node"} is lost`, because: "The node with its volumes is unreachable, down or removed.",
-      ...(generations.length > 0 && { next: "If it will not return, restore the last backup on another node.", try: `drover backups restore ${shell(name)}` }) },
+    isNodeLost && !own.some((one) => one.kind === "restore" && isActive(one)) && { state: "lost", message: `${node ?? "Its node"} is not up`, because: "The node with its volumes is unreachable, down or removed.",
+      ...(generations.length > 0 && { next: "Its disk has the newest data. Only if that is lost, restore the last backup on another node.", try: `drover backups restore ${shell(name)}` }) },
     error && { state: "bad", message: "Its last backup or check has failed", because: error, next: "The earlier backups are unchanged." },
     unsavedPaths && { state: "warn", message: `What it writes to ${unsavedPaths.join(" ")} is not backed up`, because: "Backups only have volumes, and no paths of the node.",
       next: "Use a volume for that data, or save it in another way." },
@@ -108,7 +108,7 @@ function One({ set, data: { destination, operations }, isAll, reload }) {
     <${Head} mark=${worst([markOf("backup", state), isNodeLost ? "lost" : "ok"])} title=${`${name}: ${STATE_TEXTS[state] ?? state}`} command=${`drover backups list ${shell(name)}`}
       crumbs=${[["Backups", href("backups")], [name, href("backups", name)]]}
       end=${isAllowed && html`<${Starters} name=${name} destination=${destination} canCheck=${generations.length > 0} reload=${reload}
-          whyNot=${state === "off" ? "Its definition has backup = false" : state === "kept" || state === "unsaved" ? "It has no volumes with data" : isNodeLost && "Its node is lost"} />
+          whyNot=${state === "off" ? "Its definition has backup = false" : state === "kept" || state === "unsaved" ? "It has no volumes with data" : isNodeLost && "Its node is not up"} />
         <${Button} allowed=${mayRestore} disabled=${!generations.length && "It has no backup"} onClick=${() => ask({})}>Restore<//>`}>
       ${!destination ? html`<a href=${href("backups")}>Backups have no destination.</a>`
         : name === MASTERS ? html`After the loss of all masters, <code>drover cluster init --restore</code> restores the newest on a new machine.` : "A backup has all its volumes, at one moment."}<//>

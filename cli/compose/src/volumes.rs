@@ -66,6 +66,7 @@ fn tie_users_of_paths(services: &mut Services<'_>) {
     for (path, inner) in &users {
         let around = path.ancestors().filter_map(|outer| users.get_key_value(outer));
         if let Some((outer, of_outer)) = around.filter(|(outer, _)| written.contains(outer) || written.contains(path)).last() {
+            // Backups know such a volume by this name and its path: `VolumeRequest::is_for_placement`.
             let name = name_of(&outer.to_string_lossy()).replacen("dir", "at", 1);
             let tie = ties.entry(name).or_insert_with(|| of_outer.clone());
             inner.iter().for_each(|(name, writes)| *tie.entry(name.clone()).or_default() |= writes);

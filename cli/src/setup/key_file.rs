@@ -2,6 +2,7 @@
 
 use crate::client::own_code;
 use crate::exit::{Exit, Failure};
+use drover_pki::recovery::RecoveryKey;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -21,6 +22,13 @@ pub(crate) fn save(file: &Path, key: &str) -> Result<(), Failure> {
         std::fs::remove_file(file).ok();
         failure(file, &error)
     })
+}
+
+/// Whether a file has a recovery key.
+pub(crate) fn has_key(file: &Path) -> bool {
+    // Mail programs and editors keep a key's file small.
+    let is_small = file.metadata().is_ok_and(|found| found.is_file() && found.len() <= 1 << 20);
+    is_small && std::fs::read(file).is_ok_and(|bytes| RecoveryKey::parse(&String::from_utf8_lossy(&bytes)).is_some())
 }
 
 /// Tells the user what to do with the file.

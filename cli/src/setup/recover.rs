@@ -69,6 +69,11 @@ pub(crate) fn save_key(context: &CommandContext, file: &Path, data_dir: &Path) -
             .because("this machine has none; the masters make it for the first secret")
             .remedy(if is_master { later } else { on_master }));
     }
+    // The file is replaced, and `--save-key` of other commands writes another kind of key.
+    if super::key_file::has_key(file) {
+        let why = format!("{} has a recovery key, which is never overwritten", file.display());
+        return Err(failed(Exit::Failed).because(why).remedy("the same command with another file").code(own_code::BAD_FILE));
+    }
     sealing::save(file, &keys).map_err(|error| failed(Exit::Failed).caused_by(&error))?;
     context.screen.notice(&format!("{}: keep it secret, and apart from the backups", file.display()));
     Ok(Exit::Ok)

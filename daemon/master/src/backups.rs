@@ -7,7 +7,7 @@ pub(crate) mod listing;
 pub(crate) mod local;
 mod masters;
 pub(crate) mod operation;
-pub(crate) mod probe;
+mod probe;
 mod readers;
 pub(crate) mod remote;
 pub(crate) mod removal;
@@ -39,7 +39,6 @@ use drover_pki::sealing::SealingKey;
 use futures_util::future::{OptionFuture, join_all};
 use itertools::Itertools;
 use operation::{CANCELLED, Kind, Operation};
-use probe::Reach;
 use readers::Readers;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
@@ -80,6 +79,15 @@ pub(crate) struct Backups {
     pub(crate) reach: watch::Sender<Reach>,
     /// Held while a destination is tested and set, or keys are replaced. With the key of the last attempt that has failed, which may have made a repository.
     pub(crate) setting_up: tokio::sync::Mutex<OnceLock<RecoveryKey>>,
+}
+
+/// What this leader knows about the destination.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum Reach {
+    #[default]
+    Untested,
+    Works,
+    Fails(String),
 }
 
 /// What is sealed in the state.

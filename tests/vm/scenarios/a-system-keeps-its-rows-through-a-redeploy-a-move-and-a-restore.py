@@ -77,7 +77,7 @@ with subtest("a move"):
     assert (servers[-1]["node"], recoveries()) == (other.name, 2)
 
 with subtest("a restore from its backup"):
-    n1.succeed(f"drover backups init {MOUNT} > /root/recovery.key")
+    n1.succeed(f"drover backups init {MOUNT} --save-key /root/recovery.key")
     saved = committed()
     backups("create /shop/db")
     in_system("/shop/db", "/usr/lib/postgresql/*/bin/psql -U postgres -c 'drop table orders'")

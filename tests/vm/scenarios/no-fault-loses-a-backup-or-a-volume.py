@@ -1,6 +1,6 @@
 # nodes: masters=3 agents=2 vm=false restic=true alone=true long=true timeout=1800
 """The destination is restic's REST protocol, served by rclone. It stalls, is gone, changes its password, damages a pack, and only accepts
-new files. The power fails and the leader changes during a backup, a prune and a restore. Each time the command fails with the reason, the
+new files. The power fails, the leader changes and an operator cancels during a backup, a prune and a restore. Each time the command fails with the reason, the
 task writes on, and neither its volumes nor an earlier backup is lost. No task sees the credentials."""
 
 # It forwards requests to rclone, and holds those whose method and path match the expression in /root/hold. It is also a webhook.
@@ -125,7 +125,7 @@ def fails_for(*reasons):
 with subtest("a wrong password is rejected, and the right one is never shown"):
     serve("s3cret")
     assert "401" in backups(f"init {address('wrong')}", fails=True)
-    n1.succeed(f"drover backups init {address('s3cret')} > /root/recovery.key")
+    n1.succeed(f"drover backups init {address('s3cret')} --save-key /root/recovery.key")
     backups("create")
     assert "s3cret" not in backups("list -o json") + backups("list -o wide") + n1.execute("drover status")[1]
 
@@ -158,7 +158,7 @@ with subtest("a new password needs a further `init`, which keeps the key"):
     assert not n1.succeed(f"drover backups init {address('new-s3cret')}")
     backups("create /bank")
 
-for name, fault in [("the leader changes", change_leader), ("the power fails", cycle_power)]:
+for name, fault in [("the leader changes", change_leader), ("the power fails", cycle_power), ("it is cancelled", lambda: backups("cancel /bank"))]:
     with subtest(f"{name} during a backup"):
         change("/bank", {"backup": SETTINGS})
         least, _ = bank.back_up()

@@ -34,9 +34,9 @@ pub(super) async fn run(
     let request = BackupDeletion { name, at: at.map(|at| time(context, &at)).transpose()?, all, dry_run: true };
     let plan = client.send(routes::DeleteBackups::at(), &request).await?;
     let line = |BackupOperation { name, backup, message, .. }: &BackupOperation| {
-        let at = backup.map(|newest| text::instant(newest.at, screen.now_zoned().time_zone())).unwrap_or_default();
         let which = if all { "the newest is of" } else { "it is that of" };
-        format!("{name} loses {}; {which} {at}", message.as_deref().unwrap_or_default())
+        let at = backup.map(|newest| format!("; {which} {}", text::instant(newest.at, screen.now_zoned().time_zone())));
+        format!("{name} loses {}{}", message.as_deref().unwrap_or_default(), at.unwrap_or_default())
     };
     let lines: Vec<String> = plan.decode()?.operations.iter().map(line).collect();
     if dry_run {

@@ -53,7 +53,7 @@ pub(super) async fn run(
         (_, None, Some(_)) => format!("the recovery key has the id {}", set.destination.key_id),
         (_, None, None) => {
             format!(
-                "the recovery key is still the one with {} in its text; if you do not have it: {NEW_KEY}",
+                "the recovery key is unchanged, and its text contains {}; if you do not have it: {NEW_KEY}",
                 set.destination.key_id
             )
         }
@@ -82,10 +82,13 @@ async fn saved_key(
     if let Some(key) = file.is_file().then(|| read_key_file(file).ok()).flatten().filter(is_present) {
         return Ok(Some(key));
     }
-    let address = Access::new(&request.repository, request.env.clone()).ok().map(|access| access.shown());
-    if let Some(present) = present.filter(|present| Some(&present.repository) == address.as_ref()) {
+    let meant =
+        Access::new(&request.repository, request.env.clone()).map(|access| [access.at_home(&request.repository), Some(access)]);
+    if let Some(present) =
+        present.filter(|present| meant.iter().flatten().flatten().any(|access| access.shown() == present.repository))
+    {
         return Err(Failure::new(Exit::Failed, format!("{} does not have the present recovery key", file.display()))
-            .because(format!("the key stays the one with {} in its text, and is never shown again", present.key_id))
+            .because(format!("the key does not change, and cannot be shown again; its text contains {}", present.key_id))
             .remedy(format!(
                 "the same command with the file of that key, or without --save-key; if the key is lost, then {NEW_KEY}"
             ))

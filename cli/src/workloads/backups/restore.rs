@@ -8,7 +8,7 @@ use crate::setup::from_backups::time;
 use crate::text;
 use drover_api::drover::{BackupOperation, BackupState, Node, NodeRemoval, NodeState, RestoreRequest};
 use drover_api::routes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// How long `--all` waits until each node has connected to the leader or is unreachable, and how often it asks.
@@ -43,11 +43,22 @@ pub(crate) struct RestoreArgs {
     yes: bool,
 }
 
+/// What `--all` stands for.
+#[derive(Default)]
+struct Lost {
+    /// The instances whose nodes are lost.
+    names: Vec<String>,
+    /// The nodes whose names other machines have taken.
+    replaced_nodes: Vec<Node>,
+    /// The apps and jobs that write paths of nodes.
+    with_paths: BTreeSet<String>,
+}
+
 pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(), Failure> {
     let (client, screen) = (&context.client, &context.screen);
     let at = args.at.as_deref().map(|at| time(context, at)).transpose()?;
-    let (names, replaced_nodes) = match &args.name {
-        Some(name) => (vec![name.clone()], Vec::new()),
+    let Lost { names, replaced_nodes, with_paths } = match &args.name {
+        Some(name) => Lost { names: vec![name.clone()], ..Lost::default() },
         None => lost(context).await?,
     };
     let (mut requests, mut planned, mut failures) = (Vec::new(), Vec::new(), Vec::new());
@@ -72,9 +83,15 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
         }
     }
     let mut steps: Vec<String> = planned.iter().map(|operation| describe(context, operation)).collect();
-    steps.extend(replaced_nodes.iter().map(|node| format!("the former node {} is removed", node.name)));
+    steps.extend(replaced_nodes.iter().map(|Node { name, .. }| {
+        format!("the former node {name} is removed. If the new {name} has its disk, that has newer data: see `drover volumes show` first")
+    }));
+    if !replaced_nodes.is_empty() && !with_paths.is_empty() {
+        let owners = text::listed(with_paths.iter().take(5).map(String::as_str), with_paths.len());
+        steps.push(format!("no backup has the paths of nodes that {owners} wrote. If they were on a removed node, they can start without that data"));
+    }
     if args.all && steps.is_empty() && failures.is_empty() {
-        screen.notice("no instance waits for a lost node");
+        screen.notice("no instance with a backup waits for a lost node");
     }
     if args.dry_run {
         let value = serde_json::json!({"apiVersion": "drover/v1", "operations": planned});
@@ -106,12 +123,11 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
     all_of(failures)
 }
 
-/// The names of the instances whose nodes are lost, and those of the nodes whose names other machines have taken.
-async fn lost(context: &CommandContext) -> Result<(Vec<String>, Vec<Node>), Failure> {
+async fn lost(context: &CommandContext) -> Result<Lost, Failure> {
     let (deadline, mut has_waited) = (Instant::now() + NODES_TIMEOUT, false);
     let nodes = poll(&context.screen, POLL_INTERVAL, async || {
         let nodes = context.client.read(routes::ListNodes::at()).await?.nodes;
-        // Restored masters first take all former nodes for up.
+        // A new leader first takes all nodes for up. That includes those that restored masters await.
         let is_unknown = |node: &Node| node.state == NodeState::Up && node.seen_ago_ms.is_none();
         let is_known = !nodes.iter().any(is_unknown) || Instant::now() > deadline;
         if !is_known && !std::mem::replace(&mut has_waited, true) {
@@ -121,19 +137,21 @@ async fn lost(context: &CommandContext) -> Result<(Vec<String>, Vec<Node>), Fail
     });
     let nodes = nodes.await?;
     let has_successor = |node: &&Node| nodes.iter().any(|other| other.name == node.name && other.state == NodeState::Up);
-    let replaced = nodes.iter().filter(|node| node.state != NodeState::Up).filter(has_successor).cloned().collect();
+    let replaced_nodes = nodes.iter().filter(|node| node.state != NodeState::Up).filter(has_successor).cloned().collect();
     let mut by_owner: BTreeMap<String, Vec<_>> = BTreeMap::new();
+    let mut with_paths = BTreeSet::new();
     for set in context.client.read(routes::ListBackups::at()).await?.backups {
+        let owner = set.app.clone().unwrap_or_else(|| set.name.clone());
+        with_paths.extend((!set.unsaved_paths.is_empty()).then(|| owner.clone()));
         if set.is_node_lost && set.state == BackupState::Off && set.generations.is_empty() {
             context.screen.notice(&format!("{} has `backup = false`, and waits for its node: drover volumes list", set.name));
         } else if set.is_node_lost && set.state == BackupState::Unsaved {
             let (name, paths) = (&set.name, set.unsaved_paths.join(" "));
             context.screen.notice(&format!(
-                "{name} has its data in {paths}, which is not backed up, and waits for its node: drover why {}",
-                set.app.as_ref().unwrap_or(name)
+                "{name} has its data in {paths}, which is not backed up, and waits for its node: drover why {owner}"
             ));
         } else {
-            by_owner.entry(set.app.clone().unwrap_or_else(|| set.name.clone())).or_default().push(set);
+            by_owner.entry(owner).or_default().push(set);
         }
     }
     // The instances of an app start together, if all are lost.
@@ -143,7 +161,7 @@ async fn lost(context: &CommandContext) -> Result<(Vec<String>, Vec<Node>), Fail
             false => sets.into_iter().filter(|set| set.is_node_lost).map(|set| set.name).collect(),
         }
     });
-    Ok((names.collect(), replaced))
+    Ok(Lost { names: names.collect(), replaced_nodes, with_paths })
 }
 
 fn describe(context: &CommandContext, BackupOperation { name, node, backup, message, .. }: &BackupOperation) -> String {

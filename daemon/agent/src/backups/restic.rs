@@ -5,7 +5,7 @@ use super::progress::Progress;
 use crate::prepare::programs;
 use crate::prepare::transfers::{Running, socket_pair};
 use crate::prober::output::Output;
-use drover_api::restic::errors::is_retrying;
+use drover_api::restic::errors::{is_refused_expiry, is_retrying};
 use drover_api::restic::{Access, MASTERS_REPOSITORY, Repository};
 use drover_core::model::sandbox::{self, Manager};
 use drover_core::node::unit::{EnvironmentFile, PropertyValue, SKELETON, exec, volumes_directory};
@@ -174,7 +174,10 @@ impl<'a> Restic<'a> {
             let run = self.running.systemd.run_with_streams(&name, &properties, streams);
             let watch = |errors: &[u8]| {
                 let errors = String::from_utf8_lossy(errors);
-                self.progress.set_retried(is_retrying(&errors).then(|| self.access.reason(&errors)));
+                match is_refused_expiry(&errors) {
+                    true => self.progress.advance(0),
+                    false => self.progress.set_retried(is_retrying(&errors).then(|| self.access.reason(&errors))),
+                }
             };
             let (result, output) = output.keeping(OUTPUT_BYTES_MAX).watching(run, watch).await;
             let what = match result.map_err(|error| error_chain(&error))? {

@@ -72,6 +72,12 @@ pub fn is_retrying(output: &str) -> bool {
     lines.any(|line| failed_request(line).is_some())
 }
 
+/// Whether that request is for a deletion which an append-only destination refuses. restic 0.14 repeats even that, for a minute.
+pub fn is_refused_expiry(output: &str) -> bool {
+    let last = output.lines().rfind(|line| failed_request(line).is_some()).unwrap_or_default();
+    last.starts_with("Remove(<snapshot/") && ["Forbidden", "Access Denied"].iter().any(|words| last.contains(words))
+}
+
 /// Whether a sentence with the [reason](super::Access::reason) of a failure says that the destination has no such repository. A destination
 /// that responds so to every read can have it all the same.
 pub fn is_missing(sentence: &str) -> bool {
@@ -165,5 +171,8 @@ mod tests {
         let failed = "List(lock) returned error, retrying after 1s: 503\n";
         let succeeded = format!("{failed}List(lock) operation successful after 1 retries\n");
         assert_eq!(["", failed, &succeeded].map(is_retrying), [false, true, false]);
+        let removal =
+            |file, error| is_refused_expiry(&format!("Remove(<{file}/0a>) returned error, retrying after 1s: {error}"));
+        assert!(removal("snapshot", "403 Forbidden") && !removal("snapshot", "503") && !removal("lock", "403 Forbidden"));
     }
 }

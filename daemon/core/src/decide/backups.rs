@@ -1,6 +1,6 @@
 //! When the backups and checks of a [subject](BackupSubject) are due, in which order they run, and which backups expire.
 
-use crate::model::backup::{BackupFailure, BackupPolicy, BackupRecord, BackupSubject, CHECK_DEFAULT, Keep};
+use crate::model::backup::{BackupFailure, BackupPolicy, BackupRecord, BackupSubject, CHECK_DEFAULT, Generation, Keep};
 use crate::model::ids::AppId;
 use crate::model::time::{Millis, Timestamp, clock_was_set_back};
 use crate::model::volume::VolumeOwner;
@@ -26,6 +26,9 @@ const MASTERS_PAUSE: Millis = Millis::from_secs(3600);
 /// Changes cause one at most this often. Each uploads the whole archive, so the pause after a large one is longer.
 const CHANGES_PAUSE: Millis = Millis::from_secs(60);
 const CHANGES_BYTES_PER_SECOND: u64 = 256 << 10;
+
+/// The masters only keep so many backups of one day if the destination refuses to delete. Changes then wait as long as other causes.
+const DAILY_CHANGES_MAX: usize = 100;
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 86_400_000;
@@ -98,8 +101,7 @@ fn slot_of(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> Opt
         // Nodes reject a master that is restored with a former authority.
         let rotated_at = state.rotation.authority.as_ref().map(|authority| authority.at).filter(|at| *at > saved_at);
         let is_saved = |changed_at: &Timestamp| record.and_then(|record| record.saved_up_to) == Some(*changed_at);
-        let bytes = record.and_then(BackupRecord::newest).map_or(0, |newest| newest.bytes);
-        let pause = Millis::from_secs(bytes / CHANGES_BYTES_PER_SECOND).clamp(CHANGES_PAUSE, MASTERS_PAUSE);
+        let pause = pause_after_change(record.map_or(&[], |record| &record.generations), now);
         // The time of a change is in the future if the clock was set back.
         let changed_at = state.backups.changed_at.filter(|at| !is_saved(at)).map(|at| at.min(now).max(saved_at + pause));
         return because_of_newer.chain(rotated_at).chain(changed_at).chain([slot_after(policy, saved_at)]).min();
@@ -144,6 +146,15 @@ pub fn expired(subject: &BackupSubject, times: &[Timestamp], newest: Timestamp, 
     let kept: BTreeSet<&Timestamp> = hourly.chain(daily).chain(monthly.take(keep.monthly as usize)).collect();
     let all_within = if *subject == BackupSubject::Masters { MASTERS_PAUSE } else { keep.within };
     earlier.iter().filter(|at| !is_within(at, all_within) && !kept.contains(at)).copied().collect()
+}
+
+/// How long after the last of the masters' backups a change causes the next.
+fn pause_after_change(generations: &[Generation], now: Timestamp) -> Millis {
+    if generations.get(DAILY_CHANGES_MAX - 1).is_some_and(|earliest| now.0 - earliest.at.0 < DAY_MS) {
+        return MASTERS_PAUSE;
+    }
+    let bytes = generations.first().map_or(0, |newest| newest.bytes);
+    Millis::from_secs(bytes / CHANGES_BYTES_PER_SECOND).clamp(CHANGES_PAUSE, MASTERS_PAUSE)
 }
 
 /// The end of a pause in progress. One that is too far ahead is from before the clock was set back.

@@ -3,7 +3,7 @@
 
 use crate::model::backup::BackupSubject;
 use crate::model::time::Timestamp;
-use crate::model::volume::{VolumeOwner, VolumeRequest};
+use crate::model::volume::{PLACEMENT_PREFIX, VolumeOwner, VolumeRequest};
 use crate::state::ClusterState;
 use itertools::Itertools;
 
@@ -18,16 +18,25 @@ pub struct RestorePlan<'a> {
     pub notes: Vec<String>,
 }
 
-/// Plans the restore of a backup with the volumes `saved` into an instance.
-pub fn plan<'a>(state: &'a ClusterState, owner: &VolumeOwner, instance: u32, saved: &[&'a str]) -> RestorePlan<'a> {
+/// Plans the restore of a backup with the volumes `saved` into an instance. `is_own`: it is no backup of another app or job,
+/// so a volume with another name can be the same.
+pub fn plan<'a>(
+    state: &'a ClusterState,
+    (owner, instance): (&VolumeOwner, u32),
+    saved: &[&'a str],
+    is_own: bool,
+) -> RestorePlan<'a> {
     let own = state.requests_of(owner).iter().filter(|request| request.is_own() && (!request.is_shared || instance == 0));
     let (for_placement, defined): (Vec<&VolumeRequest>, Vec<&VolumeRequest>) = own.partition(|it| it.is_for_placement());
-    let is_defined = |name: &str| defined.iter().chain(&for_placement).any(|request| request.name == name);
+    let is_defined = |name: &str| defined.iter().any(|request| request.name == name);
     let mut added = defined.iter().filter(|request| !saved.contains(&request.name.as_str())).collect_vec();
-    let mut plan = RestorePlan::default();
-    for name in saved.iter().copied() {
-        let is_successor =
-            |request: &&&VolumeRequest| (saved.len(), defined.len()) == (1, 1) || was_at(state, owner, name, &request.path);
+    // Backups of 0.2.0 also have the empty volumes for placement, which must take the place of no data.
+    let (empty, with_data): (Vec<&str>, Vec<&str>) =
+        saved.iter().partition(|name| name.starts_with(PLACEMENT_PREFIX) && !is_defined(name));
+    let mut plan = RestorePlan { volumes: empty.iter().map(|name| (*name, Some(*name))).collect(), ..RestorePlan::default() };
+    let is_only_one = (with_data.len(), defined.len()) == (1, 1);
+    for name in with_data {
+        let is_successor = |request: &&&VolumeRequest| is_own && (is_only_one || was_at(state, owner, name, &request.path));
         if is_defined(name) {
             plan.volumes.push((name, Some(name)));
             plan.is_used = true;
@@ -148,17 +157,26 @@ mod tests {
             ("data=/d log=/l", "db=/d log=/l", 0, "db<data log<log", "data goes into db"),
             ("data=/d cache=/c", "data=/d uploads=/u", 0, "data<data cache<cache uploads<", "cache is restored"),
             ("a=/a b=/b", "c=/c", 0, "a<a b<b", "the volume c stays as it is"),
+            ("at.srv=/.volumes/at.srv", "data=/d", 0, "at.srv<at.srv", "the volume data stays as it is"),
+            (
+                "at.srv=/.volumes/at.srv",
+                "data=/d at.srv=/.volumes/at.srv",
+                0,
+                "at.srv<at.srv",
+                "the volume data stays as it is",
+            ),
             ("data=/d", "data=/d", 1, "data<data", "has no instance 1 now"),
             ("data=/d", "data=/d at.srv=/.volumes/at.srv", 0, "data<data at.srv<", ""),
         ] {
             let (state, former) = (cluster(before, now), app(before));
             let saved = former.options.volumes.iter().map(|request| request.name.as_str()).collect_vec();
-            let plan = plan(&state, &owner(), instance, &saved);
+            let plan = plan(&state, (&owner(), instance), &saved, true);
             let volumes = plan.volumes.iter().map(|(name, from)| format!("{name}<{}", from.unwrap_or_default())).join(" ");
             let notes = plan.notes.join("; ");
             assert_eq!(volumes, expected, "{before} => {now}");
             assert!(notes.contains(note) && notes.is_empty() == note.is_empty(), "{before} => {now}: {notes}");
         }
+        assert!(!plan(&cluster("data=/d", "db=/d"), (&owner(), 0), &["data"], false).is_used);
     }
 
     #[test]

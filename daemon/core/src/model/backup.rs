@@ -78,7 +78,7 @@ pub struct Backups {
     /// When a definition, a secret or a token has last changed. It increases with each change, whatever the clock says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_at: Option<Timestamp>,
-    /// The value of `changed_at` when the masters were last restored. They lack what their predecessors changed after that.
+    /// The [last change](crate::state::ClusterState::last_change) when the masters were last restored. They lack what their predecessors changed after that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_up_to: Option<Timestamp>,
 }

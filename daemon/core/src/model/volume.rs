@@ -16,6 +16,9 @@ use std::fmt;
 /// The variable with the number of an instance that has volumes of its own.
 pub const INSTANCE_VARIABLE: &str = "DROVER_INSTANCE";
 
+/// How the names of [volumes for placement](VolumeRequest::is_for_placement) start.
+pub(crate) const PLACEMENT_PREFIX: &str = "at.";
+
 /// Maximum number of entries of `volumes` in a definition.
 pub const REQUESTS_MAX: usize = 32;
 
@@ -113,7 +116,7 @@ impl VolumeRequest {
 
     /// Whether it stays empty, and only keeps services of Compose together that share a path of their node.
     pub fn is_for_placement(&self) -> bool {
-        self.name.starts_with("at.") && self.path.strip_prefix("/.volumes/") == Some(&self.name)
+        self.name.starts_with(PLACEMENT_PREFIX) && self.path.strip_prefix("/.volumes/") == Some(&self.name)
     }
 
     /// Whether its task may change the volume. The start of an owner may change the owners of all files, even if it only reads.

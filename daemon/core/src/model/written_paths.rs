@@ -24,6 +24,9 @@ pub(crate) const SHARED_VARIABLE: &str = "MARATHON_APP_LABEL_DROVER_SHARED_PATHS
 /// These contain sockets and the state of the kernel, but no data that outlives a reboot.
 const VOLATILE: [&str; 5] = ["/dev/shm", "/proc", "/run", "/sys", "/var/run"];
 
+/// Devices are no data for a backup. As [`SHARED_LABEL`] would name them.
+const DEVICES: &str = "/dev";
+
 /// Writable volumes and `ReadWritePaths`, without those that may be shared or hold no data.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WrittenPaths(BTreeSet<String>);
@@ -38,13 +41,13 @@ impl WrittenPaths {
     /// Those of an app that can have data, also if it shares them. No backup has these.
     pub fn with_data_of_app(app: &App) -> Self {
         let options = app.container.as_ref().map(|container| &container.options);
-        Self::new(&app.properties, options, &app.options, &|| Some("/dev"))
+        Self::new(&app.properties, options, &app.options, &|| Some(DEVICES))
     }
 
     /// The same for a job.
     pub fn with_data_of_job(job: &Job) -> Self {
         let options = job.container.as_ref().map(|container| &container.options);
-        Self::new(&job.properties, options, &job.options, &|| Some("/dev"))
+        Self::new(&job.properties, options, &job.options, &|| Some(DEVICES))
     }
 
     /// Those of a task.

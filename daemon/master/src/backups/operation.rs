@@ -41,6 +41,8 @@ struct Status {
     streams: Vec<watch::Receiver<TransferProgress>>,
     message: Option<String>,
     awaited: Option<String>,
+    /// Whether it has to follow other operations that have not finished.
+    is_deferred: bool,
     result: Option<Result<(), String>>,
 }
 
@@ -70,6 +72,14 @@ impl Operation {
         status.node.is_none() && status.result.is_none()
     }
 
+    pub(super) fn is_deferred(&self) -> bool {
+        self.status.borrow().is_deferred
+    }
+
+    pub(super) fn set_deferred(&self, is_deferred: bool) {
+        self.status.send_modify(|status| status.is_deferred = is_deferred);
+    }
+
     pub(crate) fn is_finished(&self) -> bool {
         self.status.borrow().result.is_some()
     }
@@ -89,6 +99,10 @@ impl Operation {
     /// Sets the backup that it reads or has made, and how that was made consistent, or what else a user should know.
     pub(crate) fn set_backup(&self, backup: Generation, message: Option<String>) {
         self.status.send_modify(|status| (status.backup, status.message) = (Some(backup), message));
+    }
+
+    pub(super) fn set_message(&self, message: String) {
+        self.status.send_modify(|status| status.message = Some(message));
     }
 
     /// Counts the bytes of a stream from now on.

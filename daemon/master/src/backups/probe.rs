@@ -1,7 +1,7 @@
 //! Reads from the destination regularly, so that its failure is a problem long before the next backup. The result is only in memory.
 
 use super::remote::Remote;
-use super::{Backups, node_of};
+use super::{Backups, Reach, node_of};
 use crate::agents::transfers::TransferError;
 use drover_core::model::backup::BackupSubject;
 use drover_core::state::ClusterState;
@@ -12,15 +12,6 @@ const PAUSE: Duration = Duration::from_secs(50);
 
 /// The pause after a failure, and while no node can test it.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
-
-/// What this leader knows about the destination.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) enum Reach {
-    #[default]
-    Untested,
-    Works,
-    Fails(String),
-}
 
 impl Backups {
     /// Never returns.

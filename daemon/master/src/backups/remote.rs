@@ -52,7 +52,14 @@ impl Remote {
 
     /// Removes stale locks. Returns `false` if the destination says that it has no such repository.
     pub(crate) async fn unlock(&self, may_be_empty: bool) -> Result<bool, String> {
-        match self.order(BackupOrder::Open { may_be_empty, must_exist: true }).await {
+        let opened = async {
+            // An agent of 0.2.0 runs `init` after any failure, so it first has to read the repository.
+            if !self.node.can(Ability::SafeRepositories) && self.repository.access.directory().is_none() {
+                self.order(BackupOrder::Test { writes: false }).await?;
+            }
+            self.order(BackupOrder::Open { may_be_empty, must_exist: true }).await
+        };
+        match opened.await {
             Err(why) if is_missing(&why) => Ok(false),
             result => result.map(|()| true),
         }

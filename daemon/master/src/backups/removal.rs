@@ -1,15 +1,17 @@
 //! Removes backups that have expired, or that an operator deletes.
 
-use super::listing::{FORGOTTEN_MAX, Listing, set_generations, snapshots_of};
+use super::listing::{FORGOTTEN_MAX, Listing, snapshots_of};
 use super::operation::Operation;
 use super::remote::Remote;
 use super::{Backups, node_of};
 use drover_api::agent::BackupOrder;
 use drover_api::drover::Time;
 use drover_api::restic::{Backup, is_made_at};
-use drover_core::model::backup::{BackupRecord, BackupSubject, Generation};
+use drover_api::units::count;
+use drover_core::model::backup::{BackupRecord, BackupSubject, GENERATIONS_MAX, Generation};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
+use std::cmp::Reverse;
 
 impl Backups {
     /// Removes snapshots, and only if they are gone, the data that no snapshot has: for that, restic uploads before it deletes.
@@ -46,43 +48,64 @@ impl Backups {
         let node = node_of(&state, subject).or_else(|_| node_of(&state, &BackupSubject::Masters))?;
         let present = Remote::new(&self.agents, node, vault.repository_of(subject))?.serving(operation);
         operation.start_on(&node.info.host);
-        let mut record = state.backups.record_of(subject).cloned().unwrap_or_else(|| BackupRecord::new(subject.clone()));
+        let before = state.backups.record_of(subject).cloned().unwrap_or_else(|| BackupRecord::new(subject.clone()));
+        let mut record = before.clone();
         let is_meant = |generation: Option<Generation>| at.is_none_or(|at| generation.is_some_and(|one| is_made_at(one, at)));
-        let has_any = |known: &[Generation]| at.is_none() || known.iter().any(|one| is_meant(Some(*one)));
-        // Returns those that remain, if it could list them.
-        let delete_in = async |remote: &Remote| {
-            let mut backups = match remote.list_if_any(&vault).await.map(|listing| listing.without_foreign(&state)) {
-                Ok(Listing { backups, warning: None, .. }) => backups,
-                Ok(Listing { warning: Some(why), .. }) | Err(why) => return (None, Err(why)),
-            };
-            let snapshots = snapshots_of(backups.iter().filter(|backup| is_meant(backup.generation)));
-            if snapshots.is_empty() {
-                return (Some(backups), Ok(()));
+        // `None` stands for the present key.
+        for key in vault.former.iter().map(|key| Some(key.id())).chain([None]) {
+            let known = known_with(&before, key);
+            if at.is_some() && !known.iter().any(|one| is_meant(Some(*one))) {
+                continue;
             }
-            if let Err(why) = remote.unlock(false).await {
-                return (None, Err(why));
+            let former = key.and_then(|id| vault.with_former(id));
+            let remote = former.map_or_else(|| present.clone(), |former| present.beside(former.repository_of(subject)));
+            let Listing { mut backups, warning, .. } = remote.list_if_any(&vault).await?.without_foreign(&state);
+            warning.map_or(Ok(()), Err)?;
+            let exists = remote.unlock(false).await?;
+            // If it is interrupted, none is listed that is gone. A repetition without snapshots still removes their data.
+            let snapshots = snapshots_of(backups.extract_if(.., |backup| is_meant(backup.generation)).collect_vec().iter());
+            set_remaining(&mut record, (key, known), &backups);
+            self.record(&state, record.clone()).await;
+            let removed =
+                if exists { self.remove((&state, subject), &remote, &snapshots, &mut backups).await } else { Some(Ok(())) };
+            if removed != Some(Ok(())) {
+                // Without a listing it is unknown which are left. A later backup or deletion finds them.
+                if let Ok(listing) = remote.open_and_list().await {
+                    set_remaining(&mut record, (key, known), &listing.without_foreign(&state).backups);
+                    self.record(&state, record).await;
+                }
+                return removed.unwrap_or_else(|| Err("a restore reads these backups".to_owned()));
             }
-            let removed = self.remove((&state, subject), remote, &snapshots, &mut backups).await;
-            (Some(backups), removed.unwrap_or_else(|| Err("a restore reads these backups".to_owned())))
-        };
-        let mut result = Ok(());
-        for (key, known) in record.earlier.iter_mut().filter(|(_, known)| has_any(known)) {
-            let former = vault.with_former(key).ok_or_else(|| format!("the masters lack the former recovery key {key}"))?;
-            let (left, deleted) = delete_in(&present.beside(former.repository_of(subject))).await;
-            known.retain(|one| left.as_ref().is_none_or(|left| left.iter().any(|backup| backup.generation == Some(*one))));
-            result = result.and(deleted);
         }
-        record.earlier.retain(|(_, known)| !known.is_empty());
-        if has_any(&record.generations) {
-            let (left, deleted) = delete_in(&present).await;
-            left.iter().for_each(|left| set_generations(&mut record, left));
-            result = result.and(deleted);
-        }
-        // The next backup is due as if the deleted ones had never been made.
-        if !record.generations.iter().map(|one| Some(one.at)).contains(&record.saved_at) {
-            (record.saved_at, record.saved_up_to) = (record.generations.first().map(|newest| newest.at), None);
-        }
-        self.record(&state, record).await;
-        result
+        let left = record.all().count();
+        operation.set_message(outcome(before.all().count().saturating_sub(left), left));
+        Ok(())
     }
+}
+
+/// What a deletion does, in words.
+pub(crate) fn outcome(deleted: usize, left: usize) -> String {
+    format!("{}, which leaves {left}", count(deleted as u64, "backup"))
+}
+
+/// The backups that a record lists with a former key, or else with the present one.
+fn known_with<'a>(record: &'a BackupRecord, key: Option<&str>) -> &'a [Generation] {
+    let Some(key) = key else { return &record.generations };
+    record.earlier.iter().find(|(id, _)| id == key).map_or(&[], |(_, known)| known)
+}
+
+/// Lists what a repository has. A thief of a former key could have added others to those that were `known`.
+fn set_remaining(record: &mut BackupRecord, (key, known): (Option<&str>, &[Generation]), left: &[Backup]) {
+    let complete = left.iter().filter_map(|backup| backup.generation);
+    let generations = complete.filter(|one| key.is_none() || known.contains(one)).take(GENERATIONS_MAX).collect_vec();
+    if let Some(key) = key {
+        record.earlier.retain(|(id, _)| id != key);
+        record.earlier.extend(Some((key.to_owned(), generations)).filter(|(_, known)| !known.is_empty()));
+        return record.earlier.sort_by_key(|(_, known)| Reverse(known.first().map(|newest| newest.at)));
+    }
+    // The next backup is due as if the deleted ones had never been made.
+    if generations.first() != record.generations.first() {
+        (record.saved_at, record.saved_up_to) = (generations.first().map(|newest| newest.at), None);
+    }
+    record.generations = generations;
 }

@@ -108,8 +108,13 @@ impl Backups {
         (record.saved_at, record.failure, record.prune_error) = (Some(made.at), None, doubt);
         record.saved_up_to = up_to.filter(|_| *subject == BackupSubject::Masters);
 
-        let volumes = state.volumes_to_back_up(subject);
-        let hosts = volumes.iter().map(|volume| volume.id.stem()).chain([MASTERS_REPOSITORY]).collect_vec();
+        // Also those for placement, which the backups of 0.2.0 have.
+        let volumes = subject.owner().into_iter().flat_map(|owner| state.volumes_of(owner));
+        let hosts = volumes
+            .filter(|volume| !volume.is_new && state.is_volume_named(volume))
+            .map(|volume| volume.id.stem())
+            .chain([MASTERS_REPOSITORY])
+            .collect_vec();
         let snapshots = to_forget(subject, &backups, made, &hosts, state.backup_policy(subject).keep);
         if !snapshots.is_empty() && record.prune_error.is_none() {
             // Even if the leader is lost now, the backup counts, and none is listed that is gone.

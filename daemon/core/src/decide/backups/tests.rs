@@ -156,6 +156,14 @@ fn the_masters_follow_a_change_within_a_minute_unless_their_archive_is_large() {
 }
 
 #[test]
+fn changes_do_not_flood_a_destination_that_deletes_nothing() {
+    let generations = saved(BackupSubject::Masters, &(0..100).rev().collect_vec()).generations;
+    assert_eq!(pause_after_change(&generations[1..], minute(100)), CHANGES_PAUSE);
+    assert_eq!(pause_after_change(&generations, minute(100)), MASTERS_PAUSE);
+    assert_eq!(pause_after_change(&generations, minute(1440)), CHANGES_PAUSE);
+}
+
+#[test]
 fn a_cancelled_backup_is_not_repeated_before_its_pause_is_over() {
     let mut state = cluster(BackupPolicy::default());
     let until = end_of_pause(&state, &db(), minute(2000));

@@ -12,7 +12,7 @@ use drover_api::agent::BackupOrder;
 use drover_api::drover::{ApiVersion, DestinationRequest, DestinationSet, ValidationError};
 use drover_api::restic::{Access, Repository};
 use drover_consensus::ProposeError;
-use drover_core::model::backup::BackupSubject;
+use drover_core::model::backup::{BackupSubject, Destination};
 use drover_core::model::feature::Feature;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::recovery::RecoveryKey;
@@ -50,7 +50,9 @@ pub(in crate::http::drover) async fn set(api: &Api, caller: &Caller, body: &[u8]
             .because("a restore would find this cluster in its place")
             .remedy("choose another path; or restore that cluster on a new machine: drover cluster init --restore"));
     }
-    let since = before.filter(|before| has_backups || before.address == address).map_or_else(clock::now, |before| before.since);
+    // If it has been emptied, the list starts again, and all backups are due.
+    let is_same = |before: &&Destination| has_backups || (before.address == address && !lists_masters(&state));
+    let since = before.filter(is_same).map_or_else(clock::now, |before| before.since);
     let (destination, change) = api.backups.change_to(vault.clone(), since).await.map_err(ProblemResponse::conflict)?;
     api.propose(caller, Command::ChangeBackups { change: Box::new(change), at: clock::now() }).await?;
     let shown = views::backups::destination(&destination, false);
@@ -74,6 +76,11 @@ pub(in crate::http::drover) fn read_request(
     }
 }
 
+/// Whether the state knows a backup of the masters with the present key.
+fn lists_masters(state: &ClusterState) -> bool {
+    state.backups.record_of(&BackupSubject::Masters).is_some_and(|record| !record.generations.is_empty())
+}
+
 /// Creates the masters' repository if it is missing. If it had backups, a new repository first has to prove that the destination shows its files.
 async fn open_or_create(state: &ClusterState, vault: &Vault, remote: &Remote) -> Result<(), String> {
     const CREATE: BackupOrder = BackupOrder::Open { may_be_empty: true, must_exist: false };
@@ -81,7 +88,7 @@ async fn open_or_create(state: &ClusterState, vault: &Vault, remote: &Remote) ->
         return Ok(());
     }
     let is_present = state.backups.destination.as_ref().is_some_and(|present| present.address == vault.access.shown());
-    if is_present && state.backups.record_of(&BackupSubject::Masters).is_some_and(|record| !record.generations.is_empty()) {
+    if is_present && lists_masters(state) {
         let name = format!("test-{}", clock::new_id());
         let test = remote.beside(Repository { access: vault.access.clone(), password: vault.key.password_of(&name), name });
         test.order(CREATE).await?;

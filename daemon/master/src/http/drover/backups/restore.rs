@@ -72,7 +72,7 @@ pub(in crate::http::drover) async fn start(
         let archives = backup.archives.iter().filter_map(|archive| Some((archive.file().strip_suffix(".tar")?, archive)));
         let archives = archives.filter(|(name, _)| drover_api::check_volume_name(name).is_ok()).collect_vec();
         let saved = archives.iter().map(|(name, _)| *name).collect_vec();
-        let plan = restores::plan(&before, owner, *instance, &saved);
+        let plan = restores::plan(&before, (owner, *instance), &saved, request.into.is_none());
         // The name is probably misspelt.
         if saved.is_empty() || (request.into.is_some() && !plan.is_used && !is_undefined(&state, owner)) {
             return Err(cannot(format!(
@@ -168,8 +168,9 @@ async fn open(
     let (remote, mut listing) = list(&former).await?;
     // A thief of that key could add others.
     listing.backups.retain(|backup| backup.generation.is_some_and(|generation| known.contains(&generation)));
-    let unread =
-        present.err().map(|why| format!("it has a former recovery key, and none with the present key can be read: {why}"));
+    let unread = present
+        .err()
+        .map(|why| format!("it was made with a former recovery key; backups with the present key cannot be read: {why}"));
     listing.warning = listing.warning.or(unread);
     Ok((remote, listing))
 }

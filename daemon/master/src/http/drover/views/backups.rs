@@ -3,8 +3,7 @@
 use super::problem_list::{Kind, Problems, warning};
 use super::words;
 use crate::backups::operation::{self, generation_to_api};
-use crate::backups::probe::Reach;
-use crate::backups::{Vault, node_of};
+use crate::backups::{Reach, Vault, node_of};
 use crate::clock;
 use crate::http::api::Api;
 use drover_api::drover::{
@@ -38,6 +37,14 @@ struct Row<'a> {
     /// The kind of its operation that the destination holds up, and the cause.
     obstacle: Option<(operation::Kind, String)>,
     unsaved: WrittenPaths,
+}
+
+/// What a subject has to back up.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Data {
+    None,
+    Idle,
+    BeingSaved,
 }
 
 pub(in crate::http::drover) fn list(api: &Api, parameters: &[(String, String)]) -> Backups {
@@ -151,28 +158,28 @@ fn rows<'a>(api: &Api, state: &'a ClusterState, now: Timestamp) -> impl Iterator
         with_paths.chain(recorded).chain(obstacles.keys().cloned()).filter(|one| !present.contains(one)).collect();
     let all = present.into_iter().map(|subject| (subject, true)).chain(others.into_iter().map(|subject| (subject, false)));
     all.map(move |(subject, has_data)| {
-        let (obstacle, is_saving) = (obstacles.remove(&subject), saving.contains(&subject));
-        Row::new(state, subject, has_data.then_some(is_saving), obstacle, now)
+        let data = if saving.contains(&subject) { Data::BeingSaved } else { Data::Idle };
+        let obstacle = obstacles.remove(&subject);
+        Row::new(state, subject, if has_data { data } else { Data::None }, obstacle, now)
     })
 }
 
 impl<'a> Row<'a> {
-    /// `is_saving`: whether a backup of it runs; `None` if it has nothing to back up.
     fn new(
         state: &'a ClusterState,
         subject: BackupSubject,
-        is_saving: Option<bool>,
+        data: Data,
         obstacle: Option<(operation::Kind, String)>,
         now: Timestamp,
     ) -> Self {
         let (record, due_at) = (state.backups.record_of(&subject), due_at(state, &subject, now));
         let unsaved = subject.owner().map(|owner| state.unsaved_paths(owner)).unwrap_or_default();
         let mut row = Self { subject, record, due_at, state: BackupState::Saved, obstacle, unsaved };
-        let patience = if is_saving == Some(true) { RUNNING_LATE_AFTER } else { LATE_AFTER };
+        let patience = if data == Data::BeingSaved { RUNNING_LATE_AFTER } else { LATE_AFTER };
         row.state = match () {
-            () if is_saving.is_none() && row.unsaved.is_empty() => BackupState::Kept,
+            () if data == Data::None && row.unsaved.is_empty() => BackupState::Kept,
             () if state.backup_policy(&row.subject).is_off => BackupState::Off,
-            () if is_saving.is_none() => BackupState::Unsaved,
+            () if data == Data::None => BackupState::Unsaved,
             () if row.error().is_some() => BackupState::Failed,
             () if due_at.is_some_and(|at| at + patience < now) => BackupState::Late,
             () if row.newest_at().is_none() => BackupState::Missing,
@@ -239,7 +246,13 @@ mod tests {
         state.backups.destination =
             Some(Destination { address: "/mnt".into(), key_id: "r".into(), settings, since: Timestamp(0) }.into());
         for (minutes, is_running, is_late) in [(60, false, false), (61, false, true), (1440, true, false), (1441, true, true)] {
-            let row = Row::new(&state, BackupSubject::Masters, Some(is_running), None, Timestamp(minutes * 60_000));
+            let row = Row::new(
+                &state,
+                BackupSubject::Masters,
+                if is_running { Data::BeingSaved } else { Data::Idle },
+                None,
+                Timestamp(minutes * 60_000),
+            );
             assert_eq!(row.state == BackupState::Late, is_late, "{minutes}");
         }
     }

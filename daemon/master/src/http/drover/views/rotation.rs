@@ -41,7 +41,8 @@ pub(in crate::http::drover) fn status(api: &Api) -> RotationStatus {
 
 pub(super) fn add_problems(api: &Api, state: &ClusterState, problems: &mut Problems) {
     let mut add = |kind, severity, message: String, because: &str| {
-        let (because, remedy) = (Some(words::sentence(because)), Some(SHOW.to_owned()));
+        let option = if kind == Kind::RecoveryKeyUnsaved { " --save-key NEW_FILE" } else { "" };
+        let (because, remedy) = (Some(words::sentence(because)), Some(format!("{SHOW}{option}")));
         problems.add_named(
             kind,
             "keys",
