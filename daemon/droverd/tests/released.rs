@@ -99,6 +99,10 @@ async fn a_master_with_the_data_of_a_release_gives_its_responses() {
                     before.iter().any(|old| old["id"] == task["id"]) || ends.iter().all(|end| task["state"] != *end)
                 });
             }
+            // The list also names the apps whose data has no backup now.
+            if line == "GET /drover/v1/backups" {
+                response["body"]["backups"].as_array_mut().unwrap().retain(|set| set["state"] != "unsaved");
+            }
             for (pointer, what) in differences(expected, &response) {
                 if !release.is_corrected(line, &pointer) {
                     report.push_str(&format!("{line} => {pointer}\n    {what}\n"));

@@ -176,6 +176,7 @@ class Cluster:
 
         self.attempt("delete", lambda: self.run("delete", at=first), start="delete snapshots")
         if first in self.generations("/db"):
+            self.succeed(lambda: self.run("restore", at=first))
             self.succeed(lambda: self.run("delete", at=first))
         self.note_backups(may_go=[first])
         self.restore_all()

@@ -1,8 +1,7 @@
 //! How far an order is, and whether the destination holds it up. restic retries for up to 15 minutes, and waits for a response without a limit.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
-use tokio::time::Instant;
+use std::time::{Duration, Instant};
 
 /// How long restic may make no progress while it repeats a request, and how long it may transfer nothing otherwise.
 const RETRIES_PATIENCE: Duration = Duration::from_secs(20);
@@ -91,25 +90,29 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::time::sleep;
 
-    #[tokio::test(start_paused = true)]
+    fn let_pass(progress: &Progress, time: Duration) {
+        let numbers = &mut *progress.lock();
+        [&mut numbers.waits_since, &mut numbers.busy_at].into_iter().flatten().for_each(|at| *at -= time);
+    }
+
+    #[tokio::test]
     async fn only_a_wait_for_restic_is_an_obstacle() {
         let progress = Progress::default();
         progress.advance(0);
-        progress
-            .aside(async {
-                sleep(SILENCE_PATIENCE * 2).await;
-                assert_eq!(progress.obstacle(), None);
-            })
-            .await;
-        sleep(RETRIES_PATIENCE).await;
+        let slow_command = async {
+            let_pass(&progress, SILENCE_PATIENCE);
+            progress.obstacle()
+        };
+        assert_eq!(progress.aside(slow_command).await, None);
+        let_pass(&progress, RETRIES_PATIENCE);
         assert_eq!(progress.obstacle(), None);
         progress.set_retried(Some("a write has failed: 503".to_owned()));
+        progress.note_traffic();
         assert_eq!(progress.obstacle().unwrap(), "a write has failed: 503; restic tries again");
         progress.advance(1);
         assert_eq!(progress.obstacle(), None);
-        sleep(SILENCE_PATIENCE).await;
+        let_pass(&progress, SILENCE_PATIENCE);
         assert!(progress.obstacle().unwrap().contains("has not responded for 50 s"));
         progress.note_traffic();
         assert_eq!(progress.obstacle(), None);
