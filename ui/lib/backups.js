@@ -48,7 +48,7 @@ export function LastBackup({ set }) {
 export function BackupSummary() {
   const { destination, oldestAt, missingCount = 0, unsavedCount = 0 } = status.value?.backups ?? {};
   const missing = missingCount > 0 && html`<${State} mark="warn">${count(missingCount, "instance has", "instances have")} none<//>`;
-  const unsaved = unsavedCount > 0 && html`<${State} mark="warn">${count(unsavedCount, "path of a node is", "paths of nodes are")} not backed up<//>`;
+  const unsaved = unsavedCount > 0 && html` <${State} mark="warn">${count(unsavedCount, "path of a node is", "paths of nodes are")} not backed up<//>`;
   return html`<span class="dim">${!destination ? "no destination" : destination.isRehearsal ? "none are written in a rehearsal"
-    : oldestAt ? html`the last ones are at most <${Ago} at=${oldestAt} plain /> old` : "none yet"}</span> ${missing} ${unsaved}`;
+    : oldestAt ? html`the last ones are at most <${Ago} at=${oldestAt} plain /> old` : "none yet"}</span> ${missing}${unsaved}`;
 }

@@ -7,7 +7,7 @@ use crate::retry::retry;
 use crate::setup::cluster_secrets::read_authority;
 use crate::setup::key_file;
 use crate::text;
-use drover_api::drover::{Exposed, PendingKey, RecoveryKeyRequest, RotationRequest, RotationStatus};
+use drover_api::drover::{Exposed, PendingKey, RecoveryKeyRequest, RotationRequest, RotationStatus, UnsavedKey};
 use drover_api::routes;
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -67,7 +67,7 @@ pub(crate) async fn rotate(context: &CommandContext, args: RotateArgs) -> Result
         let request = RotationRequest { authority, recovery_key: args.recovery_key || save_key.is_some(), force: args.force };
         context.client.send(routes::RotateKeys::at(), &request).await?;
     }
-    follow(context, args.timeout.unwrap_or(TIMEOUT), save_key).await
+    follow(context, args.timeout.unwrap_or(TIMEOUT), save_key, !args.follow).await
 }
 
 /// `drover nodes remove --compromised`.
@@ -85,19 +85,37 @@ pub(crate) async fn remove_compromised(
     )?;
     context.client.call(routes::RemoveCompromised::at(name).with("force", force)).await?;
     context.screen.notice(&format!("{name} is removed"));
-    follow(context, TIMEOUT, save_key).await
+    follow(context, TIMEOUT, save_key, true).await
 }
 
-/// Waits for all but the machines that are away.
-async fn follow(context: &CommandContext, timeout: Duration, save_key: Option<&Path>) -> Result<Exit, Failure> {
+/// Waits for all but the machines that are away. `has_started`: this command has started the rotation.
+async fn follow(
+    context: &CommandContext,
+    timeout: Duration,
+    save_key: Option<&Path>,
+    has_started: bool,
+) -> Result<Exit, Failure> {
+    let take = async |saved| context.client.send(routes::TakeRecoveryKey::at(), &RecoveryKeyRequest { saved }).await?.decode();
+    let mut written = None;
     let (screen, started, mut printed) = (&context.screen, Instant::now(), String::new());
     let awaited = |status: &RotationStatus| status.pending.iter().find(|pending| !pending.is_away).map(line);
     let waiting = poll(screen, POLL_INTERVAL, async || {
         let is_late = started.elapsed() >= timeout;
-        let status = match context.client.read(routes::ShowRotation::at()).await {
+        let mut status = match context.client.read(routes::ShowRotation::at()).await {
             Err(failure) if is_late && failure.is_transient() => return Err(unfinished(&failure.error)),
             status => status?,
         };
+        // Backups use the new key long before the rotation is complete.
+        if let Some(file) = save_key.filter(|_| status.has_unsaved_key) {
+            let UnsavedKey { id, key, .. } = take(None).await?;
+            if let Some(key) = key.filter(|_| written.as_ref() != Some(&id)) {
+                key_file::save(file, &key).map_err(|failure| failure.remedy(SAVE_KEY))?;
+                screen.notice(&format!("{}, with the former key", key_file::advice(file)));
+                written = Some(id.clone());
+            }
+            take(Some(id)).await?;
+            status.has_unsaved_key = false;
+        }
         let Some(first) = awaited(&status).filter(|_| !is_late) else { return Ok(Some(status)) };
         if std::mem::replace(&mut printed, first) != printed {
             screen.notice(&format!("waiting for {printed}"));
@@ -105,24 +123,32 @@ async fn follow(context: &CommandContext, timeout: Duration, save_key: Option<&P
         Ok(None)
     });
     let status = detachable(screen, &format!("it continues in the cluster: {FOLLOW}"), waiting).await?;
-    let take = async |saved| context.client.send(routes::TakeRecoveryKey::at(), &RecoveryKeyRequest { saved }).await?.decode();
     let unsaved = if status.has_unsaved_key { Some(take(None).await?) } else { None };
-    let key = unsaved.as_ref().and_then(|unsaved| unsaved.key.as_deref());
-    if let Some(file) = save_key {
-        key.map(|key| key_file::save(file, key)).transpose().map_err(|failure| failure.remedy(SAVE_KEY))?;
-        show(context, &RotationStatus { has_unsaved_key: false, ..status.clone() }, None)?;
-        screen.notice(&match key {
-            Some(_) => format!("{}, with the former key", key_file::advice(file)),
-            None => format!("there is no new recovery key, so {} was not written", file.display()),
-        });
-    } else {
-        show(context, &status, key)?;
-    }
-    // Only after it has been written.
+    show(context, &status, unsaved.as_ref().and_then(|unsaved| unsaved.key.as_deref()))?;
+    // Only after it has been printed.
     if let Some(unsaved) = unsaved {
         take(Some(unsaved.id)).await?;
     }
-    awaited(&status).map_or(Ok(Exit::Ok), |first| Err(unfinished(&first)))
+    awaited(&status).map_or(Ok(()), |first| Err(unfinished(&first)))?;
+    match save_key.filter(|_| written.is_none()) {
+        Some(file) => explain_missing_key(context, file, has_started).await,
+        None => Ok(Exit::Ok),
+    }
+}
+
+/// The file of `--save-key` was not written. That is a failure if this command has replaced the key.
+async fn explain_missing_key(context: &CommandContext, file: &Path, has_started: bool) -> Result<Exit, Failure> {
+    let destination = context.client.read(routes::ListBackups::at().with("name", "@masters")).await?.destination;
+    let unwritten = format!("{} was not written", file.display());
+    match destination.filter(|destination| has_started && !destination.is_rehearsal) {
+        Some(destination) => Err(Failure::new(Exit::Failed, unwritten)
+            .because(format!("another client has got the new recovery key, whose text contains {}", destination.key_id))
+            .remedy("keep that key; if you cannot find it, the same command again")),
+        None => {
+            context.screen.notice(&format!("{unwritten}, because no recovery key waits to be saved"));
+            Ok(Exit::Ok)
+        }
+    }
 }
 
 fn unfinished(why: &str) -> Failure {

@@ -81,6 +81,7 @@ The instances are stopped meanwhile. Their former data stays as superseded copie
     #[command(after_help = "\
 Examples:
   drover backups cancel /shop/db
+  drover backups cancel             all that is in progress
 
 An instance whose restore is cancelled keeps its volumes. A backup starts again at its next slot, or after an hour.")]
     Cancel {

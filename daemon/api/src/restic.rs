@@ -86,6 +86,8 @@ pub struct Snapshot {
     #[serde(default)]
     pub hostname: String,
     #[serde(default)]
+    time: String,
+    #[serde(default)]
     paths: Vec<String>,
     #[serde(default)]
     tags: Vec<String>,
@@ -156,9 +158,11 @@ pub fn backups(json: &[u8]) -> Result<Vec<Backup>, String> {
     Ok(backups.sorted_by_key(|backup| std::cmp::Reverse(backup.generation.map(|generation| generation.at))).collect_vec())
 }
 
-/// Whether the same output has the snapshot [`RETIRED`].
+/// Whether the same output has the snapshot [`RETIRED`], and no backup after it. A cluster that was restored with the former key makes some.
 pub fn is_retired(json: &[u8]) -> bool {
-    serde_json::from_slice::<Vec<Snapshot>>(json).is_ok_and(|all| all.iter().any(|snapshot| snapshot.has(RETIRED)))
+    let all = serde_json::from_slice::<Vec<Snapshot>>(json).unwrap_or_default();
+    let marks = all.iter().filter(|snapshot| snapshot.has(RETIRED) || snapshot.has(MARK));
+    marks.max_by_key(|snapshot| snapshot.time.parse::<jiff::Timestamp>().ok()).is_some_and(|last| last.has(RETIRED))
 }
 
 /// The newest complete one of such a list, up to the second of `at`.
@@ -346,6 +350,14 @@ mod tests {
             assert_eq!(newest(&found, at).map(|(_, generation)| generation.at.0), expected);
         }
         assert_eq!(backups(b"null\n"), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn a_key_is_retired_until_a_restored_cluster_uses_it_again() {
+        let list = |of_backup| json!([{"id": "a", "tags": [RETIRED], "time": "2027-01-04T20:00:00.5+01:00"}, {"id": "b", "tags": [MARK], "time": of_backup}]);
+        for (of_backup, expected) in [("2027-01-04T18:59:00Z", true), ("2027-01-04T19:01:00Z", false)] {
+            assert_eq!(is_retired(list(of_backup).to_string().as_bytes()), expected);
+        }
     }
 
     #[test]

@@ -112,8 +112,15 @@ with subtest("a scheduled backup that is cancelled does not start again, and is 
     write("/db:data:0", "later")
 
 with subtest("a deletion removes exactly what it names, with any recovery key"):
-    n1.succeed("drover cluster rotate --save-key /root/new.key --yes", "grep rotated /root/new.key")
-    assert not problems("recovery_key_unsaved")
+    # The key is saved while the rotation still waits for this backup.
+    change("/db", {"backup": {"check": 0, "cmd": "false"}})
+    n1.succeed("systemd-run --unit=rotation drover cluster rotate --save-key /root/new.key --yes")
+    n1.wait_until_succeeds("grep rotated /root/new.key", timeout=SOON)
+    eventually("the masters know that", lambda: not problems("recovery_key_unsaved"))
+    n1.succeed("systemctl is-active rotation")
+    change("/db", {"backup": {"check": 0}})
+    backups("create")
+    n1.wait_until_fails("systemctl is-active rotation", timeout=SOON)
     backups("create /db")
     newest, *older = generations("/db:0")
     assert "--yes" in backups(f"delete /db:0 --at {newest}", fails=True)

@@ -57,6 +57,8 @@ with subtest("the masters follow a new secret within two minutes"):
     n1.succeed("echo first | drover secrets set /first")
     eventually("they are saved", lambda: generations("@masters")[0] != saved[0], 120)
     backups("create /z")
+    backups("create @masters")
+    last_of_z = generations("/z")[0]
 
 with subtest("a restore says which data is newer than the restored masters"):
     moment = generations("@masters")[0]
@@ -68,3 +70,5 @@ with subtest("a restore says which data is newer than the restored masters"):
     assert n2.succeed("drover secrets list -o name").split() == ["/first"]
     plans = {app: n2.succeed(f"drover backups restore {app} --dry-run") for app in ("/a", "/z")}
     assert ["newer than the restored definitions" in plan for plan in plans.values()] == [True, False], plans
+    # The masters list a backup of /z that is newer than this one.
+    assert "dependency /z:0 is newer" in n2.succeed(f"drover backups restore /a --at {last_of_z} --dry-run")

@@ -43,7 +43,8 @@ mod tests {
             "jobs": [{"name": "dump", "cmd": "dump", "unit": {"ReadWritePaths": "/srv/dumps"}}],
         });
         let warnings = plan_on(&cluster(&[]), request.to_string().as_bytes(), NOW).unwrap().response.warnings;
-        let mut starts = warnings.iter().map(|warning| warning.split(" is ").next().unwrap()).collect::<Vec<_>>();
+        let own = warnings.iter().filter(|warning| warning.contains("back"));
+        let mut starts = own.map(|warning| warning.split(" is ").next().unwrap()).collect::<Vec<_>>();
         starts.sort_unstable();
         let of_paths =
             ["app /writes: what it writes to /srv/photos on its node", "job dump: what it writes to /srv/dumps on its node"];

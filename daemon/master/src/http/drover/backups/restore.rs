@@ -13,6 +13,7 @@ use crate::http::drover::volumes::{self, node_for_restore};
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{ApiVersion, BackupOperations, RestoreRequest, Time};
 use drover_api::restic::{self, Backup};
+use drover_core::decide::backups::saved_before;
 use drover_core::decide::restores::{self, RestorePlan, is_newer_than_masters, is_scaled_away};
 use drover_core::model::agent::Agent;
 use drover_core::model::backup::{BackupSubject, Generation};
@@ -84,6 +85,7 @@ pub(in crate::http::drover) async fn start(
         warnings.extend(
             (request.into.is_none() && source != target).then(|| "it is from when the job had another group".to_owned()),
         );
+        warnings.extend(newer_dependencies(&state, &source, generation, request.at));
         warnings.extend(about_target(&state, (owner, *instance), &plan));
         let (id, mut replaced) = (clock::new_id(), Vec::new());
         for (name, from) in plan.volumes {
@@ -250,6 +252,20 @@ fn about_backup(
         ));
     }
     warnings
+}
+
+/// Warns of dependencies that are lost too, and whose restore would bring a later moment.
+fn newer_dependencies(state: &ClusterState, source: &BackupSubject, own: Generation, at: Option<Time>) -> Vec<String> {
+    let volumes = saved_before(state, source).into_iter().flat_map(|id| state.volumes_of(&VolumeOwner::App(id.clone())));
+    let lost = volumes.filter(|volume| !state.agents.get(&volume.agent).is_some_and(Agent::is_up));
+    let subjects = lost.map(|volume| BackupSubject::Instance { owner: volume.owner.clone(), instance: volume.instance });
+    let warning = |subject: BackupSubject| {
+        let newest = state.backups.record_of(&subject)?.all().find(|one| restic::is_up_to(**one, at))?;
+        (newest.at > own.at).then(|| {
+            format!("the backup of its dependency {subject} is newer, and can refer to files that this one lacks; `--at {}` gives both older data that matches", own.at)
+        })
+    };
+    subjects.dedup().filter_map(warning).collect_vec()
 }
 
 /// What else a restore does to the instance that gets it, and to others.

@@ -95,7 +95,7 @@ fn a_plan_says_what_happens_to_data_and_what_will_wait() {
         (writer(1, "n2"), writer(1, "n."), "because it writes /srv/db\nit fits on 1 of 2 nodes: n2", "behind"),
         (writer(1, "n2"), writer(1, "n1"), "/web leaves its data in /srv/db behind on n2: its constraints move it", "together"),
         (writer(1, "n1"), writer(2, "n1"), "instances on the same node write /srv/db together", "stops before"),
-        (json!({}), shared, "2 instances are replaced", "/srv/db"),
+        (json!({}), with(shared, "backup", json!(false)), "2 instances are replaced", "/srv/db"),
         (fixed(100), fixed(200), "n1, n2: its own old instance holds what it needs", "not offered"),
         (ports("http", "admin"), ports("web", "admin"), "the old ones have no port named web", "admin"),
         (ports("http", "admin"), ports("admin", "http"), "2 instances are replaced", "serves nobody"),
