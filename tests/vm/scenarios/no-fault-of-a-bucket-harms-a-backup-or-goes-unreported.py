@@ -122,9 +122,7 @@ class Cluster:
             report = self.backup_set(name).get("pruneError")
             assert report, f"{title}: it is not reported"
         log.log(f"{title}: after {seconds:.0f} s: {report or 'it has succeeded'}")
-        # A backup needs no deletion except that of its locks, for which restic only waits a while.
-        is_only_slow = self.kind == "delete" and not report
-        assert (seconds < 120 or is_only_slow) and "s3cret" not in str(report), f"{title}: after {seconds:.0f} s: {report}"
+        assert seconds < 120 and "s3cret" not in str(report), f"{title}: after {seconds:.0f} s: {report}"
         if problem:
             assert self.address in problem["message"] and problem.get("because"), f"{title}: {problem}"
         else:

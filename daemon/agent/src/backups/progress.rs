@@ -3,9 +3,10 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// How long restic may make no progress while it repeats a request, and how long it may transfer nothing otherwise.
+/// How long restic may make no progress while it repeats a request, and how long it may transfer nothing otherwise. It gives up
+/// the removal of a lock after a minute, without an error.
 const RETRIES_PATIENCE: Duration = Duration::from_secs(20);
-const SILENCE_PATIENCE: Duration = Duration::from_secs(50);
+const SILENCE_PATIENCE: Duration = Duration::from_secs(40);
 
 #[derive(Default)]
 pub(super) struct Progress(Mutex<Numbers>);
@@ -113,7 +114,7 @@ mod tests {
         progress.advance(1);
         assert_eq!(progress.obstacle(), None);
         let_pass(&progress, SILENCE_PATIENCE);
-        assert!(progress.obstacle().unwrap().contains("has not responded for 50 s"));
+        assert!(progress.obstacle().unwrap().contains("has not responded for 40 s"));
         progress.note_traffic();
         assert_eq!(progress.obstacle(), None);
     }

@@ -30,8 +30,8 @@ use tracing::debug;
 const OUTPUT_BYTES_MAX: usize = 8 << 10;
 
 /// restic transfers data if it reads and writes this much in this time. Its counters and timers take less.
-const TRAFFIC_BYTES: u64 = 16 << 10;
-const TRAFFIC_INTERVAL: Duration = Duration::from_secs(10);
+const TRAFFIC_BYTES: u64 = 8 << 10;
+const TRAFFIC_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long it has after SIGINT to remove its lock, in microseconds.
 const STOP_TIMEOUT_US: u64 = 10_000_000;
