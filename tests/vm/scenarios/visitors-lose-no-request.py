@@ -92,15 +92,15 @@ with subtest("the agents of the edges restart while the app is scaled"):
         edge.succeed("systemctl restart droverd-agent.service")
     healthy("/web", 5)
     none_lost()
-    unassigned = "journalctl --unit=droverd-agent.service | grep --count 'no longer assigned'"
-    before = [edge.execute(unassigned)[1] for edge in edges]
+    losses = "journalctl --unit=droverd-master.service | grep --count 'agent .* is unreachable'"
+    before = [master.execute(losses)[1] for master in masters]
     for edge in edges:
         edge.succeed("systemctl kill --signal=KILL droverd-agent.service")
     change("/web", {"instances": 4})
     healthy("/web", 4)
     # On a busy machine the start of an agent can take longer than the lab's `agent_timeout`. Then its node counts as lost, and may lose the
     # requests in progress.
-    was_lost = [edge.execute(unassigned)[1] for edge in edges] != before
+    was_lost = [master.execute(losses)[1] for master in masters] != before
     none_lost(until=now() if was_lost else 0)
 
 with subtest("a new app is available immediately, and invalid labels do not affect other apps"):
