@@ -121,8 +121,7 @@ async fn test(api: &Api, state: &ClusterState, vault: &Vault) -> Result<bool, Pr
         first.order(BackupOrder::TestApart).await.map_err(failed)?;
     }
     open_or_create(state, vault, first).await.map_err(failed)?;
-    let (listing, tests) =
-        tokio::join!(first.list(), join_all(remotes.iter().map(|remote| remote.order(BackupOrder::Test { writes: false }))));
+    let tests = join_all(remotes.iter().map(|remote| remote.order(BackupOrder::Test { writes: false }))).await;
     let errors = tests.into_iter().filter_map(Result::err).join("\n");
     if !errors.is_empty() {
         return Err(failed(errors));
@@ -131,5 +130,6 @@ async fn test(api: &Api, state: &ClusterState, vault: &Vault) -> Result<bool, Pr
     for remote in &remotes {
         remote.order(BackupOrder::Test { writes: true }).await.map_err(failed)?;
     }
-    Ok(listing.map_err(failed)?.backups.iter().any(|backup| backup.generation.is_some()))
+    // Only now, because it has a long time limit.
+    Ok(first.list().await.map_err(failed)?.backups.iter().any(|backup| backup.generation.is_some()))
 }
