@@ -150,14 +150,14 @@ function Operations({ operations, reload, isNamed }) {
   const active = operations.filter(isActive).sort((a, b) => Number(a.step === "waiting") - Number(b.step === "waiting"));
   const shown = [...active.slice(0, GENERATIONS_MAX), ...operations.filter((one) => !isActive(one)).slice(-FINISHED_MAX).reverse()];
   return shown.length > 0 && html`<${Section} id="operations" title="Operations" note=${active.length > 0 ? `${number(active.length)} in progress` : "of this leader"}><table class="mid">
-    <thead><tr>${isNamed && html`<th scope="col">Name</th>`}<th scope="col">State</th><th scope="col">Details</th><th scope="col"><span class="vh">Actions</span></th></tr></thead>
+    <thead><tr>${isNamed && html`<th scope="col">Name</th>`}<th scope="col">State</th><th scope="col">Details</th></tr></thead>
     <tbody>${shown.map((operation) => {
       const { id, name, kind, step, backup, bytes: done, message, obstacle } = operation;
       return html`<tr key=${id}>${isNamed && html`<th scope="row" class="wrap"><a href=${href("backups", name)}>${name}</a></th>`}
         <td><${State} mark=${markOf("operation", step)}>${progressOf(operation)}<//></td>
         <td class="wrap">${obstacle ? html`<${State} mark="bad">${obstacle}<//>` : step === "running" && backup && ["check", "restore"].includes(kind) ? html`<${Allocated} total=${backup.bytes} taken=${0} used=${Math.min(done ?? 0, backup.bytes)} label=${progressOf(operation)} />`
-          : [backup && `the backup of ${moment(backup.at)}, ${bytes(backup.bytes)}`, message].filter(Boolean).join("; ")}</td>
-        <td class="n">${isActive(operation) && myRole() !== "viewer" && html`<${Button} kind="quiet" failed="Nothing was cancelled"
+          : [backup && `the backup of ${moment(backup.at)}, ${bytes(backup.bytes)}`, message].filter(Boolean).join("; ")}
+          ${isActive(operation) && myRole() !== "viewer" && html`<${Button} kind="quiet" failed="Nothing was cancelled"
           onClick=${() => request("POST", "/drover/v1/backups/cancel", { body: { name } }).then(reload)}>Cancel<span class="vh"> for ${name}</span><//>`}</td></tr>`;
     })}</tbody></table><//>`;
 }
