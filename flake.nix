@@ -100,6 +100,7 @@
       packages = forEachSystem (pkgs: {
         inherit (pkgs) drover;
         default = pkgs.drover;
+        book = pkgs.callPackage ./packaging/book.nix { };
       });
 
       # Every VM test: `nix build .#vmTests.vm-NAME`. `nix flake check` does not look here; most of them have six machines.

@@ -3,6 +3,7 @@ need the programs."""
 
 import os
 import re
+import runpy
 import unittest
 from collections import Counter
 from functools import cache
@@ -64,9 +65,15 @@ class References(unittest.TestCase):
         ]
         self.assertEqual(broken, [])
 
-    def test_the_readme_links_to_every_page(self):
-        readme = (ROOT / "README.md").read_text()
-        self.assertEqual([page.name for page in ROOT.glob("docs/**/*.md") if f"({page.relative_to(ROOT)})" not in readme], [])
+    def test_the_book_sends_only_links_that_leave_the_manual_to_the_repository(self):
+        rewritten = runpy.run_path(str(ROOT / "packaging/book_links.py"))["rewritten"]
+        for page, target, expected in [
+            ("guide/a.md", "../../README.md#install", "https://host/blob/main/README.md#install"),
+            ("a.md", "../examples/shop", "https://host/blob/main/examples/shop"),
+            ("guide/a.md", "../reference/b.md#c", "../reference/b.md#c"),
+        ]:
+            code = f"`[a]({target})`\n```text\n[a]({target})\n```\n"
+            self.assertEqual(rewritten(f"{code}[`a`]({target})", page, "https://host"), f"{code}[`a`]({expected})")
 
 
 class Lists(unittest.TestCase):

@@ -61,6 +61,7 @@ jobs:
         with:
           name: ${{ vars.CACHIX_CACHE }}
           authToken: ${{ secrets.CACHIX_AUTH_TOKEN }}
+      - run: nix build --print-build-logs --no-link .#book
       - run: nix build --print-build-logs
       # For the jobs below, also without a cache. They fetch what it depends on.
       - run: nix-store --export "$(readlink result)" > "$RUNNER_TEMP/drover.closure" && nix-store --query --references result | grep -v "$(readlink result)" > "$RUNNER_TEMP/references"

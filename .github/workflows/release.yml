@@ -18,8 +18,26 @@ jobs:
       - run: packaging/release notes "$GITHUB_REF_NAME"
         if: github.event_name == 'push'
 
-  linux:
+  # The same for both architectures.
+  book:
     needs: version
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: tests/tools tests/book
+      - uses: actions/upload-artifact@v4
+        with:
+          name: book
+          path: target/book
+          if-no-files-found: error
+
+  linux:
+    needs: book
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
@@ -29,12 +47,16 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
-      - run: packaging/release deb
+      - uses: actions/download-artifact@v4
+        with:
+          name: book
+          path: target/book
+      - run: DROVER_BOOK=target/book packaging/release deb
       - run: tests/packages musl-tools && rustup target add "$(uname -m)-unknown-linux-musl"
       - run: packaging/release client "$(uname -m)-unknown-linux-musl"
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.runner }}
+          name: dist-${{ matrix.runner }}
           path: target/dist
           if-no-files-found: error
 
@@ -51,7 +73,7 @@ jobs:
       - run: packaging/release client
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.runner }}
+          name: dist-${{ matrix.runner }}
           path: target/dist
           if-no-files-found: error
 
@@ -66,6 +88,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
+          pattern: dist-*
           path: target/dist
           merge-multiple: true
       - run: packaging/release checksums
