@@ -111,13 +111,13 @@ def costs(master: Master, place: Path, count: int, network: str, table: Table, f
     agents.stop()
     master.kill()
     return [
-        Ratio("deployment", deployed, SENT_MIB_TARGET, f"MiB sent for the start of {INSTANCES} instances in {GROUPS} groups", True),
-        Ratio("election", elected, SENT_MIB_TARGET, "MiB sent by a new leader until all agents have their addresses", True),
-        Ratio("memory", max(idle.memory, last.memory), MEMORY_MIB_TARGET, "most resident MiB of the leader", True),
-        Ratio("idle", idle_entries, 0, "log entries written while idle", True),
+        Ratio("deployment", deployed, SENT_MIB_TARGET, f"data sent for the start of {INSTANCES} instances in {GROUPS} groups", True, unit="MiB"),
+        Ratio("election", elected, SENT_MIB_TARGET, "data sent by a new leader until all agents have their addresses", True, unit="MiB"),
+        Ratio("memory", max(idle.memory, last.memory), MEMORY_MIB_TARGET, "highest resident memory of the leader", True, unit="MiB"),
+        Ratio("idle", idle_entries, 0, "log entries written while idle", True, unit="entries"),
         fixed.ratio("idle-cpu", 1000 * idle.cpu / idle.seconds, IDLE_CPU_TARGET, "what the idle master computes in a second"),
         fixed.ratio("reconnect", 1000 * seconds, RECONNECT_TARGET, "the start of the master and the return of all agents"),
-        Ratio("unreachable", unreachable, 0, "agents that the new leader has marked unreachable", True),
+        Ratio("unreachable", unreachable, 0, "agents that the new leader has marked unreachable", True, unit="agents"),
     ]
 
 

@@ -82,8 +82,8 @@ async def _measure_schedulers(master: Master, report: Report) -> None:
         table.add(what, offers / seconds, tasks / seconds, 100 * cpu / seconds, 1e6 * cpu / max(offers, 1), 100 * own_cpu / seconds)
         host.say(f"  {what}: " + ", ".join(table.rows[-1][1:]))
         if name:
-            meaning = f"offers per second, {SCHEDULERS} schedulers: {what}"
-            report.ratios.append(Ratio(f"allocate-{name}", offers / seconds, OFFERS_PER_SECOND, meaning))
+            meaning = f"{SCHEDULERS} schedulers: {what}"
+            report.ratios.append(Ratio(f"allocate-{name}", offers / seconds, OFFERS_PER_SECOND, meaning, unit="offers/s"))
     report.tables.append(table)
 
     load.offers_per_launch = 0

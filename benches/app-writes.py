@@ -8,7 +8,7 @@ import statistics
 
 import machine
 from lab import host
-from report import Ratio, Report, Table, number, spread
+from report import Ratio, Report, Table, beside, number, spread
 from writes import Drover
 
 CLIENTS = [1, 32, 256]
@@ -40,7 +40,8 @@ def measure(enclosure) -> Report:
             rounds = results[kind, clients]
             latency = [number(statistics.median(found[key] for found in rounds) / 1000) for key in ("p50_us", "p99_us")]
             table.add(str(clients), name, spread([found["rate"] for found in rounds]), *latency)
-        ratios = [apps["rate"] / jobs["rate"] for apps, jobs in zip(results["drover-apps", clients], results["drover", clients])]
+        apps, jobs = ([found["rate"] for found in results[kind, clients]] for kind in ("drover-apps", "drover"))
+        ratios = [one / other for one, other in zip(apps, jobs)]
         meaning = f"changes of apps per second with {clients} clients, divided by those of jobs; rounds {number(min(ratios))}–{number(max(ratios))}"
-        report.ratios.append(Ratio(f"app-writes-{clients}", statistics.median(ratios), TARGET, meaning))
+        report.ratios.append(Ratio(f"app-writes-{clients}", statistics.median(ratios), TARGET, meaning, result=beside(apps, "writes/s", "jobs", jobs)))
     return report

@@ -13,7 +13,7 @@ from typing import Any
 import cluster
 from images import ratio, seconds_of
 from lab import host, programs
-from report import Report, Table, number, spread
+from report import Report, Table, beside, number, spread
 from volumes import DATA, VOLUMES, WRITER, fill, place, watching_memory
 
 TIME_TARGET, MEMORY_TARGET, FREEZE_TARGET = 1.3, 64, 0.5
@@ -51,11 +51,12 @@ def measure(enclosure: Any) -> Report:
         rounds = compare(nodes, agent, name, megabytes)
         backups, saves, restores, loads, freezes, memories = map(list, zip(*rounds, strict=True))
         table.add(what, *map(spread, (backups, saves, restores, loads, freezes, memories)))
+        saved, loaded = beside(backups, "s", "tar and restic", saves), beside(restores, "s", "restic and tar", loads)
         report.ratios += [
-            ratio(f"backups-create-{name}", divided(backups, saves), TIME_TARGET, f"time of a backup of {what}, divided by that of `tar` piped into restic"),
-            ratio(f"backups-restore-{name}", divided(restores, loads), TIME_TARGET, "time of its restore, divided by that of restic piped into `tar`, and a sync"),
-            ratio(f"backups-freeze-{name}", freezes, FREEZE_TARGET if kind == "xfs" else None, "seconds for which the app stands still"),
-            ratio(f"backups-memory-{name}", memories, MEMORY_TARGET, "MiB of drover's processes"),
+            ratio(f"backups-create-{name}", divided(backups, saves), TIME_TARGET, f"time of a backup of {what}, divided by that of `tar` piped into restic", saved),
+            ratio(f"backups-restore-{name}", divided(restores, loads), TIME_TARGET, "time of its restore, divided by that of restic piped into `tar`, and a sync", loaded),
+            ratio(f"backups-freeze-{name}", freezes, FREEZE_TARGET if kind == "xfs" else None, "time for which the app stands still", unit="s"),
+            ratio(f"backups-memory-{name}", memories, MEMORY_TARGET, "memory of drover's processes", unit="MiB"),
         ]
     report.tables.append(table)
     report.machine["restic"] = nodes.agents[0].succeed("restic version").split()[1]

@@ -11,7 +11,7 @@ from typing import Any
 
 import cluster
 import machine
-from report import Ratio, Report, Table, number, spread
+from report import Ratio, Report, Table, beside, number, spread
 
 TARGET = 1.3
 NIX = "nix --extra-experimental-features nix-command"
@@ -79,8 +79,9 @@ def compare_closures(nodes: cluster.Cluster, report: Report, rounds: int, paths:
     table.add("from there to a node", spread(ours), spread(theirs), spread(each))
     report.tables.append(table)
     meaning = f"time until a node has a closure from the master, divided by that of `nix copy`; rounds {number(min(each))}–{number(max(each))}"
-    report.ratios.append(Ratio("closures-fetch", statistics.median(each), TARGET, meaning, at_most=True))
-    report.ratios.append(Ratio("closures-push", push / to_cache, None, "time of a push, divided by that of `nix copy` into a local cache", at_most=True))
+    report.ratios.append(Ratio("closures-fetch", statistics.median(each), TARGET, meaning, at_most=True, result=beside(ours, "s", "nix copy", theirs)))
+    meaning = "time of a push, divided by that of `nix copy` into a local cache"
+    report.ratios.append(Ratio("closures-push", push / to_cache, None, meaning, at_most=True, result=beside([push], "s", "nix copy", [to_cache])))
     report.machine["nix"] = agent.succeed("nix --version").split()[-1]
 
 

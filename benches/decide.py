@@ -25,8 +25,8 @@ def measure(_enclosure) -> Report:
         if row["goal"] is not None and row["unit"] == "ms":
             report.ratios.append(fixed.ratio(f"decide-{row['name']}", row["values"][-1], row["goal"], f"{SIZES[-1]} agents, {row['what']}"))
         elif row["goal"] is not None:
-            meaning = f"{row['unit']}, {SIZES[-1]} agents: {row['what']}"
-            report.ratios.append(Ratio(f"decide-{row['name']}", row["values"][-1], row["goal"], meaning, True))
+            meaning = f"{SIZES[-1]} agents, {row['what']}"
+            report.ratios.append(Ratio(f"decide-{row['name']}", row["values"][-1], row["goal"], meaning, True, unit=row["unit"]))
     report.tables.append(table)
     report.notes.append(fixed.note)
     return report

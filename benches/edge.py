@@ -17,7 +17,7 @@ from statistics import median
 
 import machine
 from lab import host
-from report import Ratio, Report, Table, spread
+from report import Ratio, Report, Table, beside, spread
 
 INSTANCES = [21000 + at for at in range(4)]
 MANUAL, BARE = 20999, 20998
@@ -76,7 +76,8 @@ def measure(_enclosure) -> Report:
     report.tables.append(table)
     rates = [each["edge"]["rate"] / each["manual"]["rate"] for each in rounds]
     meaning = "requests per second through an edge, divided by those through a manually configured HAProxy with the same features"
-    report.ratios.append(Ratio("edge", median(rates), 0.95, f"{meaning}; rounds {spread(rates)}"))
+    ours, theirs = ([each[who]["rate"] for each in rounds] for who in ("edge", "manual"))
+    report.ratios.append(Ratio("edge", median(rates), 0.95, f"{meaning}; rounds {spread(rates)}", result=beside(ours, "requests/s", "manual", theirs)))
     table = Table(f"{APPS} apps with {APPS * INSTANCES_EACH} endpoints", ["", "edge", "HAProxy"])
     table.add("idle CPU, of one processor", *many["idle"])
     table.add("additional CPU for a change, ms", *(cpu / CHANGES * 1e3 for cpu in many["cpu"]))

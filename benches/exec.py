@@ -10,7 +10,7 @@ from typing import Any
 import cluster
 import machine
 from images import ratio
-from report import Ratio, Report, Table, number, spread
+from report import Ratio, Report, Table, beside, number, spread
 
 FIRST_BYTE_TARGET, THROUGHPUT_TARGET = 1.0, 0.8
 FIRST_BYTE_ROUNDS, THROUGHPUT_ROUNDS = 21, 5
@@ -58,14 +58,14 @@ def measure(enclosure: Any) -> Report:
     ours, theirs = ([1000 * one for one in times] for times in compare("{} echo here", "here", FIRST_BYTE_ROUNDS, 0))
     rounds = [one / other for one, other in zip(ours, theirs)]
     table.add("milliseconds to the first byte", spread(ours), spread(theirs), spread(rounds))
-    report.ratios.append(ratio("exec-first-byte", rounds, FIRST_BYTE_TARGET, "time to the first byte, divided by that of ssh"))
+    report.ratios.append(ratio("exec-first-byte", rounds, FIRST_BYTE_TARGET, "time to the first byte, divided by that of ssh", beside(ours, "ms", "ssh", theirs)))
     size = SIZE["megabytes"] << 20
     for name, line in [("output", f"{{}} head -c {size} /dev/zero | wc -c"), ("input", f"head -c {size} /dev/zero | {{}} wc -c")]:
         ours, theirs = ([SIZE["megabytes"] / one for one in times] for times in compare(line, str(size), THROUGHPUT_ROUNDS, 1))
         rounds = [one / other for one, other in zip(ours, theirs)]
         table.add(f"MiB/s of {name}", spread(ours), spread(theirs), spread(rounds))
         meaning = f"throughput of {SIZE['megabytes']} MiB of {name}, divided by that of ssh; rounds {number(min(rounds))}–{number(max(rounds))}"
-        report.ratios.append(Ratio(f"exec-{name}", statistics.median(rounds), THROUGHPUT_TARGET, meaning))
+        report.ratios.append(Ratio(f"exec-{name}", statistics.median(rounds), THROUGHPUT_TARGET, meaning, result=beside(ours, "MiB/s", "ssh", theirs)))
     report.tables.append(table)
     report.machine["build"] = machine.host.PROFILE
     report.machine["OpenSSH"] = client.succeed("ssh -V 2>&1").split()[0]

@@ -14,7 +14,7 @@ import time
 
 import cluster
 from lab import host
-from report import Ratio, Report, Table, spread
+from report import Ratio, Report, Table, number, spread
 
 # Default `election_timeout`, seconds.
 ELECTION_TIMEOUT = 1.0
@@ -38,17 +38,18 @@ def measure(enclosure) -> Report:
     table.add("power cut", "0", str(CUTS), spread(cut))
     pauses, failures = zip(*(planned_stop(nodes) for _ in range(STOPS)))
     table.add("stopped", "0", str(STOPS), spread(pauses))
-    for number in range(JOBS):
-        nodes.ask("POST", "/v1/scheduler/iso8601", cluster.disabled_job(f"job-{number}"))
+    for each in range(JOBS):
+        nodes.ask("POST", "/v1/scheduler/iso8601", cluster.disabled_job(f"job-{each}"))
     more = [after(nodes, kill) for _ in range(3)]
     table.add("killed", str(JOBS), "3", spread(more))
     report.tables.append(table)
     for name, seconds in (("failover-kill", killed), ("failover-cut", cut)):
         median = statistics.median(seconds)
         meaning = "time to the next committed write, divided by the election timeout"
-        report.ratios.append(Ratio(name, median / ELECTION_TIMEOUT, TARGET, meaning, True))
+        report.ratios.append(Ratio(name, median / ELECTION_TIMEOUT, TARGET, meaning, True, f"{number(median)} s"))
     meaning = "longest pause of writes when the leader is stopped, divided by the election timeout"
-    report.ratios.append(Ratio("failover-stop", statistics.median(pauses) / ELECTION_TIMEOUT, STOP_TARGET, meaning, True))
+    pause = statistics.median(pauses)
+    report.ratios.append(Ratio("failover-stop", pause / ELECTION_TIMEOUT, STOP_TARGET, meaning, True, f"{number(pause)} s"))
     report.notes.append(f"{sum(failures)} writes have failed during the planned stops.")
     report.notes.append(f"Lower bound: followers start an election {ELECTION_TIMEOUT:g} to {ELECTION_TIMEOUT * 4 / 3:.2g} s after the last heartbeat.")
     return report

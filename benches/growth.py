@@ -36,5 +36,5 @@ def measure(_enclosure) -> Report:
             exponents[what] = exponent
     report.tables.append(table)
     steepest = max(exponents, key=exponents.get)
-    report.ratios.append(Ratio("growth", exponents[steepest], TARGET, f"the highest exponent: {steepest}", True))
+    report.ratios.append(Ratio("growth", exponents[steepest], TARGET, f"the cost that grows fastest with its size: {steepest}", True, unit="as exponent"))
     return report

@@ -45,8 +45,8 @@ def measure(enclosure) -> Report:
     most = CASES[-1][0]
     each = (resident[most] - resident[0]) / most / 1024
     report.tables.append(table)
-    meaning = f"CPU of an agent with {most} tasks, of one processor; it has {number(own['Rss'] / (1 << 20))} MiB resident"
-    report.ratios.append(Ratio("idle", share["agent"], CPU_TARGET, meaning, True))
+    meaning = f"CPU of an agent with {most} tasks; it has {number(own['Rss'] / (1 << 20))} MiB resident"
+    report.ratios.append(Ratio("idle", share["agent"], CPU_TARGET, meaning, True, unit="processors"))
     report.notes.append(f"An agent needs {number(resident[0] / (1 << 20))} MiB, and {number(each)} KiB for each task.")
     return report
 

@@ -41,7 +41,7 @@ def measure(enclosure) -> Report:
         entries += grown
         table.add(str(agents), str(seconds), *share, str(grown))
     report.tables.append(table)
-    report.ratios.append(Ratio("idletraffic", entries, 0, "log entries written while idle", True))
+    report.ratios.append(Ratio("idletraffic", entries, 0, "log entries written while idle", True, unit="entries"))
     return report
 
 

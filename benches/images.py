@@ -9,7 +9,7 @@ import time
 
 import cluster
 import machine
-from report import Ratio, Report, Table, number, spread
+from report import Ratio, Report, Table, beside, number, spread
 
 START_TARGET, PULL_TARGET, ROOM_TARGET = 1.5, 1.2, 1.1
 START_ROUNDS, PULL_ROUNDS, APPS = 25, 5, 100
@@ -64,7 +64,8 @@ def compare_pulls(nodes, image: str, report: Report) -> None:
     table = Table("Seconds for a pull into an empty store: median of the rounds (minimum–maximum)", columns)
     table.add(spread(ours), spread(theirs), spread(copies), spread(each))
     report.tables.append(table)
-    report.ratios.append(ratio("images-pull", each, PULL_TARGET, "time of a pull, divided by that of `skopeo copy` and `umoci unpack`"))
+    meaning = "time of a pull, divided by that of `skopeo copy` and `umoci unpack`"
+    report.ratios.append(ratio("images-pull", each, PULL_TARGET, meaning, beside(ours, "s", "skopeo and umoci", theirs)))
     report.notes.append("drover syncs the image to the disk, and umoci does not. umoci also writes a list of the files with their checksums.")
 
 
@@ -77,7 +78,8 @@ def compare_starts(nodes, image: str, report: Report) -> None:
         inside, outside = ([part(both) * 1000 for both in side] for side in zip(*rounds))
         each = [one / other for one, other in zip(inside, outside)]
         table.add(since, spread(inside), spread(outside), spread(each))
-        report.ratios.append(ratio(name, each, START_TARGET, f"time from {since} until the program runs, divided by that without an image"))
+        meaning = f"time from {since} until the program runs, divided by that without an image"
+        report.ratios.append(ratio(name, each, START_TARGET, meaning, beside(inside, "ms", "without", outside)))
     report.tables.append(table)
     remove_apps(nodes)
 
@@ -91,7 +93,7 @@ def measure_room(nodes, image: str, report: Report) -> None:
         nodes.wait_running(f"/app{each}", 1)
     used = disk_usage(agent, store)
     meaning = f"size of the store with {APPS} running apps, divided by that of their image"
-    report.ratios.append(Ratio("images-room", used / tree, ROOM_TARGET, meaning, at_most=True))
+    report.ratios.append(Ratio("images-room", used / tree, ROOM_TARGET, meaning, at_most=True, result=beside([used], "MiB", "the image", [tree])))
     image_size = f"The image has {files} files and directories, and takes {number(tree)} MiB."
     report.notes.append(f"{image_size} With {APPS} apps the store takes {number(used)} MiB.")
 
@@ -129,5 +131,6 @@ def disk_usage(agent, path: str) -> float:
     return int(agent.succeed(f"du --summarize --block-size=1 {path}").split()[0]) / (1 << 20)
 
 
-def ratio(name: str, rounds: list[float], target: float | None, meaning: str) -> Ratio:
-    return Ratio(name, statistics.median(rounds), target, f"{meaning}; rounds {number(min(rounds))}–{number(max(rounds))}", at_most=True)
+def ratio(name: str, rounds: list[float], target: float | None, meaning: str, result: str = "", unit: str = "") -> Ratio:
+    meaning = f"{meaning}; rounds {number(min(rounds))}–{number(max(rounds))}"
+    return Ratio(name, statistics.median(rounds), target, meaning, at_most=True, result=result, unit=unit)

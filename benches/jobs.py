@@ -15,7 +15,7 @@ from typing import Any
 import cluster
 import machine
 from local import Agents, Master, loopback
-from report import Ratio, Report, Table, number, spread
+from report import Ratio, Report, Table, beside, number, spread
 
 LATE_TARGET, MEMORY_TARGET, HISTORY_TARGET = 50, 50, 2
 SIZE = {"slots": 1000, "seconds": 60, "runs": 1_000_000}
@@ -92,8 +92,8 @@ def fire_slots(place: Path, report: Report, is_burst: bool) -> None:
     report.tables[0].add(due, f"{once} of {count * seconds}", *percentiles(late), cpu, memory / MIB)
     target = None if is_burst else LATE_TARGET
     report.ratios += [
-        Ratio(f"jobs-once-{kind}", once / (count * seconds), 1, f"share of the slots with exactly one run in the history; {count} a second, due {due}"),
-        Ratio(f"jobs-late-{kind}", percentiles(late)[1], target, f"ms, p99 of their lateness; {count} a second, due {due}", at_most=True),
+        Ratio(f"jobs-once-{kind}", 100 * once / (count * seconds), 100, f"slots with exactly one run in the history; {count} a second, due {due}", unit="%"),
+        Ratio(f"jobs-late-{kind}", percentiles(late)[1], target, f"p99 of their lateness; {count} a second, due {due}", at_most=True, unit="ms"),
     ]
 
 
@@ -107,10 +107,10 @@ def compare_histories(directory: Path, report: Report) -> None:
     memory_few, time_few = query_history(directory / "few", few, table)
     memory_many, time_many = query_history(directory / "many", many, table)
     report.tables.append(table)
-    total = sum(many.values())
+    total, times = sum(many.values()), beside([time_many], "ms", "alone", [time_few])
     report.ratios += [
-        Ratio("jobs-memory", memory_many - memory_few, MEMORY_TARGET, f"MiB that {total} runs add to a master, after all their jobs were read", at_most=True),
-        Ratio("jobs-history", time_many / time_few, HISTORY_TARGET, f"time of a job's history among {total} runs, divided by that with only its own {RUNS_OF_A_JOB}", at_most=True),
+        Ratio("jobs-memory", memory_many - memory_few, MEMORY_TARGET, f"memory that {total} runs add to a master, after all their jobs were read", at_most=True, unit="MiB"),
+        Ratio("jobs-history", time_many / time_few, HISTORY_TARGET, f"time of a job's history among {total} runs, divided by that with only its own {RUNS_OF_A_JOB}", at_most=True, result=times),
     ]
 
 
@@ -166,7 +166,8 @@ def compare_starters(enclosure: Any, report: Report) -> None:
         table.add(label, len(late[name]), spread(late[name]))
     report.tables.append(table)
     ours, timer, cron = (statistics.median(each) for each in late.values())
-    report.ratios.append(Ratio("jobs-cron", ours / cron, 1, "median lateness of a real unit, divided by that of cron", at_most=True))
+    meaning = "median lateness of a real unit, divided by that of cron"
+    report.ratios.append(Ratio("jobs-cron", ours / cron, 1, meaning, at_most=True, result=beside([ours], "ms", "cron", [cron])))
     report.notes.append(f"drover is {number(ours / timer)} times as late as the timer, whose unit has no sandbox. The default of AccuracySec is one minute.")
     report.machine["systemd"] = agent.succeed("systemctl --version").split()[1]
 

@@ -15,7 +15,7 @@ import threading
 
 import cluster
 from lab import host
-from report import Ratio, Report, Table, number, spread
+from report import Ratio, Report, Table, beside, number, spread
 
 LINES = 1_000_000
 ROUNDS = 3
@@ -63,10 +63,11 @@ def measure(enclosure) -> Report:
             memory.add(who, kind, before, highest)
     report.tables.append(memory)
     grown = max(highest - before for before, highest in (kinds["own"] for kinds in monitor.memory.values()))
+    result = beside(rates["drover logs"], "lines/s", "journalctl", rates["journalctl"])
     report.ratios += [
-        Ratio("logs", statistics.median(ratios), 0.5, f"lines per second, divided by those of journalctl on the node; rounds {spread(ratios)}"),
-        Ratio("logs-memory", grown, GROWTH_TARGET, "MiB of additional own memory of the agent or the master", True),
-        Ratio("logs-silence", monitor.longest_pause, CONTACT_TARGET, "maximum seconds between two messages of the node", True),
+        Ratio("logs", statistics.median(ratios), 0.5, f"lines per second, divided by those of journalctl on the node; rounds {spread(ratios)}", result=result),
+        Ratio("logs-memory", grown, GROWTH_TARGET, "additional own memory of the agent or the master", True, unit="MiB"),
+        Ratio("logs-silence", monitor.longest_pause, CONTACT_TARGET, "longest time between two messages of the node", True, unit="s"),
     ]
     report.notes.append(f"Each time, all {number(LINES)} lines were complete and in order.")
     return report

@@ -16,7 +16,7 @@ from typing import Any
 import cluster
 import machine
 from images import ratio
-from report import Ratio, Report, Table, number, spread
+from report import Ratio, Report, Table, beside, number, spread
 
 START_TARGET = 1.3
 # On a shared machine, the ratio of a round has a standard deviation of a tenth. That of the median is then a hundredth.
@@ -122,7 +122,7 @@ def compare_tunnels(nodes: Any, report: Report) -> None:
         table.add(unit, spread(ours), spread(theirs), spread(rounds), spread(tuned), spread(tuned_rounds))
         meaning = f"{what}, divided by that of a manual tunnel ({number(statistics.median(tuned_rounds))} with equal timer slack)"
         span = f"rounds {number(min(rounds))}–{number(max(rounds))}"
-        report.ratios.append(Ratio(f"network-{name}", statistics.median(rounds), None, f"{meaning}; {span}"))
+        report.ratios.append(Ratio(f"network-{name}", statistics.median(rounds), None, f"{meaning}; {span}", result=beside(ours, unit, "manual", theirs)))
     report.tables.append(table)
 
 
@@ -139,7 +139,7 @@ def compare_starts(nodes: Any, report: Report) -> None:
         rounds = [one / other for one, other in zip(ours, theirs)]
         table.add(what, spread(ours), spread(theirs), spread(rounds))
         meaning = f"time of a start {what} on the cluster network, divided by that in the node's network"
-        report.ratios.append(ratio(f"network-start-{name}", rounds, START_TARGET, meaning))
+        report.ratios.append(ratio(f"network-start-{name}", rounds, START_TARGET, meaning, beside(ours, "ms", "node's network", theirs)))
     report.tables.append(table)
 
 

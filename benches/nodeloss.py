@@ -8,7 +8,7 @@ import statistics
 import time
 
 import cluster
-from report import Ratio, Report, Table, spread
+from report import Ratio, Report, Table, number, spread
 
 # Default timeout of a connected node, seconds.
 FLOOR = 7.0
@@ -41,7 +41,7 @@ def measure(enclosure) -> Report:
         table.add("–".join(map(str, sorted(lost_at_once))), str(times), spread(firsts), spread(alls))
     report.tables.append(table)
     median = statistics.median(every)
-    report.ratios.append(Ratio("nodeloss", median / FLOOR, TARGET, f"median of all cases until the lost instances run on other nodes, divided by the timeout ({FLOOR:g} s)", True))
+    report.ratios.append(Ratio("nodeloss", median / FLOOR, TARGET, f"median of all cases until the lost instances run on other nodes, divided by the timeout ({FLOOR:g} s)", True, f"{number(median)} s"))
     return report
 
 

@@ -27,7 +27,7 @@ from lab import host
 from lab.lab import OWN_ADDRESS
 from machine import read
 from orchestrators import Drover, Nomad, Orchestrator, processes
-from report import Ratio, Report, Table, number, spread
+from report import Ratio, Report, Table, beside, number, spread
 
 START_TARGET, REPLACEMENT_TARGET = 4, 3
 UPDATED, DRAINED = 20, 50
@@ -51,21 +51,22 @@ class Row:
     what: str
     target: float = 1
     is_rate: bool = False
+    unit: str = "s"
 
 
 def rows() -> list[Row]:
     return [
-        Row("start-one", "seconds from the request until one task runs", START_TARGET),
-        Row("start-many", f"seconds from the request until {TASKS} tasks run", START_TARGET),
-        Row("stop", f"seconds from the request until {TASKS} tasks are stopped"),
-        Row("update", f"seconds for a rolling update of {UPDATED} tasks with HTTP checks", REPLACEMENT_TARGET),
-        Row("drain", f"seconds from a drain until the node's {DRAINED} tasks run elsewhere", REPLACEMENT_TARGET),
-        Row("task-memory", "MiB of the nodes' processes for each task"),
-        Row("jobs", f"jobs that {CLIENTS} clients register per second", is_rate=True),
-        Row("failover", "seconds from the kill of the leader until the next write"),
-        Row("nodeloss", "seconds from a node's power failure until its task runs elsewhere"),
-        Row("idle-cpu", "percent of one processor for the six idle daemons"),
-        Row("idle-memory", "resident MiB of the six idle daemons"),
+        Row("start-one", "time from the request until one task runs", START_TARGET),
+        Row("start-many", f"time from the request until {TASKS} tasks run", START_TARGET),
+        Row("stop", f"time from the request until {TASKS} tasks are stopped"),
+        Row("update", f"time for a rolling update of {UPDATED} tasks with HTTP checks", REPLACEMENT_TARGET),
+        Row("drain", f"time from a drain until the node's {DRAINED} tasks run elsewhere", REPLACEMENT_TARGET),
+        Row("task-memory", "memory of the nodes' processes for each task", unit="MiB"),
+        Row("jobs", f"jobs that {CLIENTS} clients register", is_rate=True, unit="jobs/s"),
+        Row("failover", "time from the kill of the leader until the next write"),
+        Row("nodeloss", "time from a node's power failure until its task runs elsewhere"),
+        Row("idle-cpu", "share of one processor for the six idle daemons", unit="%"),
+        Row("idle-memory", "resident memory of the six idle daemons", unit="MiB"),
     ]
 
 
@@ -93,10 +94,9 @@ def measure(enclosure: Any) -> Report:
     for row in rows():
         ours, theirs = (both.results[row.name, side.name] for side in both.sides)
         ratios = [one / other if row.is_rate else other / one for one, other in zip(ours, theirs, strict=True)]
-        table.add(row.what, len(ratios), spread(ours), spread(theirs), spread(ratios))
-        medians = f"{number(statistics.median(ours))}, Nomad {number(statistics.median(theirs))}"
-        meaning = f"{row.what}: {medians}; rounds {number(min(ratios))}–{number(max(ratios))}"
-        report.ratios.append(Ratio(f"nomad-{row.name}", statistics.median(ratios), row.target, meaning))
+        table.add(f"{row.what}, {row.unit}", len(ratios), spread(ours), spread(theirs), spread(ratios))
+        meaning = f"{row.what}; rounds {number(min(ratios))}–{number(max(ratios))}"
+        report.ratios.append(Ratio(f"nomad-{row.name}", statistics.median(ratios), row.target, meaning, result=beside(ours, row.unit, "Nomad", theirs)))
     report.machine["systemd"] = nodes.agents[0].succeed("systemctl --version").split()[1]
     report.machine["cgroup controllers of the nodes"] = nodes.agents[0].succeed("cat /sys/fs/cgroup/cgroup.controllers").strip() or "none"
     report.machine["Nomad"] = orchestrators.NOMAD_VERSION

@@ -16,7 +16,7 @@ import cluster
 from lab import host
 from lab.enclosure import Enclosure
 from lab.machine import Machine
-from report import Ratio, Report, Table, spread
+from report import Ratio, Report, Table, number, spread
 from tutorial.internet import START_POSTGRES
 
 ROUNDS = 7
@@ -66,7 +66,7 @@ def measure(enclosure: Enclosure) -> Report:
     table = Table("Longest time between two acknowledged rows, in seconds", ["rounds", "`drover apply`", "`systemctl restart`", "difference"])
     table.add(ROUNDS, spread(redeploys), spread(restarts), spread(more))
     meaning = f"how much longer a redeploy interrupts a database's client than `systemctl restart`, divided by {ALLOWED_SECONDS} s"
-    ratio = Ratio("outage", statistics.median(more) / ALLOWED_SECONDS, 1, meaning, at_most=True)
+    ratio = Ratio("outage", statistics.median(more) / ALLOWED_SECONDS, 1, meaning, at_most=True, result=f"{number(statistics.median(more))} s")
     return Report("outage", [ratio], [table], [f"The databases have all {of_app.check_rows() + of_unit.check_rows()} acknowledged rows."])
 
 

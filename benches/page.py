@@ -81,8 +81,8 @@ def _measure(enclosure) -> Report:
         with host.step(f"the page stays open for {OPEN_SECONDS} s"):
             time.sleep(OPEN_SECONDS)
         before, after = first["heap"], _heap(master, browser)
-        meaning = f"heap of the page after {OPEN_SECONDS} s {events}, divided by the heap before: {after / (1 << 20):.1f} MiB"
-        add(Ratio("page-heap", after / before, HEAP_TARGET, meaning, True))
+        meaning = f"heap of the page after {OPEN_SECONDS} s {events}, divided by the heap before"
+        add(Ratio("page-heap", after / before, HEAP_TARGET, meaning, True, f"{after / (1 << 20):.1f} MiB"))
     return report
 
 

@@ -25,10 +25,10 @@ SETTINGS = 'network.range = "10.192.0.0/10"\nnetwork.node_prefix = 22\n'
 UNITS = ("droverd-agent", "droverd-network", "droverd-resolver")
 PLAN = "/run/drover/network/plan.json"
 MEANINGS = {
-    "start": "ms until a task runs",
-    "idle": "ms of CPU for an idle period",
-    "join": "ms of CPU for a period with a join",
-    "address": "ms of CPU for a period with a new address",
+    "start": "time until a task runs",
+    "idle": "CPU time for an idle period",
+    "join": "CPU time for a period with a join",
+    "address": "CPU time for a period with a new address",
 }
 
 
@@ -39,13 +39,14 @@ def prepare() -> list[Any]:
 def measure(enclosure: Any) -> Report:
     nodes, (few, many) = Nodes(enclosure), SIZES
     results = {case: nodes.measure(*case) for case in [(few, 1), (few, TASKS), (many, TASKS), (many, 1)]}
-    table = Table("Median of the rounds (minimum–maximum)", ["", "tasks", f"{few} peers", f"{many} peers"])
+    table = Table("Milliseconds: median of the rounds (minimum–maximum)", ["", "tasks", f"{few} peers", f"{many} peers"])
     report = Report("peers", tables=[table])
     for (name, meaning), tasks in itertools.product(MEANINGS.items(), (1, TASKS)):
         small, large = (results[size, tasks][name] for size in SIZES)
         table.add(meaning, str(tasks), spread(small), spread(large))
-        text = f"{meaning}, with {tasks} tasks: {spread(large)} with {many} peers, divided by {spread(small)} with {few}"
-        report.ratios.append(Ratio(f"peers-{name}-{tasks}", statistics.median(large) / statistics.median(small), None, text))
+        text = f"{meaning}, with {tasks} tasks and {many} peers, divided by that with {few} peers"
+        result = f"{spread(large)} ms; {few} peers: {spread(small)} ms"
+        report.ratios.append(Ratio(f"peers-{name}-{tasks}", statistics.median(large) / statistics.median(small), None, text, result=result))
     return report
 
 

@@ -56,9 +56,9 @@ def measure(enclosure: Any) -> Report:
                 results.append(1000 * (arrived_at.result() - asked_at))
             nodes.wait("no deployment is left", lambda: not nodes.ask("GET", "/v2/deployments"))
     rounds = [peer / one for one, peer in zip(ours[1:], theirs[1:], strict=True)]
-    meaning = f"ms until a container has connected: {spread(ours[1:])}, Podman {spread(theirs[1:])}"
+    meaning, result = "time until a container has connected", f"{spread(ours[1:])} ms; Podman: {spread(theirs[1:])} ms"
     facts = {"Podman": other.succeed("podman info --format '{{.Version.Version}} with {{.Store.GraphDriverName}}'").strip()}
-    return Report("podman", [Ratio("podman-start", statistics.median(rounds), TARGET, meaning)], machine=facts)
+    return Report("podman", [Ratio("podman-start", statistics.median(rounds), TARGET, meaning, result=result)], machine=facts)
 
 
 def arrival(server: socket.socket) -> float:

@@ -32,7 +32,7 @@ def measure(_enclosure) -> Report:
     table.add(*(spread([each[who] * 1e6 for each in rounds]) for who in ("probe", "bare")), spread(ratios))
     report.tables.append(table)
     share = median(each["probe"] for each in rounds) * TASKS
-    report.ratios.append(Ratio("probes", share, TARGET, f"CPU for {TASKS} checks per second, of one processor", True))
+    report.ratios.append(Ratio("probes", share, TARGET, f"CPU for {TASKS} checks per second", True, unit="processors"))
     return report
 
 

@@ -15,8 +15,7 @@ class Reference:
     rounds: list[float]
 
     def ratio(self, name: str, millis: float, goal: float, what: str) -> Ratio:
-        meaning = f"{what}: {number(millis)} ms"
-        return Ratio(name, millis / statistics.median(self.rounds), goal / NOMINAL_MILLIS, meaning, True)
+        return Ratio(name, millis / statistics.median(self.rounds), goal / NOMINAL_MILLIS, what, True, f"{number(millis)} ms")
 
     @property
     def note(self) -> str:

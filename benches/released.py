@@ -17,7 +17,7 @@ from pathlib import Path
 
 from lab import host, releases
 from lab.enclosure import Enclosure
-from report import Ratio, Report, Table, spread
+from report import Ratio, Report, Table, beside, spread
 from writes import Drover, ask
 
 NEEDS_CLUSTER = False
@@ -107,14 +107,15 @@ def measure(enclosure: Enclosure) -> Report:
     for name in rates[0][0]:
         ratios = [after[name] / before[name] for before, after in rates]
         table.add(name, *(spread([pair[side][name] for pair in rates]) for side in (0, 1)), spread(ratios))
-        report.ratios.append(Ratio(f"released-{name}", statistics.median(ratios), TARGET, f"writes per second, divided by those of {RELEASE}"))
+        result = beside([after[name] for _, after in rates], "writes/s", RELEASE, [before[name] for before, _ in rates])
+        report.ratios.append(Ratio(f"released-{name}", statistics.median(ratios), TARGET, f"writes per second, divided by those of {RELEASE}", result=result))
     report.tables.append(table)
 
     with ThreadPoolExecutor(2) as pool:
         times = [list(pool.map(decisions, (old, new))) for _ in range(DECIDE_ROUNDS)]
     memory = [statistics.median([pair[side].pop("memory") for pair in times]) for side in (0, 1)]
-    meaning = f"memory of the state in {RELEASE}, divided by today's: {memory[0]:.0f} MiB and {memory[1]:.0f} MiB"
-    report.ratios.append(Ratio("released-memory", memory[0] / memory[1], TARGET, meaning))
+    meaning = f"memory of the state in {RELEASE}, divided by today's"
+    report.ratios.append(Ratio("released-memory", memory[0] / memory[1], TARGET, meaning, result=beside(memory[1:], "MiB", RELEASE, memory[:1])))
     table = Table(f"Milliseconds for the decisions of `decide` with {AGENTS} agents", ["what", RELEASE, "HEAD", "speed"])
     speeds = []
     for name in times[0][0]:
@@ -123,5 +124,5 @@ def measure(enclosure: Enclosure) -> Report:
         speeds.append(statistics.median(ratios))
     report.tables.append(table)
     meaning = f"speed of the decisions, divided by that of {RELEASE}: the geometric mean"
-    report.ratios.append(Ratio("released-decide", statistics.geometric_mean(speeds), TARGET, meaning))
+    report.ratios.append(Ratio("released-decide", statistics.geometric_mean(speeds), TARGET, meaning, result=f"{len(speeds)} kinds of decision"))
     return report

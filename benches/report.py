@@ -3,6 +3,7 @@
 import json
 import re
 import statistics
+import string
 import time
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
@@ -11,17 +12,24 @@ REPO = Path(__file__).resolve().parents[1]
 RESULTS = REPO / "target/bench"
 PAGE = REPO / "docs/internals/benchmarks.md"
 BEGIN, END = "<!-- figures -->", "<!-- end of figures -->"
+# The facts that are the same in all runs on a machine. The page has them once.
+HARDWARE = ("CPU", "memory", "kernel")
 
 
 @dataclass(frozen=True)
 class Ratio:
-    """A result, and its target if it has one. `at_most`: the value must be at most the target, not at least."""
+    """A result, and its target if it has one. `at_most`: the value must be at most the target, not at least.
+
+    If the value is a ratio, `result` has what was measured, with units. If the value was measured itself, it has a `unit`.
+    """
 
     name: str
     value: float
     target: float | None
     meaning: str
     at_most: bool = False
+    result: str = ""
+    unit: str = ""
 
     @property
     def is_met(self) -> bool:
@@ -40,8 +48,9 @@ class Ratio:
     def row(self) -> str:
         """The row for docs/internals/benchmarks.md."""
         side, missed = "at most" if self.at_most else "at least", "" if self.is_met else ", missed"
-        target = "none" if self.target is None else f"{side} {number(self.target)}{missed}"
-        return f"| `{self.name}` | {number(self.value)} | {target} | {self.meaning} |"
+        target = "none" if self.target is None else f"{side} {number(self.target)} {self.unit}".rstrip() + missed
+        result, ratio = (f"{number(self.value)} {self.unit}", "") if self.unit else (self.result or "not recorded", number(self.value))
+        return f"| `{self.name}` | {self.meaning} | {result} | {ratio} | {target} |"
 
 
 @dataclass
@@ -77,10 +86,15 @@ class Report:
         for ratio in self.ratios:
             print(ratio.line)
 
-    def rows(self) -> list[str]:
-        """The rows for docs/internals/benchmarks.md: when and where it was measured, and then the ratios."""
-        facts = "; ".join([self.when, *(f"{key} {value}" for key, value in self.machine.items())])
-        return [f"| **{self.name}** | | | *{facts}* |", *(ratio.row for ratio in self.ratios)]
+    @property
+    def hardware(self) -> str:
+        return "; ".join(f"{key} {value}" for key, value in self.machine.items() if key in HARDWARE)
+
+    def section(self, machine: str) -> str:
+        """The section for docs/internals/benchmarks.md: when and on which of its machines it was measured, and then the results."""
+        facts = [f"{self.when}, machine {machine}", *(f"{key} {value}" for key, value in self.machine.items() if key not in HARDWARE)]
+        head = [f"### `{self.name}`", "", f"*{'; '.join(facts)}*", "", "| Name | What is measured | Result | Ratio | Target |", "|---|---|---|---|---|"]
+        return "\n".join([*head, *(ratio.row for ratio in self.ratios)])
 
     def save(self) -> None:
         self.when = time.strftime("%Y-%m-%d")
@@ -102,13 +116,18 @@ def write_page(names: list[str]) -> None:
     """Updates the results in docs/internals/benchmarks.md, between its two markers. The results of benchmarks without stored results are unchanged."""
     before, _, rest = PAGE.read_text().partition(BEGIN)
     figures, _, after = rest.partition(END)
-    lines = ["| Benchmark | Result | Target | Meaning |", "|---|---|---|---|"]
+    letters = {hardware: letter for letter, hardware in re.findall(r"^\| ([A-Z]) \| (.*) \|$", figures, re.MULTILINE)}
+    sections = []
     for name in names:
         if report := saved(name):
-            lines += report.rows()
-        elif kept := re.search(rf"^\| \*\*{name}\*\* .*(\n\| `.*)*", figures, re.MULTILINE):
-            lines.append(kept[0])
-    PAGE.write_text(before + "\n".join([BEGIN, *lines, END]) + after)
+            unused = next(letter for letter in string.ascii_uppercase if letter not in letters.values())
+            sections.append(report.section(letters.setdefault(report.hardware, unused)))
+        elif kept := re.search(rf"^### `{name}`\n\n.*\n(\n\|.*)*", figures, re.MULTILINE):
+            sections.append(kept[0])
+    used = re.findall(r"^\*[\d-]+, machine ([A-Z])", "\n".join(sections), re.MULTILINE)
+    machines = sorted(f"| {letter} | {hardware} |" for hardware, letter in letters.items() if letter in used)
+    table = "\n".join(["| Machine | Hardware |", "|---|---|", *machines])
+    PAGE.write_text(before + "\n\n".join([BEGIN, table, *sections, END]) + after)
 
 
 def number(value: float) -> str:
@@ -123,3 +142,8 @@ def number(value: float) -> str:
 def spread(values: list[float]) -> str:
     """Formats the median, the minimum and the maximum."""
     return f"{number(statistics.median(values))} ({number(min(values))}–{number(max(values))})"
+
+
+def beside(ours: list[float], unit: str, peer: str, theirs: list[float]) -> str:
+    """Formats the medians of the two sides of a ratio."""
+    return f"{number(statistics.median(ours))} {unit}; {peer}: {number(statistics.median(theirs))} {unit}"

@@ -10,7 +10,7 @@ import time
 
 import cluster
 import machine
-from report import Ratio, Report, Table, number, spread
+from report import Ratio, Report, Table, beside, number, spread
 
 # Number of parallel starts, as for an agent: STARTS_MAX in daemon/core/src/node/state.rs.
 PARALLEL = 8
@@ -48,13 +48,13 @@ def measure(enclosure) -> Report:
             pid1_bares.append(pid1)
             machine.host.say(f"  {count} starts with {there} existing units: {number(agents[-1])} per second, the loop {number(rate)}")
         each = [ours / theirs for ours, theirs in zip(agents, bares)]
-        ratios[there, count] = each
+        ratios[there, count] = each, beside(agents, "starts/s", "the loop", bares)
         table.add(str(there), str(count), spread(agents), spread(bares), spread(each), statistics.median(whole),
                   statistics.median(costs), statistics.median(pid1s), statistics.median(pid1_bares))  # fmt: skip
-    for (there, count), each in ratios.items():
+    for (there, count), (each, result) in ratios.items():
         name = f"starts-{count}" + (f"-on-{there}" if there else "")
         meaning = f"{count} starts with {there} existing units, divided by the rate of the loop without a sandbox; rounds {number(min(each))}–{number(max(each))}"
-        report.ratios.append(Ratio(name, statistics.median(each), None, meaning))
+        report.ratios.append(Ratio(name, statistics.median(each), None, meaning, result=result))
     report.tables.append(table)
     report.machine["systemd"] = agent.succeed("systemctl --version").split()[1]
     report.notes.append("Master, agent, PID 1, D-Bus and the tasks share the processors of the machine.")

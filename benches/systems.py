@@ -12,7 +12,7 @@ import closures
 import cluster
 import machine
 from lab import roots
-from report import Ratio, Report, Table, number, spread
+from report import Ratio, Report, Table, beside, number, spread
 
 START_TARGET, MEMORY_MIB = 1.3, 25
 ROUNDS = 15
@@ -65,7 +65,7 @@ def measure_memory(nodes: cluster.Cluster, report: Report) -> None:
         table.add(name, int(kibibytes) / 1024)
         total += int(kibibytes) / 1024
     report.tables.append(table)
-    report.ratios.append(Ratio("systems-memory", total / MEMORY_MIB, 1.0, f"memory beside the services, divided by {MEMORY_MIB} MiB", at_most=True))
+    report.ratios.append(Ratio("systems-memory", total / MEMORY_MIB, 1.0, f"memory beside the services, divided by {MEMORY_MIB} MiB", at_most=True, result=f"{number(total)} MiB"))
 
 
 def compare_starts(nodes: cluster.Cluster, system: str, report: Report) -> None:
@@ -114,5 +114,5 @@ def compare_starts(nodes: cluster.Cluster, system: str, report: Report) -> None:
         each = [one / other for one, other in zip(own, peer)]
         table.add(since, spread(own), spread(peer), spread(each))
         meaning = f"time from {since} until the service answers, divided by that with systemd-nspawn; rounds {number(min(each))}–{number(max(each))}"
-        report.ratios.append(Ratio(name, statistics.median(each), START_TARGET, meaning, at_most=True))
+        report.ratios.append(Ratio(name, statistics.median(each), START_TARGET, meaning, at_most=True, result=beside(own, "ms", "nspawn", peer)))
     report.tables.append(table)

@@ -18,7 +18,7 @@ import cluster
 import machine
 from images import ratio, seconds_of
 from machine import read
-from report import Report, Table, number, spread
+from report import Report, Table, beside, number, spread
 
 MOVE_TARGET, MEMORY_TARGET, PAUSE_TARGET = 1.2, 64, 0.1
 MOVE_ROUNDS, START_ROUNDS, LARGE_FILES = 3, 15, 8
@@ -68,8 +68,10 @@ def compare_starts(nodes: cluster.Cluster, report: Report) -> None:
         ("volumes-start-later", "was unused for 30 s", [(later, without) for later, without in late]),
     ]:
         each = [one / other for one, other in pairs]
-        table.add(kind, *(spread(list(times)) for times in zip(*pairs, strict=True)), spread(each))
-        report.ratios.append(ratio(name, each, None, f"time of a start with a secret and a volume that {kind}, divided by that without both"))
+        with_both, with_none = map(list, zip(*pairs, strict=True))
+        table.add(kind, spread(with_both), spread(with_none), spread(each))
+        meaning = f"time of a start with a secret and a volume that {kind}, divided by that without both"
+        report.ratios.append(ratio(name, each, None, meaning, beside(with_both, "ms", "without", with_none)))
     report.tables.append(table)
 
 
@@ -110,10 +112,12 @@ def compare_moves(nodes: cluster.Cluster, report: Report) -> None:
     table = Table(f"A move of {SIZE['megabytes']} MiB in {files} files: median of the rounds (minimum–maximum)", columns)
     table.add(*(spread(list(column)) for column in zip(*rounds, strict=True)))
     report.tables.append(table)
+    moves, copies, _, pauses, _, memories = map(list, zip(*rounds, strict=True))
+    moved, paused = beside(moves, "s", "rsync", copies), beside(pauses, "s", "the move", moves)
     report.ratios += [
-        ratio("volumes-move", [ours / theirs for ours, theirs, *_ in rounds], MOVE_TARGET, "time of a move, divided by that of `rsync -aHAXS` over ssh"),
-        ratio("volumes-pause", [pause / ours for ours, _, _, pause, *_ in rounds], PAUSE_TARGET, "time that the app stands still, divided by that of the move"),
-        ratio("volumes-memory", [memory / MEMORY_TARGET for *_, memory in rounds], 1, f"memory of a move on all three nodes, divided by {MEMORY_TARGET} MiB"),
+        ratio("volumes-move", [ours / theirs for ours, theirs, *_ in rounds], MOVE_TARGET, "time of a move, divided by that of `rsync -aHAXS` over ssh", moved),
+        ratio("volumes-pause", [pause / ours for ours, _, _, pause, *_ in rounds], PAUSE_TARGET, "time that the app stands still, divided by that of the move", paused),
+        ratio("volumes-memory", [memory / MEMORY_TARGET for memory in memories], 1, f"memory of a move on all three nodes, divided by {MEMORY_TARGET} MiB", f"{spread(memories)} MiB"),
     ]
     report.notes += [
         "rsync connects the two nodes directly, with the default cipher of ssh. It makes one pass, and neither syncs the copy nor restarts the app.",

@@ -15,7 +15,7 @@ from pathlib import Path
 import machine
 from lab import host
 from local import Daemons
-from report import Ratio, Report, Table, number, spread
+from report import Ratio, Report, Table, beside, number, spread
 
 TARGETS = {1: 1.0, 32: 1.5, 256: 2.0}
 ROUNDS = 5
@@ -155,9 +155,9 @@ def measure(enclosure) -> Report:
         # Compare the results of the same round, because a disturbance affects both.
         pairs = zip(rates["drover", clients], rates["etcd", clients])
         ratios = [ours["rate"] / theirs["rate"] for ours, theirs in pairs]
-        rate = number(median("drover", clients, "rate"))
-        meaning = f"{rate} writes per second with {clients} clients, divided by those of etcd; rounds {number(min(ratios))}–{number(max(ratios))}"
-        report.ratios.append(Ratio(f"writes-{clients}", statistics.median(ratios), target, meaning))
+        result = beside([median("drover", clients, "rate")], "writes/s", "etcd", [median("etcd", clients, "rate")])
+        meaning = f"writes per second with {clients} clients, divided by those of etcd; rounds {number(min(ratios))}–{number(max(ratios))}"
+        report.ratios.append(Ratio(f"writes-{clients}", statistics.median(ratios), target, meaning, result=result))
     report.tables.append(table)
     report.notes.append(f"The disk without a database: {spread(disk)} fdatasyncs of 256 bytes per second.")
     version = subprocess.run([machine.etcd(), "--version"], capture_output=True, text=True).stdout.split("\n")[0]

@@ -1,6 +1,7 @@
 """`./bench` without measurements, in a copy of its files: what it writes to docs/internals/benchmarks.md, and its small sizes."""
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -28,9 +29,9 @@ class Bench(unittest.TestCase):
         self.python("bench", "--write-docs")
         return self.page.read_text()
 
-    def store(self, directory, name, target=1):
-        ratio = {"name": name, "value": 7, "target": target, "meaning": "new"}
-        report = {"name": name, "ratios": [ratio], "tables": [], "when": "2030-01-02", "machine": {"build": "lab"}}
+    def store(self, directory, name, target=1, measured=None):
+        ratio = {"name": name, "value": 7, "target": target, "meaning": "new", **(measured or {"result": "3 s"})}
+        report = {"name": name, "ratios": [ratio], "tables": [], "when": "2030-01-02", "machine": {"CPU": "Z80", "build": "lab"}}
         (self.root / directory).mkdir(parents=True, exist_ok=True)
         (self.root / directory / f"{name}.json").write_text(json.dumps(report))
 
@@ -41,8 +42,7 @@ class Bench(unittest.TestCase):
 
     def test_a_result_replaces_only_its_own_rows(self):
         def others(page):
-            own = ("| **idle**", "| `idle`", "| **writes**", "| `writes")
-            return [line for line in page.splitlines() if not line.startswith(own)]
+            return re.sub(r"^### `(idle|writes)`\n\n.*\n(\n\|.*)*|^\| . \| CPU Z80 \|\n", "", page, flags=re.MULTILINE)
 
         before = self.written()
         # Their names are parts of `idletraffic` and `app-writes`.
@@ -50,12 +50,23 @@ class Bench(unittest.TestCase):
             self.store("target/bench", name)
         after = self.written()
         self.assertEqual(others(after), others(before))
-        self.assertIn("| **writes** | | | *2030-01-02; build lab* |\n| `writes` | 7 | at least 1 | new |\n| **app-writes** |", after)
+        [machine] = re.findall(r"^\| (.) \| CPU Z80 \|$", after, re.MULTILINE)
+        self.assertIn(f"### `writes`\n\n*2030-01-02, machine {machine}; build lab*\n", after)
+        self.assertIn("| `writes` | new | 3 s | 7 | at least 1 |\n\n### `app-writes`", after)
         self.assertNotIn("| `writes-1` |", after)
 
     def test_a_result_needs_no_target(self):
         self.store("target/bench", "starts", target=None)
-        self.assertIn("| `starts` | 7 | none | new |", self.written())
+        self.assertIn("| `starts` | new | 3 s | 7 | none |", self.written())
+
+    def test_a_value_with_a_unit_is_no_ratio(self):
+        self.store("target/bench", "idle", target=8, measured={"unit": "MiB"})
+        self.assertIn("| `idle` | new | 7 MiB |  | at least 8 MiB, missed |", self.written())
+
+    def test_a_machine_is_listed_once_and_only_while_it_has_results(self):
+        for name in re.findall(r"^### `(.*)`", self.page.read_text(), re.MULTILINE):
+            self.store("target/bench", name)
+        self.assertEqual(re.findall(r"^\| [A-Z] \| (.*) \|$", self.written(), re.MULTILINE), ["CPU Z80"])
 
     def test_each_benchmark_has_a_small_size(self):
         self.python("-c", "import runpy; b = runpy.run_path('bench'); [b['small'].shrink(__import__(name)) for name in b['USUAL']]")
