@@ -1,4 +1,4 @@
-# Checks a job's schedule without drover, by the rules of the masters (daemon/core/src/model/schedule). There are three formats
+# Checks a job's schedule without drover, by the rules of the masters (daemon/core/src/model/jobs/schedule). There are three formats
 # (docs/reference/jobs.md, "When it runs"). Only the masters check time zones, the start of an interval, and whether a date exists.
 # Needs only `builtins`.
 let

@@ -5,8 +5,11 @@
   "Cargo.lock"
   "cli"
   "daemon"
-  # This crate is not built, but cargo needs it because it is a member of the workspace.
+  # These crates are not built, but cargo needs them because they are members of the workspace.
   "benches/load"
+  "tests/fuzz"
+  "tests/golden"
+  "tests/sim"
   # The web interface, which is compiled into droverd.
   "ui"
   "units"

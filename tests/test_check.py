@@ -133,7 +133,7 @@ class Check(unittest.TestCase):
         self.assertEqual(status, 0, lines)
 
     def test_the_full_check_lints_the_package_of_the_release_build(self):
-        program(self.root / "daemon/fuzz/run", "echo '2 passed, 0 failed'")
+        program(self.root / "tests/fuzz/run", "echo '2 passed, 0 failed'")
         program(self.root / "bin/rustc", "exit 0")
         program(self.root / "tests/vm/run", "echo $DROVER_LAB_PROFILE > packaged; echo '5 passed, 0 failed'")
         program(self.root / "packaging/deb", "[ $1 != --lint ] || grep -q release packaged")

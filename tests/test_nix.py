@@ -334,7 +334,7 @@ class NixFiles(unittest.TestCase):
                 self.assertEqual(len(said), len(expect), said)
 
     def test_schedules_are_valid_if_they_are_for_systemd(self):
-        table = (ROOT / "daemon/core/src/model/schedule/systemd-252.txt").read_text()
+        table = (ROOT / "daemon/core/src/model/jobs/schedule/systemd-252.txt").read_text()
         rows = [line.split(" | ") for line in table.splitlines() if not line.startswith("#")]
         self.assertGreater(len(rows), 80)
         for (event, *slots), why in zip(rows, whys("whyNotEvent", [row[0] for row in rows]), strict=True):
@@ -367,7 +367,7 @@ class NixFiles(unittest.TestCase):
                     self.assertEqual((done.returncode, done.stderr, out.exists()), (code, said, code == 0))
 
     def test_unit_properties_match_those_of_the_masters(self):
-        table = (ROOT / "daemon/core/src/model/sandbox/table.rs").read_text()
+        table = (ROOT / "daemon/core/src/model/tasks/sandbox/table.rs").read_text()
         known = re.findall(r'(?:entry|newer)\(\s*"(\w+)"', table)
         refused = re.findall(r'\(\s*"([\w*]+)",\s*"', table[table.index("const REFUSED") :].split("\n];")[0])
         read = json.loads(nix("--eval", "--strict", "--json", "--expr", f"""

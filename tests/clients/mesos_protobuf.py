@@ -1,7 +1,7 @@
 """Tests a framework and its executor that use protobuf, with a running cluster: a command, a task and a group in the executor, messages,
 and teardown. An operator watches it, also in protobuf.
 
-pymesos only supports JSON, so this client uses the field numbers of Mesos directly. `daemon/droverd/tests/frameworks.rs` tests failover and
+pymesos only supports JSON, so this client uses the field numbers of Mesos directly. `daemon/droverd/tests/daemon/frameworks.rs` tests failover and
 reconciliation in protobuf, which need no real node.
 
     python tests/clients/mesos_protobuf.py http://127.0.0.1:7070 [TOKEN_FILE]

@@ -3,7 +3,7 @@
 
 usage: tests/vm/freeze.py COMMIT
 
-The files go to daemon/droverd/tests/released/COMMIT, where daemon/droverd/tests/released.rs and the scenarios
+The files go to daemon/droverd/tests/released/COMMIT, where daemon/droverd/tests/daemon/released.rs and the scenarios
 what-a-release-has-… find them. Add the commit to `COMMITS` in lab/releases.py, so that its upgrade is tested, too.
 """
 

@@ -2,9 +2,9 @@
 
 use anyhow::Context;
 use drover_core::model::ids::{JobName, RunId};
-use drover_core::model::job::{Attempt, Cause, Run, RunState};
-use drover_core::model::run_spec::task_id;
-use drover_core::model::task::{Exit, TaskState, Usage};
+use drover_core::model::jobs::job::{Attempt, Cause, Run, RunState};
+use drover_core::model::tasks::run_spec::task_id;
+use drover_core::model::tasks::task::{Exit, TaskState, Usage};
 use drover_core::model::time::{Millis, Timestamp};
 use serde_json::{Value, json};
 use std::path::PathBuf;

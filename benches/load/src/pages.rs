@@ -3,7 +3,7 @@
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use drover_pki::batch::{LineProgress, Lines};
+use drover_transport::batch::{LineProgress, Lines};
 use futures_util::FutureExt;
 use http_body_util::{BodyExt, Empty};
 use hyper::body::Incoming;

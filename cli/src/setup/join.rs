@@ -8,10 +8,10 @@ use crate::setup::cluster_secrets;
 use crate::setup::defaults::{API_PORT, CLUSTER_PORT};
 use crate::setup::machine::{Identities, MachineArgs, directory_failure, own_address, print_next, with_port};
 use drover_api::drover::code;
-use drover_pki::client::ClientError;
-use drover_pki::join::{self, JoinError, JoinOptions};
 use drover_pki::token::MalformedToken;
 use drover_pki::{Identity, JoinToken, Role};
+use drover_transport::client::ClientError;
+use drover_transport::join::{self, JoinError, JoinOptions};
 use hyper::StatusCode;
 use std::path::PathBuf;
 

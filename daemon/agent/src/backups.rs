@@ -19,9 +19,9 @@ use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, Tra
 use drover_api::exec::{Frame, Open};
 use drover_api::restic::errors::{is_missing, unread_snapshots};
 use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, RETIRED, tag_of_change, tags_of_mark};
-use drover_core::model::backup::Generation;
 use drover_core::model::ids::VolumeId;
 use drover_core::model::time::{Millis, Timestamp};
+use drover_core::model::volumes::backup::Generation;
 use drover_core::node::unit::Ledger;
 use drover_systemd::Systemd;
 use itertools::Itertools;

@@ -9,8 +9,8 @@
 
 use crate::prepare::programs;
 use drover_core::node::unit::{PropertyValue, container_directory, exec};
-use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
+use drover_transport::client::error_chain;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;

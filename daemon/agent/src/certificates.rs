@@ -6,10 +6,10 @@
 use crate::streams::StreamOpener;
 use drover_api::agent::CERTIFICATE_PATH;
 use drover_core::decide::services::ServicesRevision;
-use drover_core::model::certificate::CHAIN_BYTES_MAX;
+use drover_core::model::cluster::certificate::CHAIN_BYTES_MAX;
 use drover_core::model::table::Table;
 use drover_files::Durability;
-use drover_pki::client::{error_chain, full};
+use drover_transport::client::{error_chain, full};
 use futures_util::future::BoxFuture;
 use hyper::{Request, StatusCode};
 use itertools::Itertools;

@@ -2,8 +2,8 @@
 //! of a check, or a stream of `drover exec`.
 
 use drover_core::model::ids::TaskId;
-use drover_core::model::sandbox::Manager;
-use drover_core::model::task::{Program, TaskSpec};
+use drover_core::model::tasks::sandbox::Manager;
+use drover_core::model::tasks::task::{Program, TaskSpec};
 use drover_core::node::unit::{
     DeviceGrant, NodeFacts, PropertyValue, UnitsPerSlice, device_properties, exec, plan_with_devices, unit_name,
 };

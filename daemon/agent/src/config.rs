@@ -4,12 +4,12 @@ use crate::machine::upgrade::UpgradeConfig;
 use crate::network::NetworkConfig;
 use crate::prepare::downloads::DownloadsConfig;
 use crate::prepare::images::ImagesConfig;
-use drover_core::model::agent::TASKS_MAX;
-use drover_core::model::device::NodeDevice;
+use drover_core::model::cluster::agent::TASKS_MAX;
+use drover_core::model::cluster::permissions::Permissions;
 use drover_core::model::ids::Role;
-use drover_core::model::permissions::Permissions;
-use drover_core::model::resources::{CustomResources, Ports};
-use drover_core::model::sandbox::Manager;
+use drover_core::model::tasks::device::NodeDevice;
+use drover_core::model::tasks::resources::{CustomResources, Ports};
+use drover_core::model::tasks::sandbox::Manager;
 use drover_core::model::time::Millis;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -164,4 +164,11 @@ impl AgentConfig {
             limits: Limits::default(),
         }
     }
+}
+
+/// The host name up to the first dot.
+pub fn host_name() -> String {
+    let name = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok()).unwrap_or_default();
+    let short = name.split('.').next().unwrap_or_default();
+    if short.is_empty() { "localhost".to_owned() } else { short.to_owned() }
 }

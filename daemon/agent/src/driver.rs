@@ -39,10 +39,10 @@ use crate::session::{FromLeader, SessionHandles};
 use anyhow::Context;
 use drover_api::agent::{AgentMessage, MasterMessage, NodeQuery, UsageReport};
 use drover_api::membership_status::MembershipStatus;
-use drover_core::model::assignment::{Assignment, TaskAssignment};
-use drover_core::model::health::Health;
+use drover_core::model::cluster::assignment::{Assignment, TaskAssignment};
+use drover_core::model::cluster::permissions::Permissions;
 use drover_core::model::ids::TaskId;
-use drover_core::model::permissions::Permissions;
+use drover_core::model::tasks::health::Health;
 use drover_core::model::time::Millis;
 use drover_core::node::unit::{ActiveState, ENVIRONMENTS, Ledger, NodeFacts, Record, StartError, environment_file_name};
 use drover_core::node::{AgentState, Completion, ExecutorEffect, Input, StartOutcome, TICK};
@@ -725,7 +725,7 @@ mod tests {
     use crate::prober;
     use crate::session::{HelloContent, LeaderExpiry, tests::info};
     use crate::streams::StreamOpener;
-    use drover_core::model::health::Probe;
+    use drover_core::model::tasks::health::Probe;
     use drover_core::node::unit::{ObservedUnit, UnitChange};
 
     #[test]

@@ -2,14 +2,14 @@
 
 use crate::listeners::executor_listener::{ExecutorRequest, Name, Reply, UnreadRecord};
 use drover_api::agent::{AgentMessage, ExecutorMessage};
-use drover_api::mesos::Encoding;
-use drover_api::mesos::executor::Request;
-use drover_api::mesos::messages::executor::Event;
-use drover_core::model::agent::AgentInfo;
+use drover_core::model::cluster::agent::AgentInfo;
 use drover_core::model::ids::{AgentId, TaskId};
-use drover_core::model::task::{TaskStatus, Workload};
+use drover_core::model::tasks::task::{TaskStatus, Workload};
 use drover_core::node::unit::{Ledger, LedgerTask};
 use drover_core::node::{ExecutorEffect, ExecutorEvent, ExecutorStatus, Input};
+use drover_mesos::Encoding;
+use drover_mesos::executor::Request;
+use drover_mesos::messages::executor::Event;
 use drover_systemd::Systemd;
 use hyper::StatusCode;
 use itertools::Itertools;
@@ -345,7 +345,7 @@ fn unrecorded_data(ledger: &Ledger) -> usize {
 mod tests {
     use super::*;
     use drover_core::model::ids::FrameworkTaskId;
-    use drover_core::model::task::{ExecutorUpdate, TaskState};
+    use drover_core::model::tasks::task::{ExecutorUpdate, TaskState};
     use serde_json::json;
 
     fn ledger() -> Ledger {

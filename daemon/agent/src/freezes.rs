@@ -2,7 +2,7 @@
 //! of its volumes are frozen.
 
 use drover_core::model::ids::{TaskId, VolumeId};
-use drover_core::model::task::TaskSpec;
+use drover_core::model::tasks::task::TaskSpec;
 use drover_core::node::unit::Ledger;
 use itertools::Itertools;
 use std::collections::HashMap;

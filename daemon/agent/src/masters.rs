@@ -2,7 +2,7 @@
 //! restart.
 
 use drover_files::Durability;
-use drover_pki::client::is_address;
+use drover_transport::client::is_address;
 use std::io;
 use std::path::{Path, PathBuf};
 use tokio::sync::watch;

@@ -73,7 +73,7 @@ pub(crate) fn observe(ledger: &Ledger, bytes: u64, outbox: usize, has_bus: bool)
         match &task.status {
             None => *tasks.entry("assigned").or_default() += 1,
             // Its store paths are being fetched.
-            Some(status) if status.state == drover_core::model::task::TaskState::Staging => {
+            Some(status) if status.state == drover_core::model::tasks::task::TaskState::Staging => {
                 *tasks.entry("assigned").or_default() += 1
             }
             Some(status) if status.state.is_terminal() => ended += 1,

@@ -21,10 +21,10 @@ pub(crate) use resolv_conf::bypass_nscd;
 
 use drover_api::agent::{NodeReply, PROBED_ROUTERS_MAX};
 use drover_core::decide::services::ServicesRevision;
+use drover_core::model::cluster::network::NodeNetwork;
 use drover_core::model::ids::{AgentId, TaskId};
-use drover_core::model::network::NodeNetwork;
-use drover_core::model::resources::Ports;
-use drover_core::model::sandbox::Manager;
+use drover_core::model::tasks::resources::Ports;
+use drover_core::model::tasks::sandbox::Manager;
 use drover_core::node::FetchOutcome;
 use drover_core::node::unit::{Ledger, NodeFacts};
 use drover_systemd::Systemd;

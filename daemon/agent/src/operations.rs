@@ -11,19 +11,19 @@ use crate::prepare::images::Images;
 use crate::prepare::store::Store;
 use crate::prepare::volumes::Volumes;
 use crate::prepare::{executable, restart, task_credentials};
+use drover_core::model::apps::sidecar::StepKind;
+use drover_core::model::frameworks::reservation::VolumeKey;
 use drover_core::model::ids::TaskId;
-use drover_core::model::reservation::VolumeKey;
-use drover_core::model::resources::Scalars;
-use drover_core::model::sandbox::Manager;
-use drover_core::model::sidecar::StepKind;
-use drover_core::model::task::{TaskSpec, Workload};
+use drover_core::model::tasks::resources::Scalars;
+use drover_core::model::tasks::sandbox::Manager;
+use drover_core::model::tasks::task::{TaskSpec, Workload};
 use drover_core::node::unit::{
     ContentsPlan, DownloadPlan, FetchPlan, Ledger, ListedUnit, NodeFacts, ObservedUnit, PropertyValue, PullPlan, StartError,
     UnitPlan, is_unit_of_a_task, limits, sandbox_directory, slices_for_one, volume_directory,
 };
 use drover_core::node::{CallError, Completion, Effect, FetchOutcome, STARTS_MAX, StartOutcome};
-use drover_pki::client::error_chain;
 use drover_systemd::{Error, LogFieldFiles, StartResult, Systemd, UnitChangeReceiver, journal};
+use drover_transport::client::error_chain;
 use itertools::Itertools;
 use nix::sys::signal::Signal;
 use std::collections::BTreeSet;

@@ -17,15 +17,15 @@ use crate::streams::{StreamConnection, StreamOpener};
 use drover_api::agent::{AgentMessage, MasterMessage, NotLeader, Protocols, SESSION_PATH, TERM_HEADER};
 use drover_api::membership_status::MembershipStatus;
 use drover_core::decide::services::EdgeReport;
-use drover_core::model::agent::AgentInfo;
+use drover_core::model::cluster::agent::AgentInfo;
 use drover_core::model::time::Millis;
-use drover_core::model::volume_copy::Directory;
+use drover_core::model::volumes::volume_copy::Directory;
 use drover_core::node::{self, Keepalive, MasterDetector, Next, Timer};
 use drover_pki::Credentials;
-use drover_pki::batch::{LineProgress, Lines, TooLong, batched, write_line};
-use drover_pki::client::{ClientError, ClusterClient, error_chain, full};
-use drover_pki::join;
 use drover_pki::tls::Expect;
+use drover_transport::batch::{LineProgress, Lines, TooLong, batched, write_line};
+use drover_transport::client::{ClientError, ClusterClient, error_chain, full};
+use drover_transport::join;
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -564,7 +564,7 @@ pub(crate) mod tests {
         AgentInfo {
             boot_id: "b1".into(),
             tasks_max: 1,
-            used_ports: drover_core::model::agent::UsedPorts::default(),
+            used_ports: drover_core::model::cluster::agent::UsedPorts::default(),
             runs_checks: true,
             ..AgentInfo::new(AgentId::new("a"), "a".into())
         }

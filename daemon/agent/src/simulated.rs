@@ -10,10 +10,10 @@ use crate::services::{Follower, FromSession};
 use crate::session::{self, FromLeader};
 use drover_api::agent::{AgentMessage, AssignedTask, CgroupUsage, MasterMessage, UsageReport};
 use drover_core::decide::services::{InstanceState, Inventory, Services, Topic, dns_name};
-use drover_core::model::agent::AgentInfo;
-use drover_core::model::health::Health;
+use drover_core::model::cluster::agent::AgentInfo;
 use drover_core::model::ids::TaskId;
-use drover_core::model::task::{Exit, Program, Reason, TaskState, TaskStatus, Usage};
+use drover_core::model::tasks::health::Health;
+use drover_core::model::tasks::task::{Exit, Program, Reason, TaskState, TaskStatus, Usage};
 use drover_pki::Credentials;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -277,7 +277,7 @@ impl Tasks {
 mod tests {
     use super::*;
     use crate::prober::spec;
-    use drover_core::model::task::TaskSpec;
+    use drover_core::model::tasks::task::TaskSpec;
 
     #[test]
     fn tasks_run_when_assigned_and_terminate_when_killed() {

@@ -6,8 +6,8 @@
 //! connection.
 
 use drover_api::agent::STREAMS_PATH;
-use drover_pki::batch::batched;
-use drover_pki::client::{Body, ClientError, ClusterClient};
+use drover_transport::batch::batched;
+use drover_transport::client::{Body, ClientError, ClusterClient};
 use hyper::body::Bytes;
 use hyper::{Request, Response};
 use std::sync::Arc;

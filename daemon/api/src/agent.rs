@@ -44,14 +44,14 @@ pub use usage::{
 };
 
 use drover_core::decide::services::{EdgeReport, Inventory, ServiceChange, Topic};
-use drover_core::model::agent::AgentInfo;
-use drover_core::model::app::Backoff;
-use drover_core::model::assignment::{Assignment, TaskAssignment};
+use drover_core::model::apps::app::Backoff;
+use drover_core::model::cluster::agent::AgentInfo;
+use drover_core::model::cluster::assignment::{Assignment, TaskAssignment};
+use drover_core::model::frameworks::reservation::VolumeKey;
 use drover_core::model::ids::TaskId;
-use drover_core::model::reservation::VolumeKey;
-use drover_core::model::task::{TaskSpec, TaskStatus};
+use drover_core::model::tasks::task::{TaskSpec, TaskStatus};
 use drover_core::model::time::Millis;
-use drover_core::model::volume_copy::Directory;
+use drover_core::model::volumes::volume_copy::Directory;
 use drover_core::state::{STATE_VERSION, supported_version};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -296,7 +296,7 @@ pub enum MasterMessage {
 pub struct ExecutorMessage {
     /// The task that is the executor.
     pub executor: TaskId,
-    /// In base64, at most [`EXECUTOR_DATA_BYTES_MAX`](drover_core::model::framework::EXECUTOR_DATA_BYTES_MAX) before that.
+    /// In base64, at most [`EXECUTOR_DATA_BYTES_MAX`](drover_core::model::frameworks::framework::EXECUTOR_DATA_BYTES_MAX) before that.
     pub data: String,
 }
 
@@ -420,7 +420,7 @@ pub struct LogLine {
     /// Text of the entry.
     pub message: String,
     /// What the program wrote, if that is not UTF-8, so that `message` has replacement characters. In JSON it is base64.
-    #[serde(default, with = "crate::mesos::json::OptionalBase64", skip_serializing_if = "Option::is_none")]
+    #[serde(default, with = "crate::base64::OptionalBase64", skip_serializing_if = "Option::is_none")]
     pub bytes: Option<Vec<u8>>,
     /// journald split a long line here; the next entry of this process continues it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

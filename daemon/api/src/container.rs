@@ -3,8 +3,8 @@
 use crate::read::{Dialect, JsonField};
 use crate::secret::Assignment;
 use crate::validation::ValidationErrors;
-use drover_core::model::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter};
-use drover_core::model::image::{Container, ContainerKind, ImageSource, check_reference};
+use drover_core::model::tasks::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter};
+use drover_core::model::tasks::image::{Container, ContainerKind, ImageSource, check_reference};
 use serde::Serialize;
 
 /// The error of a volume that is not a path of the node or of the sandbox.

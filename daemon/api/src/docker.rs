@@ -4,7 +4,7 @@
 use crate::read::{Dialect, JsonField};
 use crate::template::volumes::check_name;
 use crate::validation::ValidationErrors;
-use drover_core::model::container::{ContainerOptions, EXTERNAL_VOLUMES, HostVolume, ITEMS_MAX, Parameter};
+use drover_core::model::tasks::container::{ContainerOptions, EXTERNAL_VOLUMES, HostVolume, ITEMS_MAX, Parameter};
 
 /// Options without an effect, each with the reason.
 const IDLE: &[(&[&str], &str)] = &[
@@ -22,7 +22,7 @@ enum Meaning {
 }
 
 /// The path of the node that the name of a volume means: an absolute path is itself, another name an external volume.
-pub(crate) fn volume_path(name: &str) -> Result<String, String> {
+pub fn volume_path(name: &str) -> Result<String, String> {
     if name.starts_with('/') {
         return Ok(name.to_owned());
     }
@@ -55,7 +55,7 @@ pub(crate) fn remove(options: &mut ContainerOptions, dropped: &[usize]) {
 
 /// Adds what the parameters of a container stand for to its volumes. Returns the index of each such parameter, in their order, with what
 /// has become of it or its error. The caller removes them.
-pub(crate) fn translate(options: &mut ContainerOptions) -> Vec<(usize, Result<String, String>)> {
+pub fn translate(options: &mut ContainerOptions) -> Vec<(usize, Result<String, String>)> {
     let ContainerOptions { parameters, volumes, .. } = options;
     let mut add = |meaning| match meaning {
         Meaning::Nothing(why) => Ok(format!("has no effect: {why}")),

@@ -7,12 +7,12 @@
 use crate::read::Dialect;
 use crate::validation::ValidationErrors;
 use data_encoding::{BASE64, HEXLOWER};
-use drover_core::model::app::App;
-use drover_core::model::file::{Content, Contents, FileContent, TaskFile};
-pub use drover_core::model::file::{FILE_BYTES_MAX, FILES_BYTES_MAX, FILES_MAX};
+use drover_core::model::apps::app::App;
 use drover_core::model::ids::ContentHash;
-use drover_core::model::job::Job;
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::jobs::job::Job;
+use drover_core::model::tasks::file::{Content, Contents, FileContent, TaskFile};
+pub use drover_core::model::tasks::file::{FILE_BYTES_MAX, FILES_BYTES_MAX, FILES_MAX};
+use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use serde_json::Value;

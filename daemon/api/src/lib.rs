@@ -2,8 +2,10 @@
 //! separate types, so that a change in the core cannot change the API by accident.
 
 pub mod agent;
+pub mod base64;
 pub mod chronos;
 pub mod closures;
+pub mod docker;
 pub mod drover;
 pub mod encoding;
 pub mod exec;
@@ -11,8 +13,8 @@ pub mod files;
 pub mod json_value;
 pub mod members;
 pub mod membership_status;
-pub mod mesos;
 pub mod notifier;
+pub mod quota;
 pub mod request_id;
 pub mod restic;
 pub mod routes;
@@ -21,23 +23,24 @@ pub mod secret;
 pub mod units;
 pub mod v2;
 
-pub use drover_core::model::references;
-pub use drover_core::model::secret_template::OPENING as SECRET_OPENING;
+pub use drover_core::model::tasks::references;
+pub use drover_core::model::tasks::secret_template::OPENING as SECRET_OPENING;
 
 mod container;
-mod docker;
 #[cfg(test)]
 mod openapi;
-mod quota;
 mod read;
 mod template;
 mod validation;
 
 pub use template::one_off::read_request as read_one_off;
 
-pub use drover_core::model::store_paths;
-pub use drover_core::model::system;
+pub use drover_core::model::tasks::store_paths;
+pub use drover_core::model::tasks::system;
+pub use template::network::{CLUSTER_NETWORK, as_on_bridge};
+pub use template::resources::{CPUS_MAX, MEBIBYTES_MAX};
 pub use template::volumes::check_name as check_volume_name;
+pub use validation::ITEMS_MAX;
 
 /// The OpenAPI document of the [routes].
 pub const OPENAPI: &str = include_str!("../openapi.json");

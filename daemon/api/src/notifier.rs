@@ -6,10 +6,10 @@ use crate::secret::Secret;
 use crate::template::SECONDS_MAX;
 use crate::template::secrets::{RefView, ValueView, read_object};
 use crate::validation::ValidationErrors;
-use drover_core::model::ids::{GroupId, JobName, NotifierName};
-use drover_core::model::notifier::{
+use drover_core::model::cluster::notifier::{
     Channel, Format, Mail, NAMED_MAX, NOTIFIERS_MAX, Notifier, Notify, Setting, Tls, is_domain, is_mail_address,
 };
+use drover_core::model::ids::{GroupId, JobName, NotifierName};
 use drover_core::model::time::{Millis, Timestamp};
 use itertools::Itertools;
 use serde::Serialize;

@@ -1,6 +1,6 @@
 //! Weights and the amounts of quotas as clients write them, for all dialects.
 
-use drover_core::model::quota::QuotaResource;
+use drover_core::model::frameworks::quota::QuotaResource;
 
 /// Maximum weight of a role.
 const WEIGHT_MAX: f64 = 1_000_000.0;
@@ -12,7 +12,7 @@ const AMOUNT_MAX: f64 = (1u64 << 60) as f64;
 const CUSTOM_AMOUNT_MAX: f64 = (1u64 << 50) as f64;
 
 /// Converts a weight to thousandths.
-pub(crate) fn weight_milli(weight: f64) -> Result<u64, String> {
+pub fn weight_milli(weight: f64) -> Result<u64, String> {
     let milli = (weight * 1000.0).round();
     match (1.0..=WEIGHT_MAX * 1000.0).contains(&milli) {
         true => Ok(milli as u64),
@@ -21,7 +21,7 @@ pub(crate) fn weight_milli(weight: f64) -> Result<u64, String> {
 }
 
 /// Converts an amount. `unit`: the number of thousandths of a CPU or of a custom resource, bytes or GPUs in 1.
-pub(crate) fn amount(resource: &QuotaResource, value: f64, unit: u64) -> Result<u64, String> {
+pub fn amount(resource: &QuotaResource, value: f64, unit: u64) -> Result<u64, String> {
     let amount = (value * unit as f64).round();
     let most = if matches!(resource, QuotaResource::Custom(_)) { CUSTOM_AMOUNT_MAX } else { AMOUNT_MAX };
     if !(0.0..=most).contains(&amount) {

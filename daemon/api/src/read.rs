@@ -4,9 +4,9 @@
 use crate::members::{Asked, Search, Unknown};
 use crate::units;
 use crate::validation::{ITEMS_MAX, ValidationErrors};
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
 use drover_core::model::ids::{GroupId, SecretName};
-use drover_core::model::schedule;
+use drover_core::model::jobs::schedule;
 use drover_core::model::time::Millis;
 use drover_core::state::ClusterVersion;
 use itertools::Itertools;

@@ -11,8 +11,8 @@
 pub mod errors;
 
 use crate::drover::ValidationError;
-use drover_core::model::backup::{BackupSubject, Generation};
 use drover_core::model::time::Timestamp;
+use drover_core::model::volumes::backup::{BackupSubject, Generation};
 use itertools::Itertools;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
@@ -315,7 +315,7 @@ mod tests {
     use super::*;
     use crate::drover::Time;
     use drover_core::model::ids::{AppId, GroupId, JobName};
-    use drover_core::model::volume::VolumeOwner;
+    use drover_core::model::volumes::volume::VolumeOwner;
     use serde_json::json;
 
     #[test]

@@ -20,16 +20,16 @@ pub(crate) mod volumes;
 
 use crate::read::{JsonField, SecretScope, set};
 use crate::validation::ValidationErrors;
-use drover_core::model::app::Constraint;
+use drover_core::model::apps::app::Constraint;
 use drover_core::model::ids::GroupId;
-use drover_core::model::image::Container;
-use drover_core::model::resources::Scalars;
-use drover_core::model::sandbox;
-use drover_core::model::secret_template::SecretVariable;
-use drover_core::model::task::Program;
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::tasks::image::Container;
+use drover_core::model::tasks::resources::Scalars;
+use drover_core::model::tasks::sandbox;
+use drover_core::model::tasks::secret_template::SecretVariable;
+use drover_core::model::tasks::task::Program;
+use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::model::time::Millis;
-use drover_core::model::volume::VolumeRequest;
+use drover_core::model::volumes::volume::VolumeRequest;
 use std::collections::BTreeMap;
 
 /// Longest time span, in seconds: a century.

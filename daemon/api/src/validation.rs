@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// Most items of a list or map in a definition. systemd needs quadratic time for arguments and variables.
-pub(crate) const ITEMS_MAX: usize = 4096;
+pub const ITEMS_MAX: usize = 4096;
 
 /// Marathon's error for an app with no program or with two.
 pub(crate) const NO_PROGRAM: &str = "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.";

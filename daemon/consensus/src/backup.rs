@@ -2,7 +2,7 @@
 
 use std::io;
 
-use drover_pki::client::Body;
+use drover_transport::client::Body;
 use openraft::async_runtime::WatchReceiver;
 
 use crate::handle::Consensus;

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use drover_core::state::supported_version;
-use drover_pki::client::{self, ClientError, ClusterClient};
 use drover_pki::tls::Expect;
+use drover_transport::client::{self, ClientError, ClusterClient};
 use hyper::{Request, StatusCode};
 use openraft::async_runtime::WatchReceiver;
 use serde::{Deserialize, Serialize};
@@ -165,7 +165,7 @@ impl Consensus {
                     return Ok("it was removed".to_owned());
                 }
                 Ok(JoinReply::Rejected(reason)) => return Err(format!("{address} does not add it: {reason}")),
-                Err(error) => return Err(drover_pki::client::error_chain(&error)),
+                Err(error) => return Err(drover_transport::client::error_chain(&error)),
             }
         }
         Err(format!("{address} names yet another leader"))

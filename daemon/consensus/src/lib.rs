@@ -65,7 +65,7 @@ mod metrics;
 pub mod fuzzing;
 
 #[cfg(test)]
-mod tests_golden;
+mod tests;
 
 pub use computing::computing;
 pub use events::{EntryEvents, EventLog, EventSubscriber, Gap};

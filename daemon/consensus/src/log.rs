@@ -522,5 +522,4 @@ impl RaftLogStorage<Types> for LogStore {
 }
 
 #[cfg(test)]
-#[path = "log_tests.rs"]
 mod tests;

@@ -6,7 +6,7 @@
 //!
 //! A learner does not count towards a majority, and can be removed like any other member. There is only one change at a time.
 
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, ForwardReason, RaftError};
 
 use drover_core::state::Command;
-use drover_pki::client::{self, ClientError};
+use drover_transport::client::{self, ClientError};
 
 use crate::clock;
 use crate::handle::Consensus;

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
 use drover_pki::Credentials;
-use drover_pki::client::{self, ClientError, ClusterClient};
 use drover_pki::tls::Expect;
+use drover_transport::client::{self, ClientError, ClusterClient};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, Stream, StreamExt};
 use hyper::Request;

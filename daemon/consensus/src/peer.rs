@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
-use drover_pki::client::{self, Body, ClientError, ClusterClient};
+use drover_transport::client::{self, Body, ClientError, ClusterClient};
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
 use openraft::errors::{RPCError, Unreachable};

@@ -3,7 +3,7 @@
 //! Each entry costs a sync, messages and a wake-up of whatever watches the state. So one task keeps up to two entries in flight, and meanwhile
 //! collects the next proposals into one entry. Commands keep the order in which they were proposed. Those proposed together are in the same entry.
 
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 

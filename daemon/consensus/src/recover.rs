@@ -15,8 +15,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use drover_core::model::backup::BackupChange;
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
+use drover_core::model::volumes::backup::BackupChange;
 use drover_core::state::{ClusterState, ClusterVersion, Command};
 use openraft::{EntryPayload, Membership};
 use serde::Deserialize;

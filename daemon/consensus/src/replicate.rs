@@ -11,8 +11,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use drover_pki::batch::{Lines, interruptible, write_line};
-use drover_pki::client::ClusterClient;
+use drover_transport::batch::{Lines, interruptible, write_line};
+use drover_transport::client::ClusterClient;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendResult};

@@ -219,5 +219,4 @@ impl RaftSnapshotBuilder<Types> for Builder {
 }
 
 #[cfg(test)]
-#[path = "state_machine_tests.rs"]
 mod tests;

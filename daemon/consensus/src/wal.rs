@@ -455,5 +455,4 @@ pub(crate) fn lock(dir: &Path) -> Result<File, StoreError> {
 }
 
 #[cfg(test)]
-#[path = "wal_tests.rs"]
 mod tests;

@@ -18,8 +18,8 @@
 
 use bytes::Bytes;
 use drover_core::state::supported_version;
-use drover_pki::batch::{LineProgress, Lines, write_line};
-use drover_pki::client::{Body, BodyError};
+use drover_transport::batch::{LineProgress, Lines, write_line};
+use drover_transport::client::{Body, BodyError};
 use futures_util::{Stream, StreamExt, stream};
 use http_body_util::{BodyExt, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};

@@ -6,7 +6,7 @@ use drover_core::decide::services::{
     EdgeReport, InstanceState, Service, ServiceChange, ServiceInstance, ServicePort, Services, ServicesRevision,
 };
 use drover_core::model::ids::{AppId, TaskId};
-use drover_core::model::resources::Ports;
+use drover_core::model::tasks::resources::Ports;
 use drover_discovery::{EdgeConfig, edge};
 use std::collections::BTreeSet;
 use std::io::Read;

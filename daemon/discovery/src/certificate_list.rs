@@ -8,8 +8,8 @@
 //!
 //! If an ECDSA and an RSA certificate only differ in the last step, both are listed, and HAProxy takes one that the client supports.
 
-use drover_core::model::certificate::Validity;
-use drover_core::model::route::wildcard_of;
+use drover_core::model::apps::route::wildcard_of;
+use drover_core::model::cluster::certificate::Validity;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The file with the preferred default certificate.

@@ -5,7 +5,7 @@
 
 use crate::certificate_list::Certificate;
 use crate::files;
-use drover_core::model::certificate::Validity;
+use drover_core::model::cluster::certificate::Validity;
 use drover_core::model::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;

@@ -6,7 +6,7 @@
 use crate::certificate_list::{Certificate, Coverage};
 use crate::config::EdgeConfig;
 use drover_core::decide::services::Services;
-use drover_core::model::certificate::{CertificateReport, HOSTS_MAX};
+use drover_core::model::cluster::certificate::{CertificateReport, HOSTS_MAX};
 use std::collections::BTreeSet;
 
 /// Precedes the token in the path of a challenge.
@@ -76,7 +76,7 @@ impl Challenges {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::certificate::Validity;
+    use drover_core::model::cluster::certificate::Validity;
     use drover_core::model::time::Timestamp;
 
     #[test]

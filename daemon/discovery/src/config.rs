@@ -1,6 +1,6 @@
 //! Configuration of an edge. `droverd` fills it in; each default is defined once, here.
 
-use drover_core::model::resources::Ports;
+use drover_core::model::tasks::resources::Ports;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;

@@ -32,7 +32,7 @@ use drover_core::decide::services::{
     APPS_WITH_ERRORS_MAX, EdgeReport, RoutingError, ServiceDefinition, Services, ServicesRevision,
 };
 use drover_core::model::ids::{AppId, TaskId};
-use drover_core::model::sandbox::Manager;
+use drover_core::model::tasks::sandbox::Manager;
 use drover_systemd::Systemd;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;

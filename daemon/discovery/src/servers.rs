@@ -1,7 +1,7 @@
 //! The servers of a running HAProxy: reads their state, and computes the commands that change it.
 
 use crate::render::{Instances, UNUSED_ADDRESS};
-use drover_core::model::rollout::Requests;
+use drover_core::model::apps::rollout::Requests;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 

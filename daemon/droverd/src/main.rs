@@ -1,23 +1,18 @@
 //! The drover daemon. It reads the configuration, starts the roles, notifies systemd, waits, and stops the roles.
 
-mod device;
-mod download;
-mod exec;
-mod image;
 mod local_app;
 mod logging;
 mod network;
 mod resolver;
 mod standalone;
 mod supervise;
-mod transfer;
-mod volume;
 
 use anyhow::Context;
 use clap::{Parser, Subcommand};
-use drover_core::model::permissions::Permissions;
+use drover_core::model::cluster::permissions::Permissions;
 use drover_discovery::dns::InheritedSockets;
 use drover_pki::{Credentials, Role, directory};
+use drover_runtime::{device, download, exec, image, transfer, volume};
 use droverd::config::{Config, ConfigError, FILE};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

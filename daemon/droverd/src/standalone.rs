@@ -4,12 +4,12 @@
 
 use anyhow::Context;
 use drover_agent::{AgentConfig, ApiListen, Manager};
-use drover_core::model::permissions::Permissions;
-use drover_core::model::sandbox;
+use drover_core::model::cluster::permissions::Permissions;
+use drover_core::model::tasks::sandbox;
 use drover_discovery::dns::DnsConfig;
 use drover_master::MasterConfig;
 use drover_pki::{Role, directory};
-use droverd::config::{Config, host_name};
+use droverd::config::Config;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -35,7 +35,7 @@ pub(crate) fn prepare(options: &Options) -> anyhow::Result<Config> {
         None if is_root => PathBuf::from(droverd::config::DATA_DIR),
         None => user_state_dir()?,
     };
-    let name = host_name();
+    let name = drover_agent::host_name();
     let advertise = options.cluster_listen.to_string();
     if !directory::exists(&data_dir, Role::Master) {
         directory::init_cluster(&data_dir, &name, &advertise, true)?;

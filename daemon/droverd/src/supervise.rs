@@ -2,7 +2,7 @@
 
 use anyhow::Context;
 use drover_core::decide::services::{EdgeReport, ServicesRevision};
-use drover_core::model::permissions::Permissions;
+use drover_core::model::cluster::permissions::Permissions;
 use drover_discovery::dns::{self, DnsConfig, InheritedSockets};
 use drover_discovery::{EdgeConfig, edge};
 use droverd::config::{Config, ConfigError};

@@ -145,10 +145,10 @@ impl Drop for History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::app::App;
+    use drover_core::model::apps::app::App;
     use drover_core::model::event::EventKind;
     use drover_core::model::ids::AppId;
-    use drover_core::model::task::Program;
+    use drover_core::model::tasks::task::Program;
     use drover_core::model::time::Timestamp;
     use std::pin::pin;
     use std::sync::atomic::{AtomicBool, Ordering};

@@ -5,7 +5,7 @@ use crate::queue::Shared;
 use crate::record::{Outcome, Position, Record, Row, Source, finished_at, key, split_key, subject};
 use crate::store::{Bytes, COUNTS, Error, INDEX, META, META_KEY, Meta, RECORDS, decode_count, guarded};
 use drover_api::drover::Time;
-use drover_core::model::job::Run;
+use drover_core::model::jobs::job::Run;
 use drover_core::model::time::Timestamp;
 use drover_core::state::JobEntry;
 use redb::{Database, ReadOnlyTable, ReadableDatabase, ReadableTable};

@@ -1,8 +1,8 @@
 //! The records, and their keys and rows in the index. Keys are bytes that sort in the order of reading.
 
 use drover_core::model::ids::JobName;
-use drover_core::model::job::{Run, RunState, Skipped};
-use drover_core::model::task::TaskState;
+use drover_core::model::jobs::job::{Run, RunState, Skipped};
+use drover_core::model::tasks::task::TaskState;
 use drover_core::model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;

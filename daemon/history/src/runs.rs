@@ -3,7 +3,7 @@
 use crate::reader::{ALL_TIMES, Cursor, Reader};
 use crate::record::{Outcome, Record, Row, Source};
 use drover_api::drover::{self as api, HistoryBucket, JobHistory, Percentiles, RunCounts, RunStatistics, SkippedSlots};
-use drover_core::model::job::Run;
+use drover_core::model::jobs::job::Run;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, JobEntry};
 use std::cmp::Reverse;

@@ -10,7 +10,7 @@
 use crate::coverage::Coverage;
 use crate::paced::Paced;
 use crate::record::{CHANGES, Position, Record, key};
-use drover_core::model::job::Run;
+use drover_core::model::jobs::job::Run;
 use drover_core::model::time::{Millis, Timestamp, clock_was_set_back};
 use redb::backends::FileBackend;
 use redb::{Database, Durability, ReadableTable, Table, TableDefinition};

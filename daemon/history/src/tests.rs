@@ -6,8 +6,8 @@ use crate::{ALL_TIMES, ChangeFilter, Cursor, History, Outcome, PieceRequest, Ret
 use drover_api::drover::JobHistory;
 use drover_core::model::event::{Event, EventKind};
 use drover_core::model::ids::{JobName, RunId, TaskId};
-use drover_core::model::job::{Attempt, Cause, Job, Run, RunState, SkipReason, Skipped, Trigger};
-use drover_core::model::task::{Program, TaskState, Usage};
+use drover_core::model::jobs::job::{Attempt, Cause, Job, Run, RunState, SkipReason, Skipped, Trigger};
+use drover_core::model::tasks::task::{Program, TaskState, Usage};
 use drover_core::model::time::{Millis, Now, Timestamp};
 use drover_core::state::{ClusterState, Command, Replaced};
 use std::collections::BTreeSet;

@@ -6,7 +6,7 @@ use crate::feed::Fact;
 use crate::queue::{Item, Queue, Shared};
 use crate::record::{Changes, Position, Record, finished_at};
 use crate::store::{self, Commit, Error, FILE, Retention, Tables, guarded};
-use drover_core::model::job::Run;
+use drover_core::model::jobs::job::Run;
 use drover_core::model::time::{Millis, Now, Timestamp};
 use drover_core::state::ClusterState;
 use redb::Database;

@@ -8,7 +8,7 @@ use std::io::{self, BufReader, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use drover_core::model::store_paths::StorePath;
+use drover_core::model::tasks::store_paths::StorePath;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 use serde::Deserialize;

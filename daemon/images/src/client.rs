@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
 use data_encoding::BASE64;
-use drover_core::model::image::DOCKER_HUB;
+use drover_core::model::tasks::image::DOCKER_HUB;
 use http_auth::ChallengeParser;
 use reqwest::header::{ACCEPT, AUTHORIZATION, HeaderValue, RANGE, RETRY_AFTER, WWW_AUTHENTICATE};
 use reqwest::{Method, RequestBuilder, Response, StatusCode, Url};

@@ -12,7 +12,7 @@ use std::fs::{self, File};
 use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
 
-use drover_core::model::download::Download;
+use drover_core::model::tasks::download::Download;
 use drover_files::Durability;
 use serde::{Deserialize, Serialize};
 

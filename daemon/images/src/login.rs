@@ -1,7 +1,7 @@
 //! Finds the credentials for a registry in a secret.
 
 use data_encoding::BASE64;
-use drover_core::model::image::DOCKER_HUB;
+use drover_core::model::tasks::image::DOCKER_HUB;
 use serde_json::Value;
 
 use crate::Reference;

@@ -4,8 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use data_encoding::HEXLOWER;
-use drover_core::model::image::ImageName;
-use drover_core::model::store_paths::StorePath;
+use drover_core::model::tasks::image::ImageName;
+use drover_core::model::tasks::store_paths::StorePath;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, printable};

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use drover_core::model::image::{ImageName, is_registry};
+use drover_core::model::tasks::image::{ImageName, is_registry};
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -31,7 +31,7 @@ use drover_core::model::ids::AgentId;
 use drover_core::model::table::Table;
 use drover_core::model::time::Millis;
 use drover_core::state::ClusterState;
-use drover_pki::client::{self, Body};
+use drover_transport::client::{self, Body};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::{Response, StatusCode};

@@ -1,12 +1,12 @@
 //! Log messages about commands, with the ids of what they change. Master and agent use the same journal fields, so that
 //! `journalctl DROVER_TASK_ID=…` on all nodes shows everything that happened to a task.
 
+use drover_core::model::apps::rollout::RolloutStep;
+use drover_core::model::frameworks::reservation::ReservationChange;
 use drover_core::model::ids::AppId;
-use drover_core::model::job::{AttemptReport, Skipped};
-use drover_core::model::repair::RepairChange;
-use drover_core::model::reservation::ReservationChange;
-use drover_core::model::rollout::RolloutStep;
-use drover_core::model::task::Workload;
+use drover_core::model::jobs::job::{AttemptReport, Skipped};
+use drover_core::model::jobs::repair::RepairChange;
+use drover_core::model::tasks::task::Workload;
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use tracing::{debug, info};

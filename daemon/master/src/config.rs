@@ -1,9 +1,9 @@
 //! The configuration of a master, and all its defaults. `droverd` fills it from the configuration file.
 
 use drover_core::leader::frameworks::OFFER_TIMEOUT;
-use drover_core::model::certificate::AcmeSettings;
+use drover_core::model::cluster::certificate::AcmeSettings;
+use drover_core::model::cluster::network::NetworkSettings;
 use drover_core::model::ids::Role;
-use drover_core::model::network::NetworkSettings;
 use drover_core::model::time::Millis;
 use drover_core::state::Bounds;
 use drover_history::Retention;

@@ -8,11 +8,11 @@
 //! Each term has a queue of its own. When the leadership ends, its calls are dropped and its subscriptions end, so the scheduler of a later
 //! term never gets them. Subscriptions are registered and queued under the same lock, so the scheduler gets them in that order.
 
-use drover_api::mesos::messages::Event;
 use drover_core::leader::frameworks::{FrameworkCall, FrameworkEvent, NamedTask, SubscribedFrameworks};
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{LAUNCHES_MAX, Scheduler};
 use drover_core::model::ids::{FrameworkId, Role};
+use drover_mesos::messages::Event;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -405,11 +405,11 @@ impl Drop for FrameworkCalls {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_api::mesos::convert;
-    use drover_core::model::framework::Operation;
+    use drover_core::model::frameworks::framework::Operation;
     use drover_core::model::ids::OfferId;
     use drover_core::model::time::{Millis, Now};
     use drover_core::state::ClusterState;
+    use drover_mesos::convert;
     use futures_util::FutureExt;
     use serde_json::json;
 

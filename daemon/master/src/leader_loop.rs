@@ -10,9 +10,9 @@ use crate::metrics;
 use drover_consensus::{Consensus, Leadership, ProposeError};
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{Decision, LaunchQueue, Next, REJECTED_PAUSE, Scheduler};
-use drover_core::model::framework::Launch;
+use drover_core::model::frameworks::framework::Launch;
 use drover_core::model::ids::AgentId;
-use drover_core::model::task::Workload;
+use drover_core::model::tasks::task::Workload;
 use drover_core::state::{ClusterState, Command, RunOutcome, weight_milli};
 use itertools::Itertools;
 use std::sync::Arc;
@@ -253,8 +253,8 @@ mod tests {
     use super::*;
     use crate::cluster_listener::tests::{Machine, SETTINGS, soon, weight};
     use drover_consensus::Settings;
+    use drover_core::model::cluster::join_token::NodeRole;
     use drover_core::model::ids::Role;
-    use drover_core::model::join_token::NodeRole;
     use drover_core::model::time::{Millis, Timestamp};
     use std::time::Duration;
 

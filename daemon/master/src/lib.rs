@@ -17,35 +17,30 @@ mod config;
 mod new_cluster;
 mod run;
 mod rush;
+mod views;
 
 pub mod inputs;
 
-mod acme;
 mod agents;
 mod api_listener;
 mod api_socket;
-mod backups;
 mod clock;
 mod closures;
 mod cluster_listener;
 mod command_log;
 mod connections;
-mod delivery;
 mod frameworks;
 mod history;
 mod http;
 mod leader_loop;
-mod leading;
 mod membership_status;
 mod metrics;
 mod node_certificates;
-mod node_upgrades;
-mod rotation;
 mod scrape;
 mod secret_keys;
 mod services;
 mod task_contents;
-mod volume_transfers;
+mod work;
 
 pub use config::{Anonymous, ApiAccess, ClosureLimits, Limits, MasterConfig, Protection};
 pub use drover_history::Retention;

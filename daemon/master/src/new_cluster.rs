@@ -5,7 +5,7 @@
 
 use crate::clock;
 use drover_consensus::Consensus;
-use drover_core::model::join_token::{JoinToken, NodeRole};
+use drover_core::model::cluster::join_token::{JoinToken, NodeRole};
 use drover_core::state::{ClusterState, Command};
 use drover_pki::authority::AuthorityKey;
 use drover_pki::{Credentials, Role};

@@ -1,14 +1,14 @@
-//! The leader's side of the certificates of nodes: it records their [pins](drover_core::model::rotation::Pins), and signs new ones.
+//! The leader's side of the certificates of nodes: it records their [pins](drover_core::model::cluster::rotation::Pins), and signs new ones.
 
 use crate::clock;
 use drover_consensus::{Consensus, ProposeError};
-use drover_core::model::feature::Feature;
-use drover_core::model::rotation::KeyChange;
+use drover_core::model::cluster::feature::Feature;
+use drover_core::model::cluster::rotation::KeyChange;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::authority::{has_signed, is_renewal_due, number_of};
-use drover_pki::client::error_chain;
 use drover_pki::trust::{pin_of, pin_of_pem};
 use drover_pki::{Authority, Credentials, PeerIdentity};
+use drover_transport::client::error_chain;
 use rustls_pki_types::CertificateDer;
 
 /// A node's certificate that TLS has accepted.

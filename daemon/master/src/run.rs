@@ -3,12 +3,10 @@
 use crate::agents::Agents;
 use crate::api_listener;
 use crate::api_socket;
-use crate::backups::local::keep_snapshots;
 use crate::closures::CLOSURES_PREFIX;
 use crate::cluster_listener::{ClientHandler, ClusterListener, Handler};
 use crate::config::{MasterConfig, Protection};
 use crate::connections::{BACKLOG, ConnectionLimiter};
-use crate::delivery::Explain;
 use crate::history::{self, HISTORY_PATH};
 use crate::http::forward::FORWARD_PREFIX;
 use crate::http::{self, Api, Origin};
@@ -18,6 +16,8 @@ use crate::new_cluster;
 use crate::scrape;
 use crate::secret_keys::KEYS_PATH;
 use crate::task_contents;
+use crate::work::backups::local::keep_snapshots;
+use crate::work::delivery::Explain;
 use anyhow::{Context, bail};
 use drover_api::agent::{CERTIFICATE_PATH, CONTENTS_PATH, SESSION_PATH, STREAMS_PATH, TRANSFERS_PATH};
 use drover_api::closures::LOOKUP_PATH;
@@ -25,8 +25,8 @@ use drover_consensus::{Consensus, Settings};
 use drover_core::leader::LaunchQueue;
 use drover_core::model::ids::AgentId;
 use drover_history::History;
-use drover_pki::client::{Body, full};
 use drover_pki::{Credentials, PeerIdentity, Role, tls};
+use drover_transport::client::{Body, full};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
@@ -164,7 +164,7 @@ async fn serve(
         })
     };
     until_stop(Box::pin(Arc::clone(&api.deliveries).run(explain)));
-    until_stop(Box::pin(http::notify_of_problems(Arc::clone(&api))));
+    until_stop(Box::pin(crate::work::problem_notices::notify_of_problems(Arc::clone(&api))));
     if let Some(socket) = socket {
         tracker.spawn(socket.run(Arc::clone(&api), stop.clone()));
     }

@@ -7,9 +7,9 @@ use crate::metrics;
 use drover_api::drover::TaskState;
 use drover_consensus::{Consensus, MemberRole};
 use drover_core::leader::LaunchQueue;
-use drover_core::model::agent::Reachability;
-use drover_core::model::job::RunState;
-use drover_core::model::resources::Scalars;
+use drover_core::model::cluster::agent::Reachability;
+use drover_core::model::jobs::job::RunState;
+use drover_core::model::tasks::resources::Scalars;
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
 use drover_telemetry::{Format, PROCESS, Samples, observe_process};
@@ -211,7 +211,7 @@ fn zeros(labels: &[&'static str]) -> BTreeMap<&'static str, u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::join_token::{JoinToken, NodeRole};
+    use drover_core::model::cluster::join_token::{JoinToken, NodeRole};
     use drover_core::state::Command;
 
     #[test]

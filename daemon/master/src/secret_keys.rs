@@ -4,20 +4,20 @@
 //! - A master whose state names a key that it lacks asks the others, until one has it.
 //! - Outside a rotation, the leader makes a new key only if the state names none, or if every voter has responded that it lacks that one. `apply` accepts only
 //!   one of two such keys.
-//! - The key of a [rotation](crate::rotation) must not reach a thief of the present authority. So it is only sent to pinned keys, and no
+//! - The key of a [rotation](crate::work::rotation) must not reach a thief of the present authority. So it is only sent to pinned keys, and no
 //!   master gives a key away before its state names it. By then it rejects that authority.
 //!
 //! All of that is one request of the cluster listener, [`KEYS_PATH`], which only masters may send.
 
 use data_encoding::BASE64;
 use drover_consensus::{Consensus, Member, MemberRole};
+use drover_core::model::cluster::secret::{SealedValue, SecretRef};
 use drover_core::model::ids::{SecretKeyId, SecretName};
-use drover_core::model::secret::{SealedValue, SecretRef};
 use drover_core::state::ClusterState;
 use drover_pki::Credentials;
-use drover_pki::client::{self, Body, ClusterClient, error_chain};
 use drover_pki::sealing::{self, SealingKey};
 use drover_pki::tls::Expect;
+use drover_transport::client::{self, Body, ClusterClient, error_chain};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;

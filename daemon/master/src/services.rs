@@ -466,8 +466,8 @@ mod tests {
     use super::*;
     use crate::rush::RUSH_AGENTS;
     use drover_core::decide::services::{Service, ServiceDefinition, Topic};
+    use drover_core::model::cluster::network::NetworkSettings;
     use drover_core::model::ids::AppId;
-    use drover_core::model::network::NetworkSettings;
     use futures_util::FutureExt;
     use serde_json::json;
 

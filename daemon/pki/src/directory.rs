@@ -149,12 +149,17 @@ pub(crate) struct StoredTrust {
 }
 
 /// Content of the files in an identity's directory.
-pub(crate) struct Content<'a> {
-    pub(crate) identity: &'a Identity,
-    pub(crate) ca_certificate_pem: &'a str,
-    pub(crate) authority_key_pem: Option<&'a str>,
-    pub(crate) certificate_pem: &'a str,
-    pub(crate) key_pem: &'a str,
+pub struct Content<'a> {
+    /// Who the node is.
+    pub identity: &'a Identity,
+    /// The certificate of the authority.
+    pub ca_certificate_pem: &'a str,
+    /// The key of the authority, which only masters have.
+    pub authority_key_pem: Option<&'a str>,
+    /// The certificate of the node.
+    pub certificate_pem: &'a str,
+    /// The key of the node.
+    pub key_pem: &'a str,
 }
 
 /// Directory of a role's identity, below a data directory.
@@ -271,7 +276,7 @@ pub(crate) fn new_master(cluster: Uuid, name: &str, advertise: &str) -> Identity
 }
 
 /// The error for a machine that already has an identity.
-pub(crate) fn exists_error(data_dir: &Path, existing: Identity) -> Error {
+pub fn exists_error(data_dir: &Path, existing: Identity) -> Error {
     Error::Exists { dir: data_dir.join(existing.role.to_string()), existing: Box::new(existing) }
 }
 
@@ -305,7 +310,7 @@ pub(crate) fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Erro
 }
 
 /// Writes a new identity. Fails if there is one.
-pub(crate) fn create(data_dir: &Path, content: &Content<'_>) -> Result<(), Error> {
+pub fn create(data_dir: &Path, content: &Content<'_>) -> Result<(), Error> {
     let dir = pki_dir(data_dir, content.identity.role);
     if let Some(existing) = identity(data_dir, content.identity.role)? {
         return Err(exists_error(data_dir, existing));
@@ -458,7 +463,7 @@ impl Credentials {
     }
 
     /// Changes the address of this node.
-    pub(crate) fn with_address(mut self, advertise: &str) -> Result<Self, Error> {
+    pub fn with_address(mut self, advertise: &str) -> Result<Self, Error> {
         self.update_identity(|identity| identity.advertise = Some(advertise.to_owned()))?;
         Ok(self)
     }

@@ -9,10 +9,7 @@
 //! `drover://<cluster>/<role>/<id>`, and both sides verify the peer's authority and this URI. So addresses can change, or
 //! belong to a tunnel, without making certificates invalid.
 //!
-//! Suggested reading order: [`identity`], [`authority`], [`directory`], [`trust`], [`token`], [`secrets`], [`tls`], [`client`], [`batch`], [`join`], [`backup`], [`sealing`], [`host_certificate`].
-//!
-//! Tasks: a [`client::ClusterClient`] starts a task for each connection, which handles its HTTP/2 protocol and stops with it.
-//! Nothing else here runs in the background.
+//! Suggested reading order: [`identity`], [`authority`], [`directory`], [`trust`], [`token`], [`secrets`], [`tls`], [`backup`], [`sealing`], [`host_certificate`].
 
 pub mod identity;
 
@@ -28,14 +25,8 @@ pub mod token;
 
 pub mod secrets;
 
-pub mod records;
 pub mod tls;
 
-pub mod client;
-
-pub mod batch;
-
-pub mod join;
 pub mod own_agent;
 
 pub mod backup;

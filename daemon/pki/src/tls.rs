@@ -42,7 +42,8 @@ impl ForwardedApi {
         [Self::Masters, Self::MesosAgent].into_iter().find(|api| connection.alpn_protocol() == Some(api.alpn()))
     }
 
-    pub(crate) fn alpn(self) -> &'static [u8] {
+    /// The name by which a client asks for it in the TLS handshake.
+    pub fn alpn(self) -> &'static [u8] {
         match self {
             Self::Masters => b"drover-api",
             Self::MesosAgent => b"drover-mesos-agent",

@@ -16,7 +16,7 @@
 //! The other files that these settings cover belong to root, and the kernel denies what the mount would: writing to `/proc/bus`, `irq`,
 //! `mtrr`, `latency_stats` and `sysrq-trigger`, and reading `/proc/kcore` and `kmsg`.
 
-use drover_core::model::sandbox::{KEPT_OF_SYSTEMD, OF_DROVER, SERVICES};
+use drover_core::model::tasks::sandbox::{KEPT_OF_SYSTEMD, OF_DROVER, SERVICES};
 use drover_core::node::unit::PropertyValue as V;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
@@ -194,7 +194,7 @@ fn look(path: &Path) -> Found {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::sandbox::{Manager, hide, resolve};
+    use drover_core::model::tasks::sandbox::{Manager, hide, resolve};
     use std::fs::{Permissions, create_dir_all, set_permissions, write};
     use std::os::unix::fs::{PermissionsExt, symlink};
 

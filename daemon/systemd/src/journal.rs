@@ -9,7 +9,7 @@
 
 use crate::journal_copies::Copies;
 use drover_core::model::ids::TaskId;
-use drover_core::model::sandbox::Manager;
+use drover_core::model::tasks::sandbox::Manager;
 use drover_core::model::time::Timestamp;
 use drover_core::node::unit::{
     FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK, FIELD_UNIT, JournalResult, is_fetch_unit,

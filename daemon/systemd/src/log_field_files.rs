@@ -1,7 +1,7 @@
 //! Removes the files in which journald finds the `LogExtraFields=` of units. systemd (at least 252 and 257) does not delete the
 //! file when it unloads the unit. The files are in memory: with one task per second they would take 400 MB a day.
 
-use drover_core::model::sandbox::Manager;
+use drover_core::model::tasks::sandbox::Manager;
 use drover_core::node::unit::{is_fetch_unit, is_unit_of_a_task};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};

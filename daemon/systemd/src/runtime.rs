@@ -4,7 +4,7 @@
 //! An environment file is written before its unit is started. systemd reads it then, and again when an operator restarts the
 //! unit. It is removed with the task.
 
-use drover_core::model::sandbox::{KEPT_OF_SYSTEMD, NOTIFY_SOCKET};
+use drover_core::model::tasks::sandbox::{KEPT_OF_SYSTEMD, NOTIFY_SOCKET};
 use drover_core::node::unit::{EnvironmentFile, NodeFacts, SKELETON};
 use std::collections::BTreeSet;
 use std::fs::{DirBuilder, OpenOptions, Permissions, create_dir_all, read_dir, remove_file, set_permissions};

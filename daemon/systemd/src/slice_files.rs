@@ -2,7 +2,7 @@
 //! never removes it.
 
 use crate::bus::{Error, Systemd};
-use drover_core::model::sandbox::Manager;
+use drover_core::model::tasks::sandbox::Manager;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 

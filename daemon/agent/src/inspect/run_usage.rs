@@ -2,7 +2,7 @@
 
 use crate::metrics;
 use drover_core::model::ids::TaskId;
-use drover_core::model::task::Usage;
+use drover_core::model::tasks::task::Usage;
 use drover_core::node::unit::{Ledger, NodeFacts, SYSTEMD_KEEPS_USAGE, counting_slice};
 use drover_systemd::cgroup::Tree;
 use drover_systemd::{Error, Systemd};

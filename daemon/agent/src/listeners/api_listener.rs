@@ -17,9 +17,9 @@ use crate::streams::StreamOpener;
 use anyhow::Context;
 use bytes::Bytes;
 use drover_api::drover::{PROBLEM_JSON, Problem, code};
-use drover_pki::client::{error_chain, full};
 use drover_pki::tls::ForwardedApi;
 use drover_systemd::kept_sockets;
+use drover_transport::client::{error_chain, full};
 use hyper::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::server::conn::http1;
 use hyper::{Response, StatusCode};
@@ -178,9 +178,9 @@ async fn reject(client: TcpStream, reason: String) {
 mod tests {
     use super::*;
     use crate::streams::StreamConnection;
-    use drover_pki::client::ClusterClient;
     use drover_pki::tls::{self, Expect};
     use drover_pki::{Credentials, Role, directory};
+    use drover_transport::client::ClusterClient;
     use tokio::io::AsyncReadExt;
     use tokio::sync::watch;
     use tokio_rustls::TlsAcceptor;

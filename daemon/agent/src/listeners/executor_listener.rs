@@ -10,16 +10,16 @@
 use crate::listeners::listening::{Responder, accept, serve};
 use crate::listeners::socket_owner::owners;
 use bytes::Bytes;
-use drover_api::mesos::Encoding;
-use drover_api::mesos::executor::{Request as ExecutorCall, decode_call, request as read_request};
-use drover_api::mesos::operator::MESOS_VERSION;
 use drover_core::model::ids::TaskId;
 use drover_core::node::unit::unit_name;
-use drover_pki::batch::batched;
-use drover_pki::client::{Body, error_chain, full};
-use drover_pki::records::one_per_chunk;
+use drover_mesos::Encoding;
+use drover_mesos::executor::{Request as ExecutorCall, decode_call, request as read_request};
+use drover_mesos::operator::MESOS_VERSION;
 use drover_systemd::cgroup::Tree;
 use drover_systemd::{Systemd, kept_sockets};
+use drover_transport::batch::batched;
+use drover_transport::client::{Body, error_chain, full};
+use drover_transport::records::one_per_chunk;
 use futures_util::FutureExt;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body as _, Incoming};
@@ -313,7 +313,7 @@ impl Connection {
             } else {
                 None
             };
-            Ok::<_, drover_pki::client::BodyError>((Limited::new(body, length).collect().await?.to_bytes(), room))
+            Ok::<_, drover_transport::client::BodyError>((Limited::new(body, length).collect().await?.to_bytes(), room))
         };
         match tokio::time::timeout(BODY_TIMEOUT, read).await {
             Ok(Ok(read)) => Ok(read),
@@ -410,7 +410,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (driver, mut requests) = mpsc::channel(4);
-        let state = drover_api::mesos::operator::state_of_agent(&crate::session::tests::info());
+        let state = drover_mesos::operator::state_of_agent(&crate::session::tests::info());
         tokio::spawn(run(listener, state.into(), driver, CancellationToken::new()));
         tokio::spawn(async move {
             while let Some(ExecutorRequest::Find { name, reply }) = requests.recv().await {

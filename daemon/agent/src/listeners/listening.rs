@@ -1,6 +1,6 @@
 //! What the agent's listeners share.
 
-use drover_pki::client::Body;
+use drover_transport::client::Body;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hyper::body::Incoming;

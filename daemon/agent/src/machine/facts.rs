@@ -3,8 +3,8 @@
 
 use crate::config::{AgentConfig, ResourceOverrides};
 use anyhow::Context;
-use drover_core::model::resources::{Pool, Pools, Ports, Scalars};
-use drover_core::model::sandbox::Manager;
+use drover_core::model::tasks::resources::{Pool, Pools, Ports, Scalars};
+use drover_core::model::tasks::sandbox::Manager;
 use std::path::{Path, PathBuf};
 
 /// The first systemd version in which users' state directories are no longer below their configuration.

@@ -4,8 +4,8 @@
 //! Each change becomes an entry in the masters' log. A port therefore counts as used or free only after two equal
 //! checks in a row, and changes are reported at most once in [`CHANGE_INTERVAL_MIN`].
 
-use drover_core::model::agent::UsedPorts;
-use drover_core::model::resources::{Pools, Ports};
+use drover_core::model::cluster::agent::UsedPorts;
+use drover_core::model::tasks::resources::{Pools, Ports};
 use drover_core::node::unit::Ledger;
 use drover_network::Protocol;
 use std::collections::BTreeSet;

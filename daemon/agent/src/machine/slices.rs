@@ -7,9 +7,9 @@ use drover_core::node::unit::{
     Ledger, NodeFacts, NodeMemory, ObservedUnit, SUMMED_PROPERTIES, SliceSettings, SliceSums, memory_shortage,
     task_slice_settings,
 };
-use drover_pki::client::error_chain;
 use drover_systemd::cgroup::{Tree, group_of_slice};
 use drover_systemd::{SliceFiles, Systemd};
+use drover_transport::client::error_chain;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

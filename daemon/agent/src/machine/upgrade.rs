@@ -9,14 +9,14 @@
 
 use crate::prepare::programs;
 use drover_api::agent::NodeReply;
-use drover_core::model::node_upgrade::{
+use drover_core::model::cluster::node_upgrade::{
     BootState, LOG_LINES_MAX, RUNS_COMMAND, SWITCHES_CLOSURE, UNIT, UpgradeOrder, UpgradeReport,
 };
-use drover_core::model::store_paths;
+use drover_core::model::tasks::store_paths;
 use drover_core::node::unit::PropertyValue as V;
 use drover_files::Durability;
-use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd, journal};
+use drover_transport::client::error_chain;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::io::{self, ErrorKind};

@@ -2,8 +2,8 @@
 //! only if that has changed: after an upgrade, or with another configuration.
 
 use drover_core::node::unit::{NETWORK_TARGET, PropertyValue, exec};
-use drover_pki::client::error_chain;
 use drover_systemd::{Error, Systemd};
+use drover_transport::client::error_chain;
 use itertools::Itertools;
 use std::fs;
 use std::os::unix::fs::MetadataExt;

@@ -4,10 +4,10 @@
 //! is reachable for the zone of its task, and for each scope in `reachableFrom`.
 
 use drover_core::decide::services::{InstanceState, Services};
-use drover_core::model::container::PortMapping;
+use drover_core::model::cluster::network::{self, Scope};
 use drover_core::model::ids::{AgentId, TaskId};
-use drover_core::model::network::{self, Scope};
-use drover_core::model::task::TaskSpec;
+use drover_core::model::tasks::container::PortMapping;
+use drover_core::model::tasks::task::TaskSpec;
 use drover_core::node::unit::{container_name, download_unit_name, slice_of};
 use drover_network::{Peer, Plan, Protocol, PublishedPort, Subnet, Task, Transport};
 use drover_systemd::cgroup::group_of_slice;
@@ -119,9 +119,9 @@ fn add_reachable(plan: &mut Plan, address: Ipv4Addr, scope: &Scope, reachable_fr
 mod tests {
     use super::*;
     use drover_core::decide::services::{AppName, NetworkPeer, ServiceNode, TaskAddress};
+    use drover_core::model::cluster::network::{ClusterNetwork, NetworkSettings};
     use drover_core::model::ids::{AppId, GroupId};
-    use drover_core::model::network::{ClusterNetwork, NetworkSettings};
-    use drover_core::model::task::{Program, Workload};
+    use drover_core::model::tasks::task::{Program, Workload};
     use drover_core::model::time::Timestamp;
 
     fn services() -> Services {

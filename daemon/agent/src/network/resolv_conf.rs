@@ -4,12 +4,12 @@ use super::hosts::Hosts;
 use super::plan::Tasks;
 use drover_core::decide::services::{Services, resolv_conf};
 use drover_core::model::ids::TaskId;
-use drover_core::model::task::TaskSpec;
+use drover_core::model::tasks::task::TaskSpec;
 use drover_core::node::unit::{
     HOSTS, NAMES, NAMES_FILES, NAMES_HOSTS, RESOLV_CONF, UnitPlan, mounted_names, names_directory, unit_name,
 };
-use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
+use drover_transport::client::error_chain;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};

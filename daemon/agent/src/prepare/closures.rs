@@ -12,7 +12,7 @@ use drover_api::closures::serve::{GREETING_BYTES, Requests, Responses};
 use drover_api::closures::{ARCHIVES_PATH, LIST_BYTES_MAX, LOOKUP_PATH, Paths, Piece, Splitter, references_first};
 use drover_api::drover::{ClosureOffer, PathInfo};
 use drover_core::node::unit::{FetchPlan, PropertyValue};
-use drover_pki::client::{Body, ClusterClient, error_chain, full};
+use drover_transport::client::{Body, ClusterClient, error_chain, full};
 use http_body_util::BodyExt;
 use hyper::{Request, StatusCode};
 use std::collections::HashSet;

@@ -6,18 +6,18 @@ mod covers;
 use crate::prepare::executable;
 use crate::streams::StreamOpener;
 use drover_api::agent::{CONTENTS_PATH, contents_of, split_contents};
-use drover_core::model::file::{FILE_BYTES_MAX, FileContent};
+use drover_core::model::cluster::secret::SecretRef;
 use drover_core::model::ids::{AgentId, TaskId};
-use drover_core::model::sandbox::Manager;
-use drover_core::model::secret::SecretRef;
-use drover_core::model::task::{TaskSpec, Workload};
+use drover_core::model::tasks::file::{FILE_BYTES_MAX, FileContent};
+use drover_core::model::tasks::sandbox::Manager;
+use drover_core::model::tasks::task::{TaskSpec, Workload};
 use drover_core::node::FetchOutcome;
 use drover_core::node::secret_variables::secret_variables;
 use drover_core::node::unit::{
     CONTENTS_FILES, CONTENTS_REGISTRY, CONTENTS_VARIABLES, CONTENTS_VIEW, ContentsPlan, Ledger, NodeFacts, container_name,
     has_contents, plan_contents,
 };
-use drover_pki::client::{error_chain, full};
+use drover_transport::client::{error_chain, full};
 use hyper::{Request, StatusCode};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};

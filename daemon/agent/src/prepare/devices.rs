@@ -3,7 +3,7 @@
 
 use crate::prepare::programs;
 use drover_core::model::ids::TaskId;
-use drover_core::model::sandbox::Manager;
+use drover_core::model::tasks::sandbox::Manager;
 use drover_core::node::unit::{NodeFacts, StartError, UnitPlan, device_properties, devices_unit_name, exec};
 use drover_systemd::Systemd;
 use itertools::Itertools;

@@ -7,14 +7,14 @@
 
 use crate::prepare::programs;
 use crate::prepare::store::{FetchLimits, run};
-use drover_core::model::download::{Download, Source};
+use drover_core::model::tasks::download::{Download, Source};
 use drover_core::node::FetchOutcome;
 use drover_core::node::unit::{
     ActiveState, DOWNLOAD_UNITS, DownloadPlan, Ledger, NodeFacts, Phase, PropertyValue, cache_owner, download_unit_name,
 };
 use drover_images::{CACHED_FILE, Digest, DownloadOrder, Limits, Settings};
-use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
+use drover_transport::client::error_chain;
 use itertools::Itertools;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use std::collections::BTreeSet;

@@ -3,7 +3,7 @@
 //!
 //! Only what is certain is reported: a task is not started after it.
 
-use drover_core::model::task::{Program, TaskSpec};
+use drover_core::model::tasks::task::{Program, TaskSpec};
 use drover_core::node::unit::StartError;
 use itertools::Itertools;
 use nix::errno::Errno;

@@ -14,17 +14,17 @@ pub use requests::PROGRESS_FILE;
 use crate::bridge::{self, BridgeConfig, NodeBridge, of_stopped_containers};
 use crate::prepare::programs;
 use crate::prepare::store::{FetchLimits, run};
-use drover_core::model::sandbox::{self, Manager};
-use drover_core::model::secret::SecretRef;
-use drover_core::model::task::{TaskSpec, TaskState};
+use drover_core::model::cluster::secret::SecretRef;
+use drover_core::model::tasks::sandbox::{self, Manager};
+use drover_core::model::tasks::task::{TaskSpec, TaskState};
 use drover_core::node::FetchOutcome;
 use drover_core::node::unit::{
     ImageFacts, Ledger, LedgerTask, NodeFacts, PropertyValue, PullPlan, SKELETON, UnitPlan, exec, uncovered_volumes,
 };
 use drover_files::Durability;
 use drover_images::{Digest, Image, Policy, Reference, Settings, Store};
-use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
+use drover_transport::client::error_chain;
 use itertools::Itertools;
 use requests::Requests;
 use serde::{Deserialize, Serialize};

@@ -2,8 +2,8 @@
 
 use crate::prober::output::Output;
 use drover_core::node::unit::PropertyValue;
-use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
+use drover_transport::client::error_chain;
 use itertools::Itertools;
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};

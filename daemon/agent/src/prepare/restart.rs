@@ -1,13 +1,13 @@
-//! Prepares the [restart](drover_core::model::restarts) of a task, so that it finds what a new task would find. Its unit has been unloaded.
+//! Prepares the [restart](drover_core::model::apps::restarts) of a task, so that it finds what a new task would find. Its unit has been unloaded.
 
 use crate::prepare::contents;
 use crate::prepare::images::Images;
 use drover_core::model::ids::TaskId;
-use drover_core::model::task::TaskSpec;
+use drover_core::model::tasks::task::TaskSpec;
 use drover_core::node::unit::{NodeFacts, container_name, sandbox_directory};
 use drover_images::Digest;
-use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
+use drover_transport::client::error_chain;
 
 /// The error is the reason why this start fails.
 pub(crate) async fn prepare(

@@ -15,14 +15,14 @@
 use super::closures::{Closures, ImportError};
 use crate::metrics;
 use drover_api::closures::serve::PROGRAMS;
-use drover_core::model::health::cut;
 use drover_core::model::ids::TaskId;
-use drover_core::model::sandbox::Manager;
-use drover_core::model::store_paths::{FETCH_TIMEOUT, StorePath};
+use drover_core::model::tasks::health::cut;
+use drover_core::model::tasks::sandbox::Manager;
+use drover_core::model::tasks::store_paths::{FETCH_TIMEOUT, StorePath};
 use drover_core::node::FetchOutcome;
 use drover_core::node::unit::{FetchPlan, ObservedUnit, PropertyValue, StartError};
-use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd, journal, journald};
+use drover_transport::client::error_chain;
 use itertools::Itertools;
 use std::collections::{BTreeSet, HashMap};
 use std::fs::{DirBuilder, File, TryLockError};
@@ -364,7 +364,7 @@ fn summarize(lines: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::store_paths::in_text;
+    use drover_core::model::tasks::store_paths::in_text;
     use futures_util::FutureExt;
     use std::fs::{Permissions, create_dir, set_permissions};
     use std::os::unix::fs::PermissionsExt;

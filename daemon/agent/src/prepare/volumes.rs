@@ -24,16 +24,16 @@ use crate::freezes::Freezes;
 use crate::prepare::programs;
 use drover_api::agent::{NodeReply, VolumeUsage};
 use drover_core::model::ids::{TaskId, VolumeId};
-use drover_core::model::sandbox::Manager;
-use drover_core::model::task::TaskSpec;
+use drover_core::model::tasks::sandbox::Manager;
+use drover_core::model::tasks::task::TaskSpec;
 use drover_core::node::unit::{
     LastingName, Ledger, NodeFacts, PlannedVolume, PropertyValue, StartError, UnitPlan, VIEWS, VolumeRecord, container_name,
     disk_limit, exec, is_volume_id, planned_scratch, planned_volumes, real_sandbox, views_directory, volume_path,
     volume_unit_names, volumes_directory,
 };
 use drover_images::Digest;
-use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
+use drover_transport::client::error_chain;
 use itertools::Itertools;
 use meter::Meter;
 use std::collections::{HashMap, HashSet};

@@ -4,16 +4,16 @@
 
 use super::output::Output;
 use crate::companion::{Companion, RunningTask};
-use drover_core::model::health::{ProbeReport, ProbeResult};
-use drover_core::model::task::{Program, TaskSpec};
+use drover_core::model::tasks::health::{ProbeReport, ProbeResult};
+use drover_core::model::tasks::task::{Program, TaskSpec};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::node::ProbeRequest;
 use drover_core::node::unit::{
     EXIT_CREDENTIALS, EXIT_NOT_FOUND, NodeFacts, ObservedUnit, PropertyValue, StartError, check_unit_name, container_name,
     missing_program_hint,
 };
-use drover_pki::client::error_chain;
 use drover_systemd::{Error, RunResult, Systemd};
+use drover_transport::client::error_chain;
 use nix::sys::signal::Signal;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
@@ -149,8 +149,8 @@ fn result_of(unit: &ObservedUnit, has_credentials: bool) -> ProbeResult {
 mod tests {
     use super::*;
     use crate::prober::tests::{facts, request, spec};
-    use drover_core::model::health::Probe;
     use drover_core::model::ids::TaskId;
+    use drover_core::model::tasks::health::Probe;
     use drover_core::node::unit::{ActiveState, UnitsPerSlice, plan};
 
     fn command(user: Option<&str>) -> Command {

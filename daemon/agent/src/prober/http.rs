@@ -2,8 +2,8 @@
 //! All share one TLS configuration.
 
 use bytes::Bytes;
-use drover_core::model::health::{BODY_BYTES_MAX, HttpRequest, ProbeResult, Response};
-use drover_pki::client::error_chain;
+use drover_core::model::tasks::health::{BODY_BYTES_MAX, HttpRequest, ProbeResult, Response};
+use drover_transport::client::error_chain;
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1;
 use hyper::header::{ACCEPT, CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};

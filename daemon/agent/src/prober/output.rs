@@ -1,6 +1,6 @@
 //! The output of a command probe, or of another short unit. It goes through a pipe, so that a command that passes leaves nothing in the journal.
 
-use drover_core::model::health::BODY_BYTES_MAX;
+use drover_core::model::tasks::health::BODY_BYTES_MAX;
 use nix::sys::stat::{Mode, fchmod};
 use std::convert::Infallible;
 use std::io::{self, PipeWriter};

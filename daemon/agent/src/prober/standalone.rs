@@ -1,10 +1,10 @@
 //! Runs the prober without an agent, for `./bench probes` and tests.
 
 use super::Prober;
-use drover_core::model::health::{AddressKind, Checks, Endpoint, Health, HealthCheck, HttpRequest, PortRef, Probe};
+use drover_core::model::cluster::permissions::Permissions;
 use drover_core::model::ids::{AppId, TaskId};
-use drover_core::model::permissions::Permissions;
-use drover_core::model::task::{Program, Reason, TaskSpec, TaskState, TaskStatus, Workload};
+use drover_core::model::tasks::health::{AddressKind, Checks, Endpoint, Health, HealthCheck, HttpRequest, PortRef, Probe};
+use drover_core::model::tasks::task::{Program, Reason, TaskSpec, TaskState, TaskStatus, Workload};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::node::unit::{Ledger, LedgerTask, NodeFacts, Phase};
 use std::collections::BTreeMap;

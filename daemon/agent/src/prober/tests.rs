@@ -1,7 +1,7 @@
 use super::standalone::ledger;
 pub(super) use super::standalone::{facts, spec};
 use super::*;
-use drover_core::model::health::{AddressKind, HttpRequest, Response, Verdict};
+use drover_core::model::tasks::health::{AddressKind, HttpRequest, Response, Verdict};
 use drover_core::model::time::Millis;
 use std::net::Ipv4Addr;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};

@@ -8,8 +8,8 @@
 //! | 424 | the same, if the master lacks a key that it may be about to get from another |
 //! | any other | none; the agent tries again |
 
-use drover_core::model::file::FileContent;
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::tasks::file::FileContent;
+use drover_core::model::tasks::task_options::TaskOptions;
 
 /// Path of the request.
 pub const CONTENTS_PATH: &str = "/agent/v1/contents";

@@ -6,7 +6,7 @@ use crate::members::Search;
 use crate::read::{Dialect, Reading};
 use crate::template::network::NetworkMode;
 use drover_core::model::ids::JobName;
-use drover_core::model::job::Job;
+use drover_core::model::jobs::job::Job;
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterVersion;
 use serde_json::Value;

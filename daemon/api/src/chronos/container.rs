@@ -5,9 +5,9 @@ use crate::container::{HOST_VOLUMES_ONLY, ParameterView, VolumeView, is_writable
 use crate::read::JsonField;
 use crate::template::network::{CLUSTER_NETWORK, NetworkMode};
 use crate::template::secrets::RefView;
-use drover_core::model::container::{ContainerOptions, HostVolume, Network};
-use drover_core::model::image::{Container, ContainerKind, ImageSource};
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::tasks::container::{ContainerOptions, HostVolume, Network};
+use drover_core::model::tasks::image::{Container, ContainerKind, ImageSource};
+use drover_core::model::tasks::task_options::TaskOptions;
 use itertools::Itertools;
 use serde::Serialize;
 

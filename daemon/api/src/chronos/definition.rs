@@ -9,16 +9,16 @@ use crate::read::{Dialect, JsonField, Reading};
 use crate::template::network::NetworkMode;
 use crate::template::{SECONDS_MAX, SharedMembers, backup, system};
 use drover_core::model::ids::{GroupId, JobName};
-use drover_core::model::job::{
+use drover_core::model::jobs::job::{
     EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger,
 };
-use drover_core::model::job_policies::{Policies, SCHEDULES_MAX};
-use drover_core::model::kernel_limits::{self, TooLarge};
-use drover_core::model::run_spec::largest_spec;
-use drover_core::model::schedule::{self, Part, Schedule};
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::jobs::job_policies::{Policies, SCHEDULES_MAX};
+use drover_core::model::jobs::schedule::{self, Part, Schedule};
+use drover_core::model::tasks::kernel_limits::{self, TooLarge};
+use drover_core::model::tasks::run_spec::largest_spec;
+use drover_core::model::tasks::task_options::TaskOptions;
+use drover_core::model::tasks::{sandbox, store_paths};
 use drover_core::model::time::{Millis, Timestamp};
-use drover_core::model::{sandbox, store_paths};
 use itertools::Itertools;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,11 +4,11 @@ use super::error::ValidationErrors;
 use crate::container::check;
 use crate::read::{Dialect, JsonField};
 use crate::template::network::{self, NEEDS_IMAGE, NetworkMode};
-use drover_core::model::container::Network;
+use drover_core::model::cluster::network::ClusterNetwork;
 use drover_core::model::ids::GroupId;
-use drover_core::model::image::Container;
-use drover_core::model::network::ClusterNetwork;
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::tasks::container::Network;
+use drover_core::model::tasks::image::Container;
+use drover_core::model::tasks::task_options::TaskOptions;
 use std::collections::BTreeMap;
 
 /// Sets the network of the job `at`, and validates its container. `before`: the network of the job that it replaces.

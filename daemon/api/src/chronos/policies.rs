@@ -4,10 +4,10 @@
 use crate::read::JsonField;
 use crate::units::period;
 use crate::validation::ValidationErrors;
-use drover_core::model::app::Constraint;
+use drover_core::model::apps::app::Constraint;
 use drover_core::model::ids::JobName;
-use drover_core::model::job::{Job, Trigger};
-use drover_core::model::job_policies::{
+use drover_core::model::jobs::job::{Job, Trigger};
+use drover_core::model::jobs::job_policies::{
     LATENESS_MIN, MISSED_MAX, Missed, Overlap, POOL_NAME_BYTES_MAX, POOLS_MAX, Policies, RunOn, SPREAD_MAX,
 };
 use drover_core::model::time::Millis;

@@ -2,9 +2,9 @@
 
 use super::shown;
 use drover_core::model::ids::JobName;
-use drover_core::model::job::{Run, RunState, Trigger};
-use drover_core::model::run_spec::task_id;
-use drover_core::model::task::TaskState;
+use drover_core::model::jobs::job::{Run, RunState, Trigger};
+use drover_core::model::tasks::run_spec::task_id;
+use drover_core::model::tasks::task::TaskState;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::requests::job_change::parents_of;
 use drover_core::state::{ClusterState, JobEntry};

@@ -3,8 +3,8 @@
 use super::*;
 use drover_core::decide::runs;
 use drover_core::model::ids::{JobName, RunId};
-use drover_core::model::job::{Cause, Job, JobRecord, Run, RunState, Trigger};
-use drover_core::model::task::{Program, TaskState};
+use drover_core::model::jobs::job::{Cause, Job, JobRecord, Run, RunState, Trigger};
+use drover_core::model::tasks::task::{Program, TaskState};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::requests::job_change::{DefinitionRules, plan_put};
 use drover_core::state::{ClusterState, JobEntry};
@@ -45,7 +45,7 @@ fn only_a_shell_command_replaces_the_entry_point_of_an_image() {
         document["container"] = json!({"type": "docker", "image": "alpine"});
         let mut state = state(&[document]);
         let entry = entry_mut(&mut state, "a");
-        let image = drover_core::model::run_spec::largest_spec(&entry.job).image.unwrap();
+        let image = drover_core::model::tasks::run_spec::largest_spec(&entry.job).image.unwrap();
         assert_eq!(image.arguments, words);
         assert_eq!(image.replaces_entrypoint, replaces_entrypoint, "{words:?}");
         let again = scheduled(serde_json::to_value(shown::job(entry, Version::Three)).unwrap());
@@ -439,7 +439,7 @@ fn summaries_and_graphs() {
     (entry_mut(&mut state, "a").record.last_success, entry_mut(&mut state, "a").record.last_error) = (Some(NOW), Some(NOW));
     entry_mut(&mut state, "b").record.last_success = Some(NOW);
     let mut live = ended("a", 0, 0, TaskState::Finished);
-    live.state = RunState::Active { task: drover_core::model::run_spec::task_id(&live) };
+    live.state = RunState::Active { task: drover_core::model::tasks::run_spec::task_id(&live) };
     state.runs.insert(live.id.clone(), live);
     assert_eq!(
         serde_json::to_string(&summary(&state)).unwrap(),

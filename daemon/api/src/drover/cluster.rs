@@ -1,7 +1,8 @@
 //! The cluster as a whole: its status, nodes, masters and join tokens.
 
 use super::{ApiVersion, FileSystem, ListCounts, NodeCordon, Pressure, Time, Use, Warning, is_zero};
-use drover_core::model::{agent, resources};
+use drover_core::model::cluster::agent;
+use drover_core::model::tasks::resources;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -637,7 +638,7 @@ pub struct UnusedToken {
 impl UnusedToken {
     /// Whether it neither expires nor is used up, as those of `drover cluster secrets`.
     pub fn is_permanent(&self) -> bool {
-        self.expires_at == drover_core::model::join_token::JoinToken::NEVER.into()
+        self.expires_at == drover_core::model::cluster::join_token::JoinToken::NEVER.into()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Cordoned and draining nodes.
 
 use super::{ApiVersion, Time, is_zero};
-use drover_core::model::agent::Agent;
+use drover_core::model::cluster::agent::Agent;
 use serde::{Deserialize, Serialize};
 
 /// Set for a node on which nothing is launched because an operator has requested that.

@@ -4,12 +4,12 @@ use super::task::has_quit;
 use super::{ApiVersion, NodeState, Run, RunState, Skipped, TaskHealth, TaskState, Time, health_cause, termination_message};
 use crate::units::count;
 use drover_core::model::event::EventKind;
-use drover_core::model::exec::ExecUse;
 use drover_core::model::ids::FrameworkId;
-use drover_core::model::task;
-use drover_core::model::volume::VolumeOwner;
-use drover_core::model::volume_change::VolumeEvent;
-use drover_core::model::volume_transfer::Phase;
+use drover_core::model::tasks::exec::ExecUse;
+use drover_core::model::tasks::task;
+use drover_core::model::volumes::volume::VolumeOwner;
+use drover_core::model::volumes::volume_change::VolumeEvent;
+use drover_core::model::volumes::volume_transfer::Phase;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
@@ -334,7 +334,7 @@ impl Event {
             EventKind::OneOffQueued { app, task, program } => {
                 (view.kind, view.state) = (EventType::ExecOpened, Some("run".to_owned()));
                 (view.app, view.task) = (Some(app.to_string()), Some(task.to_string()));
-                view.command = Some(drover_core::model::exec::shortened(&match program {
+                view.command = Some(drover_core::model::tasks::exec::shortened(&match program {
                     task::Program::Shell(line) => line.clone(),
                     task::Program::Argv(words) => shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default(),
                 }));
@@ -422,7 +422,7 @@ impl Event {
         self.framework = Some(framework.to_string());
     }
 
-    fn set_deployment(&mut self, kind: EventType, deployment: &drover_core::model::deployment::Deployment) {
+    fn set_deployment(&mut self, kind: EventType, deployment: &drover_core::model::apps::deployment::Deployment) {
         self.kind = kind;
         self.deployment = Some(deployment.id.to_string());
         let apps: Vec<&str> = deployment.apps().into_iter().map(|app| app.as_str()).collect_vec();
@@ -441,7 +441,7 @@ fn as_secret<S: serde::Serializer>(value: &Option<String>, serializer: S) -> Res
 mod tests {
     use super::*;
     use drover_core::model::ids::{JobName, RunId, TaskId};
-    use drover_core::model::job;
+    use drover_core::model::jobs::job;
     use drover_core::model::time::Timestamp;
     use serde_json::json;
 

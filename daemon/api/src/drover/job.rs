@@ -1,7 +1,8 @@
 //! Jobs in lists, and their runs.
 
 use super::{ApiVersion, ExitStatus, ListCounts, Repair, RepairKind, TaskState, Time};
-use drover_core::model::{job, run_spec, task};
+use drover_core::model::jobs::job;
+use drover_core::model::tasks::{run_spec, task};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 

@@ -98,7 +98,7 @@ pub struct LogEntry {
     /// Text of the entry.
     pub message: String,
     /// What the program wrote, if that is not UTF-8, so that `message` has replacement characters. In JSON it is base64.
-    #[serde(default, with = "crate::mesos::json::OptionalBase64", skip_serializing_if = "Option::is_none")]
+    #[serde(default, with = "crate::base64::OptionalBase64", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub bytes: Option<Vec<u8>>,
     /// journald split a long line here; the next entry of this process continues it.

@@ -1,7 +1,7 @@
 //! One-off tasks of an app: its `beforeDeploy`, and the commands of `drover apps run`.
 
 use super::{ApiVersion, ExitStatus, TaskState, Time};
-use drover_core::model::one_off::{self, OneOffKind, OneOffState};
+use drover_core::model::apps::one_off::{self, OneOffKind, OneOffState};
 use serde::{Deserialize, Serialize};
 
 /// Body of `POST /one-offs/{id}`. It has `cmd` or `args`.

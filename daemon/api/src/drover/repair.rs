@@ -5,7 +5,7 @@
 
 use super::{ApiVersion, Time};
 use drover_core::model::ids::JobName;
-use drover_core::model::repair::{self, RepairEnd};
+use drover_core::model::jobs::repair::{self, RepairEnd};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! What a task may use above its reservation, in the form of a definition's `resourceLimits`.
 
-use drover_core::model::resource_limits::{self, UNLIMITED};
+use drover_core::model::tasks::resource_limits::{self, UNLIMITED};
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
 

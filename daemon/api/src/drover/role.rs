@@ -2,9 +2,9 @@
 
 use super::{ApiVersion, Resources, ValidationError};
 use crate::quota;
+use drover_core::model::frameworks::quota::{Limit, Quota, QuotaResource};
 use drover_core::model::ids;
-use drover_core::model::quota::{Limit, Quota, QuotaResource};
-use drover_core::model::resources::{ResourceName, Scalars};
+use drover_core::model::tasks::resources::{ResourceName, Scalars};
 use drover_core::requests::role_change::{RoleChange, RoleField};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

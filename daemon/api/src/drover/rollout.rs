@@ -2,8 +2,8 @@
 
 use super::{ApiVersion, Time};
 use drover_core::decide::rollout_steps::due_at;
-use drover_core::model::one_off::OneOffState;
-use drover_core::model::rollout::{NOT_UPDATED, RolloutPhase};
+use drover_core::model::apps::one_off::OneOffState;
+use drover_core::model::apps::rollout::{NOT_UPDATED, RolloutPhase};
 use drover_core::state::AppRecord;
 use serde::{Deserialize, Serialize};
 
@@ -112,8 +112,9 @@ impl RolloutStatus {
                 ));
             }
             Some(own) => {
-                let is_earlier =
-                    |one: &&drover_core::model::one_off::OneOff| one.kind == own.kind && one.task != own.task && one.has_task();
+                let is_earlier = |one: &&drover_core::model::apps::one_off::OneOff| {
+                    one.kind == own.kind && one.task != own.task && one.has_task()
+                };
                 let why = match record.one_offs.iter().find(is_earlier).map(|one| &one.task) {
                     Some(task) => format!("waits for that of an earlier version, which `drover tasks stop {task}` ends"),
                     None => "has not started yet".to_owned(),

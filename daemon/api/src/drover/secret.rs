@@ -114,7 +114,7 @@ impl SecretItem {
 
 impl SecretValue {
     /// Largest value, in bytes.
-    pub const BYTES_MAX: usize = drover_core::model::secret::VALUE_BYTES_MAX;
+    pub const BYTES_MAX: usize = drover_core::model::cluster::secret::VALUE_BYTES_MAX;
 
     /// The request for these bytes.
     pub fn of(bytes: &[u8]) -> Self {

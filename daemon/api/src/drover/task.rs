@@ -1,8 +1,8 @@
 //! Tasks: the units that run, or may still run.
 
 use super::{Amounts, ApiVersion, ListCounts, ResourceLimits, Time, Use};
-use drover_core::model::health::Verdict;
-use drover_core::model::task;
+use drover_core::model::tasks::health::Verdict;
+use drover_core::model::tasks::task;
 use serde::{Deserialize, Serialize};
 
 /// Response of `GET /tasks`.
@@ -286,7 +286,7 @@ pub struct Stopped {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
-#[allow(missing_docs, reason = "drover_core::model::task::TaskState documents them")]
+#[allow(missing_docs, reason = "drover_core::model::tasks::task::TaskState documents them")]
 pub enum TaskState {
     Staging,
     Starting,

@@ -1,7 +1,7 @@
 //! The upgrade of machines in waves.
 
 use super::{ApiVersion, Time};
-use drover_core::model::node_upgrade::{self as record, BootState, Reboot};
+use drover_core::model::cluster::node_upgrade::{self as record, BootState, Reboot};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 //! out; they are not zero.
 
 use super::{ApiVersion, Time};
-use drover_core::model::resources;
+use drover_core::model::tasks::resources;
 use serde::{Deserialize, Serialize};
 
 /// CPUs and memory.

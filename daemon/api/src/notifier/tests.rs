@@ -1,7 +1,7 @@
 use super::*;
 use crate::secret::reveal;
 use crate::{chronos, v2};
-use drover_core::model::job::JobRecord;
+use drover_core::model::jobs::job::JobRecord;
 use drover_core::state::JobEntry;
 use serde_json::json;
 

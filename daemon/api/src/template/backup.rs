@@ -3,10 +3,10 @@
 use crate::read::JsonField;
 use crate::units;
 use crate::validation::ValidationErrors;
-use drover_core::model::backup::{BackupPolicy, Keep};
-use drover_core::model::schedule::{self, Schedule};
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::jobs::schedule::{self, Schedule};
+use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::model::time::{Millis, Timestamp};
+use drover_core::model::volumes::backup::{BackupPolicy, Keep};
 use serde::Serialize;
 use serde_json::Value;
 use std::ops::RangeInclusive;
@@ -170,7 +170,7 @@ fn duration(at: &JsonField<'_>, range: RangeInclusive<Millis>, rule: &str, error
 mod tests {
     use super::*;
     use crate::read::{Dialect, Reading};
-    use drover_core::model::volume::VolumeRequest;
+    use drover_core::model::volumes::volume::VolumeRequest;
     use serde_json::json;
 
     /// What the API shows, or the errors.

@@ -2,8 +2,8 @@
 
 use crate::read::JsonField;
 use crate::validation::ValidationErrors;
-use drover_core::model::app::{Constraint, Operator};
-use drover_core::model::constraint;
+use drover_core::model::apps::app::{Constraint, Operator};
+use drover_core::model::tasks::constraint;
 use itertools::Itertools;
 
 /// Most constraints of an app or job. Each may be a regular expression, which takes milliseconds to compile.

@@ -3,8 +3,8 @@
 use crate::read::JsonField;
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
-use drover_core::model::download::{DOWNLOADS_MAX, Download, DownloadPart};
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::tasks::download::{DOWNLOADS_MAX, Download, DownloadPart};
+use drover_core::model::tasks::task_options::TaskOptions;
 use itertools::Itertools;
 use serde::Serialize;
 

@@ -5,12 +5,12 @@ use crate::files::{FILES_MAX, MODE_DEFAULT, check_sum, decode, hash_of, mode_of}
 use crate::read::JsonField;
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
-use drover_core::model::file::{FileContent, PATH_BYTES_MAX, TaskFile};
+use drover_core::model::cluster::permissions::is_within;
 use drover_core::model::ids::ContentHash;
-use drover_core::model::image::Container;
-use drover_core::model::permissions::is_within;
-use drover_core::model::secret_template::TEMPLATE_BYTES_MAX;
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::tasks::file::{FileContent, PATH_BYTES_MAX, TaskFile};
+use drover_core::model::tasks::image::Container;
+use drover_core::model::tasks::secret_template::TEMPLATE_BYTES_MAX;
+use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::node::unit::check_file_path;
 use itertools::Itertools;
 use serde::Serialize;

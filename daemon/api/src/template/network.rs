@@ -2,17 +2,17 @@
 
 use crate::read::JsonField;
 use crate::validation::ValidationErrors;
-use drover_core::model::container::{ContainerOptions, Network, PortMapping};
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
+use drover_core::model::cluster::network::{ClusterNetwork, REACHABLE_FROM_MAX, Scope};
 use drover_core::model::ids::GroupId;
-use drover_core::model::image::Container;
-use drover_core::model::network::{ClusterNetwork, REACHABLE_FROM_MAX, Scope};
-use drover_core::model::sandbox;
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::tasks::container::{ContainerOptions, Network, PortMapping};
+use drover_core::model::tasks::image::Container;
+use drover_core::model::tasks::sandbox;
+use drover_core::model::tasks::task_options::TaskOptions;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The name of the cluster network, for the APIs in which networks have names. In a request, every name means it.
-pub(crate) const CLUSTER_NETWORK: &str = "cluster";
+pub const CLUSTER_NETWORK: &str = "cluster";
 
 /// A network, without its ports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,6 +109,6 @@ pub(crate) fn complete(
 }
 
 /// The options to validate for a task on the cluster network: the rules for ports and parameters are those of a bridge.
-pub(crate) fn as_on_bridge(options: Option<&ContainerOptions>, mappings: &[PortMapping]) -> ContainerOptions {
+pub fn as_on_bridge(options: Option<&ContainerOptions>, mappings: &[PortMapping]) -> ContainerOptions {
     ContainerOptions { network: Network::Bridge(mappings.to_vec()), ..options.cloned().unwrap_or_default() }
 }

@@ -4,8 +4,8 @@ use super::program;
 use crate::read::{Dialect, JsonField, Reading};
 use crate::units::period;
 use crate::validation::ValidationErrors;
-use drover_core::model::one_off::{OneOffCommand, TIMEOUT_DEFAULT};
-use drover_core::model::task::Program;
+use drover_core::model::apps::one_off::{OneOffCommand, TIMEOUT_DEFAULT};
+use drover_core::model::tasks::task::Program;
 use serde::Serialize;
 
 /// Most bytes of a command, with one more for each argument. Queued ones are replicated, and no size of the state counts them.

@@ -8,12 +8,12 @@ use crate::drover::resource_limits::ResourceLimits;
 use crate::read::{Field, JsonField, set};
 use crate::schema::parts::{self, boolean, list};
 use crate::validation::ValidationErrors;
-use drover_core::model::app::App;
+use drover_core::model::apps::app::App;
+use drover_core::model::cluster::network::Scope;
 use drover_core::model::ids::{AppId, GroupId};
-use drover_core::model::network::Scope;
-use drover_core::model::resources::Scalars;
-use drover_core::model::task_options::TaskOptions;
-use drover_core::model::template::Template;
+use drover_core::model::tasks::resources::Scalars;
+use drover_core::model::tasks::task_options::TaskOptions;
+use drover_core::model::tasks::template::Template;
 use itertools::Itertools;
 use serde::Serialize;
 

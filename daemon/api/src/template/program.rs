@@ -2,9 +2,9 @@
 
 use crate::read::JsonField;
 use crate::validation::{NO_PROGRAM, ValidationErrors};
-use drover_core::model::kernel_limits;
-use drover_core::model::run_spec::with_arguments;
-use drover_core::model::task::Program;
+use drover_core::model::tasks::kernel_limits;
+use drover_core::model::tasks::run_spec::with_arguments;
+use drover_core::model::tasks::task::Program;
 use itertools::Itertools;
 
 /// Longest argument, in bytes: the kernel accepts 128 KiB (`MAX_ARG_STRLEN`), including the final zero byte.

@@ -2,17 +2,17 @@
 
 use crate::read::JsonField;
 use crate::validation::ValidationErrors;
-use drover_core::model::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS};
-use drover_core::model::resource_limits::{ResourceLimits, UNLIMITED};
-use drover_core::model::resources::Scalars;
+use drover_core::model::tasks::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS};
+use drover_core::model::tasks::resource_limits::{ResourceLimits, UNLIMITED};
+use drover_core::model::tasks::resources::Scalars;
 use itertools::Itertools;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// Most CPUs of a task.
-pub(crate) const CPUS_MAX: f64 = 1_000_000.0;
+pub const CPUS_MAX: f64 = 1_000_000.0;
 /// Most memory or disk of a task, in MiB: one pebibyte.
-pub(crate) const MEBIBYTES_MAX: f64 = 1_073_741_824.0;
+pub const MEBIBYTES_MAX: f64 = 1_073_741_824.0;
 const MEBIBYTE: u32 = 1 << 20;
 
 /// Memory of an app that is defined with 0 MiB, which means "no limit" in Mesos.

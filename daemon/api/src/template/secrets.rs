@@ -5,9 +5,9 @@
 use crate::read::{JsonField, SecretScope};
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
+use drover_core::model::cluster::secret::SecretRef;
 use drover_core::model::ids::{GroupId, SecretName};
-use drover_core::model::secret::SecretRef;
-use drover_core::model::secret_template::{Part, SecretTemplate, SecretVariable, TEMPLATE_BYTES_MAX, parts};
+use drover_core::model::tasks::secret_template::{Part, SecretTemplate, SecretVariable, TEMPLATE_BYTES_MAX, parts};
 use serde::Serialize;
 use std::collections::BTreeMap;
 

@@ -2,19 +2,19 @@
 
 use crate::read::JsonField;
 use crate::validation::ValidationErrors;
-use drover_core::model::app::App;
-use drover_core::model::container::Network;
+use drover_core::model::apps::app::App;
+use drover_core::model::cluster::permissions::overlaps;
 use drover_core::model::ids::{AppId, GroupId};
-use drover_core::model::image::{Container, ContainerKind, SANDBOX};
-use drover_core::model::job::Job;
-use drover_core::model::permissions::overlaps;
-use drover_core::model::resources::Scalars;
-use drover_core::model::store_paths::is_whole_path;
-use drover_core::model::system::{STATE_DIRECTORY, Service, is_variable_name, service_name};
-use drover_core::model::task::Program;
-use drover_core::model::template::Template;
+use drover_core::model::jobs::job::Job;
+use drover_core::model::tasks::container::Network;
+use drover_core::model::tasks::image::{Container, ContainerKind, SANDBOX};
+use drover_core::model::tasks::resources::Scalars;
+use drover_core::model::tasks::store_paths::is_whole_path;
+use drover_core::model::tasks::system::{STATE_DIRECTORY, Service, is_variable_name, service_name};
+use drover_core::model::tasks::task::Program;
+use drover_core::model::tasks::template::Template;
 use drover_core::model::time::Millis;
-use drover_core::model::volume::VolumeRequest;
+use drover_core::model::volumes::volume::VolumeRequest;
 use std::collections::BTreeMap;
 
 const MEM_BYTES: u64 = 512 << 20;

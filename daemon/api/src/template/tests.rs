@@ -4,7 +4,7 @@ use crate::chronos::{self, Kind};
 use crate::members::Search;
 use crate::v2::definition::{self, AppUpdate, Mode};
 use crate::validation::ValidationErrors;
-use drover_core::model::job::Job;
+use drover_core::model::jobs::job::Job;
 use drover_core::model::time::Timestamp;
 use serde_json::{Value, json};
 
@@ -85,7 +85,10 @@ fn limits_and_devices_are_read_and_shown_for_apps_and_jobs() {
             assert_eq!(shown, json!({"resourceLimits": limits, "devices": ["dri", {"name": "fpga", "count": 2}, "fuse"]}));
             let room = template.room();
             assert_eq!((room.cpus_milli, room.mem_bytes, room.gpus), (1000, 128 << 20, 2), "placement counts the reservation");
-            assert_eq!(drover_core::model::device::named_in(&room).collect::<Vec<_>>(), [("dri", 1), ("fpga", 2), ("fuse", 1)]);
+            assert_eq!(
+                drover_core::model::tasks::device::named_in(&room).collect::<Vec<_>>(),
+                [("dri", 1), ("fpga", 2), ("fuse", 1)]
+            );
             assert_eq!(template.feature().version(), 12);
         }
     }
@@ -227,7 +230,7 @@ fn an_update_keeps_the_limits_and_devices_that_it_does_not_name() {
     let members = json!({"cmd": "x", "resourceLimits": {"mem": 256}, "gpus": 1, "devices": ["fuse"]});
     let before = drover_core::state::JobEntry { job: job(&members).unwrap(), record: Default::default() };
     let Ok(AppUpdate::Definition(current)) = app(&members) else { panic!() };
-    let describe = |template: drover_core::model::template::Template<'_>| {
+    let describe = |template: drover_core::model::tasks::template::Template<'_>| {
         (template.options.limits.mem_bytes, template.resources.gpus, template.options.devices.len())
     };
     for (members, expect) in [

@@ -4,11 +4,11 @@
 use crate::read::JsonField;
 use crate::units;
 use crate::validation::ValidationErrors;
+use drover_core::model::apps::sidecar::Mount;
+use drover_core::model::cluster::permissions::{is_within, overlaps};
 use drover_core::model::ids::{GroupId, JobName};
-use drover_core::model::image::Container;
-use drover_core::model::permissions::{is_within, overlaps};
-use drover_core::model::sidecar::Mount;
-use drover_core::model::volume::{REQUESTS_MAX, VolumeOwner, VolumeRequest};
+use drover_core::model::tasks::image::Container;
+use drover_core::model::volumes::volume::{REQUESTS_MAX, VolumeOwner, VolumeRequest};
 use drover_core::node::unit::check_volume_path;
 use itertools::Itertools;
 use serde::Serialize;

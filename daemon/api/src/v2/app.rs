@@ -19,10 +19,10 @@ use crate::template::network::NetworkMode;
 use crate::template::options::OptionsView;
 use crate::template::secrets::ValueView;
 use drover_core::decide::settling::{self, Settling};
-use drover_core::model::app::{self, KillSelection};
+use drover_core::model::apps::app::{self, KillSelection};
+use drover_core::model::apps::instance::Instance;
 use drover_core::model::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
-use drover_core::model::instance::Instance;
-use drover_core::model::task::{Program, TaskFailure, TaskState};
+use drover_core::model::tasks::task::{Program, TaskFailure, TaskState};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{AppRecord, ClusterState};
 use itertools::Itertools;
@@ -107,7 +107,7 @@ impl<'a> App<'a> {
         let deployments = || state.deployments_of(id).map(|deployment| Id { id: &deployment.id }).collect_vec();
         let failure = record.last_failure.as_ref().filter(|_| embed.last_task_failure);
         let settling = embed.settling.then(|| Settling::of(state, &record.app));
-        let task = |task: &'a drover_core::model::task::Task| {
+        let task = |task: &'a drover_core::model::tasks::task::Task| {
             let view = Task::of(state, task)?;
             Some(match settling {
                 Some(settling) => view.with_own(&task.host, settling.is_up(Instance::of(task), now)),
@@ -365,7 +365,7 @@ struct Counts {
 }
 
 impl Counts {
-    fn of<'a>(tasks: impl Iterator<Item = &'a drover_core::model::task::Task>) -> Self {
+    fn of<'a>(tasks: impl Iterator<Item = &'a drover_core::model::tasks::task::Task>) -> Self {
         tasks.fold(Self::default(), |mut counts, task| {
             match task.visible_state() {
                 TaskState::Staging | TaskState::Starting => counts.tasks_staged += 1,
@@ -450,7 +450,8 @@ struct LifeTime {
 
 /// Statistics of an app's tasks, grouped by the version that they were launched from. Empty groups are left out.
 fn stats(state: &ClusterState, app: &app::App, now: Timestamp) -> BTreeMap<&'static str, Stats> {
-    let launched_from = |task: &drover_core::model::task::Task| super::task::app_and_version(task).map(|(_, version)| version);
+    let launched_from =
+        |task: &drover_core::model::tasks::task::Task| super::task::app_and_version(task).map(|(_, version)| version);
     let (first, last) = (Timestamp(i64::MIN), Timestamp(i64::MAX));
     let groups = [
         ("startedAfterLastScaling", app.last_scaling_at..last),

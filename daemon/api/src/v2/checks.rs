@@ -4,14 +4,14 @@ use super::error::ValidationErrors;
 use super::fields::keyword;
 use super::{Decimal, Time};
 use crate::read::JsonField;
-use drover_core::model::app::{App, PortDefinition};
-use drover_core::model::container::Network;
-use drover_core::model::health::{
+use drover_core::model::apps::app::{App, PortDefinition};
+use drover_core::model::ids::{AppId, TaskId};
+use drover_core::model::tasks::container::Network;
+use drover_core::model::tasks::health::{
     AddressKind, CheckResult, Endpoint, HealthCheck, HttpRequest, PortRef, Probe, ReadinessCheck, Response, Verdict,
 };
-use drover_core::model::ids::{AppId, TaskId};
-use drover_core::model::kernel_limits;
-use drover_core::model::task;
+use drover_core::model::tasks::kernel_limits;
+use drover_core::model::tasks::task;
 use drover_core::model::time::Millis;
 use drover_core::state::ClusterState;
 use itertools::Itertools;

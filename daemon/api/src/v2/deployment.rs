@@ -2,7 +2,7 @@
 
 use super::Time;
 use super::checks::{self, ReadinessCheckResult};
-use drover_core::model::deployment::{Action, ActionKind, Deployment};
+use drover_core::model::apps::deployment::{Action, ActionKind, Deployment};
 use drover_core::model::ids::{AppId, DeploymentId};
 use drover_core::state::ClusterState;
 use itertools::Itertools;

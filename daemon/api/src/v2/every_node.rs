@@ -2,7 +2,7 @@
 
 use super::error::ValidationErrors;
 use crate::read::{Dialect, JsonField};
-use drover_core::model::app::{App, Operator, UpgradeStrategy};
+use drover_core::model::apps::app::{App, Operator, UpgradeStrategy};
 
 /// A new version replaces a tenth of the instances together, and at least one.
 pub(super) const UPGRADE_DEFAULT: UpgradeStrategy = UpgradeStrategy { min_health_milli: 900, max_over_milli: 0 };

@@ -5,10 +5,10 @@
 use super::error::ValidationErrors;
 use crate::read::JsonField;
 use crate::template::volumes::check_name;
-use drover_core::model::app::App;
-use drover_core::model::container::{EXTERNAL_VOLUMES, HostVolume};
-use drover_core::model::permissions::is_within;
-use drover_core::model::written_paths::{SHARED_LABEL, WrittenPaths};
+use drover_core::model::apps::app::App;
+use drover_core::model::cluster::permissions::is_within;
+use drover_core::model::tasks::container::{EXTERNAL_VOLUMES, HostVolume};
+use drover_core::model::tasks::written_paths::{SHARED_LABEL, WrittenPaths};
 
 /// The path of the node that an entry of `container.volumes` means, if it is an external volume.
 pub(super) fn host_path(item: &JsonField<'_>) -> Option<String> {

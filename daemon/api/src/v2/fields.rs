@@ -3,7 +3,7 @@
 use super::error::ValidationErrors;
 use crate::read::JsonField;
 use crate::template::read_seconds;
-use drover_core::model::app::{KillSelection, PortDefinition, UnreachableStrategy, UpgradeStrategy};
+use drover_core::model::apps::app::{KillSelection, PortDefinition, UnreachableStrategy, UpgradeStrategy};
 use drover_core::model::ids::Role;
 use drover_core::model::time::Millis;
 use itertools::Itertools;

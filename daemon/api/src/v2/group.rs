@@ -4,7 +4,7 @@ use super::Time;
 use super::app::App;
 use super::deployment::Step;
 use super::embed::Embed;
-use drover_core::model::group::Member;
+use drover_core::model::apps::group::Member;
 use drover_core::model::ids::{AppId, GroupId};
 use drover_core::model::time::Timestamp;
 use drover_core::state::{AppRecord, ClusterState};

@@ -5,8 +5,8 @@
 
 use super::error::ValidationErrors;
 use crate::read::JsonField;
-use drover_core::model::app::App;
-use drover_core::model::health::HealthCheck;
+use drover_core::model::apps::app::App;
+use drover_core::model::tasks::health::HealthCheck;
 use drover_core::model::time::Millis;
 
 const CPUS_MILLI: u64 = 100;

@@ -6,9 +6,9 @@
 use super::error::ValidationErrors;
 use crate::read::JsonField;
 use crate::template::volumes::{check_name, read_size};
-use drover_core::model::app::App;
-use drover_core::model::image::SANDBOX;
-use drover_core::model::volume::VolumeRequest;
+use drover_core::model::apps::app::App;
+use drover_core::model::tasks::image::SANDBOX;
+use drover_core::model::volumes::volume::VolumeRequest;
 use itertools::Itertools;
 use serde::Serialize;
 

@@ -1,7 +1,7 @@
 //! Marathon's pods (docs/reference/api.md). A pod is an app: one of its containers is the app's program, and the others are sidecars.
 //!
 //! A request is translated to the document of that app, which the reader of apps checks. The app keeps the containers and volumes as they
-//! were written ([`App::pod`](drover_core::model::app::App::pod)), so a response needs no translation back.
+//! were written ([`App::pod`](drover_core::model::apps::app::App::pod)), so a response needs no translation back.
 
 mod containers;
 mod origins;

@@ -171,7 +171,7 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
         NoMatchReason::Unreachable | NoMatchReason::Cordoned | NoMatchReason::Tasks { .. } => "AgentMaintenance",
         // Mesos makes no offers beyond a quota. That what is free is for other roles is closest.
         NoMatchReason::Role { .. } | NoMatchReason::Quota { .. } => "UnfulfilledRole",
-        NoMatchReason::Device { name, .. } if name == drover_core::model::device::GPUS => "InsufficientGpus",
+        NoMatchReason::Device { name, .. } if name == drover_core::model::tasks::device::GPUS => "InsufficientGpus",
         NoMatchReason::Constraint { .. }
         | NoMatchReason::DataElsewhere { .. }
         | NoMatchReason::DataHeld

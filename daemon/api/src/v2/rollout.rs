@@ -3,8 +3,8 @@
 use super::error::ValidationErrors;
 use crate::read::JsonField;
 use crate::units::period;
-use drover_core::model::app::App;
-use drover_core::model::rollout::{BasisPoints, RolloutPolicy};
+use drover_core::model::apps::app::App;
+use drover_core::model::apps::rollout::{BasisPoints, RolloutPolicy};
 use serde::Serialize;
 
 /// Most canaries of an app.

@@ -4,8 +4,8 @@ use super::error::ValidationErrors;
 use super::route_options::{self, RouteOptionsView};
 use crate::read::JsonField;
 use drover_core::decide::services::route_errors;
-use drover_core::model::app::App;
-use drover_core::model::route::{self, ROUTES_MAX, Route, RoutePort};
+use drover_core::model::apps::app::App;
+use drover_core::model::apps::route::{self, ROUTES_MAX, Route, RoutePort};
 use serde::Serialize;
 
 type Check = fn(&str) -> Result<String, (String, &'static str)>;

@@ -4,7 +4,7 @@ use super::Decimal;
 use super::checks::{read_line, read_path, read_port, read_seconds};
 use super::error::ValidationErrors;
 use crate::read::JsonField;
-use drover_core::model::health::{AddressKind, CheckStatus, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
+use drover_core::model::tasks::health::{AddressKind, CheckStatus, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
 use drover_core::model::time::Millis;
 use serde_json::{Value, json};
 

@@ -3,11 +3,11 @@
 use super::Time;
 use super::checks::{self, HealthCheckResult};
 use drover_core::decide::services::host_ports;
-use drover_core::model::app::App;
+use drover_core::model::apps::app::App;
 use drover_core::model::ids::{AgentId, AppId, TaskId};
-use drover_core::model::task::{TaskState, Workload};
+use drover_core::model::tasks::task::{TaskState, Workload};
 use drover_core::model::time::Timestamp;
-use drover_core::model::volume::VolumeRequest;
+use drover_core::model::volumes::volume::VolumeRequest;
 use drover_core::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 use serde::Serialize;
@@ -77,7 +77,7 @@ pub struct IpAddress {
 
 impl<'a> Task<'a> {
     /// Converts a task; `None` if it is not an instance of an app.
-    pub fn of(state: &'a ClusterState, task: &'a drover_core::model::task::Task) -> Option<Self> {
+    pub fn of(state: &'a ClusterState, task: &'a drover_core::model::tasks::task::Task) -> Option<Self> {
         let (app, version) = app_and_version(task)?;
         let definition = state.apps.get(app).map(|record| definition(record, version));
         let agent = state.agents.get(&task.agent);
@@ -116,7 +116,7 @@ impl<'a> Task<'a> {
 }
 
 /// The app that a task is an instance of, and the version.
-pub fn app_and_version(task: &drover_core::model::task::Task) -> Option<(&AppId, Timestamp)> {
+pub fn app_and_version(task: &drover_core::model::tasks::task::Task) -> Option<(&AppId, Timestamp)> {
     match &task.spec.workload {
         Workload::App { app, .. } => Some((app, task.app_version()?)),
         Workload::Run { .. } | Workload::Framework { .. } => None,
@@ -124,7 +124,7 @@ pub fn app_and_version(task: &drover_core::model::task::Task) -> Option<(&AppId,
 }
 
 /// Its address on the cluster network, or else that of its node.
-pub(super) fn addresses(task: &drover_core::model::task::Task) -> Vec<IpAddress> {
+pub(super) fn addresses(task: &drover_core::model::tasks::task::Task) -> Vec<IpAddress> {
     let address = task.spec.cluster_address().map(IpAddr::V4).or(task.address).or_else(|| task.host.parse().ok());
     let named = |ip_address: IpAddr| {
         let protocol = if ip_address.is_ipv4() { "IPv4" } else { "IPv6" };
@@ -134,7 +134,7 @@ pub(super) fn addresses(task: &drover_core::model::task::Task) -> Vec<IpAddress>
 }
 
 /// `host:port` for URLs; IPv6 addresses get brackets.
-fn host_and_port(task: &drover_core::model::task::Task, port: u16) -> String {
+fn host_and_port(task: &drover_core::model::tasks::task::Task, port: u16) -> String {
     match task.address {
         Some(address) => SocketAddr::new(address, port).to_string(),
         None => format!("{}:{port}", task.host),

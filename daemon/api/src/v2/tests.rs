@@ -6,10 +6,10 @@ use super::embed::Embed;
 use super::{Error, event};
 use crate::members::Search;
 use drover_core::decide::change::{self, Edit, Request};
-use drover_core::model::app::App;
+use drover_core::model::apps::app::App;
 use drover_core::model::event::{Event, EventKind};
 use drover_core::model::ids::{AppId, DeploymentId};
-use drover_core::model::task::Task;
+use drover_core::model::tasks::task::Task;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::ClusterState;
 use serde_json::{Value, json};
@@ -281,7 +281,7 @@ fn errors_are_limited_in_number_and_size() {
 #[test]
 fn a_stored_app_beyond_the_limits_can_be_scaled() {
     let mut app = read(&json!({ "id": "/a", "args": ["x"] }), Mode::Full, None).unwrap();
-    app.program = drover_core::model::task::Program::Argv(vec!["x".to_owned(); 5000]);
+    app.program = drover_core::model::tasks::task::Program::Argv(vec!["x".to_owned(); 5000]);
     app.labels = (0..5000).map(|n| (n.to_string(), String::new())).collect();
     let scaled = read(&json!({ "id": "/a", "instances": 3 }), Mode::Partial, Some(&app)).unwrap();
     assert_eq!(scaled, App { instances: 3, ..app });

@@ -1,4 +1,4 @@
-//! Decides about the [notices](crate::model::notice) that depend on time: an app stays down, or a run is late. Called by the leader for the
+//! Decides about the [notices](crate::model::cluster::notice) that depend on time: an app stays down, or a run is late. Called by the leader for the
 //! apps and jobs that it examines. A decision depends only on the replicated state and the time.
 //!
 //! ```text
@@ -9,11 +9,11 @@
 //! A short recovery does not end an alarm, so an app that flaps causes one notice.
 
 use crate::decide::runs::{Wait, wait_of};
-use crate::model::app::App;
+use crate::model::apps::app::App;
 use crate::model::clock::Clock;
-use crate::model::job::{Run, RunState, SkipReason};
-use crate::model::notice::{Alarm, Cause, Notice, Subject};
-use crate::model::notifier::{DOWN_AFTER_DEFAULT, LATE_AFTER_DEFAULT};
+use crate::model::cluster::notice::{Alarm, Cause, Notice, Subject};
+use crate::model::cluster::notifier::{DOWN_AFTER_DEFAULT, LATE_AFTER_DEFAULT};
+use crate::model::jobs::job::{Run, RunState, SkipReason};
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppRecord, ClusterState, Command, JobEntry};
 

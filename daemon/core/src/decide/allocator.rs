@@ -10,7 +10,7 @@
 //! ```
 
 use crate::model::ids::Role;
-use crate::model::resources::Scalars;
+use crate::model::tasks::resources::Scalars;
 use litemap::LiteMap;
 use std::cmp::Ordering;
 

@@ -1,9 +1,11 @@
 //! When the backups and checks of a [subject](BackupSubject) are due, in which order they run, and which backups expire.
 
-use crate::model::backup::{BackupFailure, BackupPolicy, BackupRecord, BackupSubject, CHECK_DEFAULT, Generation, Keep};
 use crate::model::ids::AppId;
 use crate::model::time::{Millis, Timestamp, clock_was_set_back};
-use crate::model::volume::VolumeOwner;
+use crate::model::volumes::backup::{
+    BackupFailure, BackupPolicy, BackupRecord, BackupSubject, CHECK_DEFAULT, Generation, Keep,
+};
+use crate::model::volumes::volume::VolumeOwner;
 use crate::state::ClusterState;
 use itertools::Itertools;
 use jiff::tz::TimeZone;

@@ -4,8 +4,8 @@
 //! figures as soon as the edges have connected.
 
 use crate::decide::settling::is_current;
+use crate::model::apps::rollout::{BasisPoints, Requests};
 use crate::model::ids::TaskId;
-use crate::model::rollout::{BasisPoints, Requests};
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 use std::fmt;

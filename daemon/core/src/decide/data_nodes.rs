@@ -5,12 +5,12 @@
 //! no longer counts when an operator has removed it, or a constraint on `hostname` excludes it. Other constraints do not have
 //! this effect, because the attributes of a node can change without a change of the app.
 
-use crate::model::agent::Agent;
-use crate::model::app::App;
-use crate::model::constraint::CompiledConstraint;
+use crate::model::apps::app::App;
+use crate::model::cluster::agent::Agent;
 use crate::model::ids::AgentId;
-use crate::model::task::Task;
-use crate::model::written_paths::{SHARED_LABEL, WrittenPaths};
+use crate::model::tasks::constraint::CompiledConstraint;
+use crate::model::tasks::task::Task;
+use crate::model::tasks::written_paths::{SHARED_LABEL, WrittenPaths};
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::BTreeSet;

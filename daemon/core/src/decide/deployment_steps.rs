@@ -2,12 +2,12 @@
 
 use crate::decide::every_node::is_deployed;
 use crate::decide::settling::{Settling, is_current};
-use crate::model::app::App;
+use crate::model::apps::app::App;
+use crate::model::apps::deployment::{Action, ActionKind, Deployment};
+use crate::model::apps::instance::Instance;
 use crate::model::clock::Clock;
-use crate::model::deployment::{Action, ActionKind, Deployment};
 use crate::model::ids::AppId;
-use crate::model::instance::Instance;
-use crate::model::task::TaskState;
+use crate::model::tasks::task::TaskState;
 use crate::model::time::Timestamp;
 use crate::state::ClusterState;
 use std::cell::LazyCell;

@@ -7,7 +7,7 @@
 
 use crate::model::clock::Clock;
 use crate::model::ids::{AgentId, TaskId};
-use crate::model::task::{Task, Workload};
+use crate::model::tasks::task::{Task, Workload};
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;

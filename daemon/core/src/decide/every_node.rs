@@ -6,12 +6,12 @@
 
 use crate::decide::matcher::{NoMatchReason, Requirements, no_match_reasons};
 use crate::decide::settling::{Settling, is_current};
-use crate::model::agent::Agent;
-use crate::model::app::App;
-use crate::model::constraint::TaskCounts;
-use crate::model::instance::Instance;
-use crate::model::network::NoAddress;
-use crate::model::task::Task;
+use crate::model::apps::app::App;
+use crate::model::apps::instance::Instance;
+use crate::model::cluster::agent::Agent;
+use crate::model::cluster::network::NoAddress;
+use crate::model::tasks::constraint::TaskCounts;
+use crate::model::tasks::task::Task;
 use crate::state::ClusterState;
 use itertools::Itertools;
 use std::cell::OnceCell;

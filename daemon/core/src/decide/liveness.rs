@@ -4,9 +4,9 @@
 //!
 //! An agent that has announced that it stops gets more time ([`Agent::absence`]). A new leader starts this time again.
 
-use crate::model::agent::Agent;
 use crate::model::clock::Clock;
-use crate::model::task::{Task, TaskState, Workload};
+use crate::model::cluster::agent::Agent;
+use crate::model::tasks::task::{Task, TaskState, Workload};
 use crate::model::time::{Millis, Now, Timestamp};
 use crate::state::{ClusterState, Command};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use std::time::Duration;
 /// Time after which an attempt of a `concurrent` job on an unreachable agent is lost and retried on another one.
 pub const RUN_UNREACHABLE_GRACE: Millis = Millis::from_secs(30);
 
-/// When a task with a lease ([`TaskSpec::lease`](crate::model::task::TaskSpec)) is expunged; the runs of its job must not overlap. An
+/// When a task with a lease ([`TaskSpec::lease`](crate::model::tasks::task::TaskSpec)) is expunged; the runs of its job must not overlap. An
 /// agent that has had no contact with a leader for the duration of the lease kills the task. The next run may only start after
 /// this has certainly happened:
 ///

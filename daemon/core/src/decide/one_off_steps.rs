@@ -1,12 +1,12 @@
-//! Decides which [one-off tasks](crate::model::one_off) are launched now. Called by the leader.
+//! Decides which [one-off tasks](crate::model::apps::one_off) are launched now. Called by the leader.
 
 use crate::decide::scaling::{LAUNCH_TIMEOUT, NOT_STARTED};
 use crate::decide::settling::Settling;
-use crate::model::app::App;
+use crate::model::apps::app::App;
+use crate::model::apps::one_off::{OneOffKind, OneOffState};
 use crate::model::clock::Clock;
 use crate::model::ids::{AppId, TaskId};
-use crate::model::one_off::{OneOffKind, OneOffState};
-use crate::model::store_paths::fetch_time;
+use crate::model::tasks::store_paths::fetch_time;
 use crate::model::time::Timestamp;
 use crate::state::{AppRecord, ClusterState, Command};
 

@@ -1,21 +1,21 @@
-//! Decides which waiting [notices](crate::model::notice) leave now, and which of them share a message. A decision depends only on the
+//! Decides which waiting [notices](crate::model::cluster::notice) leave now, and which of them share a message. A decision depends only on the
 //! replicated state and `now`.
 //!
 //! Notices are gathered for a moment, and each recipient has an allowance of messages. What arrives while that is used up shares the
 //! next message. So a single failure leaves within a second, and a thousand cause a few messages.
 
 use crate::decide::runs;
+use crate::model::cluster::notice::{Notice, Queue, Receipt};
+use crate::model::cluster::notifier::Notifier;
 use crate::model::ids::{JobName, NotifierName};
-use crate::model::notice::{Notice, Queue, Receipt};
-use crate::model::notifier::Notifier;
-use crate::model::task::Exit;
+use crate::model::tasks::task::Exit;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{BURST, ClusterState, Command, PACE};
 use itertools::Itertools;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-pub use crate::model::notice::Recipient;
+pub use crate::model::cluster::notice::Recipient;
 
 /// A message leaves when no notice has been added for this time.
 const QUIET: Millis = Millis(500);

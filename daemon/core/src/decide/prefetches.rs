@@ -1,20 +1,20 @@
 //! An instance that stops before its replacement only does so when the node of that has the new images and store paths. Otherwise the app would be
 //! down during the fetch, and stay down if it fails. For each of them, the leader launches a task that [does nothing else](OneOffKind::Prefetch).
 
-use crate::model::ability::Ability;
-use crate::model::app::App;
-use crate::model::app_spec::task_spec;
-use crate::model::container::ContainerOptions;
-use crate::model::feature::Feature;
+use crate::model::apps::app::App;
+use crate::model::apps::app_spec::task_spec;
+use crate::model::apps::one_off::OneOffKind;
+use crate::model::cluster::ability::Ability;
+use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AgentId, SecretName};
-use crate::model::image::{Container, ImageSource};
-use crate::model::job::LEASE_DEFAULT;
-use crate::model::one_off::OneOffKind;
-use crate::model::resources::Scalars;
-use crate::model::store_paths;
-use crate::model::task::{Program, Task, TaskSpec};
-use crate::model::task_options::TaskOptions;
-use crate::model::volume_transfer::MOVE_VARIABLE;
+use crate::model::jobs::job::LEASE_DEFAULT;
+use crate::model::tasks::container::ContainerOptions;
+use crate::model::tasks::image::{Container, ImageSource};
+use crate::model::tasks::resources::Scalars;
+use crate::model::tasks::store_paths;
+use crate::model::tasks::task::{Program, Task, TaskSpec};
+use crate::model::tasks::task_options::TaskOptions;
+use crate::model::volumes::volume_transfer::MOVE_VARIABLE;
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 use std::collections::BTreeSet;

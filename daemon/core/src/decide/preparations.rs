@@ -3,9 +3,9 @@
 
 use crate::decide::change::{self, ChangeError, Edit, Plan, Request};
 use crate::decide::rollout_steps::{dependents, restoring};
-use crate::model::app::App;
+use crate::model::apps::app::App;
+use crate::model::apps::rollout::NOT_UPDATED;
 use crate::model::ids::AppId;
-use crate::model::rollout::NOT_UPDATED;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppChange, AppRecord, ClusterState};
 use itertools::Itertools;

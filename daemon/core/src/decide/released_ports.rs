@@ -9,11 +9,11 @@
 //! An edge without contact to the leader confirms nothing and keeps sending traffic to the old addresses of instances. A port
 //! is therefore reused as late as possible, so that this traffic does not reach another app.
 
-use crate::model::agent::Agent;
+use crate::model::cluster::agent::Agent;
 use crate::model::ids::{AgentId, AppId};
-use crate::model::resources::Ports;
 use crate::model::table::Table;
-use crate::model::task::{Task, Workload};
+use crate::model::tasks::resources::Ports;
+use crate::model::tasks::task::{Task, Workload};
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Decides the next runs of the [repairs](crate::model::repair) in progress. A decision depends only on the replicated state, and a job
+//! Decides the next runs of the [repairs](crate::model::jobs::repair) in progress. A decision depends only on the replicated state, and a job
 //! is marked as started together with its run, so a new leader neither repeats nor omits one.
 //!
 //! The runs are runs on request: they wait in the queue for other runs of their job, and for its pools. The leader proposes them after
@@ -6,8 +6,8 @@
 
 use crate::decide::runs::unused_id;
 use crate::model::ids::JobName;
-use crate::model::job::{Cause, Run};
-use crate::model::repair::{Repair, RepairChange, RepairSlot, Step};
+use crate::model::jobs::job::{Cause, Run};
+use crate::model::jobs::repair::{Repair, RepairChange, RepairSlot, Step};
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command, JobEntry};
 use itertools::Itertools;

@@ -1,9 +1,9 @@
 //! What a restore does with the volumes of an instance, whose definition may have changed in any way since the backup. It loses nothing of
 //! the backup, and the instance never gets data of two moments.
 
-use crate::model::backup::BackupSubject;
 use crate::model::time::Timestamp;
-use crate::model::volume::{PLACEMENT_PREFIX, VolumeOwner, VolumeRequest};
+use crate::model::volumes::backup::BackupSubject;
+use crate::model::volumes::volume::{PLACEMENT_PREFIX, VolumeOwner, VolumeRequest};
 use crate::state::ClusterState;
 use itertools::Itertools;
 
@@ -107,11 +107,11 @@ fn was_at(state: &ClusterState, owner: &VolumeOwner, name: &str, path: &str) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::app::{App, Failures, Program};
-    use crate::model::backup::{BackupRecord, Generation};
+    use crate::model::apps::app::{App, Failures, Program};
     use crate::model::ids::{AgentId, AppId, VolumeId};
-    use crate::model::volume::Volume;
-    use crate::model::volume_transfer::Phase;
+    use crate::model::volumes::backup::{BackupRecord, Generation};
+    use crate::model::volumes::volume::Volume;
+    use crate::model::volumes::volume_transfer::Phase;
     use crate::state::AppRecord;
 
     fn owner() -> VolumeOwner {

@@ -1,4 +1,4 @@
-//! Decides the steps of [rollouts](crate::model::rollout): when canaries are promoted, when a rollout has failed, and what is restored
+//! Decides the steps of [rollouts](crate::model::apps::rollout): when canaries are promoted, when a rollout has failed, and what is restored
 //! then. Called by the leader. [`crate::decide::scaling`] launches and kills the instances.
 //!
 //! The times of a rollout are replicated, so a new leader continues them. It only concludes that one has passed after the agents
@@ -8,15 +8,15 @@ use crate::decide::canary_errors::CanaryErrors;
 use crate::decide::change::{self, Edit};
 use crate::decide::deployment_steps::has_come_up;
 use crate::decide::settling::{Settling, is_current};
-use crate::model::app::App;
+use crate::model::apps::app::App;
+use crate::model::apps::deployment::Deployment;
+use crate::model::apps::instance::Instance;
+use crate::model::apps::one_off::{OneOff, OneOffKind, OneOffState};
+use crate::model::apps::rollout::{Held, NOT_UPDATED, Rollout, RolloutFailure, RolloutPhase, RolloutStep, SeatUse};
 use crate::model::clock::Clock;
-use crate::model::deployment::Deployment;
-use crate::model::feature::Feature;
-use crate::model::health::{Verdict, replace_output};
+use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AppId, DeploymentId, TaskId};
-use crate::model::instance::Instance;
-use crate::model::one_off::{OneOff, OneOffKind, OneOffState};
-use crate::model::rollout::{Held, NOT_UPDATED, Rollout, RolloutFailure, RolloutPhase, RolloutStep, SeatUse};
+use crate::model::tasks::health::{Verdict, replace_output};
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppRecord, ClusterState, Command};
 use itertools::Itertools;

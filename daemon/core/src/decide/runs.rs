@@ -21,10 +21,10 @@
 //! **Pools** are applied when the leader launches, so that a run which fits nowhere keeps no other one waiting.
 
 use crate::model::clock::Clock;
-use crate::model::feature::Feature;
+use crate::model::cluster::feature::Feature;
 use crate::model::ids::{JobName, RunId};
-use crate::model::job::{Cause, Job, LEASE_DEFAULT, Run, RunState};
-use crate::model::job_policies::NODE_WAIT_MAX;
+use crate::model::jobs::job::{Cause, Job, LEASE_DEFAULT, Run, RunState};
+use crate::model::jobs::job_policies::NODE_WAIT_MAX;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{ClusterState, Command, JobEntry};
 use itertools::Itertools;
@@ -72,14 +72,14 @@ pub struct RunDecision<'a> {
 }
 
 /// An attempt that can be launched. There may be thousands, so its task is only described once an agent has been chosen
-/// ([`run_spec`](crate::model::run_spec)).
+/// ([`run_spec`](crate::model::tasks::run_spec)).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RunRequest<'a> {
     /// The job, with the resources, constraints and priority of the run.
     pub job: &'a Job,
     /// The run. Its current `attempt` is to be launched.
     pub run: &'a Run,
-    /// The [lease](crate::model::task::TaskSpec::lease) of its task.
+    /// The [lease](crate::model::tasks::task::TaskSpec::lease) of its task.
     pub lease: Option<Millis>,
 }
 
@@ -142,7 +142,7 @@ pub(crate) fn is_waiting(state: &ClusterState, name: &JobName, now: Timestamp) -
     state.runs_of_job(name).any(|run| (is_due && !job.disabled) || !matches!(run.state, RunState::Active { .. }))
 }
 
-/// The [lease](crate::model::task::TaskSpec::lease) of a job's runs.
+/// The [lease](crate::model::tasks::task::TaskSpec::lease) of a job's runs.
 pub fn lease(state: &ClusterState, job: &Job) -> Option<Millis> {
     let is_leased = !job.concurrent && state.has(Feature::Leases);
     is_leased.then(|| job.lease.unwrap_or(LEASE_DEFAULT))

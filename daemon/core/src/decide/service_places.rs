@@ -1,7 +1,7 @@
-//! Where a job can run the [service](crate::model::system::Service) of an app: beside each running instance that is a system, and no canary.
+//! Where a job can run the [service](crate::model::tasks::system::Service) of an app: beside each running instance that is a system, and no canary.
 
 use crate::model::ids::{AgentId, AppId, TaskId};
-use crate::model::job::Job;
+use crate::model::jobs::job::Job;
 use crate::state::ClusterState;
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
 //! Service discovery: the address of each app's instances, and the nodes. This is the only source for edges (HAProxy),
-//! DNS, the [cluster network](crate::model::network) and everything else that routes traffic to tasks.
+//! DNS, the [cluster network](crate::model::cluster::network) and everything else that routes traffic to tasks.
 //!
 //! ```text
 //! ClusterState ──Tracker──▶ Services and each ServiceChange ──the agent's session──▶ Services on an edge ──▶ HAProxy, DNS
@@ -12,11 +12,11 @@
 //! Agents and clients of earlier releases ignore what concerns the cluster network. They see each instance at its node's address,
 //! with its published ports.
 
-use crate::model::certificate::CertificateReport;
+use crate::model::apps::rollout::Requests;
+use crate::model::apps::route::Route;
+use crate::model::cluster::certificate::CertificateReport;
+use crate::model::cluster::network::{NetworkSettings, Scope, Subnet};
 use crate::model::ids::{AgentId, AppId, TaskId};
-use crate::model::network::{NetworkSettings, Scope, Subnet};
-use crate::model::rollout::Requests;
-use crate::model::route::Route;
 use crate::model::table::Table;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
@@ -98,7 +98,7 @@ pub struct TaskAddress {
     /// Whether it is an instance of the app that `scope` names.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_instance: bool,
-    /// The [number](crate::model::instance::Instance::number) of that instance.
+    /// The [number](crate::model::apps::instance::Instance::number) of that instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u32>,
 }
@@ -119,7 +119,7 @@ pub struct AppName {
     /// How many instances it is to have, if they have numbers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub numbered: Option<u32>,
-    /// Its [further names](crate::model::app::App::aliases).
+    /// Its [further names](crate::model::apps::app::App::aliases).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<AppId>,
     /// As in [`TaskAddress`].
@@ -238,7 +238,7 @@ pub struct ServiceInstance {
     /// Set if it is not in its node's network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own: Option<OwnNetwork>,
-    /// Its [number](crate::model::instance::Instance::number).
+    /// Its [number](crate::model::apps::instance::Instance::number).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u32>,
     /// Where its version differs from the definition. Only edges get that.

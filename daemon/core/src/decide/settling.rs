@@ -5,12 +5,12 @@
 //! With checks, an instance is up while it passes them. An instance with `Type=notify` is not `TASK_RUNNING` before it has
 //! notified systemd that it is ready. In both cases the default settling time is zero.
 
-use crate::model::app::App;
+use crate::model::apps::app::App;
+use crate::model::apps::instance::Instance;
 use crate::model::clock::Clock;
-use crate::model::health::Verdict;
-use crate::model::instance::Instance;
-use crate::model::sandbox;
-use crate::model::system::Condition;
+use crate::model::tasks::health::Verdict;
+use crate::model::tasks::sandbox;
+use crate::model::tasks::system::Condition;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::ClusterState;
 

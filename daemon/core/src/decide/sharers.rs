@@ -4,12 +4,12 @@
 use crate::decide::data_nodes::{allowed_by_name, with_data};
 use crate::decide::matcher::{Requirements, count_tasks, fits};
 use crate::decide::volume_places::VolumePlaces;
-use crate::model::agent::Agent;
-use crate::model::app::App;
-use crate::model::resources::Scalars;
-use crate::model::task::Task;
-use crate::model::template::Template;
-use crate::model::volume::{VolumeOwner, VolumeRequest};
+use crate::model::apps::app::App;
+use crate::model::cluster::agent::Agent;
+use crate::model::tasks::resources::Scalars;
+use crate::model::tasks::task::Task;
+use crate::model::tasks::template::Template;
+use crate::model::volumes::volume::{VolumeOwner, VolumeRequest};
 use crate::state::ClusterState;
 use itertools::Itertools;
 use std::collections::BTreeMap;

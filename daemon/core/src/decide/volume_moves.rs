@@ -1,14 +1,14 @@
 //! Decisions about moves of volumes: which ones move together, when the tasks are stopped, and when a transfer cannot succeed any more.
 
 use crate::decide::prefetches;
-use crate::model::ability::Ability;
-use crate::model::app::App;
-use crate::model::feature::Feature;
+use crate::model::apps::app::App;
+use crate::model::cluster::ability::Ability;
+use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AgentId, VolumeId};
-use crate::model::resources::Scalars;
-use crate::model::task::TaskSpec;
-use crate::model::volume::{Volume, VolumeOwner};
-use crate::model::volume_transfer::Phase;
+use crate::model::tasks::resources::Scalars;
+use crate::model::tasks::task::TaskSpec;
+use crate::model::volumes::volume::{Volume, VolumeOwner};
+use crate::model::volumes::volume_transfer::Phase;
 use crate::state::ClusterState;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,14 +1,14 @@
-//! Where the next tasks of an app or a job with [volumes](crate::model::volume) may run, and which volumes they get.
+//! Where the next tasks of an app or a job with [volumes](crate::model::volumes::volume) may run, and which volumes they get.
 //!
 //! An app with N instances has the numbers 0 to N - 1. Each number without a task is a place: on the node of its volumes, or on any
 //! node if it has none yet. A job has one place. So has an app that only mounts volumes of others.
 
 use crate::decide::data_nodes::names;
-use crate::model::agent::Agent;
+use crate::model::cluster::agent::Agent;
 use crate::model::ids::{AgentId, VolumeId};
-use crate::model::task::{Task, TaskSpec};
-use crate::model::template::Template;
-use crate::model::volume::{BoundVolume, INSTANCE_VARIABLE, Volume, VolumeOwner, VolumeRequest};
+use crate::model::tasks::task::{Task, TaskSpec};
+use crate::model::tasks::template::Template;
+use crate::model::volumes::volume::{BoundVolume, INSTANCE_VARIABLE, Volume, VolumeOwner, VolumeRequest};
 use crate::state::{ClusterState, Seats, VolumeWait};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

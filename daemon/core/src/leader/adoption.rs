@@ -4,12 +4,12 @@
 //! description follows from the restored definition: a node cannot write one into the state.
 
 use crate::decide::matcher::port_requests;
-use crate::model::app_spec::{UNIQUE_BYTES, task_spec};
-use crate::model::assignment::AssignedInstance;
-use crate::model::framework::Launch;
-use crate::model::health::{CheckResult, Health, Verdict};
+use crate::model::apps::app_spec::{UNIQUE_BYTES, task_spec};
+use crate::model::cluster::assignment::AssignedInstance;
+use crate::model::frameworks::framework::Launch;
 use crate::model::ids::{AgentId, TaskId};
-use crate::model::task::{ADOPTED_VERSION, Reason, TaskState, TaskStatus, Workload};
+use crate::model::tasks::health::{CheckResult, Health, Verdict};
+use crate::model::tasks::task::{ADOPTED_VERSION, Reason, TaskState, TaskStatus, Workload};
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;

@@ -4,15 +4,15 @@
 
 use super::holds::Hold;
 use crate::decide::matcher::utilization_of;
-use crate::model::agent::Agent;
+use crate::model::cluster::agent::Agent;
+use crate::model::cluster::network::{Addresses, Subnet};
+use crate::model::frameworks::quota::unreserved_part;
+use crate::model::frameworks::reservation::Transfer;
 use crate::model::ids::{AgentId, AppId, Role};
-use crate::model::network::{Addresses, Subnet};
-use crate::model::quota::unreserved_part;
-use crate::model::reservation::Transfer;
-use crate::model::resource_sum::ResourceSum;
-use crate::model::resources::{Allocation, Pool, Pools, Ports, Scalars};
 use crate::model::table::Table;
-use crate::model::task::TaskSpec;
+use crate::model::tasks::resource_sum::ResourceSum;
+use crate::model::tasks::resources::{Allocation, Pool, Pools, Ports, Scalars};
+use crate::model::tasks::task::TaskSpec;
 use crate::state::ClusterState;
 use imbl::OrdSet;
 use itertools::Itertools;

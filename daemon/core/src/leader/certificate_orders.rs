@@ -9,14 +9,14 @@
 
 use crate::decide::services::certified_hosts;
 use crate::leader::edges::Edges;
-use crate::model::certificate::{
+use crate::model::apps::route::is_wildcard;
+use crate::model::cluster::certificate::{
     AcmeAccount, AcmeSettings, CertificateChange, CertificateReport, DnsZone, HOSTS_MAX, HostRecord, ORDER_BURST, ORDER_PACE,
     Validity, refusal,
 };
-use crate::model::feature::Feature;
+use crate::model::cluster::feature::Feature;
+use crate::model::cluster::notice::{Cause, Notice, Subject};
 use crate::model::ids::AppId;
-use crate::model::notice::{Cause, Notice, Subject};
-use crate::model::route::is_wildcard;
 use crate::model::table::Table;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppRecord, ClusterState};

@@ -1,16 +1,16 @@
 //! What has changed since the last decision. A change wakes the app or the job that it belongs to, and no other: what depends on others
 //! [waits](super::agenda), and is examined anyway.
 
-use crate::model::agent::Agent;
-use crate::model::deployment::Deployment;
+use crate::model::apps::deployment::Deployment;
+use crate::model::cluster::agent::Agent;
+use crate::model::cluster::notice::Alarm;
+use crate::model::cluster::notifier::Notifier;
 use crate::model::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, Role, RunId, TaskId, VolumeId};
-use crate::model::job::Run;
-use crate::model::notice::Alarm;
-use crate::model::notifier::Notifier;
-use crate::model::resources::Scalars;
+use crate::model::jobs::job::Run;
 use crate::model::table::Table;
-use crate::model::task::{Task, Workload};
-use crate::model::volume::{Volume, VolumeOwner};
+use crate::model::tasks::resources::Scalars;
+use crate::model::tasks::task::{Task, Workload};
+use crate::model::volumes::volume::{Volume, VolumeOwner};
 use crate::state::{AppRecord, ClusterState, ClusterVersion, JobEntry};
 use std::collections::{BTreeMap, BTreeSet};
 

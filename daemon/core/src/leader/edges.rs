@@ -7,9 +7,9 @@
 //! ```
 
 use crate::decide::services::{APPS_WITH_ERRORS_MAX, COUNTED_MAX, EdgeReport};
+use crate::model::apps::rollout::Requests;
 use crate::model::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
 use crate::model::json::json_bytes;
-use crate::model::rollout::Requests;
 use litemap::LiteMap;
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 //! preference, so the agents are not queried.
 
 use crate::model::ids::AgentId;
-use crate::model::image::ImageName;
-use crate::model::store_paths::StorePath;
+use crate::model::tasks::image::ImageName;
+use crate::model::tasks::store_paths::StorePath;
 use litemap::LiteMap;
 use std::collections::{BTreeSet, VecDeque};
 
@@ -65,10 +65,10 @@ impl FetchLocations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::app::App;
+    use crate::model::apps::app::App;
     use crate::model::ids::AppId;
-    use crate::model::store_paths;
-    use crate::model::task::Program;
+    use crate::model::tasks::store_paths;
+    use crate::model::tasks::task::Program;
 
     fn paths(number: usize) -> Fetched {
         let path = format!("/nix/store/{}-{number}", "a".repeat(32));

@@ -1,9 +1,9 @@
 //! What the leader launches: instances and one-off tasks of apps, and runs of jobs.
 
-use crate::model::app::{App, Failures};
+use crate::model::apps::app::{App, Failures};
 use crate::model::ids::{AgentId, AppId, Role, RunId, TaskId};
-use crate::model::job_policies::PoolId;
-use crate::model::resources::Scalars;
+use crate::model::jobs::job_policies::PoolId;
+use crate::model::tasks::resources::Scalars;
 use crate::model::time::Timestamp;
 use crate::state::ClusterState;
 use itertools::Itertools;

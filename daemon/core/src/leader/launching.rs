@@ -7,14 +7,14 @@ use super::placement::LaunchRequest;
 use super::queue::QueuePosition;
 use super::{LAUNCHES_MAX, Scheduler};
 use crate::decide::volume_places::VolumePlaces;
-use crate::model::framework::Launch;
+use crate::model::frameworks::framework::Launch;
+use crate::model::frameworks::quota::Limit;
 use crate::model::ids::{AgentId, AppId, Role};
-use crate::model::job_policies::PoolId;
+use crate::model::jobs::job_policies::PoolId;
 use crate::model::json::json_bytes;
-use crate::model::quota::Limit;
-use crate::model::resources::Scalars;
+use crate::model::tasks::resources::Scalars;
 use crate::model::time::Timestamp;
-use crate::model::volume::VolumeOwner;
+use crate::model::volumes::volume::VolumeOwner;
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;
 use litemap::LiteMap;
@@ -274,11 +274,11 @@ impl Scheduler {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::app::App;
-    use crate::model::app_spec::task_spec;
+    use crate::model::apps::app::App;
+    use crate::model::apps::app_spec::task_spec;
     use crate::model::ids::TaskId;
-    use crate::model::resources::{Allocation, Pool};
-    use crate::model::task::Program;
+    use crate::model::tasks::resources::{Allocation, Pool};
+    use crate::model::tasks::task::Program;
 
     #[test]
     fn the_size_of_the_commands_is_not_underestimated() {

@@ -9,8 +9,8 @@
 
 use super::timers::Timers;
 use crate::model::ids::{AgentId, FrameworkId, OfferId, Role};
-use crate::model::resources::{Pool, Pools, Scalars};
 use crate::model::table::Table;
+use crate::model::tasks::resources::{Pool, Pools, Scalars};
 use itertools::Itertools;
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -169,8 +169,8 @@ impl OfferBook {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::agent::unreserved;
-    use crate::model::resources::Ports;
+    use crate::model::cluster::agent::unreserved;
+    use crate::model::tasks::resources::Ports;
 
     fn offer(number: u64, framework: &str, agent: &str, cpus_milli: u64) -> Arc<Offer> {
         let scalars = Scalars { cpus_milli, ..Scalars::default() };

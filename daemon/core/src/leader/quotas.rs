@@ -9,11 +9,11 @@
 //! quotas, nothing is computed.
 
 use super::offers::Offer;
+use crate::model::frameworks::quota::{Limit, Quota, QuotaReason, QuotaResource, unreserved_part};
 use crate::model::ids::Role;
-use crate::model::quota::{Limit, Quota, QuotaReason, QuotaResource, unreserved_part};
-use crate::model::resource_sum::ResourceSum;
-use crate::model::resources::{Allocation, Scalars};
 use crate::model::table::Table;
+use crate::model::tasks::resource_sum::ResourceSum;
+use crate::model::tasks::resources::{Allocation, Scalars};
 use crate::state::{ClusterState, RoleRecord};
 use itertools::Itertools;
 use std::collections::BTreeMap;

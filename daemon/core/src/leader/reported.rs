@@ -1,12 +1,14 @@
 //! Limits the size of what agents report, because it is replicated and an agent may be compromised. Long texts are cut between
 //! characters. Surplus items, and long items that would mean something else if they were cut, are dropped.
 
-use crate::model::agent::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, AgentInfo, HOST_BYTES_MAX};
-use crate::model::device::DEVICES_MAX;
-use crate::model::framework::EXECUTOR_DATA_BYTES_MAX;
-use crate::model::health::{BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckResult, cut};
-use crate::model::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
-use crate::model::task::TaskStatus;
+use crate::model::cluster::agent::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, AgentInfo, HOST_BYTES_MAX};
+use crate::model::frameworks::framework::EXECUTOR_DATA_BYTES_MAX;
+use crate::model::tasks::device::DEVICES_MAX;
+use crate::model::tasks::health::{BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckResult, cut};
+use crate::model::tasks::resources::{
+    CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars,
+};
+use crate::model::tasks::task::TaskStatus;
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -183,12 +185,12 @@ fn limit_ports(ports: &mut Ports, ranges: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::agent::{UsedPorts, unreserved};
-    use crate::model::health::{Health, Response};
+    use crate::model::cluster::agent::{UsedPorts, unreserved};
+    use crate::model::cluster::permissions::Permissions;
     use crate::model::ids::{AgentId, Role, TaskId};
     use crate::model::json::json_bytes;
-    use crate::model::permissions::Permissions;
-    use crate::model::task::{ExecutorUpdate, Reason, TaskState};
+    use crate::model::tasks::health::{Health, Response};
+    use crate::model::tasks::task::{ExecutorUpdate, Reason, TaskState};
     use crate::model::time::Timestamp;
 
     /// Long, and never to be cut in the middle of a character.
@@ -250,7 +252,7 @@ mod tests {
             shared: BTreeMap::new(),
         });
         let public_key = Some("a=\n[Peer]".to_owned());
-        said.network = Some(crate::model::network::NodeNetwork { public_key, endpoint: None, problem: Some(long()) });
+        said.network = Some(crate::model::cluster::network::NodeNetwork { public_key, endpoint: None, problem: Some(long()) });
         limit_info(&mut said);
         assert_eq!(said.network.as_ref().unwrap().public_key, None);
         assert_eq!(said.host, "€".repeat(HOST_BYTES_MAX / 3));

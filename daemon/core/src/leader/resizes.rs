@@ -6,11 +6,11 @@ use super::capacities::{AgentCapacities, AgentCapacity};
 use super::drains::capacities_and_quotas;
 use super::launch::role_of_app;
 use super::quotas::Quotas;
-use crate::model::app::App;
+use crate::model::apps::app::App;
+use crate::model::frameworks::quota::{Limit, unreserved_part};
 use crate::model::ids::TaskId;
-use crate::model::quota::{Limit, unreserved_part};
-use crate::model::resources::{Allocation, Scalars};
-use crate::model::task::Task;
+use crate::model::tasks::resources::{Allocation, Scalars};
+use crate::model::tasks::task::Task;
 use crate::state::ClusterState;
 use itertools::Itertools;
 

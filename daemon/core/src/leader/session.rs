@@ -6,17 +6,17 @@
 
 use super::edges::{Drain, Edges, router_delay};
 use super::reported::{limit_info, limit_status};
-use crate::model::ability::Ability;
-use crate::model::agent::{ABSENCE_MAX, AgentInfo, Reachability};
-use crate::model::app::Backoff;
-use crate::model::assignment::{Assignment, TaskAssignment};
-use crate::model::feature::Feature;
-use crate::model::health::Health;
+use crate::model::apps::app::Backoff;
+use crate::model::cluster::ability::Ability;
+use crate::model::cluster::agent::{ABSENCE_MAX, AgentInfo, Reachability};
+use crate::model::cluster::assignment::{Assignment, TaskAssignment};
+use crate::model::cluster::feature::Feature;
+use crate::model::frameworks::reservation::volume_keys;
 use crate::model::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
-use crate::model::reservation::volume_keys;
-use crate::model::task::{Task, TaskSpec, TaskState, TaskStatus};
+use crate::model::tasks::health::Health;
+use crate::model::tasks::task::{Task, TaskSpec, TaskState, TaskStatus};
+use crate::model::tasks::written_paths::WrittenPaths;
 use crate::model::time::{Millis, Now};
-use crate::model::written_paths::WrittenPaths;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -124,7 +124,7 @@ pub struct Session {
     has_heartbeats: bool,
     /// The last assignment that was sent: its generation, and its tasks. `None` before the first one.
     sent: Option<(u64, BTreeMap<TaskId, SentTask>)>,
-    /// Whether the agent was known to [restart](crate::model::restarts) instances then.
+    /// Whether the agent was known to [restart](crate::model::apps::restarts) instances then.
     has_sent_backoffs: bool,
     pending: Option<Pending>,
     /// The agent's information and the cluster version when it arrived, if that version is older than the newest that this

@@ -14,7 +14,7 @@
 //! late. In every case that is not decided here, `agent_timeout` still applies. So it does after a closed connection: only a running
 //! kernel closes one, so the tasks probably run too.
 
-use crate::model::ability::Ability;
+use crate::model::cluster::ability::Ability;
 use crate::model::ids::AgentId;
 use crate::model::time::Millis;
 use crate::state::ClusterState;

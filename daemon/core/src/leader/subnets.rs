@@ -2,10 +2,10 @@
 //! able agent a subnet.
 
 use super::changes::Changes;
-use crate::model::agent::Agent;
-use crate::model::feature::Feature;
+use crate::model::cluster::agent::Agent;
+use crate::model::cluster::feature::Feature;
+use crate::model::cluster::network::{NetworkSettings, Numbers};
 use crate::model::ids::AgentId;
-use crate::model::network::{NetworkSettings, Numbers};
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command};
 use std::collections::BTreeSet;

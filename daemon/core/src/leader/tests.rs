@@ -7,17 +7,17 @@ use super::*;
 use crate::decide::change::{self, Edit};
 use crate::decide::matcher::NoMatchReason;
 use crate::decide::runs;
-use crate::model::agent::{AgentInfo, UsedPorts, test_agent, unreserved};
-use crate::model::app::{
+use crate::model::apps::app::{
     App, Backoff, Constraint, KillSelection, Operator, PortDefinition, Program, UnreachableStrategy, UpgradeStrategy,
 };
-use crate::model::assignment::Assignment;
+use crate::model::cluster::agent::{AgentInfo, UsedPorts, test_agent, unreserved};
+use crate::model::cluster::assignment::Assignment;
 use crate::model::event::EventKind;
 use crate::model::ids::DeploymentId;
-use crate::model::job::{Job, Trigger};
-use crate::model::resources::{Pool, Ports};
-use crate::model::schedule;
-use crate::model::task::{Reason, Task, TaskState, TaskStatus, Workload};
+use crate::model::jobs::job::{Job, Trigger};
+use crate::model::jobs::schedule;
+use crate::model::tasks::resources::{Pool, Ports};
+use crate::model::tasks::task::{Reason, Task, TaskState, TaskStatus, Workload};
 use crate::node::unit::{Ledger, Record};
 use crate::state::{Applied, ClusterVersion};
 use std::collections::BTreeMap;
@@ -116,9 +116,9 @@ impl Sim {
         let info = AgentInfo {
             resources: unreserved(scalars, Ports::from_ranges([(31000, 31999)])),
             attributes: [("rack".to_owned(), host[..1].to_owned())].into(),
-            tasks_max: crate::model::agent::TASKS_MAX,
+            tasks_max: crate::model::cluster::agent::TASKS_MAX,
             address: Some(address_of(host)),
-            abilities: crate::model::ability::Ability::names_of_this_release(),
+            abilities: crate::model::cluster::ability::Ability::names_of_this_release(),
             ..test_agent(host)
         };
         self.running.entry(info.id.clone()).or_default();
@@ -404,7 +404,7 @@ fn job(name: &str, schedule_text: &str, now: Timestamp) -> Job {
         retries: 2,
         retry_delay: Millis::from_secs(60),
         epsilon: Millis::from_secs(60),
-        resources: crate::model::job::JOB_RESOURCES_DEFAULT,
+        resources: crate::model::jobs::job::JOB_RESOURCES_DEFAULT,
         changed_at: now,
         ..Job::new(
             crate::model::ids::JobName::parse(name).unwrap(),

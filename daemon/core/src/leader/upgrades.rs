@@ -1,4 +1,4 @@
-//! Decides the steps of an [upgrade of nodes](crate::model::node_upgrade). The leader calls it about twice a second while one is in progress.
+//! Decides the steps of an [upgrade of nodes](crate::model::cluster::node_upgrade). The leader calls it about twice a second while one is in progress.
 //! A decision follows from the state and from what masters and nodes report now, so a new leader continues at the same step.
 //!
 //! Nodes go in waves, and a wave starts when the one before has finished. A wave has at most one master, leaves an edge out, and has
@@ -6,16 +6,16 @@
 
 use super::drains::waits_for;
 use crate::decide::settling::Settling;
-use crate::model::agent::Agent;
-use crate::model::app::App;
-use crate::model::health::cut;
-use crate::model::ids::{AgentId, AppId};
-use crate::model::instance::Instance;
-use crate::model::node_upgrade::{
+use crate::model::apps::app::App;
+use crate::model::apps::instance::Instance;
+use crate::model::cluster::agent::Agent;
+use crate::model::cluster::node_upgrade::{
     Advance, BootState, LINE_BYTES_MAX, LOG_LINES_MAX, RUNS_COMMAND, Reboot, SWITCHES_CLOSURE, UNIT, Upgrade, UpgradeChange,
     UpgradeFailure, UpgradeReport, UpgradeSettings, UpgradeStep, UpgradedNode,
 };
-use crate::model::task::Task;
+use crate::model::ids::{AgentId, AppId};
+use crate::model::tasks::health::cut;
+use crate::model::tasks::task::Task;
 use crate::model::time::{Millis, Timestamp, clock_was_set_back};
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;

@@ -1,17 +1,17 @@
 //! Events: the changes that `apply` has made, in order. Each dialect of the API has its own format for them.
 
-use crate::model::agent::{Cordon, Reachability};
-use crate::model::app::App;
-use crate::model::deployment::Deployment;
-use crate::model::exec::ExecUse;
-use crate::model::health::Health;
+use crate::model::apps::app::App;
+use crate::model::apps::deployment::Deployment;
+use crate::model::cluster::agent::{Cordon, Reachability};
 use crate::model::ids::{AgentId, AppId, FrameworkId, JobName, NotifierName, OwnerName, SecretName, TaskId};
-use crate::model::job::{Run, Skipped};
+use crate::model::jobs::job::{Run, Skipped};
 use crate::model::json::json_bytes;
-use crate::model::task::{Program, Task};
+use crate::model::tasks::exec::ExecUse;
+use crate::model::tasks::health::Health;
+use crate::model::tasks::task::{Program, Task};
 use crate::model::time::Timestamp;
-use crate::model::volume::Volume;
-use crate::model::volume_change::VolumeEvent;
+use crate::model::volumes::volume::Volume;
+use crate::model::volumes::volume_change::VolumeEvent;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -100,7 +100,7 @@ pub enum EventKind {
         /// The id that the task gets.
         task: TaskId,
         /// Its command.
-        program: crate::model::task::Program,
+        program: crate::model::tasks::task::Program,
     },
     /// A task was launched, its kill was requested, or its state changed.
     TaskChanged(Box<Task>),
@@ -133,7 +133,7 @@ pub enum EventKind {
     UpgradeChanged {
         /// The host name of the node. `None`: the whole upgrade.
         host: Option<String>,
-        /// The step of the node, or the [state](crate::model::node_upgrade::Upgrade::label) of the upgrade.
+        /// The step of the node, or the [state](crate::model::cluster::node_upgrade::Upgrade::label) of the upgrade.
         state: String,
         /// The reason of a failure.
         message: String,

@@ -123,7 +123,7 @@ name! {
     DeploymentId
 }
 name! {
-    /// The id of a run: `<job>@<milliseconds>`. The number is usually the time of its slot; only [`Run::slot`](crate::model::job::Run::slot) always is.
+    /// The id of a run: `<job>@<milliseconds>`. The number is usually the time of its slot; only [`Run::slot`](crate::model::jobs::job::Run::slot) always is.
     RunId
 }
 name! {

@@ -84,7 +84,7 @@ impl<'de, T: Unset + Deserialize<'de>> Deserialize<'de> for Sparse<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::task_options::TaskOptions;
+    use crate::model::tasks::task_options::TaskOptions;
 
     /// Otherwise a master would write a field that others omit, and count another size of the state.
     #[test]

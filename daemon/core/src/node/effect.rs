@@ -1,8 +1,8 @@
 //! The operations that [`AgentState`](super::AgentState) requests.
 
+use crate::model::frameworks::reservation::VolumeKey;
 use crate::model::ids::{FrameworkTaskId, TaskId};
-use crate::model::reservation::VolumeKey;
-use crate::model::resources::Scalars;
+use crate::model::tasks::resources::Scalars;
 use crate::node::unit::{ContentsPlan, DownloadPlan, FetchPlan, PropertyValue, PullPlan, UnitPlan};
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ pub enum Effect {
         /// Reason for the log.
         reason: String,
         /// When to kill all processes of a task that can extend systemd's stop timeout
-        /// ([`may_notify`](crate::model::sandbox::may_notify)).
+        /// ([`may_notify`](crate::model::tasks::sandbox::may_notify)).
         kill_after: Option<Duration>,
     },
     /// Change the limits of a running unit.

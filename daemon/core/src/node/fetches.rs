@@ -12,12 +12,12 @@
 //! ```
 
 use super::effect::Effect;
+use crate::model::apps::sidecar::StepKind;
+use crate::model::cluster::secret::SecretRef;
 use crate::model::ids::TaskId;
-use crate::model::image::ImageSource;
-use crate::model::secret::SecretRef;
-use crate::model::sidecar::StepKind;
-use crate::model::store_paths::{self, StorePath};
-use crate::model::task::TaskSpec;
+use crate::model::tasks::image::ImageSource;
+use crate::model::tasks::store_paths::{self, StorePath};
+use crate::model::tasks::task::TaskSpec;
 use crate::node::unit::{
     Fetch, Ledger, NodeFacts, Phase, download_unit_name, fetch_unit_name, has_contents, plan_contents, plan_download,
     plan_fetch, plan_pull, pull_unit_name,
@@ -204,7 +204,7 @@ impl Fetches {
         self.finish(&Needs::Volumes(task), outcome);
     }
 
-    /// The [unkept paths](crate::model::health::Health::unkept_paths) of a task. After a restart of the agent, only the ledger has them.
+    /// The [unkept paths](crate::model::tasks::health::Health::unkept_paths) of a task. After a restart of the agent, only the ledger has them.
     pub(super) fn unkept_paths(&self, task: &TaskId, ledger: &Ledger) -> Option<Box<str>> {
         let recorded = || ledger.tasks.get(task)?.status.as_ref()?.health.unkept_paths.clone();
         self.named.get(task).and_then(|steps| steps.unkept_paths.clone()).or_else(recorded)

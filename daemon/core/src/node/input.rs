@@ -1,14 +1,14 @@
 //! The events that [`AgentState`](super::AgentState) handles.
 
 use super::fetches::FetchOutcome;
-use crate::model::assignment::Assignment;
-use crate::model::health::Health;
+use crate::model::cluster::assignment::Assignment;
+use crate::model::cluster::secret::SecretRef;
+use crate::model::frameworks::reservation::VolumeKey;
 use crate::model::ids::{FrameworkTaskId, TaskId};
-use crate::model::image::ImageSource;
-use crate::model::reservation::VolumeKey;
-use crate::model::secret::SecretRef;
-use crate::model::store_paths::StorePath;
-use crate::model::task::{ExecutorUpdate, TaskState, Usage};
+use crate::model::tasks::health::Health;
+use crate::model::tasks::image::ImageSource;
+use crate::model::tasks::store_paths::StorePath;
+use crate::model::tasks::task::{ExecutorUpdate, TaskState, Usage};
 use crate::node::unit::{JournalResult, ListedUnit, ObservedUnit, StartError, UnitChange};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -5,12 +5,12 @@
 //! [`ProbeSchedule::take_changes`] at [`ProbeSchedule::next_at`], and [`ProbeSchedule::record`] exactly once for each
 //! [`ProbeRequest`], whatever its result. It passes the changes to [`super::AgentState`] as [`super::Input::Health`].
 
-use crate::model::health::{
+use crate::model::ids::TaskId;
+use crate::model::tasks::health::{
     BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckState, CheckStatus, Checks, Health, HealthCheck, Probe, ProbeOutcome, ProbeReport,
     ProbeResult, Response, cut,
 };
-use crate::model::ids::TaskId;
-use crate::model::task::{TaskSpec, TaskState, Workload};
+use crate::model::tasks::task::{TaskSpec, TaskState, Workload};
 use crate::model::time::{Millis, Now};
 use crate::node::unit::{Ledger, LedgerTask};
 use itertools::Itertools;

@@ -3,7 +3,7 @@
 use super::effect::Effect;
 use super::units::Units;
 use crate::model::ids::TaskId;
-use crate::model::task::TaskSpec;
+use crate::model::tasks::task::TaskSpec;
 use crate::node::unit::{Ledger, NodeFacts, Phase, limits_of_running, unit_name};
 use std::collections::BTreeMap;
 use std::sync::Arc;

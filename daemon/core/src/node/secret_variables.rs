@@ -1,8 +1,8 @@
 //! Turns the values of a task's secrets into variables. The agent calls it, because only the node has them with the task's others.
 
-use crate::model::command_line::Environment;
-use crate::model::kernel_limits::{self, TooLarge};
-use crate::model::task::{Program, TaskSpec};
+use crate::model::tasks::command_line::Environment;
+use crate::model::tasks::kernel_limits::{self, TooLarge};
+use crate::model::tasks::task::{Program, TaskSpec};
 use std::collections::BTreeMap;
 
 /// Returns the content of [`CONTENTS_VARIABLES`](crate::node::unit::CONTENTS_VARIABLES). `values` has the value of each of the task's `secret_env`.

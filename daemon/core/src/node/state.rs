@@ -7,15 +7,15 @@ use super::input::{Completion, Ignored, Input, StartOutcome};
 use super::resizes::Resizes;
 use super::status_texts::StatusTexts;
 use super::units::Units;
-use crate::model::assignment::{Assignment, TaskAssignment};
-use crate::model::health::Health;
+use crate::model::apps::restarts::MASTERS_AWAY;
+use crate::model::cluster::assignment::{Assignment, TaskAssignment};
+use crate::model::cluster::permissions::Permissions;
+use crate::model::frameworks::reservation::VolumeKey;
 use crate::model::ids::TaskId;
-use crate::model::permissions::Permissions;
-use crate::model::reservation::VolumeKey;
-use crate::model::restarts::MASTERS_AWAY;
-use crate::model::sandbox;
-use crate::model::store_paths::StorePath;
-use crate::model::task::{TaskState, TaskStatus};
+use crate::model::tasks::health::Health;
+use crate::model::tasks::sandbox;
+use crate::model::tasks::store_paths::StorePath;
+use crate::model::tasks::task::{TaskState, TaskStatus};
 use crate::model::time::{Millis, Now, Timestamp};
 use crate::node::unit::{
     JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, LedgerTask, ListedUnit, NodeFacts, ObservedUnit, ReconcileInput, Record,

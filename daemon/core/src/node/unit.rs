@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Invariants of this module:
-//! * A task is started at most once, unless it is [restarted](crate::model::restarts) after its exit. The intent is on disk before systemd is called, and the first start reserves the
+//! * A task is started at most once, unless it is [restarted](crate::model::apps::restarts) after its exit. The intent is on disk before systemd is called, and the first start reserves the
 //!   unit's name.
 //! * Only the recorded start of a unit is adopted or stopped. Its invocation id distinguishes it from a later start
 //!   under the same name.
@@ -82,13 +82,13 @@ pub use volumes::{
     uncovered_volumes, views_directory, volume_path, volume_unit_names, volumes_directory,
 };
 
-pub use crate::model::sandbox::PropertyValue;
+pub use crate::model::tasks::sandbox::PropertyValue;
 
 /// Journal field with the task's id. It also marks a unit as drover's.
 pub const FIELD_TASK: &str = "DROVER_TASK";
-/// Journal field of a [step](crate::model::task::TaskSpec::steps) with the task of its instance.
+/// Journal field of a [step](crate::model::tasks::task::TaskSpec::steps) with the task of its instance.
 pub const FIELD_STEP_OF: &str = "DROVER_STEP_OF";
-/// Journal field with the unit of a [system](crate::model::system) that a line is from or about.
+/// Journal field with the unit of a [system](crate::model::tasks::system) that a line is from or about.
 pub const FIELD_UNIT: &str = "DROVER_UNIT";
 /// Journal field with the app of a task.
 pub const FIELD_APP: &str = "DROVER_APP";

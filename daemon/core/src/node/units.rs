@@ -9,7 +9,7 @@
 use super::effect::Effect;
 use super::input::CallError;
 use crate::model::ids::TaskId;
-use crate::model::task::Usage;
+use crate::model::tasks::task::Usage;
 use crate::model::time::Timestamp;
 use crate::node::unit::{ActiveState, Ledger, ListedUnit, ObservedUnit, UnitChange, UnitPlan, is_unit_of_a_task, unit_name};
 use itertools::Itertools;

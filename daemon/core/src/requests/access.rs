@@ -26,16 +26,16 @@
 //! A request is checked twice: by its route before the body is read, and by the resulting commands ([`check_all`])
 //! before they are proposed. A handler therefore cannot write anything that its caller may not write.
 
-use crate::model::deployment::Deployment;
+use crate::model::apps::deployment::Deployment;
+use crate::model::cluster::notifier::Notify;
+use crate::model::cluster::permissions::is_within;
+use crate::model::cluster::principal::Grant;
 use crate::model::ids::{AppId, GroupId, JobName, Role, SecretName, VolumeId};
-use crate::model::job::Job;
-use crate::model::notifier::Notify;
-use crate::model::permissions::is_within;
-use crate::model::principal::Grant;
-use crate::model::task::Workload;
-use crate::model::task_options::TaskOptions;
-use crate::model::volume::{Volume, VolumeOwner};
-use crate::model::volume_change::VolumeChange;
+use crate::model::jobs::job::Job;
+use crate::model::tasks::task::Workload;
+use crate::model::tasks::task_options::TaskOptions;
+use crate::model::volumes::volume::{Volume, VolumeOwner};
+use crate::model::volumes::volume_change::VolumeChange;
 use crate::requests::host_consent;
 use crate::requests::job_change::parents_of;
 use crate::state::{ClusterState, Command};

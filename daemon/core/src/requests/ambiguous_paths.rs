@@ -1,10 +1,10 @@
 //! A job `reports` without a group has the path of the group `/reports`, so an entry of `reachableFrom` with that path would admit
 //! both. The leader rejects the change that completes this, whether it adds the entry, the job or the first member of the group.
 
-use crate::model::group::paths_upwards;
-use crate::model::job::Job;
-use crate::model::network::Scope;
-use crate::model::task_options::TaskOptions;
+use crate::model::apps::group::paths_upwards;
+use crate::model::cluster::network::Scope;
+use crate::model::jobs::job::Job;
+use crate::model::tasks::task_options::TaskOptions;
 use crate::state::{ClusterState, Command, Rejection};
 use std::collections::BTreeSet;
 
@@ -78,11 +78,11 @@ fn entries(options: &TaskOptions) -> impl Iterator<Item = &str> {
 mod tests {
     use super::*;
     use crate::decide::change::{self, Edit, Limits};
-    use crate::model::app::App;
+    use crate::model::apps::app::App;
+    use crate::model::cluster::network::ClusterNetwork;
     use crate::model::ids::{AppId, DeploymentId, GroupId, JobName};
-    use crate::model::job::Trigger;
-    use crate::model::network::ClusterNetwork;
-    use crate::model::task::Program;
+    use crate::model::jobs::job::Trigger;
+    use crate::model::tasks::task::Program;
     use crate::model::time::{Millis, Timestamp};
     use crate::requests::job_change::plan_set;
     use itertools::Itertools;

@@ -8,8 +8,8 @@
 //! not in the files   ignored         removed         ignored
 //! ```
 
+use crate::model::cluster::ownership::Ownership;
 use crate::model::ids::{AppId, JobName, NotifierName, OwnerName};
-use crate::model::ownership::Ownership;
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command, OwnerChange};
 use itertools::Itertools;
@@ -173,12 +173,12 @@ pub fn warn_if_owned(state: &ClusterState, commands: &[Command]) -> Option<Strin
         .then(|| format!("{named}{more}: the next apply of the owner's files undoes this change, so make it in the files"))
 }
 
-fn reverted_job(state: &ClusterState, name: &JobName, to: Option<&crate::model::job::Job>) -> Option<String> {
+fn reverted_job(state: &ClusterState, name: &JobName, to: Option<&crate::model::jobs::job::Job>) -> Option<String> {
     let entry = state.jobs.get(name)?;
     let ownership = entry.record.ownership.as_ref()?;
     let is_kept = to.is_some_and(|job| {
         let disabled = if ownership.declares_scale { job.disabled } else { entry.job.disabled };
-        entry.job == crate::model::job::Job { changed_at: entry.job.changed_at, disabled, ..job.clone() }
+        entry.job == crate::model::jobs::job::Job { changed_at: entry.job.changed_at, disabled, ..job.clone() }
     });
     (!is_kept).then(|| format!("job {name} belongs to {}", ownership.owner))
 }

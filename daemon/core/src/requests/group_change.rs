@@ -1,10 +1,10 @@
-//! Plans a change of a [group](crate::model::group) with everything below it, as one command with one deployment. Called by the leader's
+//! Plans a change of a [group](crate::model::apps::group) with everything below it, as one command with one deployment. Called by the leader's
 //! HTTP handlers. [`change`] plans the apps, on a state that has the new groups already.
 
 use crate::decide::change::{self, ChangeError, Edit, Limits};
-use crate::model::app::App;
-use crate::model::deployment::Deployment;
-use crate::model::group::{FormerDefinition, Group, GroupChanges, Member, paths_upwards};
+use crate::model::apps::app::App;
+use crate::model::apps::deployment::Deployment;
+use crate::model::apps::group::{FormerDefinition, Group, GroupChanges, Member, paths_upwards};
 use crate::model::ids::{AppId, DeploymentId, GroupId};
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command, Rejection};

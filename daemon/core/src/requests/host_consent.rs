@@ -10,10 +10,10 @@
 
 use crate::decide::services::ServiceDefinition;
 use crate::decide::services::labels::{Claim, Labels};
-use crate::model::app::App;
+use crate::model::apps::app::App;
+use crate::model::apps::route::wildcard_of;
+use crate::model::cluster::permissions::is_within;
 use crate::model::ids::{AppId, GroupId};
-use crate::model::permissions::is_within;
-use crate::model::route::wildcard_of;
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,11 +2,11 @@
 //! command that was planned on an outdated state is rejected by `apply`, and the handler plans again.
 
 use crate::decide::runs::{self, PastStart};
+use crate::model::cluster::secret::SecretError;
 use crate::model::ids::{JobName, TaskId};
-use crate::model::job::{Callback, Job, Run, RunState, StopReason, Trigger};
-use crate::model::job_policies::{Overlap, RunOn};
-use crate::model::secret::SecretError;
-use crate::model::task::Task;
+use crate::model::jobs::job::{Callback, Job, Run, RunState, StopReason, Trigger};
+use crate::model::jobs::job_policies::{Overlap, RunOn};
+use crate::model::tasks::task::Task;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{ClusterState, Command, JobChange, JobEntry, NotifierConflict};
 use itertools::Itertools;

@@ -1,7 +1,7 @@
 //! Plans requested changes of notifiers. Called by the leader's HTTP handlers and by [`crate::requests::definition_change`].
 
+use crate::model::cluster::notifier::Notifier;
 use crate::model::ids::NotifierName;
-use crate::model::notifier::Notifier;
 use crate::model::time::{Millis, Timestamp};
 use crate::requests::declaration::Declaration;
 use crate::state::{ClusterState, Command, NotifierConflict};

@@ -1,14 +1,14 @@
-//! Plans a [repair](crate::model::repair): which slots and jobs a request means, and which of them still have to run.
+//! Plans a [repair](crate::model::jobs::repair): which slots and jobs a request means, and which of them still have to run.
 //!
 //! A job runs for a slot unless it has succeeded for it, is running for it, or is disabled. A job that has not been started for the slot
 //! also needs its other parents. If one of them is missing and the regular cycle is still at this slot, the job is *deferred* to that
 //! cycle. In an older slot it is left out.
 
 use crate::model::ids::JobName;
-use crate::model::job::{Job, Run, RunState};
-use crate::model::job_policies::RunOn;
-use crate::model::repair::{Chain, JOBS_MAX, Repair, RepairKind, RepairSlot, RepairTag, SLOTS_MAX, STEPS_MAX, Step};
-use crate::model::task::TaskState;
+use crate::model::jobs::job::{Job, Run, RunState};
+use crate::model::jobs::job_policies::RunOn;
+use crate::model::jobs::repair::{Chain, JOBS_MAX, Repair, RepairKind, RepairSlot, RepairTag, SLOTS_MAX, STEPS_MAX, Step};
+use crate::model::tasks::task::TaskState;
 use crate::model::time::{Millis, Timestamp};
 use crate::requests::job_change::parents_of;
 use crate::state::{ClusterState, JobEntry};

@@ -1,9 +1,9 @@
 //! Plans changes of roles: their weights, and the quotas of roles without a parent. A request is planned completely or not at all.
 //! It gets all errors together.
 
+use crate::model::frameworks::quota::{Limit, Quota, QuotaResource};
 use crate::model::ids::Role;
-use crate::model::quota::{Limit, Quota, QuotaResource};
-use crate::model::resources::{CUSTOM_RESOURCES_MAX, Scalars};
+use crate::model::tasks::resources::{CUSTOM_RESOURCES_MAX, Scalars};
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command, weight_milli};
 use itertools::Itertools;
@@ -212,8 +212,8 @@ fn commands(state: &ClusterState, changes: &[RoleChange], at: Timestamp) -> Vec<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::agent::{test_agent, unreserved};
-    use crate::model::resources::Ports;
+    use crate::model::cluster::agent::{test_agent, unreserved};
+    use crate::model::tasks::resources::Ports;
 
     fn cpus(cpus_milli: u64) -> Scalars {
         Scalars { cpus_milli, ..Scalars::default() }

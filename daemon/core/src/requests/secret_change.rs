@@ -6,9 +6,9 @@
 
 use crate::decide::change::{self, ChangeError, Edit};
 use crate::decide::preparations;
+use crate::model::cluster::secret::{SECRETS_MAX, SealedValue};
 use crate::model::ids::{AppId, DeploymentId, JobName, SecretName};
-use crate::model::job::Job;
-use crate::model::secret::{SECRETS_MAX, SealedValue};
+use crate::model::jobs::job::Job;
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command, NewSecret, Rejection};
 use std::collections::{BTreeMap, BTreeSet};

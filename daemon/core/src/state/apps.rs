@@ -1,17 +1,27 @@
 //! Commands about apps and their deployments.
 
+pub(super) mod app_addresses;
+pub(super) mod every_node;
+pub(super) mod finished;
+pub(super) mod groups;
+pub(super) mod one_offs;
+pub(super) mod resizes;
+pub(super) mod rollout_starts;
+pub(super) mod rollouts;
+pub(super) mod waits;
+
 use super::byte_counts::AppBytes;
-use super::owners::may_change;
+use super::cluster::owners::may_change;
 use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
-use crate::model::app::{App, Failures};
-use crate::model::deployment::Deployment;
+use crate::model::apps::app::{App, Failures};
+use crate::model::apps::deployment::Deployment;
+use crate::model::apps::failures_by_agent::FailuresByAgent;
+use crate::model::apps::instance::Instance;
+use crate::model::cluster::feature::Feature;
+use crate::model::cluster::notice::{Cause, Notice, Subject};
 use crate::model::event::EventKind;
-use crate::model::failures_by_agent::FailuresByAgent;
-use crate::model::feature::Feature;
 use crate::model::ids::{AppId, DeploymentId, TaskId};
-use crate::model::instance::Instance;
-use crate::model::notice::{Cause, Notice, Subject};
-use crate::model::task::Task;
+use crate::model::tasks::task::Task;
 use crate::model::time::Timestamp;
 use itertools::Itertools;
 use std::collections::BTreeSet;
@@ -158,7 +168,7 @@ impl ClusterState {
         }
     }
 
-    /// Agents [restart](crate::model::restarts) instances with the back-off in their assignment.
+    /// Agents [restart](crate::model::apps::restarts) instances with the back-off in their assignment.
     fn reassign_for_backoff(&mut self, app: &App) {
         if self.has(Feature::Restarts) && self.apps.get(&app.id).is_some_and(|record| record.app.backoff != app.backoff) {
             let agents = self.tasks_of_app(&app.id).map(|task| task.agent.clone()).collect::<BTreeSet<_>>();

@@ -4,7 +4,7 @@
 //! trace in the tables, the indexes or the sizes. The limit of a proposal's size also limits the list.
 
 use super::{ClusterState, Command, EventSink, Rejection};
-use crate::model::feature::Feature;
+use crate::model::cluster::feature::Feature;
 
 impl ClusterState {
     /// What to propose so that these commands are applied wholly or not at all: one command. If the cluster's version does not

@@ -2,7 +2,7 @@
 //! proposes those of its configuration.
 
 use super::ClusterVersion;
-use crate::model::feature::Feature;
+use crate::model::cluster::feature::Feature;
 use serde::{Deserialize, Serialize};
 
 /// The replicated limits.

@@ -4,20 +4,20 @@
 //! `apply` depends on them, so they must be equal on masters of two releases: they are lengths of JSON, which is the same on all
 //! masters at one [cluster version](super::ClusterVersion). The constants in this module may only change with that version.
 
-use super::content_counts::{ContentCounts, Holder, Transfer};
-use crate::model::app::App;
-use crate::model::deployment::Deployment;
-use crate::model::file::Content;
-use crate::model::framework::{FrameworkInfo, StatusUpdates};
+use super::tasks::content_counts::{ContentCounts, Holder, Transfer};
+use crate::model::apps::app::App;
+use crate::model::apps::deployment::Deployment;
+use crate::model::cluster::secret::SealedValue;
+use crate::model::frameworks::framework::{FrameworkInfo, StatusUpdates};
+use crate::model::frameworks::reservation::Reservation;
 use crate::model::ids::{AppId, ContentHash, JobName};
-use crate::model::image::Container;
-use crate::model::job::{Job, Run};
+use crate::model::jobs::job::{Job, Run};
 use crate::model::json::json_bytes;
-use crate::model::reservation::Reservation;
-use crate::model::secret::SealedValue;
 use crate::model::table::Table;
-use crate::model::task::{Task, Workload};
-use crate::model::task_options::TaskOptions;
+use crate::model::tasks::file::Content;
+use crate::model::tasks::image::Container;
+use crate::model::tasks::task::{Task, Workload};
+use crate::model::tasks::task_options::TaskOptions;
 use imbl::OrdSet;
 use std::collections::BTreeMap;
 

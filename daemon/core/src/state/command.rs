@@ -3,36 +3,36 @@
 //! before the command is proposed.
 
 use super::{Bounds, ClusterVersion};
-use crate::model::agent::{AgentInfo, Cordon, Maintenance};
-use crate::model::app::App;
-use crate::model::backup::BackupChange;
-use crate::model::certificate::CertificateChange;
-use crate::model::deployment::Deployment;
-use crate::model::exec::ExecUse;
-use crate::model::file::Contents;
-use crate::model::framework::{FrameworkInfo, Launch};
+use crate::model::apps::app::App;
+use crate::model::apps::deployment::Deployment;
+use crate::model::apps::rollout::RolloutStep;
+use crate::model::cluster::agent::{AgentInfo, Cordon, Maintenance};
+use crate::model::cluster::certificate::CertificateChange;
+use crate::model::cluster::join_token::{JoinToken, NodeRole};
+use crate::model::cluster::network::{NetworkSettings, Subnet};
+use crate::model::cluster::node_upgrade::UpgradeChange;
+use crate::model::cluster::notice::{Alarm, Notice, Receipt, Subject};
+use crate::model::cluster::notifier::Notifier;
+use crate::model::cluster::ownership::Ownership;
+use crate::model::cluster::principal::Principal;
+use crate::model::cluster::rotation::KeyChange;
+use crate::model::cluster::secret::SealedValue;
+use crate::model::frameworks::framework::{FrameworkInfo, Launch};
+use crate::model::frameworks::quota::Quota;
+use crate::model::frameworks::reservation::ReservationChange;
 use crate::model::ids::{
     AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, OwnerName, PrincipalName, Role, RunId, SecretKeyId,
     SecretName, TaskId,
 };
-use crate::model::job::{AttemptReport, Job, Run, Skipped, StopReason};
-use crate::model::join_token::{JoinToken, NodeRole};
-use crate::model::network::{NetworkSettings, Subnet};
-use crate::model::node_upgrade::UpgradeChange;
-use crate::model::notice::{Alarm, Notice, Receipt, Subject};
-use crate::model::notifier::Notifier;
-use crate::model::ownership::Ownership;
-use crate::model::principal::Principal;
-use crate::model::quota::Quota;
-use crate::model::repair::RepairChange;
-use crate::model::reservation::ReservationChange;
-use crate::model::resources::Allocation;
-use crate::model::rollout::RolloutStep;
-use crate::model::rotation::KeyChange;
-use crate::model::secret::SealedValue;
-use crate::model::task::{TaskGroup, TaskState, TaskStatus};
+use crate::model::jobs::job::{AttemptReport, Job, Run, Skipped, StopReason};
+use crate::model::jobs::repair::RepairChange;
+use crate::model::tasks::exec::ExecUse;
+use crate::model::tasks::file::Contents;
+use crate::model::tasks::resources::Allocation;
+use crate::model::tasks::task::{TaskGroup, TaskState, TaskStatus};
 use crate::model::time::{Millis, Timestamp};
-use crate::model::volume_change::VolumeChange;
+use crate::model::volumes::backup::BackupChange;
+use crate::model::volumes::volume_change::VolumeChange;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -95,7 +95,7 @@ pub enum Command {
     /// Creates, changes or removes apps, in one deployment. Rejected as a whole if any change conflicts.
     ChangeApps { changes: Vec<AppChange>, deployment: Box<Deployment>, force: bool, at: Timestamp },
     /// Writes or removes the records of groups. The change of apps with this `version` follows it in its [list](Self::Atomic).
-    ChangeGroups { changes: crate::model::group::GroupChanges, version: Timestamp, at: Timestamp },
+    ChangeGroups { changes: crate::model::apps::group::GroupChanges, version: Timestamp, at: Timestamp },
     /// Stores contents of files for the definitions that follow it in its [list](Self::Atomic). Those that nothing names afterwards
     /// are removed again.
     PutContents { contents: Contents, at: Timestamp },
@@ -106,7 +106,7 @@ pub enum Command {
     /// Makes a step of the rollout of an app. Rejected unless the app has this version, and its rollout allows the step.
     ChangeRollout { app: AppId, version: Timestamp, step: RolloutStep, at: Timestamp },
     /// Queues a one-off task of an app.
-    QueueOneOff { app: AppId, task: TaskId, command: crate::model::one_off::OneOffCommand, at: Timestamp },
+    QueueOneOff { app: AppId, task: TaskId, command: crate::model::apps::one_off::OneOffCommand, at: Timestamp },
     /// Drops a one-off task that is queued, or kills one that was launched.
     CancelOneOff { app: AppId, task: TaskId, why: String, at: Timestamp },
     /// Resets the back-off of an app.

@@ -5,16 +5,16 @@
 
 use super::version::{ClusterVersion, STATE_VERSION};
 use super::{ClusterState, Command};
-use crate::model::agent::{AgentInfo, UsedPorts};
-use crate::model::certificate::CertificateChange;
-use crate::model::feature::{Feature, Newest};
-use crate::model::framework::Launch;
-use crate::model::job::{Job, Trigger};
-use crate::model::resources::{CustomResources, Ports};
-use crate::model::rollout::RolloutStep;
-use crate::model::route::is_wildcard;
-use crate::model::task::{Reason, Workload};
-use crate::model::volume_change::VolumeChange;
+use crate::model::apps::rollout::RolloutStep;
+use crate::model::apps::route::is_wildcard;
+use crate::model::cluster::agent::{AgentInfo, UsedPorts};
+use crate::model::cluster::certificate::CertificateChange;
+use crate::model::cluster::feature::{Feature, Newest};
+use crate::model::frameworks::framework::Launch;
+use crate::model::jobs::job::{Job, Trigger};
+use crate::model::tasks::resources::{CustomResources, Ports};
+use crate::model::tasks::task::{Reason, Workload};
+use crate::model::volumes::volume_change::VolumeChange;
 
 impl ClusterState {
     /// Whether the cluster's version has a feature.

@@ -1,15 +1,19 @@
 //! Commands about registered frameworks, and the status updates of their tasks.
 
+pub(super) mod quotas;
+pub(super) mod reservations;
+pub(super) mod task_groups;
+
 use super::byte_counts::{bytes_of_framework, bytes_of_updates};
 use super::{ClusterState, EventSink, Rejection};
+use crate::model::cluster::feature::Feature;
 use crate::model::event::EventKind;
-use crate::model::feature::Feature;
-use crate::model::framework::{
+use crate::model::frameworks::framework::{
     Capability, Disconnection, Framework, FrameworkInfo, Launch, StatusUpdate, StatusUpdates, TaskContainer,
 };
-use crate::model::health::Verdict;
 use crate::model::ids::{AgentId, FrameworkId, FrameworkTaskId, TaskId};
-use crate::model::task::{ExecutorUpdate, Task, TaskState, Workload};
+use crate::model::tasks::health::Verdict;
+use crate::model::tasks::task::{ExecutorUpdate, Task, TaskState, Workload};
 use crate::model::time::{Timestamp, clock_was_set_back};
 use itertools::Itertools;
 

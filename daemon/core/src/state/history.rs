@@ -1,10 +1,10 @@
 //! Old versions of apps and finished runs of jobs, and when they are removed.
 
 use super::{AppRecord, Bounds, ClusterState, JobEntry};
-use crate::model::app::App;
-use crate::model::feature::Feature;
+use crate::model::apps::app::App;
+use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AppId, JobName};
-use crate::model::task::Task;
+use crate::model::tasks::task::Task;
 use crate::model::time::Timestamp;
 use itertools::Itertools;
 use std::collections::BTreeSet;

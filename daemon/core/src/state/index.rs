@@ -2,23 +2,23 @@
 //! state. They are not stored, but rebuilt after decoding.
 
 use super::byte_counts::{ByteCounts, bytes_of_updates};
-use super::consumption::Consumption;
-use crate::model::constraint::CompiledConstraint;
-use crate::model::deployment::Deployment;
-use crate::model::framework::StatusUpdates;
+use super::tasks::consumption::Consumption;
+use crate::model::apps::deployment::Deployment;
+use crate::model::apps::instance::Instance;
+use crate::model::cluster::principal::Principal;
+use crate::model::frameworks::framework::StatusUpdates;
 use crate::model::ids::{
     AgentId, AppId, DeploymentId, FrameworkId, FrameworkTaskId, GroupId, JobName, PrincipalName, RunId, SecretName, TaskId,
     VolumeId,
 };
-use crate::model::instance::Instance;
-use crate::model::job::{Job, Run, RunState};
-use crate::model::job_policies::PoolId;
-use crate::model::principal::Principal;
-use crate::model::resources::Pools;
+use crate::model::jobs::job::{Job, Run, RunState};
+use crate::model::jobs::job_policies::PoolId;
 use crate::model::table::Table;
-use crate::model::task::{Task, Workload};
+use crate::model::tasks::constraint::CompiledConstraint;
+use crate::model::tasks::resources::Pools;
+use crate::model::tasks::task::{Task, Workload};
 use crate::model::time::Timestamp;
-use crate::model::volume::{Volume, VolumeOwner};
+use crate::model::volumes::volume::{Volume, VolumeOwner};
 use imbl::{OrdMap, OrdSet};
 use litemap::LiteMap;
 use std::collections::BTreeMap;

@@ -1,15 +1,21 @@
 //! Commands about the definitions of jobs.
 
+pub(super) mod pools;
+pub(super) mod repairs;
+pub(super) mod ruled_out;
+pub(super) mod run_policies;
+pub(super) mod runs;
+
 use super::byte_counts::JobBytes;
-use super::owners::may_change;
+use super::cluster::owners::may_change;
 use super::{ClusterState, EventSink, JobChange, JobEntry, Rejection};
+use crate::model::apps::failures_by_agent::FailuresByAgent;
+use crate::model::cluster::feature::Feature;
+use crate::model::cluster::notice::Subject;
+use crate::model::cluster::ownership::Ownership;
 use crate::model::event::EventKind;
-use crate::model::failures_by_agent::FailuresByAgent;
-use crate::model::feature::Feature;
 use crate::model::ids::{JobName, OwnerName, RunId, TaskId};
-use crate::model::job::{Job, JobRecord, Run, Trigger};
-use crate::model::notice::Subject;
-use crate::model::ownership::Ownership;
+use crate::model::jobs::job::{Job, JobRecord, Run, Trigger};
 use crate::model::time::Timestamp;
 use itertools::Itertools;
 

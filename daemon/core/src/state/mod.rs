@@ -3,139 +3,78 @@
 //!
 //! Copying the state takes constant time ([`Table`]). Long reads use a copy.
 
-mod agents;
-mod app_addresses;
 mod apps;
 mod atomic;
-mod backups;
 mod bounds;
 mod byte_counts;
-mod certificates;
+mod cluster;
 mod command;
-mod consumption;
-mod content_counts;
-mod contents;
-mod data_nodes;
-mod edges;
-mod every_node;
 mod features;
-mod finished;
 mod frameworks;
-mod groups;
 mod history;
 mod index;
 mod jobs;
-mod moves;
-mod network;
-mod node_upgrades;
-mod notices;
-mod notifiers;
-mod one_offs;
-mod owners;
-mod pools;
-mod principals;
-mod quotas;
-mod removed;
-mod repairs;
 mod replaced;
-mod reservations;
-mod resizes;
-mod rollout_starts;
-mod rollouts;
-mod rotation;
-mod ruled_out;
-mod run_policies;
-mod runs;
-mod seats;
-mod secrets;
 mod size_limit;
-mod task_groups;
 mod tasks;
-mod tokens;
 mod version;
-mod volume_changes;
-mod volume_copies;
-mod volume_sites;
 mod volumes;
-mod waits;
 
 #[cfg(test)]
-mod tests;
-#[cfg(test)]
-mod tests_agents;
-#[cfg(test)]
-mod tests_apps;
-#[cfg(test)]
-mod tests_atomic;
-#[cfg(test)]
-mod tests_contents;
-#[cfg(test)]
-mod tests_frameworks;
-#[cfg(test)]
-pub(crate) mod tests_jobs;
-#[cfg(test)]
-mod tests_owners;
-#[cfg(test)]
-mod tests_quotas;
-#[cfg(test)]
-mod tests_reservations;
-#[cfg(test)]
-mod tests_size;
-#[cfg(test)]
-mod tests_volume_changes;
+pub(crate) mod tests;
 
 pub use bounds::Bounds;
+pub use cluster::notices::NOTICES_MAX;
+pub(crate) use cluster::notices::{BURST, PACE};
+pub use cluster::notifiers::NotifierConflict;
+pub(crate) use cluster::notifiers::Outcome;
+pub use cluster::owners::DECLARED_KEPT;
+pub use cluster::removed::REMOVED_KEPT;
 pub use command::{AppChange, Command, JobChange, NewSecret, OwnerChange, RunOutcome};
 pub use frameworks::REMOVED_FRAMEWORKS_KEPT;
-pub use notices::NOTICES_MAX;
-pub(crate) use notices::{BURST, PACE};
-pub use notifiers::NotifierConflict;
-pub(crate) use notifiers::Outcome;
-pub use owners::DECLARED_KEPT;
-pub use quotas::{WEIGHT_DEFAULT, weight_milli};
-pub use removed::REMOVED_KEPT;
+pub use frameworks::quotas::{WEIGHT_DEFAULT, weight_milli};
 pub use replaced::Replaced;
-pub use seats::Seats;
 pub use size_limit::StateSize;
 pub use version::{ClusterVersion, STATE_VERSION, TooNew, check_supported, play_next_release, supported_version};
-pub use volume_sites::{Restorable, VolumeSite, VolumeWait};
+pub use volumes::seats::Seats;
+pub use volumes::volume_sites::{Restorable, VolumeSite, VolumeWait};
 
-use crate::model::agent::Agent;
-use crate::model::app::{App, Failures};
-use crate::model::backup::Backups;
-use crate::model::certificate::Certificates;
-use crate::model::deployment::Deployment;
+use crate::model::apps::app::{App, Failures};
+use crate::model::apps::deployment::Deployment;
+use crate::model::apps::failures_by_agent::FailuresByAgent;
+use crate::model::apps::group::{Former, Group};
+use crate::model::apps::instance::Instance;
+use crate::model::apps::one_off::OneOff;
+use crate::model::apps::rollout::{Rollout, RolloutFailure};
+use crate::model::cluster::agent::Agent;
+use crate::model::cluster::certificate::Certificates;
+use crate::model::cluster::feature::Feature;
+use crate::model::cluster::join_token::{JoinToken, Joined};
+use crate::model::cluster::network::{Addresses, NetworkSettings, Numbers, Subnet};
+use crate::model::cluster::node_upgrade::Upgrade;
+use crate::model::cluster::notice::{Alarm, Notice, Outbox};
+use crate::model::cluster::notifier::Notifier;
+use crate::model::cluster::ownership::Ownership;
+use crate::model::cluster::principal::Principal;
+use crate::model::cluster::rotation::Rotation;
+use crate::model::cluster::secret::SecretRecord;
 use crate::model::event::{Event, EventKind};
-use crate::model::failures_by_agent::FailuresByAgent;
-use crate::model::feature::Feature;
-use crate::model::file::Content;
-use crate::model::framework::{Framework, StatusUpdates};
-use crate::model::group::{Former, Group};
+use crate::model::frameworks::framework::{Framework, StatusUpdates};
+use crate::model::frameworks::quota::Quota;
 use crate::model::ids::{
     AgentId, AppId, ContentHash, DeploymentId, FrameworkId, GroupId, JobName, NotifierName, OwnerName, PrincipalName, Role,
     RunId, SecretKeyId, SecretName, TaskId, VolumeId,
 };
-use crate::model::instance::Instance;
-use crate::model::job::{Job, JobRecord, Run};
-use crate::model::join_token::{JoinToken, Joined};
-use crate::model::network::{Addresses, NetworkSettings, Numbers, Subnet};
-use crate::model::node_upgrade::Upgrade;
-use crate::model::notice::{Alarm, Notice, Outbox};
-use crate::model::notifier::Notifier;
-use crate::model::one_off::OneOff;
-use crate::model::ownership::Ownership;
-use crate::model::principal::Principal;
-use crate::model::quota::Quota;
-use crate::model::repair::Repairs;
-use crate::model::resources::Pools;
-use crate::model::rollout::{Rollout, RolloutFailure};
-use crate::model::rotation::Rotation;
-use crate::model::secret::SecretRecord;
+use crate::model::jobs::job::{Job, JobRecord, Run};
+use crate::model::jobs::repair::Repairs;
 use crate::model::table::Table;
-use crate::model::task::{Task, TaskFailure};
+use crate::model::tasks::file::Content;
+use crate::model::tasks::resources::Pools;
+use crate::model::tasks::task::{Task, TaskFailure};
 use crate::model::time::Timestamp;
-use crate::model::volume::Volume;
-use crate::model::volume_copy::Copies;
+use crate::model::volumes::backup::Backups;
+use crate::model::volumes::volume::Volume;
+use crate::model::volumes::volume_copy::Copies;
 use imbl::OrdSet;
 use index::Index;
 use itertools::Itertools;
@@ -161,7 +100,7 @@ pub struct AppRecord {
     /// Its owner, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ownership: Option<Ownership>,
-    /// The agents on which instances have written [paths](crate::model::written_paths), by the time when these were killed or failed,
+    /// The agents on which instances have written [paths](crate::model::tasks::written_paths), by the time when these were killed or failed,
     /// the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data_nodes: Vec<AgentId>,
@@ -183,7 +122,7 @@ pub struct AppRecord {
     /// The numbers of the instances that have exited successfully with its current configuration, and are not launched again.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub finished: BTreeSet<u32>,
-    /// What nodes have [prefetched](crate::model::task::TaskSpec::prefetched) for the new instances that they have yet to get.
+    /// What nodes have [prefetched](crate::model::tasks::task::TaskSpec::prefetched) for the new instances that they have yet to get.
     /// A node that a rollout has [left out](crate::decide::every_node) does so after its end.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub prefetched: BTreeSet<(AgentId, String)>,
@@ -248,7 +187,7 @@ pub struct ClusterState {
     /// The notices that have not been delivered yet.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub outbox: Outbox,
-    /// The lasting problems, by their [subject](crate::model::notice::Subject) as text.
+    /// The lasting problems, by their [subject](crate::model::cluster::notice::Subject) as text.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub alarms: Table<String, Alarm>,
     /// The notice of each other problem that has not ended, by its key in the leader's list.

@@ -3,9 +3,9 @@
 //! A copy of the state would have them too. But while a copy exists, each change copies the nodes of every tree that it touches.
 
 use super::{AppRecord, ClusterState, Command, JobEntry};
+use crate::model::cluster::notifier::Notifier;
 use crate::model::ids::{AppId, JobName, NotifierName};
-use crate::model::notifier::Notifier;
-use crate::model::repair::RepairChange;
+use crate::model::jobs::repair::RepairChange;
 use std::sync::Arc;
 
 /// The existing apps, jobs and notifiers that a command changes or removes, each in the order of their names.

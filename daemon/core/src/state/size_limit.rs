@@ -15,7 +15,7 @@ use super::byte_counts::{
     AppBytes, ByteCounts, JobBytes, bytes_of_framework, bytes_of_reservations, bytes_of_secret, bytes_of_updates,
 };
 use super::{ClusterState, Command, Rejection};
-use crate::model::group::FormerDefinition;
+use crate::model::apps::group::FormerDefinition;
 use crate::model::ids::AppId;
 use itertools::Itertools;
 use std::fmt;

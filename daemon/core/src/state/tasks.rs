@@ -1,22 +1,26 @@
 //! Commands about tasks.
 
+pub(super) mod consumption;
+pub(super) mod content_counts;
+pub(super) mod contents;
+
 use super::{ClusterState, EventSink, Rejection};
-use crate::model::agent::{Agent, Reachability};
-use crate::model::app::UnreachableStrategy;
+use crate::model::apps::app::UnreachableStrategy;
+use crate::model::apps::one_off::OneOffKind;
+use crate::model::cluster::agent::{Agent, Reachability};
+use crate::model::cluster::feature::Feature;
+use crate::model::cluster::notice::Cause;
 use crate::model::event::EventKind;
-use crate::model::feature::Feature;
-use crate::model::framework::Launch;
-use crate::model::health::{Health, Verdict};
+use crate::model::frameworks::framework::Launch;
+use crate::model::frameworks::quota::unreserved_part;
+use crate::model::frameworks::reservation::VolumeKey;
 use crate::model::ids::{AgentId, TaskId};
-use crate::model::job::{Attempt, RunState};
+use crate::model::jobs::job::{Attempt, RunState};
 use crate::model::json::json_bytes;
-use crate::model::notice::Cause;
-use crate::model::one_off::OneOffKind;
-use crate::model::quota::unreserved_part;
-use crate::model::reservation::VolumeKey;
-use crate::model::task::{KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
+use crate::model::tasks::health::{Health, Verdict};
+use crate::model::tasks::task::{KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
 use crate::model::time::Timestamp;
-use crate::model::volume_transfer::MOVE_VARIABLE;
+use crate::model::volumes::volume_transfer::MOVE_VARIABLE;
 use std::sync::Arc;
 
 impl ClusterState {

@@ -1,9 +1,21 @@
 //! Tests for the removal of expired tokens, principals and removed nodes.
 
+mod agents;
+mod apps;
+mod atomic;
+mod contents;
+mod frameworks;
+pub(crate) mod jobs;
+mod owners;
+mod quotas;
+mod reservations;
+mod size;
+mod volume_changes;
+
 use super::{ClusterState, ClusterVersion, Command, REMOVED_KEPT};
+use crate::model::cluster::join_token::{JoinToken, NodeRole};
+use crate::model::cluster::principal::{Grant, Principal};
 use crate::model::ids::PrincipalName;
-use crate::model::join_token::{JoinToken, NodeRole};
-use crate::model::principal::{Grant, Principal};
 use crate::model::time::Timestamp;
 
 #[test]

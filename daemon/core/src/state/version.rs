@@ -15,7 +15,7 @@
 //! To add a command or a replicated field: add a [`Feature`], name the commands that need it in `state/features.rs`, and omit the field while it
 //! is not set (`skip_serializing_if`, `default`). `apply` may set it only if the cluster has the feature.
 
-use crate::model::feature::Feature;
+use crate::model::cluster::feature::Feature;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering};
 

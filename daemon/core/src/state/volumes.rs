@@ -1,11 +1,19 @@
-//! The records of [volumes](crate::model::volume), and which tasks use them.
+//! The records of [volumes](crate::model::volumes::volume), and which tasks use them.
+
+pub(super) mod backups;
+pub(super) mod data_nodes;
+pub(super) mod moves;
+pub(super) mod seats;
+pub(super) mod volume_changes;
+pub(super) mod volume_copies;
+pub(super) mod volume_sites;
 
 use super::ClusterState;
-use crate::model::app::App;
+use crate::model::apps::app::App;
 use crate::model::ids::{TaskId, VolumeId};
-use crate::model::task::{Reason, Task, TaskSpec, TaskState, TaskStatus};
-use crate::model::task_options::TaskOptions;
-use crate::model::volume::{Volume, VolumeOwner, VolumeRequest};
+use crate::model::tasks::task::{Reason, Task, TaskSpec, TaskState, TaskStatus};
+use crate::model::tasks::task_options::TaskOptions;
+use crate::model::volumes::volume::{Volume, VolumeOwner, VolumeRequest};
 use std::sync::Arc;
 
 impl ClusterState {

@@ -6,8 +6,8 @@
 use crate::servers::{Counters, ServerId};
 use crate::worker::Worker;
 use drover_core::decide::services::{COUNTED_MAX, Services, Target};
+use drover_core::model::apps::rollout::Requests;
 use drover_core::model::ids::TaskId;
-use drover_core::model::rollout::Requests;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use tracing::debug;

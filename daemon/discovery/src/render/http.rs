@@ -8,7 +8,7 @@ use crate::certificate_list::Coverage;
 use crate::config::EdgeConfig;
 use crate::files::digest_of;
 use drover_core::decide::services::labels::{InstanceProtocol, Rule};
-use drover_core::model::route::is_wildcard;
+use drover_core::model::apps::route::is_wildcard;
 
 /// Networks whose load balancers are trusted, unless the operator names others.
 const PRIVATE_NETWORKS: [&str; 7] =

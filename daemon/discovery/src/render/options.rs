@@ -6,9 +6,9 @@
 use crate::files::digest_of;
 use drover_core::decide::services::ServiceRoute;
 use drover_core::decide::services::labels::{Origin, Rule};
+use drover_core::model::apps::route::{Route, is_wildcard};
+use drover_core::model::apps::route_options::{BasicAuth, HEADERS_BYTES_MAX, Redirect, RouteOptions};
 use drover_core::model::ids::AppId;
-use drover_core::model::route::{Route, is_wildcard};
-use drover_core::model::route_options::{BasicAuth, HEADERS_BYTES_MAX, Redirect, RouteOptions};
 use itertools::Itertools;
 
 /// What precedes the digests in the name of a backend. No other part of a name has `::`.

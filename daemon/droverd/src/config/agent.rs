@@ -5,11 +5,11 @@ use super::values::{
     address, fit, host_and_port, meant_as_megabytes, ports, set, size_within, unless_off, unreachable_address,
 };
 use drover_agent::{AgentConfig, ApiListen, Manager, MetricsListen};
-use drover_core::model::agent::{ABSENCE_MAX, ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX};
+use drover_core::model::cluster::agent::{ABSENCE_MAX, ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX};
+use drover_core::model::cluster::permissions::{ANY_USER, EVERYTHING, Permissions, is_within};
 use drover_core::model::ids::{GroupId, JobName, Role};
-use drover_core::model::permissions::{ANY_USER, EVERYTHING, Permissions, is_within};
-use drover_core::model::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName};
-use drover_core::model::sandbox;
+use drover_core::model::tasks::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName};
+use drover_core::model::tasks::sandbox;
 use drover_core::node::unit::check_shared_directory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -3,9 +3,9 @@
 use super::reader::{Reader, text, texts};
 use super::values::set;
 use drover_agent::AgentConfig;
-use drover_core::model::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS, NodeDevice};
-use drover_core::model::permissions::is_within;
-use drover_core::model::resources::CUSTOM_RESOURCES_MAX;
+use drover_core::model::cluster::permissions::is_within;
+use drover_core::model::tasks::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS, NodeDevice};
+use drover_core::model::tasks::resources::CUSTOM_RESOURCES_MAX;
 use drover_core::node::unit::DEVICE_COPIES;
 use std::collections::BTreeSet;
 

@@ -4,11 +4,11 @@ use super::reader::{Reader, boolean, count, duration, milli, text, texts};
 use super::values::{
     absolute, address, fit, host_and_port, meant_as_milliseconds, size_within, span, unless_off, unreachable_address,
 };
-use drover_core::model::certificate::{AcmeSettings, DnsZone, LETS_ENCRYPT};
+use drover_core::model::apps::route;
+use drover_core::model::cluster::certificate::{AcmeSettings, DnsZone, LETS_ENCRYPT};
+use drover_core::model::cluster::network::{NODE_PREFIXES, NetworkSettings, Subnet, Transport};
+use drover_core::model::cluster::notifier::is_mail_address;
 use drover_core::model::ids::Role;
-use drover_core::model::network::{NODE_PREFIXES, NetworkSettings, Subnet, Transport};
-use drover_core::model::notifier::is_mail_address;
-use drover_core::model::route;
 use drover_core::state::Bounds;
 use drover_master::{Anonymous, ApiAccess, ClosureLimits, Limits, MasterConfig, Protection, Retention};
 use std::convert::identity;

@@ -21,7 +21,7 @@ mod values;
 pub use reader::ValidationError;
 
 use drover_agent::{AgentConfig, ApiListen};
-use drover_core::model::resources::Ports;
+use drover_core::model::tasks::resources::Ports;
 use drover_discovery::EdgeConfig;
 use drover_discovery::dns::DnsConfig;
 use drover_master::MasterConfig;
@@ -106,7 +106,7 @@ impl Config {
             Err(error) if error.kind() == ErrorKind::NotFound && file.is_none() => String::new(),
             read => read.map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?,
         };
-        Self::parse(&content, &Machine { host: &host_name(), identity: &directory::identity }, path)
+        Self::parse(&content, &Machine { host: &drover_agent::host_name(), identity: &directory::identity }, path)
     }
 
     /// Validates the content of a file. `path` is only used in error messages.
@@ -175,11 +175,4 @@ fn own_ports(master: &MasterConfig, edge: Option<&EdgeConfig>, dns: Option<&DnsC
     let web = edge.into_iter().flat_map(|edge| [edge.http_port, edge.https_port]).flatten();
     let single = addresses.map(|address| address.port()).chain(web).map(|port| (port, port));
     Ports::from_ranges(single.chain(edge.into_iter().flat_map(|edge| edge.ports.ranges().iter().copied())))
-}
-
-/// The host name up to the first dot.
-pub fn host_name() -> String {
-    let name = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok()).unwrap_or_default();
-    let short = name.split('.').next().unwrap_or_default();
-    if short.is_empty() { "localhost".to_owned() } else { short.to_owned() }
 }

@@ -82,7 +82,7 @@ fn the_cluster_network_is_configured_or_has_all_its_errors() {
 fn certificates_need_a_contact_and_an_authority_with_tls() {
     let acme = |text: &str| parse(&format!("[master.acme]\n{text}"), &[]).unwrap().master.unwrap().acme;
     assert_eq!(acme(""), None);
-    assert_eq!(acme("contact = 'ops@example.org'").unwrap().directory, drover_core::model::certificate::LETS_ENCRYPT);
+    assert_eq!(acme("contact = 'ops@example.org'").unwrap().directory, drover_core::model::cluster::certificate::LETS_ENCRYPT);
     for contact in ["", "contact = 'mailto:ops@example.org'"] {
         let errors = errors_in(&format!("[master.acme]\n{contact}\ndirectory = 'http://ca.test/dir'\ntrust = 'ca.pem'"));
         let keys: Vec<&str> = errors.iter().filter_map(|error| error.strip_prefix("master.acme.")?.split(':').next()).collect();

@@ -24,6 +24,6 @@ fn shell_command(value: &toml::Value) -> Result<String, String> {
 fn service(value: &toml::Value) -> Result<String, String> {
     let is_of_a_name = |letter: char| letter.is_ascii_alphanumeric() || ":-_.\\@".contains(letter);
     let is_valid = |unit: &String| unit.ends_with(".service") && unit.len() <= 255 && unit.chars().all(is_of_a_name);
-    let unit = text(value).ok().filter(is_valid).filter(|unit| unit != drover_core::model::node_upgrade::UNIT);
+    let unit = text(value).ok().filter(is_valid).filter(|unit| unit != drover_core::model::cluster::node_upgrade::UNIT);
     unit.ok_or_else(|| "must be the name of a service of yours, such as \"upgrade.service\"".to_owned())
 }

@@ -1,7 +1,7 @@
 //! Reads and validates values that several tables use.
 
 use super::reader::{duration, size, text, texts};
-use drover_core::model::resources::Ports;
+use drover_core::model::tasks::resources::Ports;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::pin::pin;
 use std::time::Instant;
 
-use drover_core::model::download::{Download, Source};
+use drover_core::model::tasks::download::{Download, Source};
 use reqwest::StatusCode;
 use reqwest::header::ACCEPT_ENCODING;
 use rustix::fs::{Mode, OFlags};

@@ -6,7 +6,7 @@ use std::io::{Cursor, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
-use drover_core::model::download::Download;
+use drover_core::model::tasks::download::Download;
 use drover_images::{CACHED_FILE, Digest, DownloadOrder, Settings, clear_unfinished_downloads};
 use tar::EntryType;
 use tempfile::TempDir;

@@ -5,7 +5,7 @@ use crate::clock;
 use drover_api::agent::{MasterMessage, NodeQuery};
 use drover_api::exec::NodeExec;
 use drover_core::model::ids::AgentId;
-use drover_pki::client::Body;
+use drover_transport::client::Body;
 use std::time::Duration;
 use tokio::sync::oneshot;
 

@@ -4,11 +4,11 @@
 use super::{Agents, ToAgent};
 use crate::frameworks::Frameworks;
 use drover_api::agent::{ExecutorMessage, MasterMessage};
-use drover_api::mesos::messages::Event;
-use drover_core::model::framework::EXECUTOR_DATA_BYTES_MAX;
+use drover_core::model::frameworks::framework::EXECUTOR_DATA_BYTES_MAX;
 use drover_core::model::ids::{AgentId, FrameworkId};
-use drover_core::model::task::{Exit, Task, Workload};
+use drover_core::model::tasks::task::{Exit, Task, Workload};
 use drover_core::state::{ClusterState, Command};
+use drover_mesos::messages::Event;
 use std::sync::Arc;
 
 /// What a framework is told about one of its executors.
@@ -68,9 +68,9 @@ impl Agents {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_api::mesos::messages::event::Failure;
     use drover_core::model::ids::TaskId;
     use drover_core::model::time::Timestamp;
+    use drover_mesos::messages::event::Failure;
     use serde_json::json;
 
     fn state() -> ClusterState {

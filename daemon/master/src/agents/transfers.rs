@@ -14,10 +14,10 @@
 use super::{Agents, Opened, Piece, Stream, status};
 use bytes::{Bytes, BytesMut};
 use drover_api::agent::{MasterMessage, NodeBackup, NodeQuery, NodeTransfer, TransferOrder, TransferProgress, TransferReport};
-use drover_core::model::agent::AgentInfo;
+use drover_core::model::cluster::agent::AgentInfo;
 use drover_core::model::ids::{AgentId, VolumeId};
 use drover_core::node::unit::VolumeRecord;
-use drover_pki::client::{self, Body, BodyError};
+use drover_transport::client::{self, Body, BodyError};
 use futures_util::future::select_all;
 use futures_util::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
@@ -364,7 +364,7 @@ mod tests {
     use super::super::{Contact, ToAgent};
     use super::*;
     use drover_core::model::time::Millis;
-    use drover_pki::batch::write_line;
+    use drover_transport::batch::write_line;
     use tokio::sync::mpsc;
 
     /// The session of an agent, as a test plays it.

@@ -4,8 +4,8 @@ use drover_api::agent::{CgroupUsage, NodeCondition, UsageReport, VolumeUsage};
 use drover_api::drover::{FileSystem, Use};
 use drover_core::model::ids::{AgentId, TaskId, VolumeId};
 use drover_core::model::json::json_bytes;
-use drover_core::model::task::Task;
-use drover_core::model::volume::Volume;
+use drover_core::model::tasks::task::Task;
+use drover_core::model::volumes::volume::Volume;
 use drover_core::node::unit::is_volume_id;
 use drover_core::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,8 +143,8 @@ impl Reports {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::agent::unreserved;
-    use drover_core::model::resources::{Ports, Scalars};
+    use drover_core::model::cluster::agent::unreserved;
+    use drover_core::model::tasks::resources::{Ports, Scalars};
     use drover_core::model::time::Timestamp;
     use drover_core::state::Command;
     use serde_json::json;

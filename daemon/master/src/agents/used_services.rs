@@ -2,8 +2,8 @@
 
 use crate::services::ServiceSubscription;
 use drover_core::decide::services::{Interest, Topic};
+use drover_core::model::cluster::network::Scope;
 use drover_core::model::ids::AgentId;
-use drover_core::model::network::Scope;
 use drover_core::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -8,7 +8,7 @@
 //! Bodies are given to hyper in small pieces, and only when it has room for one; between two of them it is the client's turn.
 
 use bytes::Bytes;
-use drover_pki::client::{Body, BodyError};
+use drover_transport::client::{Body, BodyError};
 use http_body_util::BodyExt;
 use hyper::Version;
 use hyper::body::{Frame, SizeHint};
@@ -180,7 +180,7 @@ impl hyper::body::Body for Watched {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_pki::client;
+    use drover_transport::client;
 
     const TIMEOUTS: Timeouts =
         Timeouts { head: Duration::from_secs(1), idle: Duration::from_secs(5), stall: Duration::from_secs(3) };

@@ -10,18 +10,18 @@ use super::sign_in_links::SignInLinks;
 use super::task_index::SharedTaskIndex;
 use super::token_shares::TokenShares;
 use super::ui::WebUi;
-use crate::acme::Acme;
 use crate::agents::Agents;
-use crate::backups::Backups;
 use crate::clock;
 use crate::closures::Closures;
 use crate::config::MasterConfig;
-use crate::delivery::Deliveries;
 use crate::frameworks::Frameworks;
-use crate::node_upgrades::NodeUpgrades;
-use crate::rotation::Rotations;
 use crate::secret_keys::SecretKeys;
-use crate::volume_transfers::VolumeTransfers;
+use crate::work::acme::Acme;
+use crate::work::backups::Backups;
+use crate::work::delivery::Deliveries;
+use crate::work::node_upgrades::NodeUpgrades;
+use crate::work::rotation::Rotations;
+use crate::work::volume_transfers::VolumeTransfers;
 use drover_consensus::Consensus;
 use drover_core::leader::LaunchQueue;
 use drover_core::state::ClusterState;
@@ -38,7 +38,7 @@ const TOKEN_LOOKUPS_MAX: usize = 64;
 const DOWNLOADS_MAX: usize = 16;
 
 /// Number of streams into tasks that pass through this master.
-pub(super) const EXECS_MAX: usize = 256;
+pub(crate) const EXECS_MAX: usize = 256;
 
 /// Shared by all request handlers.
 pub(crate) struct Api {
@@ -59,51 +59,51 @@ pub(crate) struct Api {
     pub(crate) closures: Arc<Closures>,
     /// The id of the cluster.
     pub(crate) cluster: uuid::Uuid,
-    pub(super) credentials: Credentials,
+    pub(crate) credentials: Credentials,
     pub(super) planning: PlanningState,
     /// Held while a response is computed that looks at all jobs.
-    pub(super) job_query_lock: Arc<Mutex<()>>,
+    pub(crate) job_query_lock: Arc<Mutex<()>>,
     /// The last digest of the state, with the index of the log entry that it was computed at.
-    pub(super) state_digest: Arc<Mutex<Option<(u64, String)>>>,
+    pub(crate) state_digest: Arc<Mutex<Option<(u64, String)>>>,
     pub(super) shared_responses: SharedResponses,
     pub(crate) task_index: SharedTaskIndex,
-    pub(super) forwarder: Forwarder,
+    pub(crate) forwarder: Forwarder,
     pub(super) ui: WebUi,
     pub(super) sign_in_links: SignInLinks,
 
-    pub(super) event_streams: Arc<Semaphore>,
+    pub(crate) event_streams: Arc<Semaphore>,
     pub(super) encoded_events: Arc<EncodedEvents>,
     /// Of Mesos' operator API.
     pub(super) subscribers: Subscribers,
     /// Of Mesos' agent API.
     pub(super) sessions: Sessions,
-    pub(super) log_streams: Arc<Semaphore>,
-    pub(super) execs: Arc<Semaphore>,
+    pub(crate) log_streams: Arc<Semaphore>,
+    pub(crate) execs: Arc<Semaphore>,
     pub(super) exec_shares: TokenShares,
-    pub(super) downloads: Arc<Semaphore>,
-    pub(super) requests: Arc<Semaphore>,
+    pub(crate) downloads: Arc<Semaphore>,
+    pub(crate) requests: Arc<Semaphore>,
     /// For requests over the Unix socket. Separate from `requests`: the holder of a token cannot keep an administrator from
     /// revoking it there.
-    pub(super) socket_requests: Arc<Semaphore>,
+    pub(crate) socket_requests: Arc<Semaphore>,
     /// One permit for each byte of a request body in memory.
-    pub(super) body_bytes: Arc<Semaphore>,
+    pub(crate) body_bytes: Arc<Semaphore>,
     /// What each token uses of `requests`, of `body_bytes`, and of the subscriptions of frameworks.
     pub(super) request_shares: TokenShares,
     pub(super) body_shares: TokenShares,
     pub(super) subscription_shares: TokenShares,
     /// For requests for files of tasks, including downloads.
     pub(super) file_shares: TokenShares,
-    pub(super) token_lookups: Semaphore,
+    pub(crate) token_lookups: Semaphore,
 }
 
 impl Api {
     /// Changes with everything that [shared responses](SharedResponses) contain.
-    pub(super) fn state_version(&self) -> StateVersion {
+    pub(crate) fn state_version(&self) -> StateVersion {
         (*self.consensus.applied().borrow(), clock::now().0.div_euclid(1000))
     }
 
     /// Reads a copy of the state, so that no log entry and no session has to wait.
-    pub(super) fn read<T>(&self, read: impl FnOnce(&ClusterState) -> T) -> T {
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&ClusterState) -> T) -> T {
         read(&self.consensus.copy().1)
     }
 
@@ -174,7 +174,7 @@ impl Api {
     }
 
     /// `host:port` of the leader's API. Assumes that all masters serve it on the same port.
-    pub(super) fn leader_address(&self) -> Option<String> {
+    pub(crate) fn leader_address(&self) -> Option<String> {
         let leadership = self.consensus.leadership();
         let leadership = leadership.borrow();
         let leader = leadership.leader.as_ref()?;
@@ -183,6 +183,6 @@ impl Api {
 }
 
 /// `m1:7071` → `m1`.
-pub(super) fn without_port(address: &str) -> &str {
+pub(crate) fn without_port(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }

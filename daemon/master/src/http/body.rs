@@ -12,7 +12,7 @@ use crate::config::Limits;
 use crate::metrics;
 use bytes::Bytes;
 use drover_api::routes::BodyLimit;
-use drover_pki::client::{self, Body};
+use drover_transport::client::{self, Body};
 use futures_util::{StreamExt, stream};
 use http_body_util::{BodyExt, LengthLimitError, Limited, StreamBody};
 use hyper::body::{Body as _, Incoming};

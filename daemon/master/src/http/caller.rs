@@ -2,8 +2,8 @@
 
 use crate::config::Anonymous;
 use drover_api::drover::{AccessRole, WhoAmI};
+use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::{GroupId, Role};
-use drover_core::model::principal::Grant;
 use drover_core::model::time::Timestamp;
 use drover_core::requests::access::{Object, Verb, check};
 use drover_core::state::ClusterState;

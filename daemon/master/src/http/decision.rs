@@ -15,7 +15,7 @@ use super::request::is_read;
 use super::response::ApiResponse;
 use drover_consensus::ProposeError;
 use drover_core::decide::data_nodes;
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
 use drover_core::requests::declaration;
 use drover_core::state::{ClusterState, Command, Rejection};
 use hyper::Method;
@@ -365,8 +365,8 @@ mod tests {
     use crate::http::caller::AuthMethod;
     use drover_api::chronos;
     use drover_core::leader::LaunchQueue;
+    use drover_core::model::cluster::principal::Grant;
     use drover_core::model::ids::{AgentId, DeploymentId, JobName, Role};
-    use drover_core::model::principal::Grant;
     use drover_core::model::time::{Millis, Timestamp};
     use drover_core::state::JobChange;
     use futures_util::FutureExt;

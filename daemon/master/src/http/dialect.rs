@@ -4,7 +4,7 @@ use super::problem::{self, ProblemResponse};
 use super::response::{json, text};
 use crate::metrics;
 use drover_api::routes::{Id, Open, ROUTES};
-use drover_pki::client::Body;
+use drover_transport::client::Body;
 use hyper::header::{HeaderValue, RETRY_AFTER};
 use hyper::{Response, StatusCode};
 

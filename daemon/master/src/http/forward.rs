@@ -10,8 +10,8 @@ use drover_api::membership_status::REMOVED;
 use drover_api::routes::{Kind, Route};
 use drover_consensus::{Consensus, Leader, Leadership};
 use drover_pki::Credentials;
-use drover_pki::client::{self, Body, ClientError, ClusterClient};
 use drover_pki::tls::Expect;
+use drover_transport::client::{self, Body, ClientError, ClusterClient};
 use futures_util::StreamExt;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::header::{

@@ -200,7 +200,7 @@ fn one_of(known: &[&'static str], word: &str) -> Result<&'static str, String> {
 }
 
 /// The number of items, as most responses have it.
-pub(super) fn count<T>(items: impl Iterator<Item = T>) -> u32 {
+pub(crate) fn count<T>(items: impl Iterator<Item = T>) -> u32 {
     u32::try_from(items.count()).unwrap_or(u32::MAX)
 }
 

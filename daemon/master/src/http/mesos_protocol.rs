@@ -1,8 +1,8 @@
 //! What other parts of the master know about Mesos' HTTP APIs, too.
 
-use drover_api::mesos::Encoding;
-use drover_api::mesos::operator::v1::{Call, read_call};
 use drover_api::routes::{Id, Mesos};
+use drover_mesos::Encoding;
+use drover_mesos::operator::v1::{Call, read_call};
 use hyper::StatusCode;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderMap, HeaderName};
 

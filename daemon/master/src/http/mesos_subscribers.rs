@@ -1,8 +1,8 @@
 //! The subscribers of the operator API, and what they share: the state that new ones get first, and the encoded events.
 
 use super::encoded_events::EncodedEvents;
-use drover_api::mesos::Encoding;
-use drover_api::mesos::operator::v1::Known;
+use drover_mesos::Encoding;
+use drover_mesos::operator::v1::Known;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};

@@ -15,20 +15,20 @@
 //! Each dialect plans changes with pure functions of the state, proposes commands and responds in its own format.
 
 pub(crate) mod access;
-mod api;
+pub(crate) mod api;
 pub(crate) mod body;
 mod caller;
 mod chronos;
 mod decision;
 mod dialect;
-mod drover;
+pub(crate) mod drover;
 mod encoded_events;
 mod events;
 mod exec;
 pub(crate) mod forward;
 mod frame_sender;
 mod fuzzing;
-mod listing;
+pub(crate) mod listing;
 mod mesos;
 mod mesos_protocol;
 mod mesos_sessions;
@@ -46,14 +46,14 @@ mod router;
 mod routing;
 mod shared_responses;
 mod sign_in_links;
-mod tally;
-mod task_index;
+pub(crate) mod tally;
+pub(crate) mod task_index;
 mod token_shares;
 mod ui;
 mod v2;
 
 pub(crate) use api::Api;
-pub(crate) use drover::{notice_details, notify_of_problems};
+pub(crate) use drover::notice_details;
 pub use fuzzing::{FuzzRequest, FuzzResponse, respond};
 pub(crate) use request::Origin;
 pub(crate) use response::{empty, json};

@@ -6,9 +6,9 @@
 use super::task_index::TaskIndex;
 use crate::agents::UsageOfNodes;
 use crate::metrics;
-use drover_core::model::backup::BackupSubject;
-use drover_core::model::job::{Run, RunState};
+use drover_core::model::jobs::job::{Run, RunState};
 use drover_core::model::time::{Millis, Timestamp};
+use drover_core::model::volumes::backup::BackupSubject;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use drover_telemetry::Samples;
 use itertools::Itertools;
@@ -156,8 +156,8 @@ fn seconds(at: Timestamp) -> f64 {
 mod tests {
     use super::*;
     use drover_core::model::ids::{JobName, RunId};
-    use drover_core::model::job::{Cause, Job, JobRecord, Trigger};
-    use drover_core::model::task::{Program, TaskState};
+    use drover_core::model::jobs::job::{Cause, Job, JobRecord, Trigger};
+    use drover_core::model::tasks::task::{Program, TaskState};
     use drover_telemetry::Format;
 
     const NOW: Timestamp = Timestamp(1_000_000);

@@ -5,7 +5,7 @@ use drover_api::drover::{PROBLEM_JSON, Problem, ValidationError, code};
 use drover_consensus::ProposeError;
 use drover_core::requests::access::RequiredGrant;
 use drover_core::state::Rejection;
-use drover_pki::client::Body;
+use drover_transport::client::Body;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 

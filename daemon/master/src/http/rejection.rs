@@ -1,7 +1,7 @@
 //! Responses to requests that are rejected before a handler sees them.
 
 use super::dialect::Dialect;
-use drover_pki::client::Body;
+use drover_transport::client::Body;
 use hyper::header::{ALLOW, HeaderValue, WWW_AUTHENTICATE};
 use hyper::{Response, StatusCode};
 

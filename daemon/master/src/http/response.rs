@@ -1,6 +1,6 @@
 //! Constructors of HTTP responses.
 
-use drover_pki::client::{self, Body};
+use drover_transport::client::{self, Body};
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, WARNING};
 use hyper::{Response, StatusCode};
 use serde::Serialize;

@@ -18,9 +18,9 @@ use drover_api::request_id::REQUEST_ID_HEADER;
 use drover_api::routes::{Direct, Drover, Id, Kind, Mesos, Open};
 use drover_consensus::computing;
 use drover_core::model::ids::TaskId;
-use drover_pki::client::{self, Body};
-use drover_pki::records::one_per_chunk;
 use drover_telemetry::{Format, Samples};
+use drover_transport::client::{self, Body};
+use drover_transport::records::one_per_chunk;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue};
@@ -275,7 +275,7 @@ impl Api {
                         max,
                         clock::now(),
                     );
-                    for (code, count) in drover::problems(self, &state, |_| 0).counts() {
+                    for (code, count) in crate::views::problems(self, &state, |_| 0).counts() {
                         samples.put(&metrics::PROBLEMS, [code], count as f64);
                     }
                 }

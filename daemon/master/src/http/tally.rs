@@ -1,10 +1,10 @@
 //! The instances of an app, counted by state.
 
 use drover_core::decide::settling::{Settling, is_outdated};
-use drover_core::model::app::App;
-use drover_core::model::health::Verdict;
-use drover_core::model::instance::Instance;
-use drover_core::model::task::{Task, TaskState};
+use drover_core::model::apps::app::App;
+use drover_core::model::apps::instance::Instance;
+use drover_core::model::tasks::health::Verdict;
+use drover_core::model::tasks::task::{Task, TaskState};
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
 use std::cell::LazyCell;
@@ -12,27 +12,27 @@ use std::sync::Arc;
 
 /// Numbers of instances of one app.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Tally {
-    pub(super) running: u32,
+pub(crate) struct Tally {
+    pub(crate) running: u32,
     /// Healthy, with the current configuration.
-    pub(super) up_new: u32,
+    pub(crate) up_new: u32,
     /// Healthy, but to be replaced: with an older configuration, or on a draining node.
-    pub(super) up_old: u32,
+    pub(crate) up_old: u32,
     /// Running, but the last probe of a health check has failed.
-    pub(super) failing: u32,
+    pub(crate) failing: u32,
     /// Those of `failing` that count as unhealthy: they will be replaced, or their checks never lead to a replacement.
-    pub(super) unhealthy: u32,
+    pub(crate) unhealthy: u32,
     /// Not healthy yet.
-    pub(super) starting: u32,
-    pub(super) ending: u32,
-    pub(super) unreachable: u32,
+    pub(crate) starting: u32,
+    pub(crate) ending: u32,
+    pub(crate) unreachable: u32,
     /// The one that has been unreachable for longest.
-    pub(super) first_unreachable: Option<Arc<Task>>,
+    pub(crate) first_unreachable: Option<Arc<Task>>,
 }
 
 impl Tally {
     /// Counts the instances of an app.
-    pub(super) fn new(state: &ClusterState, app: &App, now: Timestamp) -> Self {
+    pub(crate) fn new(state: &ClusterState, app: &App, now: Timestamp) -> Self {
         let (longest, settling) = (Settling::longest(app), LazyCell::new(|| Settling::of(state, app)));
         let is_up = |instance: Instance<'_>| {
             longest.is_up(instance, now) || longest.settling_until(instance, now).is_some() && settling.is_up(instance, now)
@@ -72,16 +72,16 @@ impl Tally {
     }
 
     /// Healthy instances of all versions.
-    pub(super) fn up(&self) -> u32 {
+    pub(crate) fn up(&self) -> u32 {
         self.up_new + self.up_old
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.up() + self.failing + self.starting + self.ending + self.unreachable == 0
     }
 
     /// Whether there are `wanted` healthy instances and no others, except unreachable ones.
-    pub(super) fn are_all(&self, wanted: u32) -> bool {
+    pub(crate) fn are_all(&self, wanted: u32) -> bool {
         self.up_new == wanted && self.up_old + self.failing + self.starting + self.ending == 0
     }
 }

@@ -5,11 +5,11 @@ use super::listing::Listed;
 use super::tally::Tally;
 use drover_api::drover::TaskCounts;
 use drover_core::decide::settling::Settling;
-use drover_core::model::agent::Agent;
-use drover_core::model::deployment::Deployment;
+use drover_core::model::apps::deployment::Deployment;
+use drover_core::model::cluster::agent::Agent;
 use drover_core::model::ids::{AgentId, AppId, DeploymentId, TaskId};
 use drover_core::model::table::Table;
-use drover_core::model::task::{Task, Workload};
+use drover_core::model::tasks::task::{Task, Workload};
 use drover_core::model::time::{Timestamp, clock_was_set_back};
 use drover_core::state::{AppRecord, ClusterState};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ const KEPT: Duration = Duration::from_secs(60);
 pub(crate) struct SharedTaskIndex(Mutex<TaskIndex>);
 
 impl SharedTaskIndex {
-    pub(super) fn lock(&self) -> MutexGuard<'_, TaskIndex> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, TaskIndex> {
         self.0.lock().expect("nothing panics while it holds the index")
     }
 
@@ -58,7 +58,7 @@ pub(crate) struct TaskIndex {
 
 impl TaskIndex {
     /// Updates the index to `state` at `now`.
-    pub(super) fn update(&mut self, state: &ClusterState, now: Timestamp) -> &Self {
+    pub(crate) fn update(&mut self, state: &ClusterState, now: Timestamp) -> &Self {
         if clock_was_set_back(self.computed_at, now) {
             // The clock was set back, so instances may be in their settling time again.
             *self = Self::default();
@@ -113,12 +113,12 @@ impl TaskIndex {
     }
 
     /// The tasks by their state, as position in [`Listed::STATES`], and then by id.
-    pub(super) fn by_state(&self) -> &BTreeMap<usize, BTreeSet<TaskId>> {
+    pub(crate) fn by_state(&self) -> &BTreeMap<usize, BTreeSet<TaskId>> {
         &self.by_state
     }
 
     /// Number of running tasks, and of those that are about to run.
-    pub(super) fn counts(&self) -> TaskCounts {
+    pub(crate) fn counts(&self) -> TaskCounts {
         let in_states = |states: [&str; 2]| {
             let counted = self.by_state.iter().filter(|(rank, _)| states.contains(&<&Task>::STATES[**rank]));
             u32::try_from(counted.map(|(_, tasks)| tasks.len()).sum::<usize>()).unwrap_or(u32::MAX)
@@ -127,7 +127,7 @@ impl TaskIndex {
     }
 
     /// The number of instances of an app in each state.
-    pub(super) fn tally(&self, app: &AppId) -> Tally {
+    pub(crate) fn tally(&self, app: &AppId) -> Tally {
         self.tallies.get(app).cloned().unwrap_or_default()
     }
 }

@@ -79,7 +79,7 @@ impl Drop for TokenShare {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::principal::Grant;
+    use drover_core::model::cluster::principal::Grant;
 
     #[test]
     fn a_token_uses_three_quarters_of_a_limit() {

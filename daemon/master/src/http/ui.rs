@@ -14,7 +14,7 @@ use super::request::is_read;
 use super::response::{empty, text};
 use bytes::Bytes;
 use drover_pki::Sha256;
-use drover_pki::client::{self, Body};
+use drover_transport::client::{self, Body};
 use flate2::{Compression, write::GzEncoder};
 use hyper::header::{
     ACCEPT, ACCEPT_ENCODING, ALLOW, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderMap,

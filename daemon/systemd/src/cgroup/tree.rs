@@ -3,7 +3,7 @@
 //! In a hybrid setup, this hierarchy still has CPU time and pressure. Values that it does not have are `None`.
 
 use super::{ROOT, init_root};
-use drover_core::model::task::Usage;
+use drover_core::model::tasks::task::Usage;
 use drover_core::node::unit::MemoryUse;
 use std::fs::File;
 use std::io::Read;

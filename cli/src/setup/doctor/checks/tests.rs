@@ -3,7 +3,7 @@ use crate::exit::{Exit, Failure};
 use crate::setup::doctor::facts::Node;
 use crate::setup::service::UnitState;
 use drover_api::drover::Masters;
-use drover_pki::client::ClientError;
+use drover_transport::client::ClientError;
 use serde_json::json;
 use std::time::SystemTime;
 

@@ -2,9 +2,9 @@
 
 use crate::companion::{Companion, RunningTask};
 use drover_api::exec::{NodeExec, Open};
-use drover_core::model::container::Network;
-use drover_core::model::sandbox::has_private_network;
-use drover_core::model::task::Program;
+use drover_core::model::tasks::container::Network;
+use drover_core::model::tasks::sandbox::has_private_network;
+use drover_core::model::tasks::task::Program;
 use drover_core::node::unit::{LedgerTask, NodeFacts, ObservedUnit, Phase, PropertyValue, container_name};
 use itertools::Itertools;
 use std::net::IpAddr;
@@ -95,8 +95,8 @@ pub(super) fn verb(open: &Open) -> &'static str {
 mod tests {
     use super::*;
     use crate::prober;
-    use drover_core::model::health::Probe;
-    use drover_core::model::network::ClusterNetwork;
+    use drover_core::model::cluster::network::ClusterNetwork;
+    use drover_core::model::tasks::health::Probe;
     use drover_core::node::unit::{ActiveState, UnitsPerSlice};
     use std::sync::Arc;
 

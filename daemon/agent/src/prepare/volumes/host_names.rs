@@ -2,7 +2,7 @@
 //! no field of the ledger, which 0.1.0 would rewrite without it after a downgrade.
 
 use drover_core::model::ids::TaskId;
-use drover_core::model::task::TaskSpec;
+use drover_core::model::tasks::task::TaskSpec;
 use drover_core::node::unit::{LastingName, Ledger, NodeFacts, Phase, container_name, lasting_name, task_host_name};
 use itertools::Itertools;
 use std::collections::HashSet;

@@ -2,7 +2,7 @@
 
 use drover_core::model::ids::VolumeId;
 use drover_core::model::time::Timestamp;
-use drover_core::model::volume_copy::{DIRECTORIES_MAX, Directory};
+use drover_core::model::volumes::volume_copy::{DIRECTORIES_MAX, Directory};
 use drover_core::node::unit::{VolumeRecord, is_volume_id};
 use std::io::{self, ErrorKind};
 use std::path::Path;

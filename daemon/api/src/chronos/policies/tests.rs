@@ -1,6 +1,6 @@
 use crate::chronos::{Kind, Version, keep_own_members, read_applied, read_job};
-use drover_core::model::job::{Job, JobRecord};
-use drover_core::model::job_policies::Policies;
+use drover_core::model::jobs::job::{Job, JobRecord};
+use drover_core::model::jobs::job_policies::Policies;
 use drover_core::model::time::Timestamp;
 use drover_core::state::JobEntry;
 use serde_json::{Value, json};

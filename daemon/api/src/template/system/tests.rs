@@ -5,8 +5,8 @@ use crate::members::Search;
 use crate::template::options::OptionsView;
 use crate::v2::definition::{self, AppUpdate, Mode};
 use crate::validation::ValidationErrors;
-use drover_core::model::app::App;
-use drover_core::model::job::Job;
+use drover_core::model::apps::app::App;
+use drover_core::model::jobs::job::Job;
 use drover_core::model::time::{Millis, Timestamp};
 use serde_json::{Value, json};
 

@@ -6,8 +6,8 @@ use crate::members::Search;
 use crate::read::{Dialect, JsonField, Reading};
 use crate::v2::definition::{AppUpdate, Mode, read_app};
 use crate::v2::error::{Error, ValidationErrors};
-use drover_core::model::health::AddressKind;
 use drover_core::model::ids::AppId;
+use drover_core::model::tasks::health::AddressKind;
 use serde_json::{Value, json};
 
 /// Reads a whole pod. `url` is the id in the path of the request, if there is one. `search` gets the members that are ignored.

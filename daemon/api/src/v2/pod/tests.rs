@@ -5,8 +5,8 @@ use crate::v2::Error;
 use crate::v2::app::App as AppView;
 use crate::v2::definition::AppUpdate;
 use crate::v2::embed::Embed;
-use drover_core::model::app::App;
-use drover_core::model::app_spec::task_spec;
+use drover_core::model::apps::app::App;
+use drover_core::model::apps::app_spec::task_spec;
 use drover_core::model::ids::TaskId;
 use serde_json::{Value, json};
 
@@ -251,7 +251,7 @@ fn errors_have_the_paths_of_the_pod() {
         assert_eq!(read(&pod).map(|_| ()).map_err(|paths| paths.join(" ")), Err(expected.to_owned()), "{pod}");
     }
     let app = read(&json!({ "id": "/p", "containers": [shell("a", endpoint(31000)), shell("b", command)] })).unwrap().0;
-    assert_eq!(app.checks.health[0].probe, drover_core::model::health::Probe::Command(r"'test' 'it'\''s'".to_owned()));
+    assert_eq!(app.checks.health[0].probe, drover_core::model::tasks::health::Probe::Command(r"'test' 'it'\''s'".to_owned()));
     assert_eq!((app.options.sidecars[0].name.as_str(), app.require_ports, app.ports[0].port), ("a", true, 31000));
 }
 

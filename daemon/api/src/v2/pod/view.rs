@@ -3,7 +3,7 @@
 use crate::secret::Secret;
 use crate::v2::app::App as AppView;
 use crate::v2::embed::Embed;
-use drover_core::model::app::App;
+use drover_core::model::apps::app::App;
 use serde_json::{Value, json};
 
 /// The pod that an app was defined as, if it was.

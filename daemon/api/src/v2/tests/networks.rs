@@ -4,7 +4,7 @@ use super::containers::paths;
 use super::{App, Mode, Value, json, out, read};
 use crate::chronos::{self, Kind, Version};
 use crate::v2::definition::{AppUpdate, read_applied_for};
-use drover_core::model::job::Job;
+use drover_core::model::jobs::job::Job;
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterVersion;
 use drover_core::state::JobEntry;

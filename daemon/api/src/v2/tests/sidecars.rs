@@ -3,10 +3,10 @@
 use crate::members::Search;
 use crate::v2::definition::{AppUpdate, Mode, read_app};
 use crate::v2::{Error, app::App as View, embed::Embed};
-use drover_core::model::app::App;
-use drover_core::model::app_spec::task_spec;
+use drover_core::model::apps::app::App;
+use drover_core::model::apps::app_spec::task_spec;
 use drover_core::model::ids::TaskId;
-use drover_core::model::task::TaskSpec;
+use drover_core::model::tasks::task::TaskSpec;
 use serde_json::{Value, json};
 
 fn read(members: &Value, mode: Mode, current: Option<&App>) -> Result<App, Vec<String>> {
@@ -178,7 +178,7 @@ fn no_mount_covers_another_or_is_ambiguous() {
 fn its_downloads_from_the_nix_store_count_for_the_choice_of_a_node() {
     let fetch = json!([{"uri": format!("/nix/store/{}-site.tar", "a".repeat(32))}]);
     let app = read(&json!({"cmd": "x", "init": [{"name": "a", "cmd": "x", "fetch": fetch}]}), Mode::Apply, None).unwrap();
-    assert_eq!(drover_core::model::store_paths::of_app(&app).len(), 1);
+    assert_eq!(drover_core::model::tasks::store_paths::of_app(&app).len(), 1);
 }
 
 #[test]

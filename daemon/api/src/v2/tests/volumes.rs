@@ -3,7 +3,7 @@
 use crate::members::Search;
 use crate::v2::definition::{AppUpdate, Mode, read_app};
 use crate::v2::{Error, app::App as View, embed::Embed};
-use drover_core::model::app::App;
+use drover_core::model::apps::app::App;
 use serde_json::{Value, json};
 
 fn read(members: &Value, mode: Mode, current: Option<&App>) -> Result<App, Vec<String>> {
@@ -17,7 +17,7 @@ fn read(members: &Value, mode: Mode, current: Option<&App>) -> Result<App, Vec<S
 }
 
 fn mounts(app: &App) -> Vec<String> {
-    let text = |volume: &drover_core::model::volume::VolumeRequest| {
+    let text = |volume: &drover_core::model::volumes::volume::VolumeRequest| {
         format!("{} {} {}", volume.name, volume.path, volume.size.unwrap_or(0) >> 20)
     };
     app.options.volumes.iter().map(text).collect()

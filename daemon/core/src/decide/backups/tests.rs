@@ -1,12 +1,12 @@
 use super::*;
-use crate::model::agent::test_agent;
-use crate::model::app::{App, Program};
-use crate::model::backup::{BackupChange, BackupRecord, Destination, Generation};
+use crate::model::apps::app::{App, Program};
+use crate::model::cluster::agent::test_agent;
+use crate::model::cluster::secret::SealedValue;
 use crate::model::ids::{AgentId, AppId, Role, SecretKeyId, VolumeId};
-use crate::model::secret::SealedValue;
-use crate::model::volume::{Volume, VolumeOwner, VolumeRequest};
-use crate::model::volume_change::VolumeChange;
-use crate::model::volume_transfer::{Phase, Transfer};
+use crate::model::volumes::backup::{BackupChange, BackupRecord, Destination, Generation};
+use crate::model::volumes::volume::{Volume, VolumeOwner, VolumeRequest};
+use crate::model::volumes::volume_change::VolumeChange;
+use crate::model::volumes::volume_transfer::{Phase, Transfer};
 use crate::state::{AppRecord, ClusterVersion, Command, Rejection};
 use proptest::prelude::*;
 
@@ -34,7 +34,7 @@ fn cluster(policy: BackupPolicy) -> ClusterState {
     let (mut state, id) = (ClusterState::at_newest_version(), AppId::parse("/db").unwrap());
     let mut app = App { backup: policy.into(), ..App::new(id.clone(), Program::Shell("db".into())) };
     app.options.volumes = vec![VolumeRequest { name: "data".into(), ..VolumeRequest::default() }];
-    let record = serde_json::json!({"app": app, "versions": {}, "failures": crate::model::app::Failures::default()});
+    let record = serde_json::json!({"app": app, "versions": {}, "failures": crate::model::apps::app::Failures::default()});
     state.apps.insert(id.clone(), serde_json::from_value::<AppRecord>(record).unwrap());
     let volume = Volume {
         id: VolumeId::new("v"),
@@ -68,7 +68,7 @@ fn record(state: &mut ClusterState, record: BackupRecord) {
 #[test]
 fn a_backup_is_due_at_the_slot_after_the_last_one() {
     let on = |text| BackupPolicy {
-        schedule: Some(crate::model::schedule::parse(text, "", minute(0)).unwrap()),
+        schedule: Some(crate::model::jobs::schedule::parse(text, "", minute(0)).unwrap()),
         ..Default::default()
     };
     for (policy, backups, now, expected) in [
@@ -211,7 +211,7 @@ fn a_volume_for_placement_gets_no_backup_and_the_paths_of_the_node_are_named() {
     let app = &mut state.apps.get_mut("/db").unwrap().app;
     app.options.volumes = vec![VolumeRequest { name: "at.srv".into(), path: "/.volumes/at.srv".into(), ..Default::default() }];
     app.properties.insert("ReadWritePaths".into(), "/srv/photos /mnt/nas /run/dbus /dev/net/tun".into());
-    app.labels.insert(crate::model::written_paths::SHARED_LABEL.into(), "/mnt/nas".into());
+    app.labels.insert(crate::model::tasks::written_paths::SHARED_LABEL.into(), "/mnt/nas".into());
     state.rebuild_indexes();
     assert_eq!(state.instances_to_back_up().count(), 0);
     let paths = state.owners_of_unsaved_paths().map(|owner| format!("{owner} {}", state.unsaved_paths(&owner)));

@@ -4,9 +4,9 @@
 use super::overlay::Overlay;
 use crate::decide::services::labels::{Claim, Labels, Rule};
 use crate::decide::services::{RoutingError, ServiceDefinition};
-use crate::model::app::App;
+use crate::model::apps::app::App;
+use crate::model::cluster::network::Scope;
 use crate::model::ids::AppId;
-use crate::model::network::Scope;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,8 +3,8 @@
 
 use super::{ChangeError, Edit, Excess, Plan, Request};
 use crate::decide::preparations;
+use crate::model::apps::sidecar::Sidecar;
 use crate::model::ids::AppId;
-use crate::model::sidecar::Sidecar;
 use crate::model::time::Millis;
 use crate::state::ClusterState;
 

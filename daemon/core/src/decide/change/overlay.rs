@@ -1,6 +1,6 @@
 //! The apps as they will be after a change, without a copy of all of them.
 
-use crate::model::app::App;
+use crate::model::apps::app::App;
 use crate::model::ids::AppId;
 use crate::state::ClusterState;
 use std::collections::BTreeMap;

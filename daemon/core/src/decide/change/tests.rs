@@ -1,8 +1,8 @@
 //! Tests for deployment plans. They describe plans as text: `Start /a /b | Scale /b | Restart /a`.
 
 use super::*;
-use crate::model::app::PortDefinition;
-use crate::model::task::Program;
+use crate::model::apps::app::PortDefinition;
+use crate::model::tasks::task::Program;
 
 const NOW: Timestamp = Timestamp(1_704_103_200_000);
 
@@ -195,8 +195,8 @@ fn each_kind_of_change_has_its_steps_and_versions() {
 
 /// An app with ports such as `http`, `-` (unnamed), `http=10005` (with a service port) and `-:80` (with a port in a container).
 fn with_named_ports(text: &str) -> App {
-    use crate::model::container::{ContainerOptions, Network, PortMapping};
-    use crate::model::image::{Container, ContainerKind, ImageSource};
+    use crate::model::tasks::container::{ContainerOptions, Network, PortMapping};
+    use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
     let (mut app, mut mappings) = (app("/a"), Vec::new());
     for word in text.split(' ') {
         let (word, inner) = word.split_once(':').map_or((word, None), |(word, port)| (word, port.parse().ok()));
@@ -369,7 +369,7 @@ fn host_names_and_ports_belong_to_the_first_app() {
 
 #[test]
 fn routes_and_labels_compete_for_host_names_and_only_shared_ones_cross_groups() {
-    use crate::model::route::Route;
+    use crate::model::apps::route::Route;
     let routed = |id: &str, host: &str, path: &str, shared| App {
         routes: vec![Route { path: path.into(), shared, ..Route::new(host.into()) }],
         ..with_ports(app(id), &[0])

@@ -1,10 +1,10 @@
 //! Who may take a task, who takes it best, and why not.
 
 use super::*;
-use crate::model::agent::{AgentInfo, Reachability, UsedPorts, unreserved};
-use crate::model::app::{Constraint, Operator};
-use crate::model::permissions::Permissions;
-use crate::model::resources::Pool;
+use crate::model::apps::app::{Constraint, Operator};
+use crate::model::cluster::agent::{AgentInfo, Reachability, UsedPorts, unreserved};
+use crate::model::cluster::permissions::Permissions;
+use crate::model::tasks::resources::Pool;
 use crate::model::time::{Millis, Timestamp};
 use proptest::prelude::*;
 
@@ -137,7 +137,7 @@ fn constraints_refuse_the_right_nodes() {
     // Invalid alone. Between `^(?:` and `)$` it would match every value that starts with `r`.
     // The API rejects it today, but definitions of earlier releases may contain it.
     check(Like, "rack", Some("r)|(?:x"), &[], &["c"]);
-    assert!(crate::model::constraint::compile("r)|(?:x").is_err());
+    assert!(crate::model::tasks::constraint::compile("r)|(?:x").is_err());
     check(Like, "rack", Some("(?x)r1 # first"), &[], &["b", "c"]);
     check(Unlike, "rack", Some("r1"), &[], &["a"]);
     check(Is, "rack", Some("r1"), &[], &["b", "c"]);
@@ -165,9 +165,9 @@ fn a_missing_device_is_named_with_its_remedy() {
         (counts(0, 0), counts(0, 0), vec![none("gpus"), none("fpga")]),
     ] {
         let mut node = agent("a", None);
-        Arc::make_mut(&mut node.info).resources = crate::model::agent::unreserved(has, Ports::default());
+        Arc::make_mut(&mut node.info).resources = crate::model::cluster::agent::unreserved(has, Ports::default());
         let needs = Requirements { scalars: counts(2, 1), ports: Vec::new(), ..needs(Vec::new()) };
-        let free = crate::model::agent::unreserved(free, Ports::default());
+        let free = crate::model::cluster::agent::unreserved(free, Ports::default());
         let reasons = no_match_reasons(&needs, &TaskCounts::default(), &node, &free, 1);
         assert_eq!(reasons.iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
     }

@@ -5,21 +5,21 @@
 //! the slot, in upper case if a repair has caused it.
 
 use crate::leader::Scheduler;
-use crate::model::ability::Ability;
-use crate::model::agent::{AgentInfo, unreserved};
+use crate::model::cluster::ability::Ability;
+use crate::model::cluster::agent::{AgentInfo, unreserved};
+use crate::model::cluster::principal::Grant;
 use crate::model::event::EventKind;
 use crate::model::ids::{AgentId, GroupId, JobName};
-use crate::model::job::{Job, Run, RunState, Trigger};
-use crate::model::job_policies::{Overlap, RunOn};
-use crate::model::principal::Grant;
-use crate::model::repair::{RepairChange, RepairEnd, RepairKind, Step};
-use crate::model::resources::{Ports, Scalars};
-use crate::model::task::{Reason, TaskState, TaskStatus};
+use crate::model::jobs::job::{Job, Run, RunState, Trigger};
+use crate::model::jobs::job_policies::{Overlap, RunOn};
+use crate::model::jobs::repair::{RepairChange, RepairEnd, RepairKind, Step};
+use crate::model::tasks::resources::{Ports, Scalars};
+use crate::model::tasks::task::{Reason, TaskState, TaskStatus};
 use crate::model::time::{Millis, Now, Timestamp};
 use crate::requests::access;
 use crate::requests::job_change::{Children, DefinitionRules, plan_put, plan_remove};
 use crate::requests::repair_plan::{Plan, PlanError, Request, Results, plan};
-use crate::state::tests_jobs::job;
+use crate::state::tests::jobs::job;
 use crate::state::{ClusterState, Command};
 use proptest::prelude::*;
 use std::time::Duration;

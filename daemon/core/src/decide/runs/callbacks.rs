@@ -1,8 +1,8 @@
 //! What attempts report: the callback of an `async` job, and progress.
 
 use crate::model::ids::TaskId;
-use crate::model::job::{AttemptReport, Callback, Job, Run};
-use crate::model::run_spec::task_id;
+use crate::model::jobs::job::{AttemptReport, Callback, Job, Run};
+use crate::model::tasks::run_spec::task_id;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{ClusterState, Command};
 

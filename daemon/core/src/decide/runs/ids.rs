@@ -1,7 +1,7 @@
 //! The ids of new runs. An id is never used twice, because that of a task is made from it.
 
 use crate::model::ids::RunId;
-use crate::model::job::Run;
+use crate::model::jobs::job::Run;
 use crate::model::time::Timestamp;
 use crate::state::JobEntry;
 use std::collections::BTreeSet;

@@ -4,11 +4,11 @@
 //! with `overlap = "skip"`; otherwise as many wait there as `missed` keeps, and at least one.
 
 use super::ids::unused_ids;
-use crate::model::agent::Agent;
-use crate::model::constraint::CompiledConstraint;
+use crate::model::cluster::agent::Agent;
 use crate::model::ids::AgentId;
-use crate::model::job::{Cause, Job, Run, RunState};
-use crate::model::job_policies::Overlap;
+use crate::model::jobs::job::{Cause, Job, Run, RunState};
+use crate::model::jobs::job_policies::Overlap;
+use crate::model::tasks::constraint::CompiledConstraint;
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command, JobEntry};
 use itertools::Itertools;

@@ -1,7 +1,7 @@
 //! The next slot of a job that is created or updated.
 
-use crate::model::job::{Job, JobRecord, SkipReason, Trigger};
-use crate::model::schedule::Schedule;
+use crate::model::jobs::job::{Job, JobRecord, SkipReason, Trigger};
+use crate::model::jobs::schedule::Schedule;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::JobEntry;
 

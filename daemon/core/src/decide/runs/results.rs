@@ -8,10 +8,10 @@
 
 use super::{callbacks, nodes};
 use crate::model::clock::Clock;
-use crate::model::feature::Feature;
-use crate::model::job::{AttemptReport, Cause, Job, Run, RunState, StopReason};
-use crate::model::run_spec::task_id;
-use crate::model::task::TaskState;
+use crate::model::cluster::feature::Feature;
+use crate::model::jobs::job::{AttemptReport, Cause, Job, Run, RunState, StopReason};
+use crate::model::tasks::run_spec::task_id;
+use crate::model::tasks::task::TaskState;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{ClusterState, Command, JobEntry, RunOutcome};
 

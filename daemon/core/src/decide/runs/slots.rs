@@ -1,7 +1,7 @@
 //! Which slots get no run.
 
 use crate::model::ids::JobName;
-use crate::model::job::{Job, SkipReason, Skipped};
+use crate::model::jobs::job::{Job, SkipReason, Skipped};
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{ClusterState, Command};
 

@@ -8,15 +8,15 @@
 //! 4. The rest start, as far as the job may have more runs.
 //!
 //! With `missed = "all"`, slots that were already due when a run started do not overlap with it: they wait for it. With
-//! `overlap = "skip"` such a *backlog* ends at [`backlog_until`](crate::model::job::JobRecord::backlog_until): step 1 does not apply to it
+//! `overlap = "skip"` such a *backlog* ends at [`backlog_until`](crate::model::jobs::job::JobRecord::backlog_until): step 1 does not apply to it
 //! again, and the slots that become due during its runs are skipped after it.
 
 use super::ids::unused_id;
 use super::nodes;
 use super::slots::{later_than, newest_after, skip};
-use crate::model::feature::Feature;
-use crate::model::job::{Cause, LEAD_MAX, Run, SkipReason, Skipped, StopReason, Trigger};
-use crate::model::job_policies::{Missed, Overlap};
+use crate::model::cluster::feature::Feature;
+use crate::model::jobs::job::{Cause, LEAD_MAX, Run, SkipReason, Skipped, StopReason, Trigger};
+use crate::model::jobs::job_policies::{Missed, Overlap};
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{ClusterState, Command, JobEntry};
 use itertools::Itertools;

@@ -2,15 +2,15 @@
 //! tasks terminate.
 
 use super::*;
-use crate::model::agent::{AgentInfo, unreserved};
-use crate::model::framework::Launch;
+use crate::model::cluster::agent::{AgentInfo, unreserved};
+use crate::model::frameworks::framework::Launch;
 use crate::model::ids::{AgentId, TaskId};
-use crate::model::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, JobRecord, Trigger};
-use crate::model::resources::{Allocation, Ports, Scalars};
-use crate::model::run_spec::{task_id, task_spec};
-use crate::model::schedule;
-use crate::model::store_paths;
-use crate::model::task::{Program, Reason, TaskState, TaskStatus, Workload};
+use crate::model::jobs::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, JobRecord, Trigger};
+use crate::model::jobs::schedule;
+use crate::model::tasks::resources::{Allocation, Ports, Scalars};
+use crate::model::tasks::run_spec::{task_id, task_spec};
+use crate::model::tasks::store_paths;
+use crate::model::tasks::task::{Program, Reason, TaskState, TaskStatus, Workload};
 use crate::state::{ClusterVersion, JobEntry};
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -789,7 +789,7 @@ impl Trial {
         let is_applied = applied.result.is_ok();
         self.cluster.events.extend(applied.events.into_iter().map(|event| event.kind));
         if let Command::SkipSlots { skipped, at, .. } = command
-            && skipped.reason == crate::model::job::SkipReason::Missed
+            && skipped.reason == crate::model::jobs::job::SkipReason::Missed
         {
             assert!(self.job().job.due_at(skipped.last) < *at - self.job().job.epsilon, "{skipped:?} at {at}");
         }

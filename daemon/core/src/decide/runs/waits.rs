@@ -2,9 +2,9 @@
 
 use super::{callbacks, nodes};
 use crate::model::ids::{RunId, TaskId};
-use crate::model::job::{Job, Run, RunState, StopReason};
-use crate::model::job_policies::PoolId;
-use crate::model::run_spec::task_id;
+use crate::model::jobs::job::{Job, Run, RunState, StopReason};
+use crate::model::jobs::job_policies::PoolId;
+use crate::model::tasks::run_spec::task_id;
 use crate::model::time::Timestamp;
 use crate::state::ClusterState;
 use itertools::Itertools;

@@ -1,7 +1,7 @@
 //! How many instances of a group may be killed for their replacement, so that the minimum of its upgrade strategy remains.
 
 use super::instances::{Instances, Service};
-use crate::model::app::App;
+use crate::model::apps::app::App;
 
 /// The limits of a rolling replacement, computed like in Marathon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

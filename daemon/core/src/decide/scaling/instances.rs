@@ -2,14 +2,14 @@
 
 use crate::decide::draining;
 use crate::decide::settling::{Settling, is_outdated};
-use crate::model::app::{App, KillSelection, Operator};
+use crate::model::apps::app::{App, KillSelection, Operator};
+use crate::model::apps::instance::Instance;
 use crate::model::clock::Clock;
-use crate::model::health::Verdict;
 use crate::model::ids::TaskId;
-use crate::model::instance::Instance;
-use crate::model::sandbox;
-use crate::model::store_paths;
-use crate::model::task::TaskState;
+use crate::model::tasks::health::Verdict;
+use crate::model::tasks::sandbox;
+use crate::model::tasks::store_paths;
+use crate::model::tasks::task::TaskState;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::ClusterState;
 use itertools::Itertools;

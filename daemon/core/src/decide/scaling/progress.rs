@@ -4,8 +4,8 @@
 use super::instances::Instances;
 use super::{Planner, ReplacementLimits};
 use crate::decide::settling::{Settling, is_outdated};
-use crate::model::instance::Instance;
-use crate::model::task::TaskState;
+use crate::model::apps::instance::Instance;
+use crate::model::tasks::task::TaskState;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;

@@ -3,9 +3,9 @@
 use super::ports::in_present_order;
 use super::routes::target;
 use super::{InstanceState, Reroute, Service, ServiceRoute, Target};
-use crate::model::app::App;
+use crate::model::apps::app::App;
 use crate::model::ids::TaskId;
-use crate::model::task::Task;
+use crate::model::tasks::task::Task;
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 use std::collections::BTreeMap;

@@ -9,8 +9,8 @@
 //! labels that its operator allows.
 
 use super::{RoutingError, ServiceDefinition, ServicePort, Target};
+use crate::model::apps::route::is_of_path;
 use crate::model::ids::AppId;
-use crate::model::route::is_of_path;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::ops::Bound;

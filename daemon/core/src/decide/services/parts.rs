@@ -5,9 +5,9 @@
 
 use super::topic::{Topic, dns_name, node_name};
 use super::{ServiceChange, ServiceNode, Services};
+use crate::model::cluster::network::Scope;
 use crate::model::ids::{AgentId, AppId, TaskId};
 use crate::model::json;
-use crate::model::network::Scope;
 use crate::model::table::Table;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};

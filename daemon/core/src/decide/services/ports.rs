@@ -1,8 +1,8 @@
 //! Which port of an earlier definition of an app is a port of the present one. Ports may have been reordered, inserted or
 //! removed in between. `change` uses this to keep service ports, and the tracker to find the host ports of old instances.
 
-use crate::model::app::{App, PortDefinition};
-use crate::model::task::{Task, Workload};
+use crate::model::apps::app::{App, PortDefinition};
+use crate::model::tasks::task::{Task, Workload};
 use crate::state::AppRecord;
 use itertools::Itertools;
 use litemap::LiteMap;

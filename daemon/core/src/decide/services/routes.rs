@@ -1,10 +1,10 @@
-//! What the [routes](crate::model::route) of an app mean: the ports to which they lead, and the host names that need a certificate.
+//! What the [routes](crate::model::apps::route) of an app mean: the ports to which they lead, and the host names that need a certificate.
 
 use super::labels::{Labels, has_labels};
 use super::{RoutingError, ServiceDefinition, Target};
-use crate::model::app::App;
-use crate::model::container::Network;
-use crate::model::route::{Route, RoutePort};
+use crate::model::apps::app::App;
+use crate::model::apps::route::{Route, RoutePort};
+use crate::model::tasks::container::Network;
 use std::collections::BTreeSet;
 
 /// The errors of an app's routes that their fields alone do not show: a port that the app lacks, a redirect without HTTPS, and
@@ -82,11 +82,11 @@ fn declared(app: &App, number: u16) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::app::PortDefinition;
-    use crate::model::container::PortMapping;
+    use crate::model::apps::app::PortDefinition;
+    use crate::model::cluster::network::ClusterNetwork;
     use crate::model::ids::AppId;
-    use crate::model::network::ClusterNetwork;
-    use crate::model::task::Program;
+    use crate::model::tasks::container::PortMapping;
+    use crate::model::tasks::task::Program;
 
     #[test]
     fn a_number_does_not_bypass_the_labels_of_its_port() {

@@ -1,7 +1,7 @@
 //! What a node can use of the services. In a large cluster it only gets the [parts](super::Parts) with its topics.
 
+use crate::model::cluster::network::Scope;
 use crate::model::ids::{AgentId, AppId};
-use crate::model::network::Scope;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;

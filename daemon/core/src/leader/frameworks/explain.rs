@@ -5,11 +5,11 @@ use super::offering::{OFFERED_MIN, is_too_small, limit_unreserved, unusable_port
 use crate::leader::capacities::AgentCapacity;
 use crate::leader::offers::{Filters, Offer};
 use crate::leader::{LaunchQueue, Scheduler};
-use crate::model::framework::{Capability, Framework};
+use crate::model::frameworks::framework::{Capability, Framework};
+use crate::model::frameworks::quota::Limit;
 use crate::model::ids::{AgentId, FrameworkId, Role};
-use crate::model::quota::Limit;
-use crate::model::resources::Ports;
 use crate::model::table::Table;
+use crate::model::tasks::resources::Ports;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,9 +3,9 @@
 use super::operations::Accepted;
 use super::{LaunchError, Launches, plan_launches};
 use crate::leader::Scheduler;
-use crate::model::framework::{CustomGroup, GroupInfo, Launch};
+use crate::model::frameworks::framework::{CustomGroup, GroupInfo, Launch};
 use crate::model::json::json_bytes;
-use crate::model::task::{ExecutorPart, GroupMember, TaskGroup};
+use crate::model::tasks::task::{ExecutorPart, GroupMember, TaskGroup};
 use crate::state::{ClusterState, Command};
 use std::sync::Arc;
 

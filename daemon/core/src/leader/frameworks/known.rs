@@ -5,7 +5,7 @@ use super::operations::ProposedOperation;
 use super::rounds::{Rescinds, Rounds};
 use super::updates::SentUpdates;
 use crate::leader::offers::OfferBook;
-use crate::model::framework::{Disconnection, Framework};
+use crate::model::frameworks::framework::{Disconnection, Framework};
 use crate::model::ids::{AgentId, FrameworkId, Role, TaskId};
 use crate::model::table::Table;
 use crate::model::time::{Now, Timestamp};

@@ -1,7 +1,7 @@
 //! The calls of registered frameworks, and what the leader sends to them.
 
 use crate::leader::offers::Offer;
-use crate::model::framework::{Operation, StatusUpdates};
+use crate::model::frameworks::framework::{Operation, StatusUpdates};
 use crate::model::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
 use crate::model::time::Millis;
 use std::collections::BTreeSet;

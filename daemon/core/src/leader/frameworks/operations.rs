@@ -2,12 +2,14 @@
 //! ones have reserved or created, before the state contains it.
 
 use crate::leader::offers::Offer;
-use crate::model::agent::Agent;
-use crate::model::framework::{FrameworkInfo, ReservationRequest, TaskInfo};
+use crate::model::cluster::agent::Agent;
+use crate::model::frameworks::framework::{FrameworkInfo, ReservationRequest, TaskInfo};
+use crate::model::frameworks::reservation::{
+    NamedResources, NamedVolume, ReservationAction, ReservationChange, Transfer, pool_of,
+};
 use crate::model::ids::{AgentId, FrameworkId, Role};
-use crate::model::reservation::{NamedResources, NamedVolume, ReservationAction, ReservationChange, Transfer, pool_of};
-use crate::model::resources::{Allocation, Pool, Pools, Scalars};
-use crate::model::task::VolumeMount;
+use crate::model::tasks::resources::{Allocation, Pool, Pools, Scalars};
+use crate::model::tasks::task::VolumeMount;
 use crate::model::time::Timestamp;
 use std::borrow::Cow;
 use std::collections::BTreeSet;

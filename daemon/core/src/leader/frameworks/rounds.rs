@@ -1,8 +1,8 @@
 //! When the next offers are made and rescinded, and where this continues.
 
 use crate::leader::queue::QueuePosition;
+use crate::model::frameworks::quota::Limit;
 use crate::model::ids::{AgentId, Role};
-use crate::model::quota::Limit;
 use crate::state::ClusterState;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};

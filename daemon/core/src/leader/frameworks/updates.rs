@@ -3,7 +3,7 @@
 
 use super::messages::FrameworkEvent;
 use crate::leader::timers::Timers;
-use crate::model::framework::StatusUpdates;
+use crate::model::frameworks::framework::StatusUpdates;
 use crate::model::ids::TaskId;
 use crate::model::table::Table;
 use crate::state::ClusterState;

@@ -3,9 +3,9 @@
 use super::*;
 use crate::decide::services::{InstanceState, Tracker};
 use crate::leader::adoption;
-use crate::model::assignment::{AssignedInstance, TaskAssignment};
-use crate::model::network::{ClusterNetwork, NodeNetwork};
-use crate::model::volume::VolumeRequest;
+use crate::model::cluster::assignment::{AssignedInstance, TaskAssignment};
+use crate::model::cluster::network::{ClusterNetwork, NodeNetwork};
+use crate::model::volumes::volume::VolumeRequest;
 
 /// Deploys `/web` twice, and restores the state between the two. Returns what each node has.
 fn restored(hosts: &[&str], edit: impl FnOnce(&mut App)) -> (Sim, BTreeMap<AgentId, Vec<AssignedInstance>>) {

@@ -172,7 +172,7 @@ fn an_agent_cannot_ask_for_more_absence_than_there_is() {
     let sim = Sim::new(&["a"]);
     let mut session = Session::new(AgentId::new("a"), Millis(1000), sim.clock());
     let answer = session.handle(SessionInput::Goodbye(Some(Millis(u64::MAX))), &sim.state, sim.clock());
-    let absence = Some(crate::model::agent::ABSENCE_MAX);
+    let absence = Some(crate::model::cluster::agent::ABSENCE_MAX);
     let command = Command::MarkAgentAbsent { agent: AgentId::new("a"), absence, at: sim.now };
     assert_eq!(answer, Ok(SessionEffect::Propose(vec![command])));
     // Masters of the release before know no absence: it falls silent, and is told so.

@@ -211,7 +211,7 @@ fn a_node_is_given_no_more_tasks_than_it_takes_and_says_so() {
 
 #[test]
 fn constraints_count_the_other_runs_of_a_job() {
-    use crate::model::app::{Constraint, Operator};
+    use crate::model::apps::app::{Constraint, Operator};
     let mut sim = Sim::new(&["a1", "b1"]);
     let constraints = vec![Constraint { field: "hostname".into(), operator: Operator::Unique, value: None }];
     let job = Job { concurrent: true, constraints, ..job("etl", "R1/2099-01-01T00:00:00Z/PT1H", sim.now) };

@@ -3,8 +3,8 @@
 use super::*;
 use crate::decide::rollout_steps;
 use crate::decide::services::EdgeReport;
-use crate::model::rollout::{BasisPoints, Requests, RolloutPolicy, RolloutStep};
-use crate::model::task::Task;
+use crate::model::apps::rollout::{BasisPoints, Requests, RolloutPolicy, RolloutStep};
+use crate::model::tasks::task::Task;
 
 const DEADLINE: RolloutPolicy =
     RolloutPolicy { deadline: Some(Millis(30_000)), canary: 0, promote: None, rollback: false, max_errors: None };

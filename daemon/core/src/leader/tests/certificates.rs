@@ -3,15 +3,15 @@
 use super::*;
 use crate::decide::services::EdgeReport;
 use crate::leader::certificate_orders::{HostIndex, Planner, WORK_MAX, Wait, Work, advised_at};
-use crate::model::certificate::{
+use crate::model::apps::route::Route;
+use crate::model::cluster::certificate::{
     AcmeAccount, AcmeOrder, AcmeSettings, CertificateChange, CertificateReport, Failure, FailureKind, HostRecord, Issued,
     LETS_ENCRYPT, Setback, Validity, refusal,
 };
+use crate::model::cluster::notice::Cause;
+use crate::model::cluster::rotation::KeyChange;
+use crate::model::cluster::secret::SealedValue;
 use crate::model::ids::SecretKeyId;
-use crate::model::notice::Cause;
-use crate::model::rotation::KeyChange;
-use crate::model::route::Route;
-use crate::model::secret::SealedValue;
 use crate::state::Rejection;
 
 const HOST: &str = "shop.test";

@@ -1,7 +1,7 @@
 //! Each delay takes its time, even if the leader's clock is set while it runs.
 
 use super::*;
-use crate::model::rollout::RolloutPolicy;
+use crate::model::apps::rollout::RolloutPolicy;
 
 const DELAY: Millis = Millis::from_secs(20);
 

@@ -1,9 +1,9 @@
 //! What becomes of the tasks of a draining agent.
 
 use super::*;
-use crate::model::agent::{Cordon, Drain};
+use crate::model::cluster::agent::{Cordon, Drain};
+use crate::model::frameworks::quota::Quota;
 use crate::model::ids::JobName;
-use crate::model::quota::Quota;
 use crate::requests::job_change;
 use crate::state::Rejection;
 
@@ -321,7 +321,7 @@ fn instances_on_several_drained_agents_are_killed_one_after_the_other() {
 
 #[test]
 fn a_drain_does_not_wait_for_an_instance_that_never_served() {
-    use crate::model::health::Verdict::{Failing, Healthy};
+    use crate::model::tasks::health::Verdict::{Failing, Healthy};
     for (verdicts, hosts) in [(&[][..], "b1"), (&[Failing], "b1"), (&[Healthy], "a1 b1"), (&[Healthy, Failing], "a1 b1")] {
         let mut sim = Sim::new(&["a1"]);
         sim.put(|app| (app.instances, app.checks.health) = (1, vec![health::tcp()]));

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::model::ids::JobName;
-use crate::model::job::{LEAD_MAX, RunState};
+use crate::model::jobs::job::{LEAD_MAX, RunState};
 use crate::requests::job_change::{DefinitionRules, plan_put};
 
 const DUE: Timestamp = Timestamp(1_003_000);

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::decide::every_node::left_out;
-use crate::model::agent::Cordon;
-use crate::model::health::Verdict;
+use crate::model::cluster::agent::Cordon;
+use crate::model::tasks::health::Verdict;
 use crate::state::Rejection;
 use proptest::prelude::*;
 
@@ -122,7 +122,7 @@ fn the_state_rejects_a_second_instance_on_a_node() {
     let is_launch = |command: &Command| matches!(command, Command::LaunchTask { .. });
     let Some(Command::LaunchTask { launch, at }) = decision.commands.into_iter().find(is_launch) else { panic!("no launch") };
     for (task, agent, is_applied) in [("exporter.1", "b1", false), ("exporter.2", "a1", true), ("exporter.3", "a1", false)] {
-        let launch = Box::new(crate::model::framework::Launch {
+        let launch = Box::new(crate::model::frameworks::framework::Launch {
             task: TaskId::new(task),
             agent: AgentId::new(agent),
             ..*launch.clone()

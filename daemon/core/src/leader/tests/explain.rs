@@ -4,8 +4,8 @@ use super::frameworks::{Cluster, agent, info, task};
 use super::*;
 use crate::leader::frameworks::{FrameworkCall, NoOfferReason};
 use crate::leader::offers::Offer;
-use crate::model::agent::Cordon;
-use crate::model::quota::{Limit, Quota};
+use crate::model::cluster::agent::Cordon;
+use crate::model::frameworks::quota::{Limit, Quota};
 
 /// The agents that are not offered to a framework, by their reason.
 fn reasons(cluster: &Cluster, framework: &str) -> Vec<(NoOfferReason, String)> {

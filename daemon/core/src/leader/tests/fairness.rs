@@ -3,9 +3,9 @@
 
 use super::frameworks::{Cluster, agent, info, task};
 use crate::leader::offers::Offer;
+use crate::model::frameworks::quota::{Limit, Quota, unreserved_part};
 use crate::model::ids::{AgentId, FrameworkId, Role};
-use crate::model::quota::{Limit, Quota, unreserved_part};
-use crate::model::resources::{Pool, Scalars};
+use crate::model::tasks::resources::{Pool, Scalars};
 use crate::model::time::{Millis, Timestamp};
 use crate::requests::role_change::quota as quota_of;
 use crate::state::{ClusterState, Command};

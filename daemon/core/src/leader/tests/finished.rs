@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::decide::alarms::is_down;
-use crate::model::volume::VolumeRequest;
+use crate::model::volumes::volume::VolumeRequest;
 
 type Operation = fn(&mut Sim);
 
@@ -98,7 +98,7 @@ fn a_check_that_has_never_passed_only_repeats_an_instance_that_has_clients() {
     for routes in [0, 1] {
         let mut sim = started(|app| {
             app.checks.health = vec![super::health::tcp()];
-            app.routes.extend(vec![crate::model::route::Route::new("a.org".into()); routes]);
+            app.routes.extend(vec![crate::model::apps::route::Route::new("a.org".into()); routes]);
         });
         exit(&mut sim, TaskState::Finished);
         sim.pass_with_decisions(5);
@@ -112,7 +112,7 @@ fn a_check_that_has_never_passed_only_repeats_an_instance_that_has_clients() {
 
 #[test]
 fn a_new_version_of_a_server_does_not_replace_the_old_one_by_exiting() {
-    let mut sim = started(|app| app.routes.push(crate::model::route::Route::new("a.org".into())));
+    let mut sim = started(|app| app.routes.push(crate::model::apps::route::Route::new("a.org".into())));
     let old = first(&sim).id;
     deploy(&mut sim, "usage", KillSelection::YoungestFirst);
     sim.settle();

@@ -3,16 +3,16 @@
 use super::*;
 use crate::leader::frameworks::{FrameworkCall, NamedTask};
 use crate::leader::offers::Offer;
-use crate::model::agent::{Agent, Cordon, Drain};
-use crate::model::framework::{Capability, ExecutorInfo, FrameworkInfo, Operation, TaskInfo};
-use crate::model::health::Checks;
-use crate::model::health::{CheckResult, Health, Verdict};
+use crate::model::cluster::agent::{Agent, Cordon, Drain};
+use crate::model::cluster::permissions::Permissions;
+use crate::model::frameworks::framework::{Capability, ExecutorInfo, FrameworkInfo, Operation, TaskInfo};
+use crate::model::frameworks::quota::Quota;
 use crate::model::ids::{FrameworkTaskId, OfferId};
-use crate::model::permissions::Permissions;
-use crate::model::quota::Quota;
-use crate::model::resources::CustomResources;
-use crate::model::resources::Pools;
-use crate::model::variables::Variables;
+use crate::model::tasks::health::Checks;
+use crate::model::tasks::health::{CheckResult, Health, Verdict};
+use crate::model::tasks::resources::CustomResources;
+use crate::model::tasks::resources::Pools;
+use crate::model::tasks::variables::Variables;
 use proptest::prelude::*;
 
 mod custom;
@@ -439,7 +439,8 @@ fn an_executor_is_launched_with_its_first_task() {
 #[test]
 fn the_downloads_of_an_executor_need_the_cluster_version_and_an_agent_that_makes_them() {
     let mut task = task_in_executor("t", "x");
-    task.executor.as_mut().unwrap().process.options.downloads = vec![crate::model::download::Download::new("http://a/b")];
+    task.executor.as_mut().unwrap().process.options.downloads =
+        vec![crate::model::tasks::download::Download::new("http://a/b")];
     for (version, ability, expect) in [(11, "downloads", "cluster version 12"), (12, "files", "too old"), (12, "downloads", "")]
     {
         let mut cluster = Cluster::new(&[]);
@@ -569,7 +570,10 @@ fn offers_are_rescinded_if_that_lets_an_instance_grow_without_a_restart() {
     // With another role's guarantee, the quotas too only allow the growth without the offer.
     for guaranteed in [0, 1000] {
         let mut cluster = Cluster::new(&[]);
-        cluster.admit(AgentInfo { abilities: crate::model::ability::Ability::names_of_this_release(), ..agent("a", 4000, 8) });
+        cluster.admit(AgentInfo {
+            abilities: crate::model::cluster::ability::Ability::names_of_this_release(),
+            ..agent("a", 4000, 8)
+        });
         let quota = Quota { guarantee: Scalars { cpus_milli: guaranteed, ..Scalars::default() }, ..Quota::default() };
         cluster.apply(Command::SetQuotas { quotas: [(Role::new("ci"), (guaranteed > 0).then_some(quota))].into(), at: START });
         cluster.put_app("/db", |app| (app.instances, app.resources.cpus_milli) = (1, 2000));

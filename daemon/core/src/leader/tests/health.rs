@@ -1,7 +1,7 @@
 //! What becomes of instances whose checks fail, and of deployments that wait for checks.
 
 use super::*;
-use crate::model::health::{
+use crate::model::tasks::health::{
     AddressKind, CheckResult, Endpoint, Health, HealthCheck, HttpRequest, PortRef, Probe, ReadinessCheck, Response, Verdict,
 };
 use crate::state::Rejection;
@@ -317,7 +317,7 @@ fn a_cluster_of_an_older_version_gets_no_checks_in_its_log() {
         ownership: None,
         notifies_rollback: false,
     };
-    let deployment = crate::model::deployment::Deployment {
+    let deployment = crate::model::apps::deployment::Deployment {
         id: DeploymentId::new("d"),
         version: sim.now,
         started_at: sim.now,

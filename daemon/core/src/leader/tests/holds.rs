@@ -4,13 +4,13 @@ use super::canaries::programs;
 use super::*;
 use crate::decide::services::{InstanceState, Tracker};
 use crate::decide::{preparations, rollout_steps};
+use crate::model::apps::one_off::OneOffCommand;
+use crate::model::apps::rollout::{RolloutPolicy, RolloutStep};
+use crate::model::apps::route::{Route, RoutePort};
+use crate::model::cluster::secret::{SealedValue, SecretRef};
 use crate::model::ids::{GroupId, SecretKeyId, SecretName};
-use crate::model::image::{Container, ContainerKind, ImageSource};
-use crate::model::one_off::OneOffCommand;
-use crate::model::rollout::{RolloutPolicy, RolloutStep};
-use crate::model::route::{Route, RoutePort};
-use crate::model::secret::{SealedValue, SecretRef};
-use crate::model::volume::VolumeRequest;
+use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
+use crate::model::volumes::volume::VolumeRequest;
 use crate::requests::secret_change;
 use crate::state::Bounds;
 
@@ -88,7 +88,7 @@ fn running(apps: &[&str]) -> Sim {
         let secret = set_secret(&mut sim, name);
         update(&mut sim, name, false, |app| {
             (app.program, app.instances, app.resources.cpus_milli) = (run("v1"), 2, 100);
-            app.options.secret_env.insert("KEY".into(), crate::model::secret_template::SecretVariable::Whole(secret));
+            app.options.secret_env.insert("KEY".into(), crate::model::tasks::secret_template::SecretVariable::Whole(secret));
             app.dependencies.extend((*name == "/worker").then(|| "/web".to_owned()));
         });
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::leader::placement_preview;
-use crate::model::network::{ClusterNetwork, NoAddress, NodeNetwork, Subnet};
+use crate::model::cluster::network::{ClusterNetwork, NoAddress, NodeNetwork, Subnet};
 use crate::state::Rejection;
 
 fn subnet(text: &str) -> Subnet {
@@ -65,7 +65,7 @@ fn the_first_definition_starts_the_network_and_later_tasks_get_its_names() {
     let mut app = web(&AppId::parse("/web").unwrap());
     app.options.network = Some(ClusterNetwork::default());
     let preview: Vec<_> = placement_preview::for_app(&sim.state, &app, false).into_iter().map(|(_, why)| why).collect();
-    assert_eq!(preview, [vec![], vec![NoMatchReason::Lacks(crate::model::ability::Ability::ClusterNetwork)]]);
+    assert_eq!(preview, [vec![], vec![NoMatchReason::Lacks(crate::model::cluster::ability::Ability::ClusterNetwork)]]);
 
     run(&mut sim, "/web", 2);
     assert_eq!(sim.state.subnets, [(AgentId::new("a1"), subnet("10.9.0.0/28"))].into());

@@ -1,9 +1,9 @@
 //! The notices that depend on time, those about nodes and rollbacks, and the jobs of notifiers.
 
 use super::*;
+use crate::model::cluster::notice::{Cause, Notice, Subject};
+use crate::model::cluster::notifier::{Channel, Format, Notifier, Notify, Setting};
 use crate::model::ids::{GroupId, JobName, NotifierName};
-use crate::model::notice::{Cause, Notice, Subject};
-use crate::model::notifier::{Channel, Format, Notifier, Notify, Setting};
 use crate::requests::job_change::{DefinitionRules, plan_put};
 use crate::requests::notifier_change;
 
@@ -131,7 +131,7 @@ fn a_late_job_has_one_notice_with_the_reason() {
 fn a_run_that_hangs_makes_a_job_late_that_skips_its_slots() {
     let mut sim = Sim::with_webhook(&["a1"]);
     let mut etl = Job { notify: ops().into(), ..job("etl", "R//PT5S", sim.now) };
-    etl.policies.overlap = crate::model::job_policies::Overlap::Skip;
+    etl.policies.overlap = crate::model::jobs::job_policies::Overlap::Skip;
     sim.define(etl);
     sim.pass_with_decisions(12);
     assert!(sim.state.jobs["etl"].record.last_skipped.is_some() && sim.headlines().is_empty(), "a skip is expected");
@@ -144,7 +144,7 @@ fn a_run_that_hangs_makes_a_job_late_that_skips_its_slots() {
 fn a_lost_node_has_a_notice_unless_it_was_cordoned() {
     let mut sim = Sim::with_webhook(&["a1", "b1"]);
     let [a1, b1] = ["a1", "b1"].map(|host| sim.state.agent_by_host(host).unwrap().info.id.clone());
-    let cordon = Some(Box::new(crate::model::agent::Cordon { since: sim.now, drain: None }));
+    let cordon = Some(Box::new(crate::model::cluster::agent::Cordon { since: sim.now, drain: None }));
     assert_eq!(sim.apply(Command::CordonAgent { agent: b1.clone(), cordon, at: sim.now }).result, Ok(()));
     sim.cut.extend([a1, b1]);
     sim.pass_with_decisions(17);

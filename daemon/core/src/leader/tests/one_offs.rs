@@ -1,9 +1,9 @@
 //! `beforeDeploy` and requested one-off tasks. The leader is lost after every step.
 
 use super::*;
-use crate::model::one_off::{ONE_OFFS_MAX, OneOffCommand, OneOffState};
-use crate::model::task::Task;
-use crate::model::volume::VolumeRequest;
+use crate::model::apps::one_off::{ONE_OFFS_MAX, OneOffCommand, OneOffState};
+use crate::model::tasks::task::Task;
+use crate::model::volumes::volume::VolumeRequest;
 
 fn command(line: &str) -> OneOffCommand {
     OneOffCommand { program: Program::Shell(line.into()), timeout: Millis(60_000) }

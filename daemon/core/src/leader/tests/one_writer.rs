@@ -1,7 +1,7 @@
 //! Apps that write a path of their node, and what a task holds until it has terminated.
 
 use super::*;
-use crate::model::written_paths::SHARED_LABEL;
+use crate::model::tasks::written_paths::SHARED_LABEL;
 use crate::state::Rejection;
 
 fn writer(app: &mut App) {

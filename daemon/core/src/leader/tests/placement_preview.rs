@@ -3,10 +3,10 @@
 use super::*;
 use crate::leader::drains::for_drain;
 use crate::leader::placement_preview::{for_app, for_job};
-use crate::model::agent::{Cordon, Drain};
-use crate::model::quota::{Limit, Quota};
+use crate::model::cluster::agent::{Cordon, Drain};
+use crate::model::frameworks::quota::{Limit, Quota};
 
-fn fitting(reasons: Vec<(&crate::model::agent::Agent, Vec<NoMatchReason>)>) -> Vec<String> {
+fn fitting(reasons: Vec<(&crate::model::cluster::agent::Agent, Vec<NoMatchReason>)>) -> Vec<String> {
     reasons.into_iter().filter(|(_, against)| against.is_empty()).map(|(agent, _)| agent.info.host.clone()).collect()
 }
 

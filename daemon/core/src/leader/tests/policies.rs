@@ -3,8 +3,8 @@
 use super::*;
 use crate::decide::runs::{Wait, wait_of};
 use crate::model::ids::JobName;
-use crate::model::job::Run;
-use crate::model::job_policies::{NODE_WAIT_MAX, Overlap, Policies};
+use crate::model::jobs::job::Run;
+use crate::model::jobs::job_policies::{NODE_WAIT_MAX, Overlap, Policies};
 
 fn name(text: &str) -> JobName {
     JobName::parse(text).unwrap()

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::decide::scaling::progress::{InstanceReplacement, WaitsFor, replacements};
-use crate::model::instance::Instance;
+use crate::model::apps::instance::Instance;
 
 impl Sim {
     /// `old>new:what it waits for`, a word for each place.

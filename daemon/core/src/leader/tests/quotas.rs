@@ -3,7 +3,7 @@
 use super::frameworks::{Cluster, info};
 use super::*;
 use crate::leader::offers::Offer;
-use crate::model::quota::{Limit, Quota};
+use crate::model::frameworks::quota::{Limit, Quota};
 use proptest::prelude::*;
 
 const GIB: u64 = 1 << 30;
@@ -154,7 +154,7 @@ fn an_app_at_its_quota_is_placed_when_a_cordon_leaves_fewer_groups() {
     sim.put(|app| (app.role, app.instances, app.constraints) = (Role::new("eng"), 2, by_rack));
     sim.settle();
     assert_eq!(sim.hosts(), ["a1"]);
-    let cordon = Some(Box::new(crate::model::agent::Cordon { since: sim.now, drain: None }));
+    let cordon = Some(Box::new(crate::model::cluster::agent::Cordon { since: sim.now, drain: None }));
     assert_eq!(sim.apply(Command::CordonAgent { agent: AgentId::new("b1"), cordon, at: sim.now }).result, Ok(()));
     sim.settle();
     assert_eq!(sim.hosts(), ["a1", "a1"]);

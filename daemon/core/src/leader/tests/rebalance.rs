@@ -101,7 +101,7 @@ fn the_plan_says_why_an_app_stays() {
         assert_eq!(Sim::uneven(&["a1"], &["b1"], edit).plan_moves().apps[0].moves, Err(expected));
     }
     let mut sim = Sim::uneven(&["a1"], &["b1"], |_| {});
-    let request = crate::model::volume::VolumeRequest::default();
+    let request = crate::model::volumes::volume::VolumeRequest::default();
     let mut with_volume = sim.state.apps["/web"].app.clone();
     with_volume.options.volumes.push(request);
     assert_eq!(plan(&sim.state, &[&with_volume], sim.now).apps[0].moves, Err(Stays::Volumes));

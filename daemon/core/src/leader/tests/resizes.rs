@@ -3,9 +3,9 @@
 use super::*;
 
 use crate::leader::resizes::preview;
-use crate::model::assignment::TaskAssignment;
-use crate::model::quota::{Limit, Quota};
-use crate::model::task::Restarts;
+use crate::model::cluster::assignment::TaskAssignment;
+use crate::model::frameworks::quota::{Limit, Quota};
+use crate::model::tasks::task::Restarts;
 use crate::state::Rejection;
 
 const MIB: u64 = 1 << 20;

@@ -2,11 +2,11 @@
 
 use super::*;
 use crate::decide::rollout_steps;
-use crate::model::container::{ContainerOptions, Network};
-use crate::model::image::{Container, ContainerKind, ImageSource};
-use crate::model::network::NoAddress;
-use crate::model::rollout::RolloutStep;
-use crate::model::volume::VolumeRequest;
+use crate::model::apps::rollout::RolloutStep;
+use crate::model::cluster::network::NoAddress;
+use crate::model::tasks::container::{ContainerOptions, Network};
+use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
+use crate::model::volumes::volume::VolumeRequest;
 
 fn with_volume(app: &mut App) {
     app.options.volumes = vec![VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() }];

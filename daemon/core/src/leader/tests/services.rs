@@ -3,8 +3,8 @@
 use super::*;
 use crate::decide::services::{ChangedObjects, InstanceState, ServiceChange, Services, Tracker};
 use crate::decide::services::{EdgeReport, Target};
-use crate::model::certificate::{CertificateChange, HostRecord};
-use crate::model::network::{ClusterNetwork, NetworkSettings, NodeNetwork, Scope};
+use crate::model::cluster::certificate::{CertificateChange, HostRecord};
+use crate::model::cluster::network::{ClusterNetwork, NetworkSettings, NodeNetwork, Scope};
 use proptest::prelude::*;
 use std::sync::Arc;
 
@@ -389,7 +389,7 @@ fn only_edges_get_the_names_that_need_a_certificate() {
 #[test]
 fn an_instance_on_the_cluster_network_has_its_own_ports_and_its_published_ones() {
     let mut sim = sim_with_network(&["a1"]);
-    let mapping = crate::model::container::PortMapping { host_port: 0, container_port: 80, protocol: "tcp".into() };
+    let mapping = crate::model::tasks::container::PortMapping { host_port: 0, container_port: 80, protocol: "tcp".into() };
     let network = ClusterNetwork { mappings: vec![mapping], ..ClusterNetwork::default() };
     sim.put(|app| (app.instances, app.ports, app.options.network) = (1, named_ports("http"), Some(network)));
     sim.settle();

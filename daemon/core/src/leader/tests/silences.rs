@@ -86,7 +86,8 @@ fn many_silent_agents_get_the_long_timeout_although_they_are_a_minority() {
     let hosts: Vec<String> = (0..140).map(|number| format!("n{number}")).collect();
     let mut state = ClusterState::at_newest_version();
     for host in &hosts {
-        let info = AgentInfo { abilities: crate::model::ability::Ability::names_of_this_release(), ..test_agent(host) };
+        let info =
+            AgentInfo { abilities: crate::model::cluster::ability::Ability::names_of_this_release(), ..test_agent(host) };
         state.apply(&Command::AdmitAgent { info: Box::new(info), at: Timestamp(0) }).result.unwrap();
     }
     let marked = |silent: usize| {

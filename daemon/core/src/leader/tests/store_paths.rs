@@ -1,7 +1,7 @@
 //! Where tasks go that name the same store paths or the same image.
 
 use super::*;
-use crate::model::app::{Constraint, Operator};
+use crate::model::apps::app::{Constraint, Operator};
 
 /// Has a run of a new job be placed, on `host` if that is said, and end. Returns where it was.
 fn run(sim: &mut Sim, name: &str, path: char, host: Option<&str>) -> String {
@@ -61,10 +61,11 @@ fn a_task_goes_where_its_image_has_run_or_was_pulled() {
     for (agent, has_nix, is_new) in [(0, true, false), (1, false, true), (2, true, true)] {
         let info = std::sync::Arc::make_mut(&mut sim.state.agents.get_mut(&agents[agent]).unwrap().info);
         info.has_nix = Some(has_nix);
-        info.abilities = if is_new { crate::model::ability::Ability::names_of_this_release() } else { Default::default() };
+        info.abilities =
+            if is_new { crate::model::cluster::ability::Ability::names_of_this_release() } else { Default::default() };
     }
     sim.new_leader();
-    assert_eq!(run(&mut sim, "archive", &crate::model::store_paths::tests::path('a', "web.tar.gz"), None), "c1");
+    assert_eq!(run(&mut sim, "archive", &crate::model::tasks::store_paths::tests::path('a', "web.tar.gz"), None), "c1");
 }
 
 #[test]
@@ -74,7 +75,7 @@ fn only_a_task_that_fetches_its_store_paths_may_take_long_to_start() {
 
 #[test]
 fn only_a_task_that_pulls_its_image_may_take_long_to_start() {
-    use crate::model::image::{Container, ContainerKind, ImageSource};
+    use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
     let source = ImageSource::new("nginx");
     check_launch_timeout(|app| {
         app.container =
@@ -82,7 +83,7 @@ fn only_a_task_that_pulls_its_image_may_take_long_to_start() {
     });
 }
 
-fn check_launch_timeout(define: impl Fn(&mut crate::model::app::App)) {
+fn check_launch_timeout(define: impl Fn(&mut crate::model::apps::app::App)) {
     let mut sim = Sim::new(&["a1"]);
     let agent = sim.state.agents.keys().next().unwrap().clone();
     std::sync::Arc::make_mut(&mut sim.state.agents.get_mut(&agent).unwrap().info).runs_images = true;

@@ -2,12 +2,12 @@
 
 use super::*;
 use crate::leader::upgrades::{self, Observations, Voter};
-use crate::model::agent::Cordon;
-use crate::model::node_upgrade::{
+use crate::model::cluster::agent::Cordon;
+use crate::model::cluster::node_upgrade::{
     BootState, RUNS_COMMAND, Reboot, SWITCHES_CLOSURE, Upgrade, UpgradeChange, UpgradeOrder, UpgradeReport, UpgradeSettings,
     UpgradeStep,
 };
-use crate::model::volume::VolumeRequest;
+use crate::model::volumes::volume::VolumeRequest;
 use proptest::prelude::*;
 
 const SETTINGS: UpgradeSettings =

@@ -1,10 +1,10 @@
 //! Apps and jobs with volumes: where their tasks run, what they wait for, and which launches `apply` rejects.
 
 use super::*;
-use crate::model::framework::Launch;
+use crate::model::frameworks::framework::Launch;
 use crate::model::ids::{GroupId, JobName, VolumeId};
-use crate::model::task::TaskSpec;
-use crate::model::volume::{BoundVolume, INSTANCE_VARIABLE, VolumeRequest};
+use crate::model::tasks::task::TaskSpec;
+use crate::model::volumes::volume::{BoundVolume, INSTANCE_VARIABLE, VolumeRequest};
 use crate::state::{Rejection, VolumeWait};
 
 type Operation = fn(&mut Sim);
@@ -370,7 +370,7 @@ fn apply_rejects_a_launch_that_does_not_have_the_volumes_of_its_instance() {
 
 #[test]
 fn an_instance_is_replaced_when_the_last_quota_is_removed() {
-    use crate::model::quota::{Limit, Quota};
+    use crate::model::frameworks::quota::{Limit, Quota};
     let mut sim = Sim::new(&["b1"]);
     let set = |sim: &mut Sim, quota| {
         assert_eq!(sim.apply(Command::SetQuotas { quotas: [(Role::new("db"), quota)].into(), at: sim.now }).result, Ok(()));
@@ -432,7 +432,7 @@ fn the_first_task_chooses_a_node_for_all_apps_that_volumes_connect() {
             sim.put_app(id, |app| (app.instances, app.options.volumes) = (1, vec![shared("data", None)]), false);
         }
         sim.put(|app| {
-            use crate::model::app::{Constraint, Operator};
+            use crate::model::apps::app::{Constraint, Operator};
             (app.instances, app.options.volumes) = (1, vec![shared("data", Some("left")), shared("data", Some("right"))]);
             app.constraints = vec![Constraint { field: "hostname".into(), operator: Operator::Is, value: Some(host.into()) }];
         });

@@ -1,9 +1,9 @@
 //! An agent with a running executor `e.1`.
 
 use super::*;
-use crate::model::assignment::{Assignment, TaskAssignment};
+use crate::model::cluster::assignment::{Assignment, TaskAssignment};
 use crate::model::ids::{AgentId, FrameworkId, Role};
-use crate::model::task::{ExecutorPart, GroupMember, Program, TaskSpec};
+use crate::model::tasks::task::{ExecutorPart, GroupMember, Program, TaskSpec};
 use crate::model::time::{Millis, Timestamp};
 use crate::node::unit::{NodeFacts, Record};
 use crate::node::{AgentState, Completion, Effect, Input};

@@ -1,7 +1,7 @@
 use super::*;
-use crate::model::health::{AddressKind, Endpoint, HealthCheck, PortRef, Verdict};
 use crate::model::ids::AppId;
-use crate::model::task::{Program, Reason, TaskSpec, TaskStatus, Workload};
+use crate::model::tasks::health::{AddressKind, Endpoint, HealthCheck, PortRef, Verdict};
+use crate::model::tasks::task::{Program, Reason, TaskSpec, TaskStatus, Workload};
 use crate::model::time::Timestamp;
 use crate::node::unit::Phase;
 
@@ -29,7 +29,7 @@ fn ledger_of(app: &str, tasks: usize, check: &HealthCheck) -> Ledger {
     let task = |n: usize| {
         let id = TaskId::of_app(&app, &n.to_string());
         let spec = TaskSpec {
-            resources: crate::model::resources::Scalars::default(),
+            resources: crate::model::tasks::resources::Scalars::default(),
             kill_grace: Millis(3000),
             checks: Checks { health: vec![check.clone()], readiness: None }.into(),
             ..TaskSpec::new(Workload::App { app: app.clone(), version: Timestamp(0) }, Program::Shell("web".into()))

@@ -4,8 +4,8 @@ use super::super::fetches::FetchOutcome;
 use super::super::input::CallError;
 use super::super::units::OBSERVED_PER_LIST;
 use super::*;
-use crate::model::health::{CheckResult, Verdict};
-use crate::model::task::{Program, TaskSpec, TaskState, VolumeMount, Workload};
+use crate::model::tasks::health::{CheckResult, Verdict};
+use crate::model::tasks::task::{Program, TaskSpec, TaskState, VolumeMount, Workload};
 use crate::node::unit::contents_tests;
 use crate::node::unit::{ActiveState, FetchPlan, ListedUnit, UnitChange, unit_name};
 use std::convert::Infallible;
@@ -20,7 +20,7 @@ fn at(millis: u64) -> Now {
 
 fn spec() -> TaskSpec {
     TaskSpec {
-        resources: crate::model::resources::Scalars::default(),
+        resources: crate::model::tasks::resources::Scalars::default(),
         kill_grace: Millis(3000),
         ..TaskSpec::new(
             Workload::App { app: crate::model::ids::AppId::parse("/web").unwrap(), version: Timestamp(1) },
@@ -528,7 +528,7 @@ fn with_store(tasks: &[(&str, &str)]) -> AgentState {
 
 fn assign_with_paths(agent: &mut AgentState, generation: u64, tasks: &[(&str, &str)]) {
     let wanted = |(id, paths): &(&str, &str)| {
-        let paths: Vec<String> = paths.chars().map(|hash| crate::model::store_paths::tests::path(hash, "x")).collect();
+        let paths: Vec<String> = paths.chars().map(|hash| crate::model::tasks::store_paths::tests::path(hash, "x")).collect();
         let spec = TaskSpec { program: Program::Shell(paths.join(" ")), ..spec() };
         TaskAssignment { id: TaskId::new(*id), spec: spec.into(), kill: None, committed_seq: 0, backoff: None, ports: vec![] }
     };
@@ -721,8 +721,10 @@ fn a_pull_with_a_secret_follows_the_contents_and_serves_no_task_without_it() {
 #[test]
 fn the_archive_of_an_image_is_fetched_first_and_kept() {
     let mut spec = contents_tests::in_image(contents_tests::spec(&[], &[]));
-    let (archive, inside) =
-        (crate::model::store_paths::tests::path('a', "web.tar.gz"), crate::model::store_paths::tests::path('b', "web"));
+    let (archive, inside) = (
+        crate::model::tasks::store_paths::tests::path('a', "web.tar.gz"),
+        crate::model::tasks::store_paths::tests::path('b', "web"),
+    );
     let image = spec.image.as_mut().unwrap();
     (image.source.reference, image.arguments) = (archive.clone(), vec![inside]);
     let source = image.source.clone();
@@ -742,7 +744,7 @@ fn the_archive_of_an_image_is_fetched_first_and_kept() {
 #[test]
 fn downloads_come_last_need_the_grants_of_their_task_and_stop_with_it() {
     let mut spec = contents_tests::spec(&[], &[]);
-    spec.options.downloads = vec![crate::model::download::Download::new("http://me:s3cret@files/s3cret")];
+    spec.options.downloads = vec![crate::model::tasks::download::Download::new("http://me:s3cret@files/s3cret")];
     let (image, not_granted) = (contents_tests::in_image(spec.clone()), TaskSpec { user: Some("www".into()), ..spec.clone() });
     let source = image.image.as_ref().unwrap().source.clone();
     let mut agent = with_contents(vec![("a", image), ("b", spec.clone()), ("c", spec.clone()), ("d", not_granted)]);
@@ -764,7 +766,7 @@ fn downloads_come_last_need_the_grants_of_their_task_and_stop_with_it() {
 
 #[test]
 fn a_start_is_only_recorded_after_its_new_volumes_are_made() {
-    use crate::model::volume::{BoundVolume, VolumeRequest};
+    use crate::model::volumes::volume::{BoundVolume, VolumeRequest};
     let with_volume = |id: &'static str, is_new| {
         let (mut spec, bound) =
             (contents_tests::spec(&[], &[]), Some(BoundVolume { id: crate::model::ids::VolumeId::new(id), is_new }));
@@ -791,7 +793,7 @@ fn a_start_is_only_recorded_after_its_new_volumes_are_made() {
 fn a_start_waits_for_the_cluster_network_and_reports_that() {
     let mut spec = contents_tests::spec(&[], &[]);
     spec.options.network =
-        Some(crate::model::network::ClusterNetwork { address: Some([10, 208, 0, 3].into()), ..Default::default() });
+        Some(crate::model::cluster::network::ClusterNetwork { address: Some([10, 208, 0, 3].into()), ..Default::default() });
     let mut agent = with_contents(vec![("a", spec.clone()), ("b", spec)]);
     assert_eq!(after(&mut agent, Input::Tick, 0), ["network for a", "network for b"]);
     let joined = |task: &str, outcome| Input::Completed(Completion::NetworkJoined { task: TaskId::new(task), outcome });
@@ -825,7 +827,7 @@ fn the_terminal_status_of_a_run_waits_for_its_usage_and_its_slice_goes_with_it()
     let effects = step(&mut agent, Input::Completed(Completion::Connected { manager_started_at: 1, units: vec![exited] }));
     assert_eq!(effects, [Effect::ReadUsage { task: id.clone(), unit: unit_name(&id) }]);
     assert_eq!(status(&agent).state, TaskState::Running);
-    let usage = crate::model::task::Usage { memory_peak_bytes: Some(7), ..Default::default() };
+    let usage = crate::model::tasks::task::Usage { memory_peak_bytes: Some(7), ..Default::default() };
     step(&mut agent, Input::Completed(Completion::UsageRead { unit: unit_name(&id), usage }));
     assert_eq!((status(&agent).state, status(&agent).usage), (TaskState::Finished, Some(usage)));
 
@@ -845,7 +847,7 @@ fn the_terminal_status_of_a_run_waits_for_its_usage_and_its_slice_goes_with_it()
 #[test]
 fn a_device_with_which_a_start_has_failed_is_granted_last() {
     let exclusive = ["/dev/g0", "/dev/g1"].map(|path| vec![path.to_owned()]).into();
-    let devices = [("gpus".to_owned(), crate::model::device::NodeDevice { shared: Vec::new(), exclusive })].into();
+    let devices = [("gpus".to_owned(), crate::model::tasks::device::NodeDevice { shared: Vec::new(), exclusive })].into();
     let mut agent =
         AgentState::new(Ledger::default(), NodeFacts { devices, ..NodeFacts::example() }, "boot".into(), None, at(0));
     agent.handle(Input::Completed(Completion::Connected { manager_started_at: 1, units: vec![] }), at(0)).unwrap();

@@ -14,14 +14,14 @@ use super::network::{NAMES_FILES, names_directory, namespace};
 use super::scratch::planned_scratch;
 use super::shared;
 use super::volumes::{PlannedVolume, disk_limit, planned_volumes};
-use crate::model::container::{HostVolume, Network};
-use crate::model::file::TaskFile;
+use crate::model::apps::sidecar::{Mount, StepKind};
 use crate::model::ids::TaskId;
-use crate::model::image::{SANDBOX, TaskImage};
-use crate::model::sandbox::{OF_DROVER, PropertyError, PropertyValue};
-use crate::model::sidecar::{Mount, StepKind};
-use crate::model::system::{BOOT_TIMEOUT, Service};
-use crate::model::task::TaskSpec;
+use crate::model::tasks::container::{HostVolume, Network};
+use crate::model::tasks::file::TaskFile;
+use crate::model::tasks::image::{SANDBOX, TaskImage};
+use crate::model::tasks::sandbox::{OF_DROVER, PropertyError, PropertyValue};
+use crate::model::tasks::system::{BOOT_TIMEOUT, Service};
+use crate::model::tasks::task::TaskSpec;
 use crate::model::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -246,17 +246,17 @@ mod tests {
     use super::super::plan::tests::facts;
     use super::super::{UnitPlan, UnitsPerSlice, plan};
     use super::*;
-    use crate::model::app::App;
+    use crate::model::apps::app::App;
     use crate::model::ids::{AppId, FrameworkId, FrameworkTaskId, Role};
-    use crate::model::image::{Container, ContainerKind, ImageSource};
-    use crate::model::task::{Program, Workload};
+    use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
+    use crate::model::tasks::task::{Program, Workload};
 
     fn spec(change: impl FnOnce(&mut App)) -> TaskSpec {
         let mut app = App::new(AppId::parse("/web").unwrap(), Program::Shell("exec secret-command".into()));
         let source = ImageSource::new("nginx");
         app.container = Some(Box::new(Container { source, kind: ContainerKind::Docker, options: Default::default() }));
         change(&mut app);
-        crate::model::app_spec::task_spec(&app, &TaskId::new("web.1"), &[], "n1")
+        crate::model::apps::app_spec::task_spec(&app, &TaskId::new("web.1"), &[], "n1")
     }
 
     fn planned(spec: &TaskSpec, has_images: bool) -> Result<UnitPlan, Vec<String>> {
@@ -297,7 +297,7 @@ mod tests {
         let volume = |path: &str| HostVolume { container_path: path.into(), host_path: path.into(), is_writable: false };
         let (volumes, network) = (vec![volume("/srv/a"), volume("logs"), volume("/srv/../etc")], Network::Bridge(Vec::new()));
         let options =
-            crate::model::container::ContainerOptions { volumes, network, is_privileged: true, parameters: Vec::new() };
+            crate::model::tasks::container::ContainerOptions { volumes, network, is_privileged: true, parameters: Vec::new() };
         let spec = spec(|app| app.container.as_mut().unwrap().options = options);
         assert_eq!(
             planned(&spec, true).unwrap_err(),
@@ -317,7 +317,8 @@ mod tests {
             assert_eq!(plan(&TaskId::new("backup.1"), &spec, &facts, &UnitsPerSlice::new()).is_ok(), is_allowed, "{scope}");
         }
         let volumes = vec![HostVolume { container_path: "/v".into(), host_path: "/srv/all/link".into(), is_writable: false }];
-        spec.image.as_mut().unwrap().options = crate::model::container::ContainerOptions { volumes, ..Default::default() };
+        spec.image.as_mut().unwrap().options =
+            crate::model::tasks::container::ContainerOptions { volumes, ..Default::default() };
         let images = ImageFacts { droverd: "/usr/bin/droverd".into(), directory: "/srv/images".into(), has_bridge: false };
         let mut facts = NodeFacts { images: Some(images), ..facts() };
         facts.permissions.volumes =

@@ -20,11 +20,11 @@
 use super::facts::NodeFacts;
 use super::file_place::{FILES_VIEW, FilePlace, place_of};
 use super::name::{container_name, sandbox_directory};
-use crate::model::file::{FileContent, TaskFile};
+use crate::model::cluster::permissions::is_within;
 use crate::model::ids::TaskId;
-use crate::model::permissions::is_within;
-use crate::model::sandbox::{self, Manager, PropertyError, PropertyValue};
-use crate::model::task::TaskSpec;
+use crate::model::tasks::file::{FileContent, TaskFile};
+use crate::model::tasks::sandbox::{self, Manager, PropertyError, PropertyValue};
+use crate::model::tasks::task::TaskSpec;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -220,10 +220,10 @@ fn place_on_node(path: &str, spec: &TaskSpec, facts: &NodeFacts) -> Result<FileP
 pub(crate) mod tests {
     use super::super::{ContainerPlan, ImageFacts, UnitsPerSlice, plan};
     use super::*;
+    use crate::model::cluster::secret::SecretRef;
     use crate::model::ids::{AppId, ContentHash, GroupId, SecretName};
-    use crate::model::secret::SecretRef;
-    use crate::model::secret_template::SecretVariable;
-    use crate::model::task::{Program, Workload};
+    use crate::model::tasks::secret_template::SecretVariable;
+    use crate::model::tasks::task::{Program, Workload};
     use crate::model::time::Timestamp;
     use crate::node::secret_variables::secret_variables;
     use PropertyValue as V;

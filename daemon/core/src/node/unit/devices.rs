@@ -10,11 +10,11 @@ use super::facts::NodeFacts;
 use super::ledger::{LedgerTask, Phase};
 use super::name::unit_name;
 use super::observed::ObservedUnit;
-use crate::model::device::{self, GPUS, NodeDevice};
+use crate::model::cluster::permissions::is_within;
 use crate::model::ids::TaskId;
-use crate::model::permissions::is_within;
-use crate::model::sandbox::{self, Manager, PropertyValue};
-use crate::model::task::TaskSpec;
+use crate::model::tasks::device::{self, GPUS, NodeDevice};
+use crate::model::tasks::sandbox::{self, Manager, PropertyValue};
+use crate::model::tasks::task::TaskSpec;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
@@ -142,9 +142,9 @@ pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, grant: &Devi
 mod tests {
     use super::super::{ActiveState, Ledger, Record, UnitsPerSlice, plan_with_devices};
     use super::*;
-    use crate::model::assignment::TaskAssignment;
+    use crate::model::cluster::assignment::TaskAssignment;
     use crate::model::ids::AppId;
-    use crate::model::task::{Program, Workload};
+    use crate::model::tasks::task::{Program, Workload};
     use crate::model::time::Timestamp;
 
     fn facts() -> NodeFacts {

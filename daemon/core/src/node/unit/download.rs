@@ -9,10 +9,10 @@ use super::name::{download_unit_name, sandbox_directory, slice_of};
 use super::network;
 use super::plan::SKELETON;
 use super::volumes::disk_limit;
-use crate::model::download::Download;
 use crate::model::ids::TaskId;
-use crate::model::sandbox::{self, Manager, PropertyValue};
-use crate::model::task::{TaskSpec, Workload};
+use crate::model::tasks::download::Download;
+use crate::model::tasks::sandbox::{self, Manager, PropertyValue};
+use crate::model::tasks::task::{TaskSpec, Workload};
 use itertools::Itertools;
 use std::collections::BTreeMap;
 

@@ -6,8 +6,8 @@
 
 use super::facts::NodeFacts;
 use super::name::sandbox_directory;
-use crate::model::command_line::Environment;
 use crate::model::ids::TaskId;
+use crate::model::tasks::command_line::Environment;
 use std::collections::BTreeMap;
 
 /// Directory of the files, below [`NodeFacts::runtime`].

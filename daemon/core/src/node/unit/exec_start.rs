@@ -1,6 +1,6 @@
 //! The command line of a unit.
 
-use crate::model::sandbox::PropertyValue;
+use crate::model::tasks::sandbox::PropertyValue;
 
 /// The value of `ExecStart=` that starts a program with exactly these arguments. The first is its path.
 pub fn exec(argv: Vec<String>) -> PropertyValue {

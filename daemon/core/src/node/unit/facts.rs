@@ -1,8 +1,8 @@
 //! What the agent knows about its node.
 
-use crate::model::device::NodeDevice;
-use crate::model::permissions::Permissions;
-use crate::model::sandbox::Manager;
+use crate::model::cluster::permissions::Permissions;
+use crate::model::tasks::device::NodeDevice;
+use crate::model::tasks::sandbox::Manager;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Facts about the node on which plans depend.

@@ -9,12 +9,12 @@ use super::contents::{CONTENTS_REGISTRY, contents_directory};
 use super::facts::NodeFacts;
 use super::name::{fetch_unit_name, pull_unit_name, slice_of};
 use super::plan::{describe, identifier, journal_fields, usec};
+use crate::model::cluster::secret::SecretRef;
 use crate::model::ids::TaskId;
-use crate::model::image::ImageSource;
-use crate::model::sandbox::PropertyValue;
-use crate::model::secret::SecretRef;
-use crate::model::store_paths::{FETCH_TIMEOUT, StorePath};
-use crate::model::task::Workload;
+use crate::model::tasks::image::ImageSource;
+use crate::model::tasks::sandbox::PropertyValue;
+use crate::model::tasks::store_paths::{FETCH_TIMEOUT, StorePath};
+use crate::model::tasks::task::Workload;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -200,7 +200,8 @@ mod tests {
     use super::super::plan::tests::facts;
     use super::*;
     use crate::model::ids::AppId;
-    use crate::model::store_paths::{in_text, tests::path};
+    use crate::model::tasks::store_paths::in_text;
+    use crate::model::tasks::store_paths::tests::path;
     use crate::model::time::Timestamp;
     use crate::node::unit::{is_fetch_unit, is_unit_of_a_task};
 

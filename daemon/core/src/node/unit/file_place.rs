@@ -5,9 +5,9 @@
 //! * Elsewhere a directory of the node, such as `/etc`, is covered for this task by one that has the file, and a link to each
 //!   entry of the node's directory.
 
-use crate::model::permissions::is_within;
-use crate::model::sandbox::{OF_DROVER, SERVICES, parse_bool, plain_path};
-use crate::model::volume::VolumeRequest;
+use crate::model::cluster::permissions::is_within;
+use crate::model::tasks::sandbox::{OF_DROVER, SERVICES, parse_bool, plain_path};
+use crate::model::volumes::volume::VolumeRequest;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 

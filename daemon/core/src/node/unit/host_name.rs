@@ -2,10 +2,10 @@
 
 use super::facts::NodeFacts;
 use super::volumes::{is_volume_id, volume_path};
-use crate::model::container::Network;
 use crate::model::ids::TaskId;
-use crate::model::task::{TaskSpec, Workload};
-use crate::model::volume::{INSTANCE_VARIABLE, VolumeRequest};
+use crate::model::tasks::container::Network;
+use crate::model::tasks::task::{TaskSpec, Workload};
+use crate::model::volumes::volume::{INSTANCE_VARIABLE, VolumeRequest};
 use serde::{Deserialize, Serialize};
 
 /// The start of a [`task_host_name`].
@@ -66,8 +66,8 @@ mod tests {
     use super::super::contents_tests::{facts, in_image, spec};
     use super::super::volumes::tests::request;
     use super::*;
+    use crate::model::cluster::network::ClusterNetwork;
     use crate::model::ids::{AppId, JobName, RunId};
-    use crate::model::network::ClusterNetwork;
     use crate::model::time::Timestamp;
 
     fn instance(id: &str, change: impl FnOnce(&mut TaskSpec)) -> TaskSpec {

@@ -9,14 +9,14 @@
 //!     └─────────────────────────────────────────── unassigned before its start ────────────────────────────────────────────┘
 //! ```
 //!
-//! A [restart](crate::model::restarts) is another `Starting`, after a status with the exit that is not terminal.
+//! A [restart](crate::model::apps::restarts) is another `Starting`, after a status with the exit that is not terminal.
 
-use crate::model::app::Backoff;
-use crate::model::assignment::{AssignedInstance, GENERATIONS_LOST, TaskAssignment};
-use crate::model::health::Verdict;
+use crate::model::apps::app::Backoff;
+use crate::model::cluster::assignment::{AssignedInstance, GENERATIONS_LOST, TaskAssignment};
+use crate::model::frameworks::reservation::VolumeKey;
 use crate::model::ids::{AgentId, TaskId};
-use crate::model::reservation::VolumeKey;
-use crate::model::task::{Reason, Restarts, TaskSpec, TaskState, TaskStatus};
+use crate::model::tasks::health::Verdict;
+use crate::model::tasks::task::{Reason, Restarts, TaskSpec, TaskState, TaskStatus};
 use crate::model::time::Timestamp;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};

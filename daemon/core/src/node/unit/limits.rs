@@ -5,10 +5,10 @@
 //! * At the limit of all tasks, the kernel reclaims its cache first, because `MemoryLow=` protects all reservations.
 
 use super::facts::NodeFacts;
-use crate::model::resource_limits::UNLIMITED;
-use crate::model::resources::Scalars;
-use crate::model::sandbox::PropertyValue;
-use crate::model::task::TaskSpec;
+use crate::model::tasks::resource_limits::UNLIMITED;
+use crate::model::tasks::resources::Scalars;
+use crate::model::tasks::sandbox::PropertyValue;
+use crate::model::tasks::task::TaskSpec;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
@@ -103,8 +103,8 @@ mod tests {
     use super::super::{UnitsPerSlice, plan};
     use super::*;
     use crate::model::ids::{AppId, TaskId};
-    use crate::model::resource_limits::ResourceLimits;
-    use crate::model::task::{Program, Workload};
+    use crate::model::tasks::resource_limits::ResourceLimits;
+    use crate::model::tasks::task::{Program, Workload};
     use crate::model::time::Timestamp;
 
     const MIB: u64 = 1 << 20;

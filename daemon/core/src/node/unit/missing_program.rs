@@ -4,7 +4,7 @@
 use super::facts::NodeFacts;
 use super::output::EXIT_EXEC;
 use super::status::DerivedStatus;
-use crate::model::task::{Exit, Program, Reason, TaskSpec, TaskState};
+use crate::model::tasks::task::{Exit, Program, Reason, TaskSpec, TaskState};
 
 /// Exit status of a shell, and of env(1), that has not found a program.
 pub const EXIT_NOT_FOUND: i32 = 127;

@@ -1,12 +1,12 @@
 //! Names of units, slices and directories on a node. Each is derived from ids only, so that the name for a task can be
 //! computed anywhere.
 
+use crate::model::cluster::secret::SecretRef;
+use crate::model::frameworks::reservation::VolumeKey;
 use crate::model::ids::{AppId, JobName, TaskId};
-use crate::model::image::ImageSource;
-use crate::model::reservation::VolumeKey;
-use crate::model::secret::SecretRef;
-use crate::model::store_paths::StorePath;
-use crate::model::task::Workload;
+use crate::model::tasks::image::ImageSource;
+use crate::model::tasks::store_paths::StorePath;
+use crate::model::tasks::task::Workload;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What the unit of a task needs for the [cluster network](crate::model::network) and its names.
+//! What the unit of a task needs for the [cluster network](crate::model::cluster::network) and its names.
 //!
 //! Before the start, the agent has the task's namespace made, and writes its [`names_directory`]. Without an image, systemd puts the task
 //! into that namespace and mounts the files. With an image, `droverd image run` connects the container and copies them. All tasks of
@@ -6,10 +6,10 @@
 
 use super::facts::NodeFacts;
 use super::name::{container_name, held_network};
+use crate::model::apps::sidecar::StepKind;
 use crate::model::ids::TaskId;
-use crate::model::sandbox::{PropertyError, PropertyValue, parse_bool};
-use crate::model::sidecar::StepKind;
-use crate::model::task::TaskSpec;
+use crate::model::tasks::sandbox::{PropertyError, PropertyValue, parse_bool};
+use crate::model::tasks::task::TaskSpec;
 use std::collections::BTreeMap;
 
 /// The configuration of the C library's resolver.
@@ -130,7 +130,7 @@ mod tests {
     use super::super::contents_tests::{facts, in_image, spec};
     use super::super::{ContainerPlan, UnitPlan, UnitsPerSlice, plan};
     use super::*;
-    use crate::model::network::ClusterNetwork;
+    use crate::model::cluster::network::ClusterNetwork;
 
     fn planned(spec: &TaskSpec) -> Result<UnitPlan, Vec<PropertyError>> {
         let facts = NodeFacts { api: Some("127.0.0.1:7070".into()), ..facts() };

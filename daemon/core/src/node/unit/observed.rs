@@ -1,8 +1,8 @@
 //! A unit's state as the agent reads it from systemd.
 
-use crate::model::health::cut;
 use crate::model::ids::TaskId;
-use crate::model::task::Usage;
+use crate::model::tasks::health::cut;
+use crate::model::tasks::task::Usage;
 use crate::model::time::{Millis, Timestamp};
 
 /// How long processes may continue after the main process has exited. The last one of a pipe may still have lines to

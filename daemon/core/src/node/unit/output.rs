@@ -11,9 +11,9 @@
 //! has copied the last line. It ignores the stop signal, and exits when the last writer has.
 
 use super::facts::NodeFacts;
-use crate::model::permissions::is_within;
-use crate::model::sandbox::{parse_signal, plain_path};
-use crate::model::task::{Program, TaskSpec};
+use crate::model::cluster::permissions::is_within;
+use crate::model::tasks::sandbox::{parse_signal, plain_path};
+use crate::model::tasks::task::{Program, TaskSpec};
 
 /// Exit status of systemd, and of the shell, if it could not execute the program.
 pub(super) const EXIT_EXEC: i32 = 203;
@@ -27,7 +27,7 @@ const RESERVED_SIGNALS: [i32; 2] = [32, 33];
 /// A definition with a lower limit of processes or files has counted those of its program.
 const LIMIT_MIN: u64 = 16;
 
-/// With longer arguments, the script might not fit into the unit's file ([`crate::model::kernel_limits::LIST_BYTES_MAX`]).
+/// With longer arguments, the script might not fit into the unit's file ([`crate::model::tasks::kernel_limits::LIST_BYTES_MAX`]).
 const ARGUMENTS_BYTES_MAX: usize = 200 << 10;
 
 /// Where the shell, cat and their libraries are.
@@ -101,14 +101,14 @@ fn has_word(words: &str, wanted: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::app::App;
+    use crate::model::apps::app::App;
     use crate::model::ids::{AppId, TaskId};
 
     fn command_line(property: (&str, &str), variable: &str) -> Vec<String> {
         let mut app = App::new(AppId::parse("/web").unwrap(), Program::Argv(vec!["web".into()]));
         app.properties.insert(property.0.into(), property.1.into());
         app.env.insert(variable.into(), "x".into());
-        let spec = crate::model::app_spec::task_spec(&app, &TaskId::new("web.1"), &[], "n1");
+        let spec = crate::model::apps::app_spec::task_spec(&app, &TaskId::new("web.1"), &[], "n1");
         with_pipe(vec!["web".into()], &spec, &NodeFacts { cat: Some("/usr/bin/cat".into()), ..NodeFacts::example() })
     }
 

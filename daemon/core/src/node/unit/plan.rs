@@ -14,14 +14,14 @@ use super::scratch;
 use super::shared;
 use super::volumes::{check_volumes, mount_volumes};
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK};
-use crate::model::command_line::{Environment, command_line};
+use crate::model::apps::sidecar_spec::lasting;
+use crate::model::cluster::permissions::overlaps;
+use crate::model::frameworks::reservation::check_container_paths;
 use crate::model::ids::TaskId;
-use crate::model::permissions::overlaps;
-use crate::model::reservation::check_container_paths;
-use crate::model::sandbox::{self, Manager, PropertyError, PropertyValue};
-use crate::model::sidecar_spec::lasting;
-use crate::model::task::{Program, TaskSpec, VolumeMount, Workload};
-use crate::model::task_options::TaskOptions;
+use crate::model::tasks::command_line::{Environment, command_line};
+use crate::model::tasks::sandbox::{self, Manager, PropertyError, PropertyValue};
+use crate::model::tasks::task::{Program, TaskSpec, VolumeMount, Workload};
+use crate::model::tasks::task_options::TaskOptions;
 use crate::model::time::Millis;
 use itertools::Itertools;
 use std::collections::BTreeMap;
@@ -382,11 +382,11 @@ pub(super) fn journal_fields(task: &TaskId, workload: &Workload) -> Vec<Vec<u8>>
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
+    use crate::model::cluster::permissions::Permissions;
+    use crate::model::frameworks::reservation::VolumeKey;
     use crate::model::ids::{AppId, JobName, RunId};
-    use crate::model::permissions::Permissions;
-    use crate::model::reservation::VolumeKey;
-    use crate::model::resources::Scalars;
-    use crate::model::task::ExecutorPart;
+    use crate::model::tasks::resources::Scalars;
+    use crate::model::tasks::task::ExecutorPart;
     use crate::model::time::Timestamp;
     use PropertyValue as V;
 

@@ -7,9 +7,9 @@ use super::ledger::{Ledger, LedgerTask, Phase};
 use super::name::unit_name;
 use super::observed::ObservedUnit;
 use crate::model::ids::{TaskId, VolumeId};
-use crate::model::task::Workload;
-use crate::model::volume::VolumeRequest;
-use crate::model::written_paths::WrittenPaths;
+use crate::model::tasks::task::Workload;
+use crate::model::tasks::written_paths::WrittenPaths;
+use crate::model::volumes::volume::VolumeRequest;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
@@ -103,7 +103,7 @@ mod tests {
     use super::super::volumes::tests::request;
     use super::*;
     use crate::model::ids::AppId;
-    use crate::model::task::{Program, TaskSpec};
+    use crate::model::tasks::task::{Program, TaskSpec};
     use crate::model::time::Timestamp;
 
     fn task(volume: &str, of: Option<&str>, phase: Phase) -> LedgerTask {

@@ -18,10 +18,10 @@ use super::status::{
     DerivedStatus, StartError, format_duration, reported_exit, status_of, status_of_leftover_processes, status_of_missing_unit,
     status_of_rejected_start,
 };
-use crate::model::health::Health;
 use crate::model::ids::TaskId;
-use crate::model::sandbox;
-use crate::model::task::{Reason, Restarts, TaskState, TaskStatus};
+use crate::model::tasks::health::Health;
+use crate::model::tasks::sandbox;
+use crate::model::tasks::task::{Reason, Restarts, TaskState, TaskStatus};
 use crate::model::time::Timestamp;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +60,7 @@ pub struct ReconcileInput<'a> {
     pub has_full_assignment: bool,
     /// How long the node has had no leader; zero if it has one.
     pub leaderless_for: Duration,
-    /// Whether this process has looked for a leader in vain for [`MASTERS_AWAY`](crate::model::restarts::MASTERS_AWAY).
+    /// Whether this process has looked for a leader in vain for [`MASTERS_AWAY`](crate::model::apps::restarts::MASTERS_AWAY).
     pub are_masters_away: bool,
     /// The current time.
     pub now: Timestamp,
@@ -468,7 +468,7 @@ impl<'a> TaskInput<'a> {
         }
     }
 
-    /// Reports a status. But after a crash, an instance that [may be restarted](crate::model::restarts) only gets its terminal status when a leader has
+    /// Reports a status. But after a crash, an instance that [may be restarted](crate::model::apps::restarts) only gets its terminal status when a leader has
     /// acknowledged its exit.
     fn report_or_restart(
         &self,

@@ -4,12 +4,12 @@
 use super::facts::NodeFacts;
 use super::name::sandbox_directory;
 use super::volumes::{bind, check_volume_path, real_sandbox};
+use crate::model::apps::sidecar::{Mount, SCRATCH, SCRATCH_VARIABLE};
+use crate::model::cluster::permissions::{is_within, overlaps};
 use crate::model::ids::TaskId;
-use crate::model::image::SANDBOX;
-use crate::model::permissions::{is_within, overlaps};
-use crate::model::sandbox::{Manager, PropertyError, PropertyValue, plain_path};
-use crate::model::sidecar::{Mount, SCRATCH, SCRATCH_VARIABLE};
-use crate::model::task::TaskSpec;
+use crate::model::tasks::image::SANDBOX;
+use crate::model::tasks::sandbox::{Manager, PropertyError, PropertyValue, plain_path};
+use crate::model::tasks::task::TaskSpec;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 

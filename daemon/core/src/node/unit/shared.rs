@@ -4,11 +4,11 @@
 
 use super::facts::NodeFacts;
 use super::volumes::{bind, check_volume_path, real_sandbox};
-use crate::model::container::HostVolume;
+use crate::model::cluster::permissions::{EVERYTHING, Permissions, is_within, overlaps};
 use crate::model::ids::TaskId;
-use crate::model::permissions::{EVERYTHING, Permissions, is_within, overlaps};
-use crate::model::sandbox::{self, Manager, OF_DROVER, PropertyError, PropertyValue, SERVICES, plain_path};
-use crate::model::task::{TaskSpec, Workload};
+use crate::model::tasks::container::HostVolume;
+use crate::model::tasks::sandbox::{self, Manager, OF_DROVER, PropertyError, PropertyValue, SERVICES, plain_path};
+use crate::model::tasks::task::{TaskSpec, Workload};
 use itertools::Itertools;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,7 +8,7 @@ use super::ledger::Ledger;
 use super::limits::{MILLI_CPUS_PER_WEIGHT, WEIGHT_MAX};
 use super::name::unit_name;
 use super::observed::ObservedUnit;
-use crate::model::task::TaskSpec;
+use crate::model::tasks::task::TaskSpec;
 use std::collections::BTreeMap;
 
 const MIB: u64 = 1 << 20;
@@ -182,9 +182,9 @@ fn parent(stem: &str) -> Option<&str> {
 mod tests {
     use super::super::{ActiveState, Record};
     use super::*;
-    use crate::model::assignment::TaskAssignment;
+    use crate::model::cluster::assignment::TaskAssignment;
     use crate::model::ids::{AppId, TaskId};
-    use crate::model::task::{Program, Workload};
+    use crate::model::tasks::task::{Program, Workload};
     use crate::model::time::Timestamp;
 
     /// Each task has a slice below `x-d.slice` or no unit, milli-CPUs, perhaps an `IOWeight`, and 1 byte of memory.

@@ -11,9 +11,9 @@ use super::container::EXIT_NOT_STARTED;
 use super::limits::out_of_memory;
 use super::observed::{ActiveState, JournalResult, ObservedUnit};
 use super::output::{EXIT_EXEC, can_have_pipe};
-use crate::model::sandbox::{self, signal_name};
-use crate::model::system::Condition;
-use crate::model::task::{Exit, Program, Reason, TaskSpec, TaskState, TaskStatus};
+use crate::model::tasks::sandbox::{self, signal_name};
+use crate::model::tasks::system::Condition;
+use crate::model::tasks::task::{Exit, Program, Reason, TaskSpec, TaskState, TaskStatus};
 use crate::model::time::{Millis, Timestamp};
 
 /// A task's status, derived from its unit.

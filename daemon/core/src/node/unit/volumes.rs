@@ -11,11 +11,11 @@
 
 use super::facts::NodeFacts;
 use super::name::{container_name, sandbox_directory, unit_of_key};
+use crate::model::cluster::permissions::{is_within, overlaps};
 use crate::model::ids::{TaskId, VolumeId};
-use crate::model::permissions::{is_within, overlaps};
-use crate::model::sandbox::{Manager, OF_DROVER, PropertyError, PropertyValue, plain_path};
-use crate::model::task::TaskSpec;
-use crate::model::volume::{VolumeOwner, VolumeRequest};
+use crate::model::tasks::sandbox::{Manager, OF_DROVER, PropertyError, PropertyValue, plain_path};
+use crate::model::tasks::task::TaskSpec;
+use crate::model::volumes::volume::{VolumeOwner, VolumeRequest};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -238,9 +238,9 @@ pub(super) mod tests {
     use super::super::{UnitsPerSlice, plan};
     use super::*;
     use crate::model::ids::AppId;
-    use crate::model::task::{Program, Workload};
+    use crate::model::tasks::task::{Program, Workload};
     use crate::model::time::Timestamp;
-    use crate::model::volume::BoundVolume;
+    use crate::model::volumes::volume::BoundVolume;
 
     pub(in crate::node::unit) fn request(id: &str, path: &str, of: Option<&str>) -> VolumeRequest {
         VolumeRequest {

@@ -1,12 +1,12 @@
 use super::*;
-use crate::model::app::{App, PortDefinition};
-use crate::model::deployment::{Action, ActionKind, Deployment};
-use crate::model::framework::FrameworkInfo;
+use crate::model::apps::app::{App, PortDefinition};
+use crate::model::apps::deployment::{Action, ActionKind, Deployment};
+use crate::model::apps::route::Route;
+use crate::model::cluster::join_token::NodeRole;
+use crate::model::cluster::principal::Principal;
+use crate::model::frameworks::framework::FrameworkInfo;
 use crate::model::ids::{DeploymentId, FrameworkId, PrincipalName, TaskId};
-use crate::model::join_token::NodeRole;
-use crate::model::principal::Principal;
-use crate::model::route::Route;
-use crate::model::task::Program;
+use crate::model::tasks::task::Program;
 use crate::model::time::Timestamp;
 use crate::state::{AppChange, Rejection};
 use std::collections::BTreeMap;
@@ -138,7 +138,7 @@ fn a_deployer_of_a_group_adds_no_low_port() {
     ] {
         let (mut state, mut command) = (ClusterState::at_newest_version(), publish("/a/web route a.org/"));
         let Command::ChangeApps { changes, .. } = &mut command else { unreachable!() };
-        let mapping = crate::model::container::PortMapping { host_port, container_port: 80, protocol: "tcp".into() };
+        let mapping = crate::model::tasks::container::PortMapping { host_port, container_port: 80, protocol: "tcp".into() };
         changes[0].to.as_mut().unwrap().options.network.get_or_insert_default().mappings.push(mapping);
         if exists {
             state.apply(&command).result.unwrap();
@@ -188,7 +188,7 @@ fn options_of_routes_need_their_cluster_version_and_an_edge_that_has_them() {
     use crate::decide::services::{Tracker, labels::Labels};
     let (mut command, mut state) = (publish("/web route a.org/"), ClusterState::at_newest_version());
     let Command::ChangeApps { changes, .. } = &mut command else { unreachable!() };
-    let auth = crate::model::route_options::BasicAuth { realm: "a".into(), users: vec!["ann:hash".into()] };
+    let auth = crate::model::apps::route_options::BasicAuth { realm: "a".into(), users: vec!["ann:hash".into()] };
     changes[0].to.as_mut().unwrap().routes[0].options.basic_auth = Some(auth);
     assert_eq!(command.since(), 13);
     state.apply(&command).result.unwrap();
@@ -297,8 +297,11 @@ fn events_name_the_client_that_requested_a_command() {
 fn a_deployer_takes_no_job_of_another_group_and_starts_none() {
     let (name, at) = (|name: &str| JobName::parse(name).unwrap(), Timestamp(1));
     let put = |job: &str, path: Option<&str>, parent: &str| {
-        let mut job =
-            Job::new(name(job), crate::model::job::Trigger::Parents([name(parent)].into()), Program::Shell("true".into()));
+        let mut job = Job::new(
+            name(job),
+            crate::model::jobs::job::Trigger::Parents([name(parent)].into()),
+            Program::Shell("true".into()),
+        );
         job.options.group = path.map(group);
         Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on: None, ownership: None, at }
     };
@@ -332,7 +335,7 @@ fn a_deployer_takes_no_job_of_another_group_and_starts_none() {
 #[test]
 fn a_token_for_one_app_does_not_reach_the_volumes_of_its_group() {
     let mut web = App::new(app("/shop/web"), Program::Shell("true".into()));
-    web.options.volumes.push(crate::model::volume::VolumeRequest { of: Some("db".into()), ..Default::default() });
+    web.options.volumes.push(crate::model::volumes::volume::VolumeRequest { of: Some("db".into()), ..Default::default() });
     let changes =
         vec![AppChange { id: web.id.clone(), based_on: None, to: Some(web), ownership: None, notifies_rollback: false }];
     let command = Command::ChangeApps { changes, deployment: Box::new(deployment("d", &[])), force: false, at: Timestamp(0) };

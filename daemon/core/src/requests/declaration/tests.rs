@@ -2,14 +2,14 @@
 
 use super::*;
 use crate::decide::change::{self, Edit, Request};
-use crate::model::app::App;
+use crate::model::apps::app::App;
+use crate::model::cluster::principal::Grant;
 use crate::model::ids::{DeploymentId, GroupId};
-use crate::model::principal::Grant;
-use crate::model::task::Program;
+use crate::model::tasks::task::Program;
 use crate::requests::access::check_all;
 use crate::requests::job_change::{DefinitionRules, plan_put};
 use crate::state::JobEntry;
-use crate::state::tests_jobs::job;
+use crate::state::tests::jobs::job;
 use std::collections::BTreeSet;
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);
@@ -53,7 +53,7 @@ fn put(state: &ClusterState, id: &str, change: impl Fn(&mut App)) -> Command {
     edit(state, id, Edit::Put(Box::new(app)))
 }
 
-fn put_job(state: &ClusterState, name: &str, change: impl Fn(&mut crate::model::job::Job)) -> Command {
+fn put_job(state: &ClusterState, name: &str, change: impl Fn(&mut crate::model::jobs::job::Job)) -> Command {
     let new = || job(&format!("{name}=R//PT1H"));
     let mut job = state.jobs.get(name).map_or_else(new, |JobEntry { job, .. }| job.clone());
     change(&mut job);

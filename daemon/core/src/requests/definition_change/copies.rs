@@ -1,7 +1,7 @@
 //! Names of jobs are cluster-wide, so a copy of production's files for staging would replace the jobs of production. Such a copy
 //! shows in its apps: most have the name of an app that the files leave alone, as `/staging/db` has that of `/shop/db`.
 
-use crate::model::app::App;
+use crate::model::apps::app::App;
 use crate::model::ids::{AppId, GroupId, JobName};
 use crate::requests::declaration::Declaration;
 use crate::state::{ClusterState, Command};

@@ -3,10 +3,10 @@
 
 use crate::decide::matcher::NoMatchReason;
 use crate::leader::placement_preview;
-use crate::model::agent::Agent;
-use crate::model::app::App;
+use crate::model::apps::app::App;
+use crate::model::cluster::agent::Agent;
 use crate::model::ids::AppId;
-use crate::model::job::Job;
+use crate::model::jobs::job::Job;
 use crate::state::ClusterState;
 use std::collections::BTreeMap;
 

@@ -1,9 +1,9 @@
 //! Finds another app that writes the same path of a node, usually because its file was copied.
 
 use crate::decide::data_nodes::{allowed_by_name, with_data};
-use crate::model::app::{App, Constraint};
+use crate::model::apps::app::{App, Constraint};
 use crate::model::ids::AppId;
-use crate::model::written_paths::{SHARED_LABEL, WrittenPaths, with_parents};
+use crate::model::tasks::written_paths::{SHARED_LABEL, WrittenPaths, with_parents};
 use crate::state::{AppChange, ClusterState};
 use itertools::Itertools;
 use std::collections::BTreeMap;

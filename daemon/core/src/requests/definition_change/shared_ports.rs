@@ -3,7 +3,7 @@
 
 use crate::decide::services::ServiceDefinition;
 use crate::decide::services::labels::{Labels, Origin};
-use crate::model::app::App;
+use crate::model::apps::app::App;
 use crate::model::ids::AppId;
 use crate::state::{AppChange, ClusterState};
 use itertools::Itertools;

@@ -1,9 +1,9 @@
 //! The errors and warnings of `plan` and `apply` about volumes: an `of` that can never be satisfied, and data that a definition no
 //! longer names.
 
-use crate::model::app::App;
-use crate::model::job::Job;
-use crate::model::volume::{Volume, VolumeOwner, VolumeRequest};
+use crate::model::apps::app::App;
+use crate::model::jobs::job::Job;
+use crate::model::volumes::volume::{Volume, VolumeOwner, VolumeRequest};
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};

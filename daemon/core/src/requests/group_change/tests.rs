@@ -1,12 +1,12 @@
 //! Tests for changes of groups. The properties compare them with a model that has a copy of everything after each change.
 
 use super::*;
-use crate::model::deployment::ActionKind;
-use crate::model::file::{Content, Contents, FileContent, TaskFile};
-use crate::model::group::{FORMER_MAX, GROUPS_MAX};
+use crate::model::apps::deployment::ActionKind;
+use crate::model::apps::group::{FORMER_MAX, GROUPS_MAX};
+use crate::model::cluster::permissions::is_within;
 use crate::model::ids::ContentHash;
-use crate::model::permissions::is_within;
-use crate::model::task::Program;
+use crate::model::tasks::file::{Content, Contents, FileContent, TaskFile};
+use crate::model::tasks::task::Program;
 use crate::model::time::Millis;
 use crate::requests::access::check_all;
 use crate::state::Bounds;
@@ -68,8 +68,9 @@ fn deploy(state: &mut ClusterState, path: &str, edit: GroupEdit) -> Plan {
 }
 
 fn describe(plan: &Plan) -> String {
-    let action =
-        |action: &crate::model::deployment::Action| format!("{:?} {}", action.kind, action.app).replace("Application", "");
+    let action = |action: &crate::model::apps::deployment::Action| {
+        format!("{:?} {}", action.kind, action.app).replace("Application", "")
+    };
     let steps = plan.apps.deployment.steps.iter().map(|step| step.iter().map(action).collect::<Vec<_>>().join(", "));
     steps.collect::<Vec<_>>().join(" | ")
 }

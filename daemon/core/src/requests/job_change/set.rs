@@ -3,7 +3,7 @@
 use super::{JobChangeError, cycles, define, fill_in_secrets, parents_of, version};
 use crate::decide::runs::PastStart;
 use crate::model::ids::JobName;
-use crate::model::job::Job;
+use crate::model::jobs::job::Job;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{ClusterState, Command};
 use itertools::Itertools;

@@ -3,16 +3,16 @@
 use super::*;
 use crate::decide::outbox::{self, Batch};
 use crate::decide::runs::manual_run;
+use crate::model::cluster::notice::{Cause, Recipient};
+use crate::model::cluster::notifier::{Channel, Format, Mail, Notify, Setting, Tls};
+use crate::model::cluster::principal::Grant;
+use crate::model::cluster::secret::SealedValue;
 use crate::model::ids::{GroupId, JobName, SecretKeyId, SecretName};
-use crate::model::job::{Job, RunState};
-use crate::model::notice::{Cause, Recipient};
-use crate::model::notifier::{Channel, Format, Mail, Notify, Setting, Tls};
-use crate::model::principal::Grant;
-use crate::model::secret::SealedValue;
-use crate::model::task::TaskState;
+use crate::model::jobs::job::{Job, RunState};
+use crate::model::tasks::task::TaskState;
 use crate::requests::access::check_all;
 use crate::requests::job_change::{self, Children, DefinitionRules};
-use crate::state::tests_jobs::job;
+use crate::state::tests::jobs::job;
 use crate::state::{NOTICES_MAX, NewSecret, RunOutcome};
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);

@@ -1,20 +1,21 @@
 use super::*;
-use crate::model::agent::test_agent;
-use crate::model::app::App;
-use crate::model::file::{FileContent, TaskFile};
-use crate::model::framework::Launch;
+use crate::model::apps::app::App;
+use crate::model::apps::app_spec;
+use crate::model::cluster::agent::test_agent;
+use crate::model::cluster::principal::Grant;
+use crate::model::cluster::secret::{SecretError, SecretRef};
+use crate::model::frameworks::framework::Launch;
 use crate::model::ids::{AgentId, AppId, GroupId, RunId, SecretKeyId, TaskId};
-use crate::model::job::{Cause, Run};
-use crate::model::principal::Grant;
-use crate::model::resources::Allocation;
-use crate::model::secret::{SecretError, SecretRef};
-use crate::model::secret_template::SecretVariable;
-use crate::model::task::{Program, TaskSpec, TaskState};
-use crate::model::task_options::TaskOptions;
-use crate::model::{app_spec, run_spec};
+use crate::model::jobs::job::{Cause, Run};
+use crate::model::tasks::file::{FileContent, TaskFile};
+use crate::model::tasks::resources::Allocation;
+use crate::model::tasks::run_spec;
+use crate::model::tasks::secret_template::SecretVariable;
+use crate::model::tasks::task::{Program, TaskSpec, TaskState};
+use crate::model::tasks::task_options::TaskOptions;
 use crate::requests::access::check_all;
 use crate::requests::job_change::{DefinitionRules, JobChangeError, plan_put};
-use crate::state::tests_jobs::job;
+use crate::state::tests::jobs::job;
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);
 

@@ -250,7 +250,7 @@ fn a_client_gets_the_addresses_that_it_can_reach() {
     };
     let task = |app: &str, id: &str| TaskId::of_app(&AppId::parse(app).unwrap(), id).to_string();
     let services = serde_json::json!({
-        "network": drover_core::model::network::NetworkSettings::default(),
+        "network": drover_core::model::cluster::network::NetworkSettings::default(),
         "nodes": {"a": {"name": "n1", "address": "10.0.1.1"}},
         "addresses": {task("/shop/db", "i1"): {"address": "10.208.0.3", "scope": "/shop/db"}},
         "apps": {
@@ -299,7 +299,7 @@ fn a_client_gets_the_addresses_that_it_can_reach() {
 fn the_search_of_a_task_ends_at_the_nearest_app() {
     use serde_json::json;
     let task = |app: &str, host: u8| TaskId::of_app(&AppId::parse(app).unwrap(), &host.to_string()).to_string();
-    let settings = drover_core::model::network::NetworkSettings::default();
+    let settings = drover_core::model::cluster::network::NetworkSettings::default();
     let mut services = json!({"network": settings, "subnet": "10.208.0.0/24"});
     // The last byte of the address of each instance, and its state.
     for (app, name, instances) in [

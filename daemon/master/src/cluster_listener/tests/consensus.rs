@@ -7,12 +7,12 @@ use drover_consensus::{
     Consensus, Member, MemberRole, MembershipError, ProposeError, RaiseError, ReadIndexError, Settings, StartError, StoreError,
     SupportedVersion,
 };
+use drover_core::model::cluster::join_token::NodeRole;
 use drover_core::model::ids::TaskId;
-use drover_core::model::join_token::NodeRole;
 use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterVersion, Command, Rejection, STATE_VERSION};
 use drover_pki::Role;
-use drover_pki::join::{JoinOptions, join};
+use drover_transport::join::{JoinOptions, join};
 
 use super::links::has_purged;
 use super::{Machine, SETTINGS, leader, soon, three, weight};
@@ -541,7 +541,8 @@ async fn a_master_that_gets_an_unsupported_entry_does_not_store_it_and_stops() {
             {{"log_id":{{"leader_id":{{"term":9,"node_id":{me}}},"index":0}},"payload":{{"Normal":{{"version":{},"commands":[]}}}}}}]}}"#,
             STATE_VERSION + 1
         );
-        let request = hyper::Request::post(path).body(drover_pki::client::full(message.replace('\n', "") + "\n")).unwrap();
+        let request =
+            hyper::Request::post(path).body(drover_transport::client::full(message.replace('\n', "") + "\n")).unwrap();
         let client = machine.client(&machine.credentials());
         let response = soon("a response", client.call(request, 1 << 16)).await.unwrap();
         let text = String::from_utf8_lossy(response.body());

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use drover_consensus::{ProposeError, Settings};
+use drover_core::model::cluster::join_token::NodeRole;
 use drover_core::model::ids::{Role, TaskId};
-use drover_core::model::join_token::NodeRole;
 use drover_core::model::time::Timestamp;
 use drover_core::state::{Command, Rejection};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,12 +1,12 @@
 //! Changes of the membership, and recovery after the loss of masters.
 
 use drover_consensus::{Member, MemberRole, Settings};
-use drover_core::model::join_token::NodeRole;
+use drover_core::model::cluster::join_token::NodeRole;
 use drover_core::model::time::Timestamp;
 use drover_core::state::Command;
 use drover_pki::Role;
 use drover_pki::backup::{self, Backup};
-use drover_pki::join::{JoinError, JoinOptions, join};
+use drover_transport::join::{JoinError, JoinOptions, join};
 use http_body_util::BodyExt;
 use serde_json::json;
 
@@ -123,7 +123,7 @@ async fn a_joint_membership_is_completed_by_the_next_leader() {
         "entries": [{"log_id": {"leader_id": leader_id, "index": index + 1}, "payload": {"Membership": joint}}],
         "leader_commit": null,
     });
-    let request = hyper::Request::post("/raft/v1/append").body(drover_pki::client::full(message.to_string())).unwrap();
+    let request = hyper::Request::post("/raft/v1/append").body(drover_transport::client::full(message.to_string())).unwrap();
     soon("a response", machines[next].client(&machines[leading].credentials()).call(request, 1 << 16)).await.unwrap();
     soon("the first step", machines[next].members_are(|_| machines[next].consensus().metrics().is_joint)).await;
 
@@ -199,7 +199,7 @@ async fn a_candidate_with_a_newer_log_is_not_rejected_as_removed() {
         let message = format!(
             r#"{{"vote":{{"leader_id":{leader},"committed":false}},"last_log_id":{{"leader_id":{leader},"index":{index}}}}}"#
         );
-        let request = hyper::Request::post("/raft/v1/vote").body(drover_pki::client::full(message)).unwrap();
+        let request = hyper::Request::post("/raft/v1/vote").body(drover_transport::client::full(message)).unwrap();
         soon("a response", client.call(request, 1 << 16)).await.unwrap().status().as_u16()
     };
     assert_eq!(ask(0, 3).await, 410, "an older log");
@@ -330,7 +330,9 @@ async fn a_master_keeps_five_snapshots_of_different_states() {
     let machine = Machine::bootstrap("n1", SETTINGS).await;
     let directory = machine.data_dir.path().join("snapshots");
     let save = async |interval| {
-        crate::backups::local::save_if_due(machine.consensus(), &machine.credentials(), &directory, interval).await.unwrap();
+        crate::work::backups::local::save_if_due(machine.consensus(), &machine.credentials(), &directory, interval)
+            .await
+            .unwrap();
         directory.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect::<std::collections::BTreeSet<_>>()
     };
     let mut files = save(Duration::MAX).await;

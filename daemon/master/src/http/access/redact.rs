@@ -6,8 +6,8 @@
 use crate::http::caller::Caller;
 use crate::http::response::empty;
 use drover_api::secret::{HIDDEN, reveal};
-use drover_core::model::health::replace_output;
-use drover_pki::client::{self, Body};
+use drover_core::model::tasks::health::replace_output;
+use drover_transport::client::{self, Body};
 use http_body_util::BodyExt;
 use hyper::header::CONTENT_TYPE;
 use hyper::{Response, StatusCode};

@@ -25,9 +25,9 @@ use crate::http::response::{empty, json};
 use data_encoding::HEXLOWER;
 use drover_api::drover::{ApiVersion, LinkRequest, LinkToken, LinkUse, SessionLink, SignIn, SignedIn, ValidationError};
 use drover_api::routes::{Call, Drover, Id, Mesos, Open, RedeemLink};
-use drover_core::model::principal::Grant;
-use drover_pki::client::Body;
+use drover_core::model::cluster::principal::Grant;
 use drover_pki::{API_TOKEN_PREFIX, random_hex, sha256_hex};
+use drover_transport::client::Body;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::header::{

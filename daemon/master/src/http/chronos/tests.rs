@@ -1,7 +1,7 @@
 //! Requests and responses as clients see them. The commands that a request proposes are applied to the state.
 
 use super::*;
-use drover_core::model::job::RunState;
+use drover_core::model::jobs::job::RunState;
 use drover_core::model::time::Millis;
 use serde_json::{Value, json};
 
@@ -335,7 +335,7 @@ fn with_old_job(edit: impl FnOnce(&mut Job)) -> Cluster {
     let mut cluster = Cluster::new();
     let definition = json!({"name": "old", "command": "echo", "arguments": ["$HOME", "| wc"], "schedule": "R1//PT1H"});
     let mut job = api::read_job(&definition, Kind::Scheduled, NOW).unwrap();
-    job.program = drover_core::model::task::Program::Shell("echo $HOME | wc".into());
+    job.program = drover_core::model::tasks::task::Program::Shell("echo $HOME | wc".into());
     edit(&mut job);
     let command = job_change::plan_put(&cluster.state, job, DefinitionRules::chronos(5), NOW).unwrap();
     assert_eq!(cluster.state.apply(&command).result, Ok(()));
@@ -396,14 +396,14 @@ fn an_old_job_keeps_its_command_line_until_its_command_is_changed() {
     definition["arguments"] = json!(["$USER"]);
     assert_eq!(cluster.send("PUT", "/v1/scheduler/iso8601", Some(&definition)).0, 204);
     assert!(
-        matches!(stored(&cluster).program, drover_core::model::task::Program::Argv(words) if words.ends_with(&["$USER".into()]))
+        matches!(stored(&cluster).program, drover_core::model::tasks::task::Program::Argv(words) if words.ends_with(&["$USER".into()]))
     );
 }
 
 #[test]
 fn a_deployer_only_reports_and_kills_the_attempts_of_its_jobs() {
     use drover_core::model::ids::GroupId;
-    use drover_core::model::job::Callback;
+    use drover_core::model::jobs::job::Callback;
     let job = |name: &str, counts: bool| json!({"name": name, "command": "true", "schedule": "R0//PT1H", "async": true, "dataProcessingJobType": counts});
     let mut cluster = Cluster::with(&[job("own", true), job("idle", false), job("other", true)]);
     let shop = GroupId::parse("/shop").unwrap();
@@ -413,7 +413,7 @@ fn a_deployer_only_reports_and_kills_the_attempts_of_its_jobs() {
         cluster.state.jobs.get_mut(name).unwrap().job.options.group = (name != "other").then(|| shop.clone());
         assert_eq!(cluster.send("PUT", &format!("/scheduler/job/{name}"), None).0, 204);
         let mut run = run_of(&cluster, name);
-        run.state = RunState::AttemptEnded { state: drover_core::model::task::TaskState::Finished, at: NOW };
+        run.state = RunState::AttemptEnded { state: drover_core::model::tasks::task::TaskState::Finished, at: NOW };
         run.callback = Some(Callback::Awaited);
         cluster.state.runs.insert(run.id.clone(), run);
     }

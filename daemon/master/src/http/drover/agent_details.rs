@@ -1,10 +1,10 @@
 //! Details that this master requests from the agent: the unit and the processes of a task, and its resource usage over time. If the agent does not
 //! respond in time, the response has the reason instead.
 
-use super::views;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::ProblemResponse;
+use crate::views;
 use drover_api::agent::{NodeQuery, NodeReply};
 use drover_api::drover::{Amounts, ApiVersion, TaskDetail, Time, UsageHistory};
 use drover_core::model::ids::{AgentId, TaskId};
@@ -87,8 +87,8 @@ fn parse(state: &ClusterState, parameters: &[(String, String)]) -> Result<UsageR
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::agent::unreserved;
-    use drover_core::model::resources::{Ports, Scalars};
+    use drover_core::model::cluster::agent::unreserved;
+    use drover_core::model::tasks::resources::{Ports, Scalars};
     use drover_core::state::Command;
     use hyper::StatusCode;
     use serde_json::json;

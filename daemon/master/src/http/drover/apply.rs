@@ -12,12 +12,6 @@ mod network_warnings;
 mod partial;
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod tests_notifiers;
-#[cfg(test)]
-mod tests_owners;
-#[cfg(test)]
-mod tests_volumes;
 
 use super::secrets::{PreparedKey, Values};
 use crate::clock;
@@ -31,8 +25,8 @@ pub(super) use changes::without_unchanged;
 use definitions::{Definitions, id_of, name_of};
 use drover_api::drover::{Applied, ApplyRequest, code};
 use drover_consensus::ProposeError;
+use drover_core::model::cluster::secret::SealedValue;
 use drover_core::model::ids::{DeploymentId, SecretName};
-use drover_core::model::secret::SealedValue;
 use drover_core::model::time::Timestamp;
 use drover_core::requests::ambiguous_paths;
 use drover_core::requests::definition_change::{self, fits::Fits};

@@ -1,15 +1,15 @@
-//! `/drover/v1/backups`. The handlers check requests and start operations, and [`crate::backups`] carries them out.
+//! `/drover/v1/backups`. The handlers check requests and start operations, and [`crate::work::backups`] carries them out.
 
-use crate::backups::operation::Operation;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
+use crate::work::backups::operation::Operation;
 use drover_api::drover::{ApiVersion, BackupOperations, BackupRequest};
 use drover_consensus::ProposeError;
 use drover_core::decide::backups::{Work, saved_before};
-use drover_core::model::backup::BackupSubject;
-use drover_core::model::principal::Grant;
-use drover_core::model::volume::VolumeOwner;
+use drover_core::model::cluster::principal::Grant;
+use drover_core::model::volumes::backup::BackupSubject;
+use drover_core::model::volumes::volume::VolumeOwner;
 use drover_core::requests::access::{self, Forbidden, Object, Verb};
 use drover_core::state::ClusterState;
 use itertools::Itertools;

@@ -4,7 +4,7 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::ProblemResponse;
-use drover_core::model::certificate::{CertificateChange, HostRecord, Setback};
+use drover_core::model::cluster::certificate::{CertificateChange, HostRecord, Setback};
 use drover_core::state::Command;
 
 pub(super) async fn retry(api: &Api, caller: &Caller, host: &str) -> Result<(), ProblemResponse> {

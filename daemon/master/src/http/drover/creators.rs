@@ -4,10 +4,10 @@
 use crate::http::caller::{AuthMethod, Caller};
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{CreatedToken, TokenKind};
-use drover_core::model::creators::{CREATORS_MAX, Creator, extended};
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::creators::{CREATORS_MAX, Creator, extended};
+use drover_core::model::cluster::feature::Feature;
+use drover_core::model::cluster::principal::Principal;
 use drover_core::model::ids::{AgentId, PrincipalName};
-use drover_core::model::principal::Principal;
 use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::token::ID_LENGTH;

@@ -1,11 +1,12 @@
 //! `/drover/v1/nodes/{id}/cordon`, `/drain` and `/resume`: whether tasks are launched on a node, and whether its tasks are moved to other
 //! nodes.
 
-use super::{time_span, views};
+use super::time_span;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
+use crate::views;
 use bytes::Bytes;
 use drover_api::drover::{ApiVersion, DrainPreview, DrainRequest, DrainedApp, Nodes, ValidationError};
 use drover_api::routes::Drover;
@@ -14,13 +15,13 @@ use drover_core::decide::scaling::ReplacementLimits;
 use drover_core::decide::settling::Settling;
 use drover_core::leader::drains::{for_drain, waits_for};
 use drover_core::leader::placement_preview;
-use drover_core::model::agent::{Agent, Cordon, Drain};
-use drover_core::model::feature::Feature;
+use drover_core::model::apps::instance::Instance;
+use drover_core::model::cluster::agent::{Agent, Cordon, Drain};
+use drover_core::model::cluster::feature::Feature;
 use drover_core::model::ids::{AgentId, AppId};
-use drover_core::model::instance::Instance;
-use drover_core::model::task::{Task, Workload};
+use drover_core::model::tasks::task::{Task, Workload};
+use drover_core::model::tasks::written_paths::WrittenPaths;
 use drover_core::model::time::{Millis, Timestamp};
-use drover_core::model::written_paths::WrittenPaths;
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::cmp::Reverse;
@@ -84,7 +85,7 @@ pub(super) fn find<'a>(state: &'a ClusterState, id: &str) -> Result<&'a Agent, P
 }
 
 /// `GET /nodes/{id}/drain`: what leaves the node. The values of the parameter `with` are the ids of nodes that are drained at the same time.
-pub(super) fn preview(
+pub(crate) fn preview(
     state: &ClusterState,
     id: &str,
     parameters: &[(String, String)],

@@ -3,9 +3,9 @@
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, DefinedFile, DefinedFiles};
 use drover_api::files::encode;
-use drover_core::model::file::{FileContent, TaskFile};
+use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::AppId;
-use drover_core::model::principal::Grant;
+use drover_core::model::tasks::file::{FileContent, TaskFile};
 use drover_core::model::time::Timestamp;
 use drover_core::requests::access::{Object, Verb, check};
 use drover_core::state::ClusterState;

@@ -1,7 +1,7 @@
 //! `GET /drover/v1/graph`: the dependencies between jobs, with a layout for drawing them.
 
-use super::views::JobStates;
 use crate::http::problem::ProblemResponse;
+use crate::views::JobStates;
 use drover_api::chronos::run_on;
 use drover_api::drover::{ApiVersion, GraphEdge, GraphJob, JobGraph};
 use drover_core::model::ids::JobName;

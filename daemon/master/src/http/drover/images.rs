@@ -8,7 +8,7 @@ use crate::http::problem::{ProblemResponse, parse};
 use drover_api::agent::{NodeQuery, NodeReply};
 use drover_api::drover::{ImageOperation, Images, PullRequest, Rollout, ValidationError, code};
 use drover_core::model::ids::AgentId;
-use drover_core::model::image::check_reference;
+use drover_core::model::tasks::image::check_reference;
 use futures_util::future::join_all;
 use hyper::StatusCode;
 use std::time::Duration;

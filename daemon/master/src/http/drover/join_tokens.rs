@@ -10,7 +10,7 @@ use crate::http::problem::{ProblemResponse, parse};
 use crate::metrics;
 use crate::node_certificates::present_authority;
 use drover_api::drover::{self as api, ApiVersion, Token, TokenRequest, Tokens, UnusedToken, ValidationError};
-use drover_core::model::join_token::{JoinToken, NodeRole};
+use drover_core::model::cluster::join_token::{JoinToken, NodeRole};
 use drover_core::model::time::Millis;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::token::ID_LENGTH;

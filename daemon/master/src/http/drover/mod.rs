@@ -6,7 +6,7 @@ mod backups;
 mod certificates;
 mod closures;
 mod creators;
-mod drains;
+pub(crate) mod drains;
 mod files;
 mod graph;
 mod history;
@@ -20,7 +20,6 @@ mod one_offs;
 mod operations;
 mod plan;
 mod principals;
-mod problem_notices;
 mod rebalance;
 mod repairs;
 mod roles;
@@ -28,24 +27,19 @@ mod rollouts;
 mod rotation;
 mod router;
 mod runs;
-mod schedule;
+pub(crate) mod schedule;
 mod secrets;
 mod services;
 mod state;
 mod time_span;
 mod upgrades;
-mod views;
 mod volumes;
-mod why;
+pub(crate) mod why;
 mod why_framework;
 
 #[cfg(test)]
-mod tests;
-#[cfg(test)]
-mod tests_files;
+pub(crate) mod tests;
 
 pub(super) use drains::{DEADLINE_DEFAULT, DEADLINE_MAX};
 pub(crate) use notice_details::notice_details;
-pub(crate) use problem_notices::notify_of_problems;
 pub(super) use router::{decide_on, handle, upload};
-pub(super) use views::problems;

@@ -2,17 +2,17 @@
 //! nodes that most failures have in common.
 
 use super::drains;
-use super::views::{endpoint_of, network_warnings, warning};
 use crate::agents::query::NoReply;
 use crate::http::api::Api;
 use crate::http::problem::ProblemResponse;
+use crate::views::{endpoint_of, network_warnings, warning};
 use drover_api::agent::{NodeQuery, NodeReply, PROBED_ROUTERS_MAX};
 use drover_api::drover::{ApiVersion, NetworkPath, NetworkTest, Severity, Subject, SubjectKind, Warning};
-use drover_core::model::agent::{Agent, Reachability};
+use drover_core::model::cluster::agent::{Agent, Reachability};
+use drover_core::model::cluster::network::{NetworkSettings, Transport};
 use drover_core::model::ids::AgentId;
-use drover_core::model::network::{NetworkSettings, Transport};
-use drover_core::model::run_spec;
-use drover_core::model::task::Task;
+use drover_core::model::tasks::run_spec;
+use drover_core::model::tasks::task::Task;
 use drover_core::state::ClusterState;
 use futures_util::future::join_all;
 use itertools::Itertools;

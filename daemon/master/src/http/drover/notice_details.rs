@@ -1,11 +1,11 @@
 //! What a message adds to a notice: the summary of `drover why`, and the last lines of the task's log.
 
 use super::{logs, why};
-use crate::delivery::{Details, LOG_LINES};
 use crate::http::api::Api;
+use crate::work::delivery::{Details, LOG_LINES};
 use drover_core::decide::alarms;
+use drover_core::model::cluster::notice::{Cause, Notice, Subject};
 use drover_core::model::ids::AgentId;
-use drover_core::model::notice::{Cause, Notice, Subject};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::time::Duration;
@@ -32,7 +32,7 @@ pub(crate) async fn notice_details(api: &Api, notice: &Notice) -> Details {
     };
     let (why, log) = tokio::join!(timeout(TIMEOUT, why), timeout(TIMEOUT, log));
     let next = match (&notice.subject, notice.cause) {
-        (Subject::Job(name), Cause::Failed) => api.read(|state| super::views::job_notes::rerun_command(state, name)),
+        (Subject::Job(name), Cause::Failed) => api.read(|state| crate::views::job_notes::rerun_command(state, name)),
         _ => None,
     };
     Details { why: why.ok().flatten(), log: log.unwrap_or_default(), next }

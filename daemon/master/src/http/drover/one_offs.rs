@@ -7,7 +7,7 @@ use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{ApiVersion, OneOffQueued, ValidationError};
 use drover_api::read_one_off;
 use drover_consensus::ProposeError;
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
 use drover_core::model::ids::{AppId, TaskId};
 use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
@@ -35,7 +35,8 @@ pub(super) fn plan(
     let app = AppId::parse(path).ok().filter(|id| state.apps.contains_key(id));
     let app = app.ok_or_else(|| ProblemResponse::not_found(format!("app {path}")).remedy("drover apps list"))?;
     if state.apps[&app].app.template().system().is_some() {
-        let rescue = format!("if its boot fails, add {}=1 to its env first", drover_core::model::system::RESCUE_VARIABLE);
+        let rescue =
+            format!("if its boot fails, add {}=1 to its env first", drover_core::model::tasks::system::RESCUE_VARIABLE);
         let error = format!("{app} is a system, whose commands need its services");
         return Err(ProblemResponse::bad_request(error).remedy(format!("drover exec {app} -- COMMAND   # {rescue}")));
     }

@@ -1,15 +1,15 @@
 //! Changes that need no planning: stopping a task, running a job, removing a node, a master or a framework, and raising the cluster
 //! version.
 
-use super::views;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
+use crate::views;
 use bytes::Bytes;
 use drover_api::drover::{self as api, ApiVersion, Stopped, ValidationError, code};
 use drover_consensus::{ProposeError, RaiseError};
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
 use drover_core::model::ids::{AgentId, FrameworkId, JobName, TaskId};
 use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command, Rejection};

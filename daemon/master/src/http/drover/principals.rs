@@ -12,8 +12,8 @@ use drover_api::drover::{
     AccessGrant, AccessList, AccessPrincipal, AccessRequest, AccessRole, ApiVersion, CreatedTokens, ValidationError,
 };
 use drover_consensus::ProposeError;
+use drover_core::model::cluster::principal::{Grant, Principal};
 use drover_core::model::ids::{GroupId, PrincipalName, Role};
-use drover_core::model::principal::{Grant, Principal};
 use drover_core::model::time::Millis;
 use drover_core::state::{ClusterState, Command, Rejection};
 use hyper::StatusCode;

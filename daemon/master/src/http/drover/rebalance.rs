@@ -10,10 +10,10 @@ use drover_api::drover::{ApiVersion, InstanceMove, RebalancePlan, RebalanceReque
 use drover_consensus::ProposeError;
 use drover_core::decide::scaling::ReplacementLimits;
 use drover_core::leader::rebalance::{self, AppPlan, Move, Stays};
-use drover_core::model::app::App;
-use drover_core::model::feature::Feature;
+use drover_core::model::apps::app::App;
+use drover_core::model::cluster::feature::Feature;
+use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::{AgentId, AppId};
-use drover_core::model::principal::Grant;
 use drover_core::model::time::Timestamp;
 use drover_core::requests::access;
 use drover_core::state::{ClusterState, Command, Rejection};

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use drover_api::drover::{self as api, ApiVersion, ValidationError};
 use drover_consensus::ProposeError;
 use drover_core::decide::runs::{self, SkipError};
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
 use drover_core::model::ids::JobName;
-use drover_core::model::repair::{RepairChange, RepairKind, RepairSlot, Step};
+use drover_core::model::jobs::repair::{RepairChange, RepairKind, RepairSlot, Step};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::requests::access;
 use drover_core::requests::repair_plan::{self, PlanError, Request, Results};
@@ -293,14 +293,14 @@ fn refusal(request: &Request, error: &PlanError, zone: &TimeZone) -> ProblemResp
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::job::{Job, Trigger};
-    use drover_core::model::task::Program;
+    use drover_core::model::jobs::job::{Job, Trigger};
+    use drover_core::model::tasks::task::Program;
     use drover_core::requests::job_change::{DefinitionRules, plan_put};
     use jiff::tz::TimeZoneDatabase;
 
     fn state_with_daily_job() -> (ClusterState, Timestamp) {
         let now = Timestamp::parse("2026-12-27T12:00:00Z").unwrap();
-        let schedule = drover_core::model::schedule::parse("30 2 * * *", "Europe/Berlin", now).unwrap();
+        let schedule = drover_core::model::jobs::schedule::parse("30 2 * * *", "Europe/Berlin", now).unwrap();
         let job = Job::new(JobName::parse("etl").unwrap(), Trigger::Schedule(schedule), Program::Shell("true".into()));
         let mut state = ClusterState::at_newest_version();
         let command = plan_put(&state, job, DefinitionRules::chronos(10), now).unwrap();

@@ -7,9 +7,9 @@ use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{ApiVersion, RolloutAction, RolloutChanged, RolloutRequest};
 use drover_consensus::ProposeError;
 use drover_core::decide::rollout_steps;
-use drover_core::model::feature::Feature;
+use drover_core::model::apps::rollout::{RolloutPhase, RolloutStep};
+use drover_core::model::cluster::feature::Feature;
 use drover_core::model::ids::AppId;
-use drover_core::model::rollout::{RolloutPhase, RolloutStep};
 use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
 

@@ -1,17 +1,17 @@
-//! `/drover/v1/rotation`. [`crate::rotation`] does the work.
+//! `/drover/v1/rotation`. [`crate::work::rotation`] does the work.
 
-use super::views::rotation::{is_locked_out, status};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use crate::new_cluster::permanent_tokens;
 use crate::node_certificates::command;
+use crate::views::rotation::{is_locked_out, status};
 use drover_api::drover::{ApiVersion, RecoveryKeyRequest, RotationRequest, RotationStatus, UnsavedKey, ValidationError, code};
 use drover_consensus::{MembershipError, ProposeError};
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
+use drover_core::model::cluster::rotation::KeyChange;
 use drover_core::model::ids::AgentId;
-use drover_core::model::rotation::KeyChange;
 use drover_core::state::Command;
 use drover_pki::own_agent::is_agent_of;
 use drover_pki::secrets::{AuthorityKey, Secret};

@@ -4,7 +4,7 @@ use super::operations::{raise_version, remove_framework, remove_master, remove_n
 use super::{
     agent_details, apply, backups, certificates, closures, drains, files, graph, history, images, join_tokens, logs,
     network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, rotation, runs, schedule,
-    secrets, services, state, upgrades, views, volumes, why, why_framework,
+    secrets, services, state, upgrades, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -15,15 +15,16 @@ use crate::http::problem::{ProblemResponse, parse};
 use crate::http::request::{prefers, query};
 use crate::http::response::json;
 use crate::http::routing::PathParameters;
+use crate::views;
 use bytes::Bytes;
 use drover_api::routes::{self as r, Call, Drover};
 use drover_consensus::computing;
 use drover_core::decide::backups::Work;
+use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::FrameworkId;
-use drover_core::model::principal::Grant;
 use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
-use drover_pki::client::Body;
+use drover_transport::client::Body;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 use serde::Serialize;

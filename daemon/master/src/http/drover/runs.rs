@@ -4,7 +4,7 @@
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, Run, Slot, Time, Timeline};
 use drover_core::model::ids::JobName;
-use drover_core::model::job::{self, Job};
+use drover_core::model::jobs::job::{self, Job};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_history::{ALL_TIMES, Outcome, Reader, Row};
@@ -375,8 +375,8 @@ mod tests {
     use super::*;
     use crate::http::drover::tests::{NOW, cluster, schedule};
     use drover_core::model::ids::RunId;
-    use drover_core::model::job::{Cause, RunState};
-    use drover_core::model::task::TaskState;
+    use drover_core::model::jobs::job::{Cause, RunState};
+    use drover_core::model::tasks::task::TaskState;
 
     const HOUR: Millis = Millis::from_secs(3600);
 

@@ -4,9 +4,9 @@ use crate::http::problem::ProblemResponse;
 use drover_api::chronos::several_schedules;
 use drover_api::drover::{self as api, ApiVersion, Upcoming, ValidationError};
 use drover_core::model::ids::JobName;
-use drover_core::model::job::{Job, Trigger};
-use drover_core::model::job_policies::RunOn;
-use drover_core::model::schedule::{self, Part, Schedule};
+use drover_core::model::jobs::job::{Job, Trigger};
+use drover_core::model::jobs::job_policies::RunOn;
+use drover_core::model::jobs::schedule::{self, Part, Schedule};
 use drover_core::model::time::Timestamp;
 use drover_core::requests::job_change::parents_of;
 use drover_core::state::{ClusterState, JobEntry};
@@ -66,7 +66,7 @@ fn upcoming_of_job(entry: &JobEntry, count: usize) -> Upcoming {
 }
 
 /// Describes when a job runs.
-pub(super) fn in_words(job: &Job) -> String {
+pub(crate) fn in_words(job: &Job) -> String {
     let parents: Vec<&str> = parents_of(job).into_iter().map(JobName::as_str).collect_vec();
     let when = match (&job.trigger, job.policies.run_on) {
         (Trigger::Schedule(_), _) => job.schedules().map(Schedule::in_words).collect_vec().join(", and "),

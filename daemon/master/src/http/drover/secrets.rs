@@ -11,9 +11,9 @@ use drover_api::drover::{
     Why,
 };
 use drover_consensus::ProposeError;
+use drover_core::model::cluster::rotation::KeyChange;
+use drover_core::model::cluster::secret::{SealedValue, SecretRef};
 use drover_core::model::ids::{DeploymentId, GroupId, SecretKeyId, SecretName};
-use drover_core::model::rotation::KeyChange;
-use drover_core::model::secret::{SealedValue, SecretRef};
 use drover_core::requests::secret_change;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::sealing::{SealingKey, random_value};
@@ -106,7 +106,7 @@ impl PreparedKey {
 
 pub(super) fn list(api: &Api) -> Secrets {
     api.read(|state| {
-        let item = |(name, record): (&SecretName, &drover_core::model::secret::SecretRecord)| SecretItem {
+        let item = |(name, record): (&SecretName, &drover_core::model::cluster::secret::SecretRecord)| SecretItem {
             name: name.to_string(),
             version: record.version,
             changed_at: record.changed_at.into(),

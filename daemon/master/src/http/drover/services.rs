@@ -14,8 +14,8 @@ use drover_api::drover::{
 use drover_core::decide::services::{EdgeReport, Tracker};
 use drover_core::model::ids::AgentId;
 use drover_core::state::Command;
-use drover_pki::batch::{batched, write_line};
-use drover_pki::client::Body;
+use drover_transport::batch::{batched, write_line};
+use drover_transport::client::Body;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 use itertools::Itertools;

@@ -4,7 +4,7 @@ use crate::http::api::Api;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, HeldState};
 use drover_pki::Sha256;
-use drover_pki::client::Body;
+use drover_transport::client::Body;
 use hyper::Response;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use std::io::{BufWriter, Write};

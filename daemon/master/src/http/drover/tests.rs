@@ -1,5 +1,7 @@
 //! A small cluster of jobs, for tests.
 
+mod files;
+
 use drover_api::chronos::{Kind, read_job};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::requests::job_change::{DefinitionRules, plan_put};
@@ -7,10 +9,10 @@ use drover_core::state::ClusterState;
 use serde_json::{Value, json};
 
 /// 2024-05-01T12:00:00Z, a Wednesday.
-pub(super) const NOW: Timestamp = Timestamp(1_714_564_800_000);
+pub(crate) const NOW: Timestamp = Timestamp(1_714_564_800_000);
 
 /// Creates jobs from names and parents (`a,b`). Jobs without parents run every hour.
-pub(super) fn cluster(jobs: &[(&str, &str)]) -> ClusterState {
+pub(crate) fn cluster(jobs: &[(&str, &str)]) -> ClusterState {
     let mut state = ClusterState::at_newest_version();
     for (name, parents) in jobs {
         match *parents {
@@ -26,7 +28,7 @@ pub(super) fn cluster(jobs: &[(&str, &str)]) -> ClusterState {
 }
 
 /// Creates a job with a schedule, or changes its schedule.
-pub(super) fn schedule(state: &mut ClusterState, name: &str, schedule: &str) {
+pub(crate) fn schedule(state: &mut ClusterState, name: &str, schedule: &str) {
     define(state, Kind::Scheduled, &json!({"name": name, "command": "true", "schedule": schedule}));
 }
 
@@ -37,7 +39,7 @@ fn define(state: &mut ClusterState, kind: Kind, definition: &Value) {
 }
 
 /// Lets a job fail one minute ago. Returns the time.
-pub(super) fn fail(state: &mut ClusterState, name: &str) -> Timestamp {
+pub(crate) fn fail(state: &mut ClusterState, name: &str) -> Timestamp {
     let at = NOW - Millis::from_secs(60);
     let record = &mut state.jobs.get_mut(name).unwrap().record;
     (record.errors_since_success, record.last_error) = (1, Some(at));
@@ -45,7 +47,7 @@ pub(super) fn fail(state: &mut ClusterState, name: &str) -> Timestamp {
 }
 
 /// Applies a list of jobs as `drover apply` does.
-pub(super) fn apply(state: &mut ClusterState, jobs: Value) {
+pub(crate) fn apply(state: &mut ClusterState, jobs: Value) {
     let body = Value::from_iter([("jobs", jobs)]).to_string();
     for command in super::apply::plan_on(state, body.as_bytes(), NOW).unwrap().commands {
         assert_eq!(state.apply(&command).result, Ok(()));

@@ -9,13 +9,13 @@ use drover_api::drover::{
     self as d, ApiVersion, REBOOTS, UpgradeCancellation, UpgradeRequest, UpgradeStatus, ValidationError, code,
 };
 use drover_core::leader::upgrades::{self, Voter};
-use drover_core::model::agent::Agent;
-use drover_core::model::feature::Feature;
-use drover_core::model::ids::AgentId;
-use drover_core::model::node_upgrade::{
+use drover_core::model::cluster::agent::Agent;
+use drover_core::model::cluster::feature::Feature;
+use drover_core::model::cluster::node_upgrade::{
     PARALLEL_MAX, Reboot, Upgrade, UpgradeChange, UpgradeSettings, UpgradeStep, UpgradedNode,
 };
-use drover_core::model::store_paths::is_whole_path;
+use drover_core::model::ids::AgentId;
+use drover_core::model::tasks::store_paths::is_whole_path;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, Command};
 use hyper::StatusCode;

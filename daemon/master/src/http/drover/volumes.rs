@@ -1,4 +1,4 @@
-//! `/drover/v1/volumes`. The handlers start moves and deletions, and [`crate::volume_transfers`] carries them out. Exports and imports pass
+//! `/drover/v1/volumes`. The handlers start moves and deletions, and [`crate::work::volume_transfers`] carries them out. Exports and imports pass
 //! through their handlers.
 
 use crate::agents::transfers::TransferError;
@@ -7,18 +7,18 @@ use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::listing::ListQuery;
 use crate::http::problem::{ProblemResponse, parse};
-use crate::volume_transfers::{place_of, place_of_copy};
+use crate::work::volume_transfers::{place_of, place_of_copy};
 use drover_api::drover::{self as api, ApiVersion, CONSISTENCY_HEADER, MoveRequest, TAR, VolumeDetail, Volumes, code};
 use drover_consensus::ProposeError;
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
+use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::AgentId;
-use drover_core::model::principal::Grant;
-use drover_core::model::task::Task;
-use drover_core::model::volume::Volume;
-use drover_core::model::volume_change::VolumeChange;
-use drover_core::model::volume_transfer::{Phase, Transfer};
+use drover_core::model::tasks::task::Task;
+use drover_core::model::volumes::volume::Volume;
+use drover_core::model::volumes::volume_change::VolumeChange;
+use drover_core::model::volumes::volume_transfer::{Phase, Transfer};
 use drover_core::state::{ClusterState, Command};
-use drover_pki::client::Body;
+use drover_transport::client::Body;
 use http_body_util::BodyExt;
 use hyper::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
@@ -160,7 +160,7 @@ pub(super) async fn export(api: &Api, caller: &Caller, text: &str) -> Result<Res
     Ok(response)
 }
 
-/// If the client disconnects, the future is dropped. Then [`crate::volume_transfers`] aborts the import.
+/// If the client disconnects, the future is dropped. Then [`crate::work::volume_transfers`] aborts the import.
 pub(super) async fn import(
     api: &Api,
     caller: &Caller,

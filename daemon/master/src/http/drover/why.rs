@@ -2,15 +2,15 @@
 //! node that cannot take it, with all reasons, and every node where it failed lately. They are computed for the request, with
 //! the free resources at the leader's last decision.
 
-use super::views::{
-    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, certificate_warnings, job_notes, last_termination, routing_errors,
-    way_out_of,
-};
 use super::{images, network_test, secrets};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
+use crate::views::{
+    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, certificate_warnings, job_notes, last_termination, routing_errors,
+    way_out_of,
+};
 use drover_api::drover::{
     ApiVersion, NodeReason, NodeReasons, RolloutStatus, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause,
 };
@@ -21,17 +21,17 @@ use drover_core::decide::runs::{self, Wait};
 use drover_core::decide::scaling;
 use drover_core::decide::settling;
 use drover_core::leader::{self, LaunchKey, LaunchQueue, recent_failures};
-use drover_core::model::app::{App, Failures};
-use drover_core::model::health::Verdict;
+use drover_core::model::apps::app::{App, Failures};
+use drover_core::model::apps::route::{Route, RoutePort};
+use drover_core::model::frameworks::quota::QuotaReason;
 use drover_core::model::ids::{AgentId, AppId, JobName, TaskId};
-use drover_core::model::job::{Cause, Job, Run, RunState};
-use drover_core::model::job_policies::RunOn;
-use drover_core::model::quota::QuotaReason;
-use drover_core::model::resources::Scalars;
-use drover_core::model::route::{Route, RoutePort};
-use drover_core::model::run_spec;
-use drover_core::model::system::Condition;
-use drover_core::model::task::{Task, Workload};
+use drover_core::model::jobs::job::{Cause, Job, Run, RunState};
+use drover_core::model::jobs::job_policies::RunOn;
+use drover_core::model::tasks::health::Verdict;
+use drover_core::model::tasks::resources::Scalars;
+use drover_core::model::tasks::run_spec;
+use drover_core::model::tasks::system::Condition;
+use drover_core::model::tasks::task::{Task, Workload};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::requests::job_change::parents_of;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
@@ -65,7 +65,7 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
 }
 
 /// All that follows from the state and the queue. `named`: as for [`staging`].
-pub(super) fn of_app(
+pub(crate) fn of_app(
     state: &ClusterState,
     queue: &LaunchQueue,
     record: &AppRecord,
@@ -459,7 +459,7 @@ fn unhealthy(state: &ClusterState, app: &App) -> Option<String> {
 }
 
 /// What a task needs: `cpus 0.5, mem 128M, 1 ports`.
-fn requirements(scalars: &Scalars, ports: usize, constraints: &[drover_core::model::app::Constraint]) -> String {
+fn requirements(scalars: &Scalars, ports: usize, constraints: &[drover_core::model::apps::app::Constraint]) -> String {
     let mut requirements =
         vec![format!("cpus {}", scalars.cpus_milli as f64 / 1000.0), format!("mem {}M", scalars.mem_bytes >> 20)];
     if scalars.disk_bytes > 0 {
@@ -468,7 +468,8 @@ fn requirements(scalars: &Scalars, ports: usize, constraints: &[drover_core::mod
     if scalars.gpus > 0 {
         requirements.push(format!("gpus {}", scalars.gpus));
     }
-    requirements.extend(drover_core::model::device::named_in(scalars).map(|(name, count)| format!("device {name} {count}")));
+    requirements
+        .extend(drover_core::model::tasks::device::named_in(scalars).map(|(name, count)| format!("device {name} {count}")));
     if ports > 0 {
         requirements.push(format!("{ports} ports"));
     }
@@ -619,8 +620,8 @@ mod tests {
 
     #[test]
     fn policies_and_repairs_are_explained() {
-        use drover_core::model::job::{SkipReason, Skipped};
-        use drover_core::model::repair::{Repair, RepairEnd, RepairKind, RepairSlot, RepairTag};
+        use drover_core::model::jobs::job::{SkipReason, Skipped};
+        use drover_core::model::jobs::repair::{Repair, RepairEnd, RepairKind, RepairSlot, RepairTag};
         let mut state = cluster(&[("dump", ""), ("alarm", "dump"), ("off", ""), ("late", "")]);
         let [dump, late] = ["dump", "late"].map(|name| JobName::parse(name).unwrap());
         state.jobs.get_mut("alarm").unwrap().job.policies.run_on = RunOn::Failure;

@@ -7,7 +7,7 @@ use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, FrameworkState, FrameworkWhy, NodesWithoutOffer, Time};
 use drover_core::leader::frameworks::{AgentsWithoutOffer, NoOfferReason};
-use drover_core::model::framework::Framework;
+use drover_core::model::frameworks::framework::Framework;
 use drover_core::model::ids::{AgentId, FrameworkId, Role};
 use drover_core::model::time::Now;
 use drover_core::state::ClusterState;
@@ -165,7 +165,7 @@ fn remedy(reason: &NoOfferReason) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::framework::{Disconnection, FrameworkInfo};
+    use drover_core::model::frameworks::framework::{Disconnection, FrameworkInfo};
     use drover_core::model::time::Timestamp;
     use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! The tasks that have terminated. The state does not keep them, so they are read from this master's latest events.
 
-use drover_api::mesos::operator::Ended;
 use drover_consensus::EntryEvents;
 use drover_core::model::event::EventKind;
 use drover_core::state::ClusterState;
+use drover_mesos::operator::Ended;
 use itertools::Itertools;
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
 //! The older JSON endpoints of a Mesos master, for tools such as mesos-dns, mesos_exporter and the Mesos CLI. The responses are
-//! described in [`drover_api::mesos::operator`]. Each endpoint except `/metrics/snapshot` also exists below `/master`.
+//! described in [`drover_mesos::operator`]. Each endpoint except `/metrics/snapshot` also exists below `/master`.
 //!
 //! No response contains an environment variable, so all callers get the same one.
 
@@ -18,12 +18,12 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::request::query;
 use crate::http::response::ApiResponse;
-use drover_api::mesos::operator::{self, Cluster, Ended, Master, ServerInfo, task_id};
 use drover_api::routes::Mesos;
-use drover_core::model::task::Task;
+use drover_core::model::tasks::task::Task;
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
-use drover_pki::client::Body;
+use drover_mesos::operator::{self, Cluster, Ended, Master, ServerInfo, task_id};
+use drover_transport::client::Body;
 use hyper::header::LOCATION;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};

@@ -11,12 +11,12 @@ use crate::http::decision::DecisionError;
 use crate::http::dialect::Dialect;
 use crate::http::problem::propose_error_status;
 use crate::http::response::empty;
-use drover_api::mesos::operator::{QuotaConfig, QuotaRequest, WeightInfo, role_field_name};
+use drover_core::model::frameworks::quota::Quota;
 use drover_core::model::ids::Role;
-use drover_core::model::quota::Quota;
 use drover_core::requests::role_change::{self, CHANGES_MAX, RoleChange, RoleChangeError};
 use drover_core::state::{ClusterState, Command};
-use drover_pki::client::Body;
+use drover_mesos::operator::{QuotaConfig, QuotaRequest, WeightInfo, role_field_name};
+use drover_transport::client::Body;
 use hyper::{Response, StatusCode};
 use itertools::Itertools;
 

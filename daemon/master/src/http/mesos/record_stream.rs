@@ -2,10 +2,10 @@
 
 use crate::http::frame_sender::UnreadFrame;
 use crate::http::mesos_protocol::STREAM_ID;
-use drover_api::mesos::Encoding;
 use drover_consensus::Leadership;
-use drover_pki::batch::batched;
-use drover_pki::client::Body;
+use drover_mesos::Encoding;
+use drover_transport::batch::batched;
+use drover_transport::client::Body;
 use hyper::Response;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use tokio::sync::{mpsc, watch};

@@ -5,9 +5,9 @@ use crate::http::api::Api;
 use crate::http::request::query;
 use crate::http::response::{json, text};
 use drover_api::agent::{NodeQuery, NodeReply};
-use drover_api::mesos::operator::statistics;
 use drover_core::model::ids::AgentId;
-use drover_pki::client::Body;
+use drover_mesos::operator::statistics;
+use drover_transport::client::Body;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 

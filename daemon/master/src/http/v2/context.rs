@@ -7,8 +7,8 @@ use crate::http::decision::Decision;
 use crate::http::response::ApiResponse;
 use drover_api::v2::Error;
 use drover_core::leader::LaunchQueue;
+use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::DeploymentId;
-use drover_core::model::principal::Grant;
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
 

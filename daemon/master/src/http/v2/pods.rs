@@ -12,7 +12,7 @@ use drover_api::v2::pod::{self, instance_id, killed_instance, view};
 use drover_api::v2::{Error, ValidationErrors};
 use drover_core::decide::change::Edit;
 use drover_core::model::ids::AppId;
-use drover_core::model::task::Task;
+use drover_core::model::tasks::task::Task;
 use drover_core::model::time::Timestamp;
 use drover_core::state::AppRecord;
 use hyper::StatusCode;

@@ -6,7 +6,7 @@ use crate::http::routing::PathParameters;
 use drover_api::routes::Marathon;
 use drover_api::v2::embed::Embed;
 use drover_api::v2::{self, Error};
-use drover_core::model::app::App;
+use drover_core::model::apps::app::App;
 use drover_core::model::ids::{AppId, GroupId};
 use drover_core::model::time::Timestamp;
 use hyper::header::ACCEPT;

@@ -14,13 +14,13 @@ use crate::http::routing;
 use drover_api::routes::Id;
 use drover_core::decide::change::{self, Edit};
 use drover_core::leader::{LaunchQueue, Scheduler};
-use drover_core::model::agent::{AgentInfo, unreserved};
-use drover_core::model::app::{App, Failures};
-use drover_core::model::framework::Launch;
+use drover_core::model::apps::app::{App, Failures};
+use drover_core::model::cluster::agent::{AgentInfo, unreserved};
+use drover_core::model::cluster::ownership::Ownership;
+use drover_core::model::frameworks::framework::Launch;
 use drover_core::model::ids::{AgentId, AppId, DeploymentId, OwnerName, TaskId};
-use drover_core::model::ownership::Ownership;
-use drover_core::model::resources::{Allocation, Pool, Ports, Scalars};
-use drover_core::model::task::{Reason, TaskState, TaskStatus};
+use drover_core::model::tasks::resources::{Allocation, Pool, Ports, Scalars};
+use drover_core::model::tasks::task::{Reason, TaskState, TaskStatus};
 use drover_core::model::time::{Millis, Now, Timestamp};
 use drover_core::state::{ClusterState, Command, OwnerChange};
 use futures_util::FutureExt;
@@ -69,7 +69,7 @@ impl Cluster {
             attributes: BTreeMap::from([("zone".into(), "z1".into())]),
             systemd: 257,
             version: "0.1.0".into(),
-            tasks_max: drover_core::model::agent::TASKS_MAX,
+            tasks_max: drover_core::model::cluster::agent::TASKS_MAX,
             runs_checks: true,
             ..AgentInfo::new(AgentId::new("agent-1"), "n1".into())
         };
@@ -114,7 +114,7 @@ impl Cluster {
         let updates = Updates::read(&request, Updates::current_apps(&request, &self.state));
         let context = RequestContext {
             state: &self.state,
-            grant: &drover_core::model::principal::Grant::Admin,
+            grant: &drover_core::model::cluster::principal::Grant::Admin,
             updates: &updates,
             launch_queue: &self.launch_queue,
             server: &server,
@@ -161,7 +161,7 @@ impl Cluster {
         let app = self.state.apps[app].app.clone();
         let task = TaskId::of_app(&app.id, unique);
         let ports = if app.ports.is_empty() { vec![] } else { vec![port] };
-        let spec = drover_core::model::app_spec::task_spec(&app, &task, &ports, "n1");
+        let spec = drover_core::model::apps::app_spec::task_spec(&app, &task, &ports, "n1");
         let allocation = Allocation { scalars: [(Pool::unreserved(), app.resources)].into_iter().collect(), ports };
         let agent = AgentId::new("agent-1");
         let launch = Launch { task: task.clone(), agent: agent.clone(), allocation, spec: spec.into() };

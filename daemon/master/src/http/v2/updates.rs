@@ -7,7 +7,7 @@ use drover_api::routes::Marathon;
 use drover_api::v2::Error;
 use drover_api::v2::definition::{AppUpdate, Mode, read_app, read_apps};
 use drover_api::v2::pod::{Origins, read_pod};
-use drover_core::model::app::App;
+use drover_core::model::apps::app::App;
 use drover_core::model::ids::AppId;
 use drover_core::state::ClusterState;
 use serde_json::Value;

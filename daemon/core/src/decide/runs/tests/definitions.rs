@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::decide::liveness::{self, Expunge, contact_deadline};
-use crate::model::agent::{Cordon, Drain};
+use crate::model::cluster::agent::{Cordon, Drain};
 use crate::model::time::Now;
 use crate::requests::job_change::plan_set;
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::model::event::EventKind;
-use crate::model::job::{ATTEMPTS_KEPT, AttemptReport, SkipReason, StopReason};
-use crate::model::job_policies::{Missed, Overlap, Policies, RunOn};
+use crate::model::jobs::job::{ATTEMPTS_KEPT, AttemptReport, SkipReason, StopReason};
+use crate::model::jobs::job_policies::{Missed, Overlap, Policies, RunOn};
 use crate::requests::job_change::{Children, plan_kill, plan_remove};
 use TaskState::{Failed, Finished, Killed, Lost};
 

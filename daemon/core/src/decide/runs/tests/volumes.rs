@@ -1,17 +1,17 @@
 //! Runs whose volumes are moved.
 
 use super::{TestCluster, every, job, name};
-use crate::model::agent::test_agent;
-use crate::model::framework::Launch;
+use crate::model::cluster::agent::test_agent;
+use crate::model::frameworks::framework::Launch;
 use crate::model::ids::{AgentId, VolumeId};
-use crate::model::job::Job;
-use crate::model::resources::Allocation;
-use crate::model::run_spec::{task_id, task_spec};
-use crate::model::task::TaskState;
+use crate::model::jobs::job::Job;
+use crate::model::tasks::resources::Allocation;
+use crate::model::tasks::run_spec::{task_id, task_spec};
+use crate::model::tasks::task::TaskState;
 use crate::model::time::Millis;
-use crate::model::volume::{BoundVolume, INSTANCE_VARIABLE, VolumeRequest};
-use crate::model::volume_change::VolumeChange;
-use crate::model::volume_transfer::Transfer;
+use crate::model::volumes::volume::{BoundVolume, INSTANCE_VARIABLE, VolumeRequest};
+use crate::model::volumes::volume_change::VolumeChange;
+use crate::model::volumes::volume_transfer::Transfer;
 use crate::state::Command;
 
 /// Applies the leader's decisions, and launches the next attempt with its volume. Returns whether there is one.

@@ -2,7 +2,7 @@
 
 use super::values::Auth;
 use crate::decide::services::{RoutingError, Target};
-use crate::model::route::Route;
+use crate::model::apps::route::Route;
 use std::collections::BTreeSet;
 use std::fmt;
 

@@ -1,6 +1,6 @@
 use super::*;
 use crate::decide::services::ServiceRoute;
-use crate::model::route::Route;
+use crate::model::apps::route::Route;
 
 fn read(labels: &[(&str, &str)]) -> Labels {
     let port = |port| ServicePort { port, name: None, tcp: true, udp: false, has_http_check: false, labels: BTreeMap::new() };

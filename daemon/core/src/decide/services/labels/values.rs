@@ -1,6 +1,6 @@
 //! Parses values of labels. No valid value contains a character that is special to HAProxy.
 
-use crate::model::route::{self, is_of_path};
+use crate::model::apps::route::{self, is_of_path};
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::net::IpAddr;

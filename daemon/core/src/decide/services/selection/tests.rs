@@ -1,7 +1,7 @@
 use super::*;
 use crate::decide::services::dns_name;
+use crate::model::cluster::network::{NetworkSettings, Scope};
 use crate::model::ids::AppId;
-use crate::model::network::{NetworkSettings, Scope};
 use proptest::prelude::*;
 use serde_json::json;
 

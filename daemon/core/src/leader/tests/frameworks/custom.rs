@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::leader::session::{Session, SessionEffect, SessionInput};
-use crate::model::framework::ReservationRequest;
-use crate::model::quota::{Limit, Quota, QuotaResource};
-use crate::model::reservation::{NamedResources, ReservationAction, ReservationChange, ReservationInfo};
-use crate::model::resources::Pool;
+use crate::model::frameworks::framework::ReservationRequest;
+use crate::model::frameworks::quota::{Limit, Quota, QuotaResource};
+use crate::model::frameworks::reservation::{NamedResources, ReservationAction, ReservationChange, ReservationInfo};
+use crate::model::tasks::resources::Pool;
 use crate::requests::role_change::{self, RoleChange};
 use crate::state::ClusterVersion;
 use serde_json::{Value, json};

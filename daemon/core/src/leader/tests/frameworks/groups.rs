@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::leader::frameworks::LaunchError;
-use crate::model::framework::{CustomGroup, GroupInfo};
+use crate::model::frameworks::framework::{CustomGroup, GroupInfo};
 use crate::state::ClusterVersion;
 
 /// A task of the agent `a` with this number of CPUs.
@@ -70,11 +70,12 @@ fn all_tasks_of_a_group_are_launched_or_none() {
 fn the_tasks_of_one_group_have_the_same_scratch_directories() {
     let sharing = |name: &str| {
         let mut info = member(name, 1);
-        info.options.scratch = vec![crate::model::sidecar::Mount { name: "a".into(), path: name.into(), is_read_only: false }];
+        info.options.scratch =
+            vec![crate::model::apps::sidecar::Mount { name: "a".into(), path: name.into(), is_read_only: false }];
         info
     };
     let mut cluster = Cluster::new(&[]);
-    cluster.admit(crate::model::agent::AgentInfo { abilities: ["sidecars".to_owned()].into(), ..agent("a", 4000, 8) });
+    cluster.admit(crate::model::cluster::agent::AgentInfo { abilities: ["sidecars".to_owned()].into(), ..agent("a", 4000, 8) });
     cluster.subscribe(info("f", "*"));
     cluster.settle();
     let offer = cluster.offers_of("f").remove(0);
@@ -136,7 +137,7 @@ fn an_executor_is_launched_once_with_its_first_valid_group_and_decides_what_foll
     assert_eq!(running(&cluster), "e x y z");
     let ids: Vec<_> = cluster.state.tasks.keys().cloned().collect();
     let places = cluster.state.tasks.values().filter_map(|task| match task.spec.executor.as_deref()? {
-        crate::model::task::ExecutorPart::Task { process, info, group: Some(member), .. } if *process == ids[0] => {
+        crate::model::tasks::task::ExecutorPart::Task { process, info, group: Some(member), .. } if *process == ids[0] => {
             Some((info.as_str(), &member.first, member.position, member.size))
         }
         _ => None,

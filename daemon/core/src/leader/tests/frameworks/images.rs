@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::leader::frameworks::LaunchError;
-use crate::model::container::{ContainerOptions, Network, PortMapping};
-use crate::model::framework::GroupInfo;
-use crate::model::health::{AddressKind, Endpoint, HealthCheck, PortRef, Probe};
-use crate::model::image::{ImageSource, TaskImage};
+use crate::model::frameworks::framework::GroupInfo;
+use crate::model::tasks::container::{ContainerOptions, Network, PortMapping};
+use crate::model::tasks::health::{AddressKind, Endpoint, HealthCheck, PortRef, Probe};
+use crate::model::tasks::image::{ImageSource, TaskImage};
 use crate::state::ClusterVersion;
 
 /// A task on a bridge, with a check of the port 80 of its container.
@@ -68,8 +68,9 @@ fn the_account_of_the_framework_does_not_apply_in_an_image() {
     let permissions = Permissions { users: ["alice".to_owned()].into(), ..Permissions::default() };
     let agent = AgentInfo::clone(&Cluster::new(&[("a", 4, 8)]).state.agents[&AgentId::new("a")].info);
     let agent = AgentInfo { permissions: Some(permissions), ..agent };
-    let user =
-        |info| crate::model::framework_spec::task_spec(&info, &FrameworkId::new("f"), &Role::any(), "alice", &agent).user;
+    let user = |info| {
+        crate::model::frameworks::framework_spec::task_spec(&info, &FrameworkId::new("f"), &Role::any(), "alice", &agent).user
+    };
     assert_eq!((user(task("t", "a", 1000, 1)).as_deref(), user(on_bridge())), (Some("alice"), None));
 }
 

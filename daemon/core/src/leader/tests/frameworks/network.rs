@@ -1,8 +1,8 @@
 //! Tasks on the cluster network.
 
 use super::*;
-use crate::model::framework::GroupInfo;
-use crate::model::network::{ClusterNetwork, NodeNetwork};
+use crate::model::cluster::network::{ClusterNetwork, NodeNetwork};
+use crate::model::frameworks::framework::GroupInfo;
 
 fn on_network(name: &str) -> TaskInfo {
     let mut info = task(name, "a", 10, 0);

@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::leader::frameworks::CHANGES_MAX;
-use crate::model::framework::{Launch, ReservationRequest};
-use crate::model::reservation::{NamedResources, NamedVolume, ReservationAction, ReservationInfo};
-use crate::model::resources::Pool;
-use crate::model::task::TaskSpec;
+use crate::model::frameworks::framework::{Launch, ReservationRequest};
+use crate::model::frameworks::reservation::{NamedResources, NamedVolume, ReservationAction, ReservationInfo};
+use crate::model::tasks::resources::Pool;
+use crate::model::tasks::task::TaskSpec;
 
 /// An agent with 4 CPUs, 8 GiB of memory and 20 GiB of disk space, and a framework `f` of the role `eng`.
 fn cluster() -> Cluster {

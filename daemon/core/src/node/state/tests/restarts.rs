@@ -1,8 +1,8 @@
 //! Restarts without masters, and resizes of running units.
 
 use super::*;
-use crate::model::app::Backoff;
-use crate::model::sandbox::PropertyValue;
+use crate::model::apps::app::Backoff;
+use crate::model::tasks::sandbox::PropertyValue;
 use std::sync::Arc;
 
 /// An agent with one task, and a systemd that does what it is asked.

@@ -1,10 +1,10 @@
 //! The order of the `init`, the `sidecars` and the program of an instance, whatever fails, and whenever the agent restarts.
 
 use super::*;
+use crate::model::apps::sidecar::Sidecar;
 use crate::model::ids::VolumeId;
-use crate::model::sidecar::Sidecar;
-use crate::model::task::{Exit, Reason};
-use crate::model::volume::{BoundVolume, VolumeRequest};
+use crate::model::tasks::task::{Exit, Reason};
+use crate::model::volumes::volume::{BoundVolume, VolumeRequest};
 use crate::node::unit::{ledger_text, read_ledger};
 
 /// What happens to the node. A unit has the name of its step; that of the app's program is `a`.

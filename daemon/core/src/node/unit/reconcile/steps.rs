@@ -1,4 +1,4 @@
-//! Orders the tasks of an instance with [`init` or `sidecars`](crate::model::sidecar). Each step is a task of the ledger, with all guarantees of
+//! Orders the tasks of an instance with [`init` or `sidecars`](crate::model::apps::sidecar). Each step is a task of the ledger, with all guarantees of
 //! one. This module only decides when it may start and when it must stop, and what the masters learn of it.
 //!
 //! ```text
@@ -14,8 +14,8 @@ use super::super::ledger::{LedgerTask, Phase};
 use super::super::plan::{UnitsPerSlice, plan};
 use super::super::status::DerivedStatus;
 use super::{StartCandidate, TaskInput, UnitAction};
-use crate::model::sidecar::{StepKind, StepOf};
-use crate::model::task::{Reason, TaskState, TaskStatus};
+use crate::model::apps::sidecar::{StepKind, StepOf};
+use crate::model::tasks::task::{Reason, TaskState, TaskStatus};
 
 /// The task of an instance, and its steps in the order of their starts.
 pub(super) struct Instance<'a> {

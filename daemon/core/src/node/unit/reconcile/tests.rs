@@ -1,10 +1,10 @@
 //! Tests for individual cases, and for a node with random faults.
 
 use super::*;
-use crate::model::assignment::TaskAssignment;
+use crate::model::cluster::assignment::TaskAssignment;
+use crate::model::frameworks::reservation::VolumeKey;
 use crate::model::ids::AppId;
-use crate::model::reservation::VolumeKey;
-use crate::model::task::{Exit, Program, TaskSpec, VolumeMount, Workload};
+use crate::model::tasks::task::{Exit, Program, TaskSpec, VolumeMount, Workload};
 use crate::model::time::Millis;
 use crate::node::unit::Record;
 use proptest::prelude::*;
@@ -21,8 +21,10 @@ fn spec() -> TaskSpec {
 }
 
 fn facts(boot: &str) -> NodeFacts {
-    let gpus =
-        crate::model::device::NodeDevice { shared: vec![], exclusive: vec![vec!["/dev/g0".into()], vec!["/dev/g1".into()]] };
+    let gpus = crate::model::tasks::device::NodeDevice {
+        shared: vec![],
+        exclusive: vec![vec!["/dev/g0".into()], vec!["/dev/g1".into()]],
+    };
     NodeFacts { manager_run: boot.into(), systemd: 257, devices: [("gpus".into(), gpus)].into(), ..NodeFacts::example() }
 }
 

@@ -1,7 +1,7 @@
 use super::*;
 use crate::model::ids::AppId;
-use crate::model::resources::Scalars;
-use crate::model::task::{Program, Workload};
+use crate::model::tasks::resources::Scalars;
+use crate::model::tasks::task::{Program, Workload};
 use crate::model::time::Timestamp;
 use crate::node::unit::NodeFacts;
 use crate::node::unit::missing_program::message_with_hint;

@@ -1,6 +1,6 @@
 //! Warnings about data of the changed apps and jobs that no backup will have.
 
-use drover_core::model::written_paths::WrittenPaths;
+use drover_core::model::tasks::written_paths::WrittenPaths;
 use drover_core::state::Command;
 use itertools::Itertools;
 

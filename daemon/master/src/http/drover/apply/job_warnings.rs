@@ -1,9 +1,9 @@
 //! Warnings about the policies and owners of the jobs that a request changes.
 
+use drover_core::model::cluster::notifier::{is_mail_address, without_name};
 use drover_core::model::ids::JobName;
-use drover_core::model::job::Job;
-use drover_core::model::job_policies::PoolId;
-use drover_core::model::notifier::{is_mail_address, without_name};
+use drover_core::model::jobs::job::Job;
+use drover_core::model::jobs::job_policies::PoolId;
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! The warnings about an entry of `reachableFrom` that names nothing, so that a client would only time out, or both a job and a group.
 
-use drover_core::model::job::Job;
-use drover_core::model::network::Scope;
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::cluster::network::Scope;
+use drover_core::model::jobs::job::Job;
+use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::BTreeSet;

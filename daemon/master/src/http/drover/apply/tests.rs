@@ -1,5 +1,9 @@
 //! Applies files to a small cluster.
 
+mod notifiers;
+mod owners;
+mod volumes;
+
 use super::*;
 use drover_core::state::ClusterVersion;
 use hyper::header::{HeaderMap, HeaderValue, IF_MATCH, IF_NONE_MATCH};

@@ -1,14 +1,14 @@
 //! `POST /backups/delete`: deletes backups that the masters list.
 
 use super::{check_grant, reject_rehearsal};
-use crate::backups::operation::{Kind, Operation, generation_to_api};
-use crate::backups::removal::outcome;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
+use crate::work::backups::operation::{Kind, Operation, generation_to_api};
+use crate::work::backups::removal::outcome;
 use drover_api::drover::{ApiVersion, BackupDeletion, BackupOperation, BackupOperations, ValidationError};
 use drover_api::restic::is_made_at;
-use drover_core::model::backup::{BackupSubject, Generation};
+use drover_core::model::volumes::backup::{BackupSubject, Generation};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 

@@ -1,19 +1,19 @@
 //! `PUT /backups/destination`: tests a destination from the nodes, and seals its credentials in the state.
 
 use super::reject_rehearsal;
-use crate::backups::remote::Remote;
-use crate::backups::{Vault, able_nodes};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
-use crate::http::drover::views;
 use crate::http::problem::{ProblemResponse, parse};
+use crate::views;
+use crate::work::backups::remote::Remote;
+use crate::work::backups::{Vault, able_nodes};
 use drover_api::agent::BackupOrder;
 use drover_api::drover::{ApiVersion, DestinationRequest, DestinationSet, ValidationError};
 use drover_api::restic::{Access, Repository};
 use drover_consensus::ProposeError;
-use drover_core::model::backup::{BackupSubject, Destination};
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::feature::Feature;
+use drover_core::model::volumes::backup::{BackupSubject, Destination};
 use drover_core::state::{ClusterState, Command};
 use drover_pki::recovery::RecoveryKey;
 use futures_util::future::join_all;

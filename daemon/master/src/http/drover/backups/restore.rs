@@ -1,24 +1,24 @@
 //! `POST /backups/restore`: finds the backups from the nodes that are to get them, and only then stops the instances, all together.
 
 use super::{check_grant, started, unknown};
-use crate::backups::listing::{Listing, is_own};
-use crate::backups::operation::{Kind, Operation};
-use crate::backups::remote::Remote;
-use crate::backups::restore::Replaced;
-use crate::backups::{Vault, able_nodes};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::drover::volumes::{self, node_for_restore};
 use crate::http::problem::{ProblemResponse, parse};
+use crate::work::backups::listing::{Listing, is_own};
+use crate::work::backups::operation::{Kind, Operation};
+use crate::work::backups::remote::Remote;
+use crate::work::backups::restore::Replaced;
+use crate::work::backups::{Vault, able_nodes};
 use drover_api::drover::{ApiVersion, BackupOperations, RestoreRequest, Time};
 use drover_api::restic::{self, Backup};
 use drover_core::decide::backups::saved_before;
 use drover_core::decide::restores::{self, RestorePlan, is_newer_than_masters, is_scaled_away};
-use drover_core::model::agent::Agent;
-use drover_core::model::backup::{BackupSubject, Generation};
-use drover_core::model::one_off::OneOffKind;
-use drover_core::model::volume::VolumeOwner;
+use drover_core::model::apps::one_off::OneOffKind;
+use drover_core::model::cluster::agent::Agent;
+use drover_core::model::volumes::backup::{BackupSubject, Generation};
+use drover_core::model::volumes::volume::VolumeOwner;
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::sync::Arc;

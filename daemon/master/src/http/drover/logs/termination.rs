@@ -4,7 +4,7 @@ use drover_api::drover::Ended;
 use drover_consensus::{Consensus, EventSubscriber};
 use drover_core::model::event::EventKind;
 use drover_core::model::ids::{JobName, RunId, TaskId};
-use drover_core::model::job::{Run, RunState};
+use drover_core::model::jobs::job::{Run, RunState};
 use drover_core::state::ClusterState;
 use std::time::Duration;
 use tokio::time::Instant;

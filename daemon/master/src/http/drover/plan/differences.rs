@@ -3,9 +3,9 @@
 use drover_api::drover::FileChange;
 use drover_api::files::as_text;
 use drover_consensus::computing;
-use drover_core::model::file::{Content, FileContent};
 use drover_core::model::ids::ContentHash;
-use drover_core::model::task_options::TaskOptions;
+use drover_core::model::tasks::file::{Content, FileContent};
+use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use similar::udiff::UnifiedHunkHeader;

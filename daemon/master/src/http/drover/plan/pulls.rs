@@ -2,8 +2,8 @@
 //! also protected where the leader cannot prefetch yet.
 
 use drover_api::drover::PlannedPull;
-use drover_core::model::app::App;
-use drover_core::model::image::{ImageName, ImageSource};
+use drover_core::model::apps::app::App;
+use drover_core::model::tasks::image::{ImageName, ImageSource};
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,11 +2,11 @@
 
 use super::super::tests::{NOW, cluster};
 use super::*;
-use drover_core::model::agent::unreserved;
+use drover_core::model::cluster::agent::unreserved;
+use drover_core::model::cluster::ownership::Ownership;
+use drover_core::model::frameworks::quota::{Limit, Quota};
 use drover_core::model::ids::{OwnerName, Role};
-use drover_core::model::ownership::Ownership;
-use drover_core::model::quota::{Limit, Quota};
-use drover_core::model::resources::{Ports, Scalars};
+use drover_core::model::tasks::resources::{Ports, Scalars};
 use drover_core::model::time::{Millis, Timestamp};
 use serde_json::{Value, json};
 
@@ -339,7 +339,7 @@ fn arguments_that_were_part_of_the_command_line_are_a_difference() {
     let request = json!({"jobs": [{"name": "old", "command": "echo", "arguments": ["$HOME"], "schedule": "@daily"}]});
     let mut command = apply::plan_on(&state, request.to_string().as_bytes(), NOW).unwrap().commands.remove(0);
     let Command::PutJob { job, .. } = &mut command else { panic!("{command:?}") };
-    job.program = drover_core::model::task::Program::Shell("echo $HOME".into());
+    job.program = drover_core::model::tasks::task::Program::Shell("echo $HOME".into());
     assert_eq!(state.apply(&command).result, Ok(()));
     let expected = ["update old", r#"  /arguments - ["$HOME"]"#, r#"  /command "echo $HOME" "echo""#];
     assert_eq!(lines(&plan(&state, &request))[..3], expected);
@@ -393,7 +393,7 @@ fn a_plan_names_the_nodes_of_new_volumes() {
         let mut state = with_nodes(&[]);
         for id in ["n1", "n2"] {
             let info = std::sync::Arc::make_mut(&mut state.agents.get_mut(id).unwrap().info);
-            info.abilities = drover_core::model::ability::Ability::names_of_this_release();
+            info.abilities = drover_core::model::cluster::ability::Ability::names_of_this_release();
         }
         let (volumes, rules) = (json!([{"name": "data", "path": "data"}]), json!([["hostname", "LIKE", host]]));
         let request = json!({"apps": [{"id": "/db", "cmd": "x", "volumes": volumes, "constraints": rules}]});

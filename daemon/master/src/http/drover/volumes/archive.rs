@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use drover_api::drover::ARCHIVE_START_BYTES;
-use drover_pki::client::{Body, BodyError};
+use drover_transport::client::{Body, BodyError};
 use futures_util::{StreamExt, stream};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::Frame;
@@ -31,7 +31,7 @@ pub(super) async fn checked(archive: Body, is_dry_run: bool) -> Result<Body, Str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_pki::client::full;
+    use drover_transport::client::full;
 
     #[tokio::test]
     async fn an_archive_is_passed_on_whole_and_another_file_is_rejected() {

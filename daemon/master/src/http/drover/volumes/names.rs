@@ -3,7 +3,7 @@
 use crate::http::problem::ProblemResponse;
 use drover_api::check_volume_name;
 use drover_core::model::ids::{AppId, JobName};
-use drover_core::model::volume::{Volume, VolumeOwner};
+use drover_core::model::volumes::volume::{Volume, VolumeOwner};
 use drover_core::state::ClusterState;
 use hyper::StatusCode;
 use itertools::Itertools;

@@ -1,11 +1,11 @@
 //! A volume as clients see it.
 
 use crate::http::api::Api;
-use crate::http::drover::views::way_out_of;
 use crate::http::listing::{Listed, contains};
+use crate::views::way_out_of;
 use drover_api::drover::{self as api, VolumeState, VolumeTransfer};
-use drover_core::model::volume::{Volume, VolumeOwner};
-use drover_core::model::volume_transfer::{Phase, Transfer};
+use drover_core::model::volumes::volume::{Volume, VolumeOwner};
+use drover_core::model::volumes::volume_transfer::{Phase, Transfer};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::cmp::Ordering;

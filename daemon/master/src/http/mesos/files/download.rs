@@ -2,7 +2,7 @@
 //! page of memory, whatever the size of the file is.
 
 use super::locate::Rejected;
-use drover_pki::client::{Body, BodyError};
+use drover_transport::client::{Body, BodyError};
 use futures_util::{StreamExt, stream};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::Response;

@@ -8,14 +8,14 @@
 
 use crate::http::mesos::ended::ended;
 use drover_api::agent::{FileQuery, NodeQuery, names_in};
-use drover_api::mesos::operator::task_id;
 use drover_consensus::EntryEvents;
-use drover_core::model::agent::Agent;
+use drover_core::model::cluster::agent::Agent;
+use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::{AgentId, FrameworkId, TaskId};
-use drover_core::model::principal::Grant;
-use drover_core::model::task::{Task, Workload};
+use drover_core::model::tasks::task::{Task, Workload};
 use drover_core::requests::access::{Object, Verb, check};
 use drover_core::state::ClusterState;
+use drover_mesos::operator::task_id;
 use hyper::StatusCode;
 use itertools::Itertools;
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::http::request::decode_pairs;
+use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::GroupId;
-use drover_core::model::principal::Grant;
 use drover_core::state::ClusterState;
 use http_body_util::BodyExt;
 use serde_json::json;

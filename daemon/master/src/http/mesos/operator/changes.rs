@@ -12,18 +12,18 @@ use crate::http::drover::{DEADLINE_DEFAULT, DEADLINE_MAX};
 use crate::http::mesos::quota;
 use crate::http::problem::propose_error_status;
 use crate::http::response::empty;
-use drover_api::mesos::convert::named_resources;
-use drover_api::mesos::messages::Resource;
-use drover_api::mesos::operator::v1::Change;
 use drover_consensus::ProposeError;
-use drover_core::model::agent::{Agent, Cordon, Drain};
+use drover_core::model::cluster::agent::{Agent, Cordon, Drain};
+use drover_core::model::frameworks::reservation::{NamedResources, ReservationAction};
 use drover_core::model::ids::AgentId;
-use drover_core::model::reservation::{NamedResources, ReservationAction};
-use drover_core::model::resources::Scalars;
+use drover_core::model::tasks::resources::Scalars;
 use drover_core::model::time::Timestamp;
 use drover_core::requests::access::{Object, Verb, check};
 use drover_core::state::{ClusterState, Command};
-use drover_pki::client::Body;
+use drover_mesos::convert::named_resources;
+use drover_mesos::messages::Resource;
+use drover_mesos::operator::v1::Change;
+use drover_transport::client::Body;
 use hyper::{Method, Response, StatusCode};
 
 /// Why a change is rejected.

@@ -6,9 +6,9 @@ use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::dialect::Dialect;
 use crate::http::request::decode_pairs;
-use drover_api::mesos::operator::v1::maintenance::MaintenanceChange;
-use drover_api::mesos::operator::v1::{CallType, Change, read_form, why_unsupported};
-use drover_pki::client::Body;
+use drover_mesos::operator::v1::maintenance::MaintenanceChange;
+use drover_mesos::operator::v1::{CallType, Change, read_form, why_unsupported};
+use drover_transport::client::Body;
 use hyper::{Response, StatusCode};
 
 /// Makes the change that the form of an endpoint describes.

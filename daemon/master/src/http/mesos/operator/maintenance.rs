@@ -5,12 +5,12 @@
 //! ```
 
 use crate::http::drover::DEADLINE_DEFAULT;
-use drover_api::mesos::operator::v1::maintenance::{MachineId, MaintenanceChange, Schedule};
-use drover_core::model::agent::{Agent, Cordon, Drain, Maintenance};
-use drover_core::model::feature::Feature;
+use drover_core::model::cluster::agent::{Agent, Cordon, Drain, Maintenance};
+use drover_core::model::cluster::feature::Feature;
 use drover_core::model::ids::AgentId;
 use drover_core::model::time::Timestamp;
 use drover_core::state::{ClusterState, Command};
+use drover_mesos::operator::v1::maintenance::{MachineId, MaintenanceChange, Schedule};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -118,7 +118,7 @@ fn set_cordon(state: &ClusterState, agent: &Agent, cordon: Option<Cordon>, at: T
 mod tests {
     use super::*;
     use crate::http::mesos::operator::tests::cluster;
-    use drover_api::mesos::operator::v1::maintenance::{schedule, status};
+    use drover_mesos::operator::v1::maintenance::{schedule, status};
     use serde_json::{Value, json};
 
     const NOW: Timestamp = Timestamp(1_704_103_200_000);

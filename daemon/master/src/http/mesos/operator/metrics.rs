@@ -2,12 +2,12 @@
 
 use crate::metrics::STATUSES;
 use drover_api::drover;
-use drover_api::mesos::operator::Cluster;
-use drover_core::model::agent::Reachability;
-use drover_core::model::resources::Scalars;
-use drover_core::model::task::TaskState;
+use drover_core::model::cluster::agent::Reachability;
+use drover_core::model::tasks::resources::Scalars;
+use drover_core::model::tasks::task::TaskState;
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
+use drover_mesos::operator::Cluster;
 use drover_telemetry::{Format, Instrument, Samples};
 use std::collections::BTreeMap;
 

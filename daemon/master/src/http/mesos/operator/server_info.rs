@@ -2,8 +2,8 @@
 
 use crate::clock;
 use crate::http::api::{Api, without_port};
-use drover_api::mesos::operator::{Master, ServerInfo};
 use drover_core::model::time::{Millis, Timestamp};
+use drover_mesos::operator::{Master, ServerInfo};
 use std::net::IpAddr;
 use std::sync::OnceLock;
 

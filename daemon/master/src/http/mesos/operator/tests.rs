@@ -1,11 +1,11 @@
 //! The choice of tasks, and the metrics, in a cluster with three tasks of one framework.
 
 use super::*;
-use drover_api::mesos::operator::Master;
-use drover_core::model::agent::Cordon;
+use drover_core::model::cluster::agent::Cordon;
 use drover_core::model::ids::AgentId;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::Command;
+use drover_mesos::operator::Master;
 use serde_json::{Value, json};
 
 const NOW: Timestamp = Timestamp(1_704_103_200_000);

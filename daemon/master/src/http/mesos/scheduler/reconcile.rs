@@ -1,12 +1,12 @@
 //! The states of a framework's tasks, as it requests them (Mesos `RECONCILE`).
 
-use drover_api::mesos::convert;
-use drover_api::mesos::messages::{Reason, Source, TaskStatus};
 use drover_core::leader::frameworks::NamedTask;
-use drover_core::model::framework::Framework;
+use drover_core::model::frameworks::framework::Framework;
 use drover_core::model::ids::{AgentId, FrameworkId, FrameworkTaskId};
 use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
+use drover_mesos::convert;
+use drover_mesos::messages::{Reason, Source, TaskStatus};
 use itertools::Itertools;
 
 /// All tasks of a framework that have not terminated, or whose last update it has not acknowledged.
@@ -43,10 +43,10 @@ pub(super) fn status(state: &ClusterState, framework: &Framework, requested: &Na
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_api::mesos::messages::TaskState;
-    use drover_core::model::agent::unreserved;
-    use drover_core::model::resources::{Ports, Scalars};
+    use drover_core::model::cluster::agent::unreserved;
+    use drover_core::model::tasks::resources::{Ports, Scalars};
     use drover_core::state::Command;
+    use drover_mesos::messages::TaskState;
     use serde_json::{Value, json};
 
     const NOW: Timestamp = Timestamp(1_704_103_200_000);

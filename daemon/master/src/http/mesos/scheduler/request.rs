@@ -3,13 +3,13 @@
 use crate::frameworks::{Frameworks, Subscription};
 use crate::http::dialect::Dialect;
 use crate::http::mesos_protocol::{ENCODINGS, STREAM_ID, accepted_encoding, content_encoding};
-use drover_api::mesos::Encoding;
-use drover_api::mesos::messages::call::{Call, Type};
-use drover_api::mesos::scheduler::{decode_call, validate};
-use drover_core::model::framework::Framework;
+use drover_core::model::frameworks::framework::Framework;
 use drover_core::model::ids::FrameworkId;
 use drover_core::state::ClusterState;
-use drover_pki::client::Body;
+use drover_mesos::Encoding;
+use drover_mesos::messages::call::{Call, Type};
+use drover_mesos::scheduler::{decode_call, validate};
+use drover_transport::client::Body;
 use hyper::header::HeaderMap;
 use hyper::{Response, StatusCode};
 use std::sync::Arc;

@@ -7,9 +7,9 @@ use crate::config::MasterConfig;
 use crate::http::caller::AuthMethod;
 use crate::http::mesos::operator::tests::cluster;
 use drover_core::leader::LaunchQueue;
-use drover_core::model::framework::FrameworkInfo;
+use drover_core::model::cluster::principal::Grant;
+use drover_core::model::frameworks::framework::FrameworkInfo;
 use drover_core::model::ids::FrameworkId;
-use drover_core::model::principal::Grant;
 use drover_core::model::time::Millis;
 use http_body_util::BodyExt;
 use hyper::header::ACCEPT;
@@ -134,10 +134,12 @@ async fn of_two_simultaneous_requests_to_set_or_remove_a_quota_one_succeeds() {
     let (first, second) = tokio::join!(biased; set(1), set(2));
     assert_eq!((first.status(), second.status()), (StatusCode::OK, StatusCode::BAD_REQUEST));
     assert_eq!(
-        <std::option::Option<drover_core::model::quota::Quota> as Clone>::clone(&master.machine.state().roles["eng"].quota)
-            .unwrap()
-            .guarantee
-            .cpus_milli,
+        <std::option::Option<drover_core::model::frameworks::quota::Quota> as Clone>::clone(
+            &master.machine.state().roles["eng"].quota
+        )
+        .unwrap()
+        .guarantee
+        .cpus_milli,
         1000
     );
 

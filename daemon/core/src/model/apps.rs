@@ -1,0 +1,16 @@
+//! Apps, which drover keeps running: their definitions, instances, deployments and routes.
+
+pub mod app;
+pub mod app_spec;
+pub mod deployment;
+pub mod failures_by_agent;
+pub mod group;
+pub mod instance;
+pub mod one_off;
+pub(crate) mod one_off_definition;
+pub mod restarts;
+pub mod rollout;
+pub mod route;
+pub mod route_options;
+pub mod sidecar;
+pub(crate) mod sidecar_spec;

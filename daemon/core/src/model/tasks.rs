@@ -1,0 +1,29 @@
+//! Tasks, and the parts of a definition that apps, jobs and frameworks share.
+
+pub(crate) mod command_line;
+pub mod constraint;
+pub mod container;
+pub mod device;
+pub mod download;
+pub mod exec;
+pub mod file;
+pub mod health;
+pub mod image;
+pub mod kernel_limits;
+pub(crate) mod nix_path;
+pub(crate) mod program;
+pub mod references;
+pub mod resource_limits;
+pub(crate) mod resource_sum;
+pub mod resources;
+pub mod run_spec;
+pub mod sandbox;
+pub mod secret_template;
+pub mod store_paths;
+pub mod system;
+pub mod task;
+pub(crate) mod task_address;
+pub mod task_options;
+pub mod template;
+pub mod variables;
+pub mod written_paths;

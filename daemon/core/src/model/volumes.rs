@@ -1,0 +1,8 @@
+//! The data of apps: volumes, their copies, their transfers and their backups.
+
+pub mod backup;
+pub mod volume;
+pub mod volume_change;
+pub mod volume_copy;
+pub mod volume_transfer;
+pub(crate) mod volume_use;

@@ -1,0 +1,64 @@
+//! The addresses of apps. An app has one while its definition or one of its instances is on the cluster network.
+//!
+//! Clients may keep an address for as long as they run. So an app that is created again gets the one that it had, and other apps get it
+//! as late as possible.
+
+use crate::model::cluster::feature::Feature;
+use crate::model::cluster::network::{Addresses, NetworkSettings, Subnet};
+use crate::model::event::{Event, EventKind};
+use crate::model::ids::AppId;
+use crate::state::ClusterState;
+use std::sync::Arc;
+
+impl ClusterState {
+    /// How many nodes can get a subnet with these settings.
+    pub fn nodes_max(&self, settings: &NetworkSettings) -> u32 {
+        let is_current = self.network.is_some_and(|current| current.has_same_subnets(settings));
+        let is_reserved = if is_current { self.app_range.is_some() } else { self.has(Feature::AppAddresses) };
+        let first =
+            settings.app_range().filter(|_| is_reserved).map(|range| Subnet::around(range.address(), settings.node_prefix));
+        first.and_then(|first| settings.subnet_index(first)).unwrap_or(settings.subnet_count())
+    }
+
+    /// Must be called after each command, with its events.
+    pub(in crate::state) fn update_app_addresses(&mut self, events: &[Event]) {
+        for event in events {
+            match &event.kind {
+                EventKind::VersionRaised(_) | EventKind::NetworkChanged { node: None, .. } => self.reserve_app_range(),
+                EventKind::AppChanged(app) => self.update_app_address(&app.id),
+                EventKind::AppRemoved(app) => self.update_app_address(app),
+                EventKind::TaskChanged(task) if task.spec.cluster_address().is_some() => {
+                    if let Some(app) = task.spec.instance_of() {
+                        self.update_app_address(app);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// At an earlier cluster version, a node may have got a subnet in that range. Then apps have no addresses until it is removed.
+    pub(in crate::state) fn reserve_app_range(&mut self) {
+        let settings = self.network.filter(|_| self.app_range.is_none() && self.has(Feature::AppAddresses));
+        let Some(range) = settings.and_then(|settings| settings.app_range()) else { return };
+        if !self.subnets.values().any(|subnet| subnet.overlaps(range)) {
+            self.app_range = Some(Arc::new(Addresses::new(range)));
+            self.apps.clone().keys().for_each(|app| self.update_app_address(app));
+        }
+    }
+
+    fn update_app_address(&mut self, app: &AppId) {
+        let current = self.app_addresses.get(app).copied();
+        let is_needed = self.apps.get(app).is_some_and(|record| record.app.options.network.is_some())
+            || (current.is_some() && self.tasks_of_app(app).any(|task| task.spec.cluster_address().is_some()));
+        let Some(range) = self.app_range.as_mut().filter(|_| is_needed != current.is_some()) else { return };
+        let holder = (app.clone(), None);
+        if let Some(address) = current {
+            Arc::make_mut(range).release(address, Some(holder));
+            self.app_addresses.remove(app);
+        } else if let Some(address) = range.choose(Some(&holder)) {
+            Arc::make_mut(range).take(address);
+            self.app_addresses.insert(app.clone(), address);
+        }
+    }
+}

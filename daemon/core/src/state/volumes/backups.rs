@@ -1,0 +1,176 @@
+//! The command about [backups](crate::model::volumes::backup), and what a rehearsal leaves out.
+
+use crate::model::cluster::feature::Feature;
+use crate::model::cluster::notice::Outbox;
+use crate::model::event::{Event, EventKind};
+use crate::model::ids::JobName;
+use crate::model::jobs::job::StopReason;
+use crate::model::jobs::repair::RepairChange;
+use crate::model::sparse::Unset;
+use crate::model::tasks::written_paths::WrittenPaths;
+use crate::model::time::{Millis, Timestamp};
+use crate::model::volumes::backup::{BackupChange, BackupPolicy, BackupRecord, BackupSubject, Destination};
+use crate::model::volumes::volume::{Volume, VolumeOwner};
+use crate::state::{ClusterState, Command, EventSink, Rejection};
+use itertools::Itertools;
+use std::sync::Arc;
+
+impl ClusterState {
+    /// The `backup` of a subject's definition; the default if there is none.
+    pub fn backup_policy(&self, subject: &BackupSubject) -> &BackupPolicy {
+        let policy = match subject.owner() {
+            Some(VolumeOwner::App(id)) => self.apps.get(id).map(|record| &*record.app.backup),
+            Some(VolumeOwner::Job { name, .. }) => self.jobs.get(name).map(|entry| &*entry.job.backup),
+            None => None,
+        };
+        policy.unwrap_or(BackupPolicy::unset())
+    }
+
+    /// The volumes in the next backup of a subject: those that its definition names for data, and that a task may have written.
+    pub fn volumes_to_back_up(&self, subject: &BackupSubject) -> Vec<&Volume> {
+        let BackupSubject::Instance { owner, instance } = subject else { return Vec::new() };
+        let has_data = |volume: &Volume| self.requests_of(owner).iter().any(|it| it.names(volume) && !it.is_for_placement());
+        self.volumes_of_instance(owner, *instance).filter(|volume| !volume.is_new && has_data(volume)).collect_vec()
+    }
+
+    /// The paths of its nodes that an app or a job writes. They are in no backup.
+    pub fn unsaved_paths(&self, owner: &VolumeOwner) -> WrittenPaths {
+        let paths = match owner {
+            VolumeOwner::App(id) => self.apps.get(id).map(|record| WrittenPaths::with_data_of_app(&record.app)),
+            VolumeOwner::Job { name, .. } => {
+                self.options_of(owner).and(self.jobs.get(name)).map(|entry| WrittenPaths::with_data_of_job(&entry.job))
+            }
+        };
+        paths.unwrap_or_default()
+    }
+
+    /// The apps and jobs that have such paths. Takes time for each app and job.
+    pub fn owners_of_unsaved_paths(&self) -> impl Iterator<Item = VolumeOwner> {
+        let apps = self.apps.values().map(|record| &record.app).filter(|app| !WrittenPaths::with_data_of_app(app).is_empty());
+        let jobs = self.jobs.values().map(|entry| &entry.job).filter(|job| !WrittenPaths::with_data_of_job(job).is_empty());
+        apps.map(|app| VolumeOwner::App(app.id.clone())).chain(jobs.map(VolumeOwner::of_job))
+    }
+
+    /// When a definition, a secret or a token has last changed. `None` if the cluster does not record that.
+    pub fn last_change(&self) -> Option<Timestamp> {
+        let is_recorded = self.backups.destination.is_some() && self.has(Feature::PromptBackups);
+        is_recorded.then(|| self.backups.changed_at.unwrap_or(self.definitions_changed_at))
+    }
+
+    /// The instances that have volumes to back up, in their order. Takes time for each volume.
+    pub fn instances_to_back_up(&self) -> impl Iterator<Item = BackupSubject> {
+        let numbers = self.index.volumes.iter().flat_map(|(owner, ids)| ids.keys().map(move |(number, _)| (owner, *number)));
+        let instances = numbers.dedup().map(|(owner, instance)| BackupSubject::Instance { owner: owner.clone(), instance });
+        instances.filter(|subject| !self.volumes_to_back_up(subject).is_empty())
+    }
+
+    pub(in crate::state) fn change_backups(&mut self, change: &BackupChange, events: &mut EventSink) -> Result<(), Rejection> {
+        let known_since = self.backups.destination.as_ref().map(|destination| destination.since);
+        match change {
+            BackupChange::SetDestination { key_before, .. } if *key_before != self.secret_key => {
+                return Err(Rejection::Stale("the key of the secrets".to_owned()));
+            }
+            BackupChange::SetDestination { destination, .. } => {
+                if known_since != Some(destination.since) {
+                    self.backups.records.clear();
+                }
+                self.rotation.has_unsaved_key &=
+                    self.backups.destination.as_ref().is_some_and(|old| old.key_id == destination.key_id);
+                self.secret_key = Some(destination.settings.key.clone());
+                self.backups.destination = Some(Arc::new(destination.clone()));
+            }
+            BackupChange::Record { since, .. } if known_since != Some(*since) => {
+                return Err(Rejection::Stale("the destination of backups".to_owned()));
+            }
+            BackupChange::Record { record, .. } => {
+                let old = self.backups.record_of(&record.subject);
+                let (replaced_at, paused_until) = (old.and_then(|old| old.replaced_at), old.and_then(|old| old.paused_until));
+                self.backups.records.insert(record.subject.key(), BackupRecord { replaced_at, paused_until, ..record.clone() });
+            }
+            BackupChange::Pause { subject, until } => {
+                let old = self.backups.record_of(subject).cloned().unwrap_or_else(|| BackupRecord::new(subject.clone()));
+                self.backups.records.insert(subject.key(), BackupRecord { paused_until: Some(*until), ..old });
+            }
+            BackupChange::Rehearse => self.start_rehearsal(events),
+        }
+        Ok(())
+    }
+
+    /// Makes a backup of the masters due if a command that was applied has changed what a user would miss after their restore.
+    pub(in crate::state) fn note_unsaved_change(&mut self, command: &Command) {
+        let would_be_missed = matches!(
+            command,
+            Command::ChangeApps { .. }
+                | Command::ChangeGroups { .. }
+                | Command::PutJob { .. }
+                | Command::RemoveJob { .. }
+                | Command::SetOwners { .. }
+                | Command::ChangeNotifier { .. }
+                | Command::SetQuotas { .. }
+                | Command::SetRoleWeight { .. }
+                | Command::PutSecret { .. }
+                | Command::RemoveSecret { .. }
+                | Command::PutPrincipal { .. }
+                | Command::RemovePrincipal { .. }
+        );
+        if would_be_missed && self.last_change().is_some() {
+            self.backups.changed_at = self.backups.changed_at.map(|before| before + Millis(1)).max(Some(command.at()));
+        }
+    }
+
+    /// The lost masters may have had later changes, and backups of data that belongs to these.
+    pub(in crate::state) fn note_restore_of_masters(&mut self) {
+        self.backups.restored_up_to = self.last_change();
+    }
+
+    /// Sets the same destination with other keys. Another recovery key has empty repositories, so all backups are due.
+    pub(in crate::state) fn rotate_destination(&mut self, destination: &Destination) {
+        let before = self.backups.destination.replace(Arc::new(destination.clone()));
+        let Some(before) = before.filter(|before| before.key_id != destination.key_id) else { return };
+        self.rotation.has_unsaved_key = true;
+        for (key, record) in &self.backups.records.clone() {
+            let last = (!record.generations.is_empty()).then(|| (before.key_id.clone(), record.generations.clone()));
+            let earlier = last.into_iter().chain(record.earlier.clone()).collect_vec();
+            self.backups.records.insert(key.clone(), BackupRecord { earlier, ..BackupRecord::new(record.subject.clone()) });
+        }
+    }
+
+    /// The last backup has what this volume replaces, so the next one must not wait for its slot.
+    pub(in crate::state) fn note_replacement(&mut self, Volume { owner, instance, .. }: &Volume, at: Timestamp) {
+        let subject = BackupSubject::Instance { owner: owner.clone(), instance: *instance };
+        if let Some(record) = self.backups.records.get_mut(&subject.key()) {
+            record.replaced_at = Some(at);
+        }
+    }
+
+    /// In a rehearsal, no job gets a next slot, also not from a new definition.
+    pub(in crate::state) fn drop_slots_of_rehearsal(&mut self, events: &[Event]) {
+        if self.backups.is_rehearsal {
+            for event in events {
+                if let EventKind::JobChanged(name) = &event.kind {
+                    self.drop_slot(name);
+                }
+            }
+        }
+    }
+
+    /// The original finishes what was in progress at its backup.
+    fn start_rehearsal(&mut self, events: &mut EventSink) {
+        self.backups.is_rehearsal = true;
+        for tag in self.repairs.values().map(|repair| repair.tag.clone()).collect_vec() {
+            // It is rejected if the repair has stopped already.
+            _ = self.change_repair(&RepairChange::Cancel { tag }, events.at, events);
+        }
+        for run in self.runs.values().filter(|run| run.stopped.is_none()).map(|run| run.id.clone()).collect_vec() {
+            self.stop_run(&run, StopReason::Requested, events).expect("it exists and is not stopped");
+        }
+        self.jobs.keys().cloned().collect_vec().iter().for_each(|name| self.drop_slot(name));
+        self.outbox = Outbox { last_number: self.outbox.last_number, ..Outbox::default() };
+    }
+
+    fn drop_slot(&mut self, job: &JobName) {
+        if let Some(entry) = self.jobs.get_mut(job) {
+            entry.record.next = None;
+        }
+    }
+}

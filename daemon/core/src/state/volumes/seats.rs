@@ -1,0 +1,196 @@
+//! Which version an instance of an app that [stops first](App::stops_first) gets during a rollout. Such an instance has a *seat* that
+//! outlives its task: its number if it has volumes of its own, and otherwise its node.
+//!
+//! The healthy version never gets the data of a seat that a newer one has had, except by a rollback. A version that has not come up does not
+//! spread to the seats of old instances that crash.
+
+use crate::model::apps::app::App;
+use crate::model::apps::rollout::SeatUse;
+use crate::model::cluster::agent::Agent;
+use crate::model::ids::AgentId;
+use crate::model::table::Table;
+use crate::model::tasks::task::{Task, TaskSpec};
+use crate::model::volumes::volume::{VolumeOwner, VolumeRequest};
+use crate::state::{AppRecord, ClusterState};
+use itertools::Itertools;
+
+/// After this many more failures than the app has instances, the healthy version counts as broken too.
+const OLD_FAILURES_MAX: u32 = 3;
+
+/// The seats that a launch may take.
+#[derive(Debug, Clone)]
+pub struct Seats {
+    kind: SeatKind,
+    uses: Table<String, SeatUse>,
+    rule: Rule,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SeatKind {
+    Number,
+    Node,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Rule {
+    Only(SeatUse),
+    Except(SeatUse),
+}
+
+impl Seats {
+    /// Whether the instance may have this number.
+    pub fn allows_number(&self, number: u32) -> bool {
+        self.kind != SeatKind::Number || self.allows(&number.to_string())
+    }
+
+    /// Whether it may run on this node.
+    pub fn allows_node(&self, agent: &AgentId) -> bool {
+        self.kind != SeatKind::Node || self.allows(agent.as_str())
+    }
+
+    fn allows(&self, seat: &str) -> bool {
+        match self.rule {
+            Rule::Only(used) => self.uses.get(seat) == Some(&used),
+            Rule::Except(used) => self.uses.get(seat) != Some(&used),
+        }
+    }
+}
+
+impl App {
+    /// Whether each of its instances has a seat. Several that only share the volumes of others have none.
+    pub(crate) fn has_seats(&self) -> bool {
+        self.seat_kind().is_some()
+    }
+
+    /// Whether an instance of `healthy` can take the place of one of this version without getting data that only this one has had.
+    pub(in crate::state) fn falls_back_to(&self, healthy: &App) -> bool {
+        fn shared(app: &App) -> impl Iterator<Item = (&String, &Option<String>)> {
+            app.options.volumes.iter().filter(|it| it.is_shared).map(|VolumeRequest { name, of, .. }| (name, of))
+        }
+        let is_alike = self.seat_kind() == healthy.seat_kind() && self.every_node == healthy.every_node;
+        !(self.stops_first() || healthy.stops_first())
+            || (is_alike && shared(self).eq(shared(healthy)) && (self.has_seats() || self.shares_volumes()))
+    }
+
+    fn seat_kind(&self) -> Option<SeatKind> {
+        match self.has_own_volumes() {
+            true => Some(SeatKind::Number),
+            false => (self.every_node || self.is_exclusive() || (self.instances <= 1 && self.stops_first()))
+                .then_some(SeatKind::Node),
+        }
+    }
+
+    fn has_data(&self) -> bool {
+        self.is_exclusive() || !self.options.volumes.is_empty()
+    }
+}
+
+impl AppRecord {
+    /// Whether an instance of the healthy version would get data that a newer one has had.
+    pub(in crate::state) fn is_updated(&self, spec: &TaskSpec, agent: &AgentId) -> bool {
+        self.healthy_version().is_some_and(|app| app.has_seats() && app.has_data())
+            && self.use_of(&seat_of(spec, agent)) == Some(SeatUse::Updated)
+    }
+
+    fn use_of(&self, seat: &str) -> Option<SeatUse> {
+        self.rollout.as_ref()?.seats.get(seat).copied()
+    }
+}
+
+impl ClusterState {
+    /// The seats for the next instance of `app`, which is the current or the healthy version. `None`: all.
+    pub fn seats_for(&self, app: &App) -> Option<Seats> {
+        let record = self.apps.get(&app.id)?;
+        let rollout = record.rollout.as_deref().filter(|rollout| !rollout.seats.is_empty())?;
+        let kind = app.seat_kind()?;
+        let rule = match (record.held(), app.version == record.app.version) {
+            (Some(_), _) if !app.has_data() => return None,
+            (Some(_), false) => Rule::Except(SeatUse::Updated),
+            // Otherwise an old instance would be left with a seat that it cannot have.
+            (Some(held), true) => {
+                (held.old > 0 && self.vacant_count(record, SeatUse::Updated) > 0).then_some(Rule::Only(SeatUse::Updated))?
+            }
+            (None, false) => Rule::Only(SeatUse::Lost),
+            (None, true) => {
+                let is_on_trial = record.failures.count > 0
+                    || rollout.seats.values().any(|used| *used == SeatUse::Updated)
+                    || self.prefetches_of(&app.id).next().is_some();
+                // The new version may be the repair, and may need a quorum to come up.
+                let old_works = rollout.old_failures <= app.instances.saturating_add(OLD_FAILURES_MAX);
+                (is_on_trial && old_works && self.definition_of_lost(&app.id).is_some())
+                    .then_some(Rule::Except(SeatUse::Lost))?
+            }
+        };
+        Some(Seats { kind, uses: rollout.seats.clone(), rule })
+    }
+
+    /// Number of wanted seats whose old instance is lost.
+    pub(crate) fn lost_seats(&self, record: &AppRecord) -> u32 {
+        self.vacant_count(record, SeatUse::Lost)
+    }
+
+    /// Whether the missing instances of the healthy version all wait for their nodes, or for the end of a hold.
+    pub(in crate::state) fn are_old_seats_closed(&self, record: &AppRecord) -> bool {
+        let Some(healthy) = record.healthy_version() else { return false };
+        let (vacant, seats) = (self.vacant_seats(record, healthy), self.seats_for(healthy));
+        let takes_it = |agent: &Agent| if record.app.every_node { agent.is_up() } else { agent.is_schedulable() };
+        let is_open = |(seat, node): &(String, Option<&AgentId>)| {
+            seats.as_ref().is_none_or(|seats| seats.allows(seat))
+                && node.is_none_or(|id| self.agents.get(id).is_some_and(takes_it))
+        };
+        !vacant.is_empty() && !vacant.iter().any(is_open)
+    }
+
+    /// Must be called when a task is launched, and when it has terminated.
+    pub(in crate::state) fn record_seat(&mut self, task: &Task) {
+        let Some(record) = task.spec.instance_of().and_then(|id| self.apps.get(id)) else { return };
+        let Some(healthy) = record.fallback().filter(|healthy| healthy.has_seats()) else { return };
+        let seat = seat_of(&task.spec, &task.agent);
+        let before = record.use_of(&seat);
+        let is_lost = task.state.is_terminal() && task.kill.as_ref().is_none_or(|kill| kill.is_for_drain || kill.is_for_health);
+        let used = match before == Some(SeatUse::Updated) || task.app_version() > Some(healthy.version) {
+            // A rollback may have released the seat while its instance was stopping.
+            true if task.state.is_terminal() => return,
+            true => Some(SeatUse::Updated),
+            false => is_lost.then_some(SeatUse::Lost),
+        };
+        if used != before
+            && let Some(rollout) = self.apps.get_mut(task.spec.workload.name()).and_then(|record| record.rollout.as_mut())
+        {
+            match used {
+                Some(used) => rollout.seats.insert(seat, used),
+                None => rollout.seats.remove(&seat),
+            };
+        }
+    }
+
+    fn vacant_count(&self, record: &AppRecord, used: SeatUse) -> u32 {
+        if record.rollout.as_ref().is_none_or(|rollout| !rollout.seats.values().contains(&used)) {
+            return 0;
+        }
+        self.vacant_seats(record, &record.app).iter().map(|(seat, _)| u32::from(record.use_of(seat) == Some(used))).sum()
+    }
+
+    /// The wanted seats of a version in which no instance stays, each with its node if it has one.
+    fn vacant_seats<'a>(&'a self, record: &'a AppRecord, app: &App) -> Vec<(String, Option<&'a AgentId>)> {
+        let owner = VolumeOwner::App(app.id.clone());
+        let stays = |task: &Task| task.kill.is_none() && !self.is_leaving(task);
+        let node_of = |number| self.volume_site(&owner, &app.options.volumes, number, &|_| false).agent();
+        let nodes = if app.has_own_volumes() {
+            let vacant = (0..record.app.instances).filter(|number| !self.task_of_instance(&owner, *number).is_some_and(stays));
+            return vacant.map(|number| (number.to_string(), node_of(number))).collect_vec();
+        } else if app.every_node {
+            self.open_nodes(&app.id).map(|agent| &agent.info.id).filter(|id| self.is_node_of(&app.id, id)).collect_vec()
+        } else if app.is_exclusive() {
+            record.data_nodes.iter().filter(|id| self.agents.contains_key(*id)).collect_vec()
+        } else {
+            Vec::from_iter(node_of(0))
+        };
+        let vacant = nodes.into_iter().filter(|id| !self.instances_on(id, &app.id).iter().any(|it| stays(it.task())));
+        vacant.map(|id| (id.to_string(), Some(id))).collect_vec()
+    }
+}
+
+fn seat_of(spec: &TaskSpec, agent: &AgentId) -> String {
+    spec.instance_number().map_or_else(|| agent.to_string(), |number| number.to_string())
+}

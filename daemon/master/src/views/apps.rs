@@ -1,0 +1,65 @@
+//! `GET /apps` and `GET /apps/ID`: one app has its instances and its deployment, too.
+
+use super::app_states::{AppRow, AppStates};
+use super::routing_errors::routing_errors;
+use super::{progress, tasks, warnings};
+use crate::clock;
+use crate::http::api::Api;
+use crate::http::listing::ListQuery;
+use crate::http::problem::ProblemResponse;
+use drover_api::drover::{ApiVersion, AppDetail, AppItem, Apps, ValidationError};
+use drover_core::model::ids::{AppId, GroupId};
+use drover_core::model::tasks::task::Task;
+use itertools::Itertools;
+
+/// Maximum number of instances in the response for one app.
+const TASKS_MAX: usize = 100;
+
+pub(crate) fn apps(api: &Api, parameters: &[(String, String)]) -> Result<Apps, ProblemResponse> {
+    let query = ListQuery::read::<AppRow<'_>>(parameters)?;
+    let group = parameters.iter().find(|(name, _)| name == "group").map(|(_, path)| GroupId::parse(path)).transpose();
+    let group = group.map_err(|error| {
+        ProblemResponse::invalid(vec![ValidationError { path: "/query/group".to_owned(), message: error.to_string() }])
+    })?;
+    let queue = api.launch_queue.borrow().clone();
+    let usage = api.agents.usage();
+    Ok(api.read(|state| {
+        let states = AppStates::new(state, &queue, clock::now());
+        let mut rows = states.all(&mut api.task_index.lock());
+        rows.retain(|row| group.as_ref().is_none_or(|group| group.contains(&row.record.app.id)));
+        let (selected, counts) = query.select(rows);
+        let item = |row: &AppRow<'_>| {
+            let usage = usage.of_tasks(state.tasks_of_app(&row.record.app.id));
+            AppItem { usage, ..states.to_api(row) }
+        };
+        Apps { api_version: ApiVersion, apps: selected.iter().map(item).collect_vec(), counts }
+    }))
+}
+
+pub(crate) fn app(api: &Api, path: &str) -> Result<AppDetail, ProblemResponse> {
+    let missing = || ProblemResponse::not_found(format!("app {path}")).remedy("drover apps list");
+    let id = AppId::parse(path).map_err(|_| missing())?;
+    let queue = api.launch_queue.borrow().clone();
+    let usage = api.agents.usage();
+    let edges = api.agents.edges();
+    let detail = api.read(|state| {
+        let states = AppStates::new(state, &queue, clock::now());
+        let row = states.one(state.apps.get(&id)?);
+        let edges = edges.reports().map(|(edge, applied, _)| (edge, applied)).collect_vec();
+        let routing_errors = routing_errors(state, &row.record.app, &edges);
+        let (instances, _) = ListQuery::worst(TASKS_MAX).select(state.tasks_of_app(&id).collect::<Vec<&Task>>());
+        Some(AppDetail {
+            api_version: ApiVersion,
+            app: AppItem { usage: usage.of_tasks(state.tasks_of_app(&id)), ..states.to_api(&row) },
+            warnings: warnings::app_warning(&states, &row)
+                .into_iter()
+                .chain(warnings::routing_warning(&id, &routing_errors))
+                .collect_vec(),
+            rollout_status: drover_api::drover::RolloutStatus::of(row.record),
+            one_offs: row.record.one_offs.iter().map(Into::into).collect_vec(),
+            rollout: progress::rollout(&states, &row, api.config.limits.restart_pause),
+            tasks: tasks::tasks_with_usage(state, instances, states.now, &usage),
+        })
+    });
+    detail.ok_or_else(missing)
+}

@@ -1,0 +1,146 @@
+//! A repository, as one node reaches it.
+
+use super::Vault;
+use super::listing::Listing;
+use super::operation::Operation;
+use crate::agents::Agents;
+use crate::agents::transfers::TransferError;
+use drover_api::agent::{BackupOrder, NodeBackup, TransferProgress};
+use drover_api::restic::errors::is_missing;
+use drover_api::restic::{self, Repository};
+use drover_core::model::cluster::ability::Ability;
+use drover_core::model::cluster::agent::{Agent, AgentInfo};
+use drover_core::model::volumes::backup::BackupSubject;
+use drover_transport::client::{Body, empty};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// Size limit of a list of snapshots. One takes about 700 bytes.
+const LIST_BYTES_MAX: usize = 32 << 20;
+
+/// Each error is a sentence.
+#[derive(Clone)]
+pub(crate) struct Remote {
+    agents: Arc<Agents>,
+    node: Arc<AgentInfo>,
+    repository: Repository,
+    obstacle: watch::Sender<Option<String>>,
+}
+
+impl Remote {
+    pub(crate) fn new(agents: &Arc<Agents>, node: &Agent, repository: Repository) -> Result<Self, String> {
+        if !node.info.can(Ability::Backups) {
+            return Err(format!("node {} lacks {}", node.info.host, Ability::Backups));
+        }
+        Ok(Self { agents: Arc::clone(agents), node: Arc::clone(&node.info), repository, obstacle: watch::Sender::default() })
+    }
+
+    /// The operation shows when the destination holds up an order.
+    pub(crate) fn serving(self, operation: &Operation) -> Self {
+        Self { obstacle: operation.obstacle.clone(), ..self }
+    }
+
+    /// Another repository from the same node.
+    pub(crate) fn beside(&self, repository: Repository) -> Self {
+        Self { repository, ..self.clone() }
+    }
+
+    /// Gives an order that has no streams.
+    pub(crate) async fn order(&self, order: BackupOrder) -> Result<(), String> {
+        self.stream(order, empty(), &watch::Sender::default(), |_| Ok(())).await.map(drop)
+    }
+
+    /// Removes stale locks. Returns `false` if the destination says that it has no such repository.
+    pub(crate) async fn unlock(&self, may_be_empty: bool) -> Result<bool, String> {
+        let opened = async {
+            // An agent of 0.2.0 runs `init` after any failure, so it first has to read the repository.
+            if !self.node.can(Ability::SafeRepositories) && self.repository.access.directory().is_none() {
+                self.order(BackupOrder::Test { writes: false }).await?;
+            }
+            self.order(BackupOrder::Open { may_be_empty, must_exist: true }).await
+        };
+        match opened.await {
+            Err(why) if is_missing(&why) => Ok(false),
+            result => result.map(|()| true),
+        }
+    }
+
+    /// Removes stale locks, or creates the repository if it is proved missing.
+    pub(super) async fn open_or_create(&self, vault: &Vault) -> Result<(), String> {
+        if self.unlock(false).await? {
+            return Ok(());
+        }
+        self.test_reads(vault).await.map_err(|error| error.to_string())?;
+        self.order(BackupOrder::Open { may_be_empty: false, must_exist: false }).await
+    }
+
+    /// Reads a repository of the masters, of which a destination has one from its set-up. Only then is another one missing when the
+    /// destination says so: a proxy without its server, or a mount point without its disk, says that of all.
+    pub(super) async fn test_reads(&self, vault: &Vault) -> Result<(), TransferError> {
+        let former = vault.former.iter().rev().filter_map(|key| vault.with_former(key.id()));
+        for vault in [vault.clone()].into_iter().chain(former) {
+            let masters = self.beside(vault.repository_of(&BackupSubject::Masters));
+            match masters.run(BackupOrder::Test { writes: false }, empty(), &watch::Sender::default(), |_| Ok(())).await {
+                Err(TransferError::Failed(why)) if is_missing(&why) => {}
+                result => return result.map(drop),
+            }
+        }
+        Err(TransferError::Failed(format!(
+            "on node {}, the destination shows no repository of the masters. Check its server or its mount; only if it has been emptied, run \
+             `drover backups init` again",
+            self.node.host
+        )))
+    }
+
+    /// As [`Self::list`], for a destination that may be gone.
+    pub(crate) async fn open_and_list(&self) -> Result<Listing, String> {
+        self.order(BackupOrder::Test { writes: false }).await?;
+        self.list().await
+    }
+
+    /// The same, and a repository that is proved missing has no backups.
+    pub(crate) async fn list_if_any(&self, vault: &Vault) -> Result<Listing, String> {
+        match self.open_and_list().await {
+            Err(why) if is_missing(&why) => {
+                self.test_reads(vault).await.map(|()| Listing::default()).map_err(|error| error.to_string())
+            }
+            result => result,
+        }
+    }
+
+    pub(crate) async fn list(&self) -> Result<Listing, String> {
+        let mut json = Vec::new();
+        let collect = |bytes: &[u8]| {
+            json.extend_from_slice(bytes);
+            if json.len() <= LIST_BYTES_MAX {
+                Ok(())
+            } else {
+                Err(format!("its list of snapshots exceeds {} MiB", LIST_BYTES_MAX >> 20))
+            }
+        };
+        let warning = self.stream(BackupOrder::List, empty(), &watch::Sender::default(), collect).await?;
+        Ok(Listing { backups: restic::backups(&json)?, warning, foreign_at: None })
+    }
+
+    /// `output` gets what the node sends. Returns what it has done for a consistent state.
+    pub(super) async fn stream(
+        &self,
+        order: BackupOrder,
+        input: Body,
+        progress: &watch::Sender<TransferProgress>,
+        output: impl FnMut(&[u8]) -> Result<(), String>,
+    ) -> Result<Option<String>, String> {
+        self.run(order, input, progress, output).await.map_err(|error| error.to_string())
+    }
+
+    async fn run(
+        &self,
+        order: BackupOrder,
+        input: Body,
+        progress: &watch::Sender<TransferProgress>,
+        output: impl FnMut(&[u8]) -> Result<(), String>,
+    ) -> Result<Option<String>, TransferError> {
+        let backup = NodeBackup { repository: self.repository.clone(), order };
+        self.agents.run_backup(&self.node, backup, input, (progress, &self.obstacle), output).await
+    }
+}

@@ -1,0 +1,202 @@
+//! The orders with which a node makes and checks a backup. Each error is a sentence.
+
+use super::listing::{Listing, new_id, set_generations, snapshots_of, to_forget};
+use super::operation::Operation;
+use super::remote::Remote;
+use super::{Backups, Vault, node_of};
+use crate::clock;
+use drover_api::agent::{BackupOrder, BackupSource, BackupTarget};
+use drover_api::restic::{MASTERS_REPOSITORY, Snapshot};
+use drover_core::decide::backups::Work;
+use drover_core::model::tasks::task::TaskState;
+use drover_core::model::volumes::backup::{BackupChange, BackupFailure, BackupRecord, BackupSubject, MAX_FREEZE_DEFAULT};
+use drover_core::state::ClusterState;
+use drover_pki::recovery::Opener;
+use drover_transport::client::empty;
+use futures_util::TryFutureExt;
+use itertools::Itertools;
+use tokio::sync::watch;
+use tracing::warn;
+
+/// What a failed backup has uploaded is removed immediately if it is larger. Otherwise each attempt would fill the destination further.
+const LEFTOVER_BYTES_MAX: u64 = 64 << 20;
+
+/// Longest reason in the state.
+const REASON_CHARS_MAX: usize = 1000;
+
+impl Backups {
+    /// Records the result too.
+    pub(super) async fn back_up_or_check(&self, work: Work, operation: &Operation) -> Result<(), String> {
+        let ((_, state), subject) = (self.consensus.copy(), &operation.subject);
+        let mut record = state.backups.record_of(subject).cloned().unwrap_or_else(|| BackupRecord::new(subject.clone()));
+        let result = async {
+            let (vault, node) = (self.vault(&state)?, node_of(&state, subject)?);
+            let remote = Remote::new(&self.agents, node, vault.repository_of(subject))?.serving(operation);
+            operation.start_on(&node.info.host);
+            match work {
+                Work::Backup => self.back_up(&state, &vault, &remote, operation, &mut record).await,
+                Work::Check => check(&state, &vault, &remote, operation, &mut record).await,
+            }
+        };
+        let result = result.await.map_err(|why| why.chars().take(REASON_CHARS_MAX).collect::<String>());
+        // An operator has caused that, so it is no problem. What was due still is.
+        let cause = |now: &ClusterState| changed_policy(&state, now, subject).or_else(|| changed_volume(&state, now, subject));
+        if let Some(why) = result.as_ref().err().and_then(|_| self.consensus.read(cause)) {
+            return Err(why);
+        }
+        let failure = if work == Work::Backup { &mut record.failure } else { &mut record.check_failure };
+        *failure = result.clone().err().map(|why| BackupFailure::after(failure.as_ref(), clock::now(), why));
+        self.record(&state, record).await;
+        result
+    }
+
+    async fn back_up(
+        &self,
+        state: &ClusterState,
+        vault: &Vault,
+        remote: &Remote,
+        operation: &Operation,
+        record: &mut BackupRecord,
+    ) -> Result<(), String> {
+        let (subject, progress) = (&operation.subject, watch::Sender::default());
+        remote.open_or_create(vault).await?;
+        operation.count(&progress);
+        let (now, source) = (clock::now(), source_of(state, subject));
+        let has_command = matches!(source, BackupSource::Command { .. });
+        let id = new_id(state, &operation.id);
+        // Before the snapshot of the masters, which then has at least these changes.
+        let (changed_at, up_to) = self.consensus.read(|state| (state.last_change(), state.backups.changed_at));
+        let order = BackupOrder::Save { id: id.clone(), now, changed_at, source };
+        let saved = match subject {
+            BackupSubject::Masters => {
+                let (archive, sealing) = self.archive_of_masters(&vault.key).await?;
+                tokio::try_join!(sealing, remote.stream(order, archive, &progress, |_| Ok(()))).map(|((), saved)| saved)
+            }
+            // A `cmd` that hangs ends when a user corrects it.
+            BackupSubject::Instance { .. } => tokio::select! {
+                saved = remote.stream(order, empty(), &progress, |_| Ok(())) => saved,
+                why = self.transfers.wait_for(|now| changed_policy(state, now, subject)) => Err(why),
+            },
+        };
+        // A destination that has refused the last removal would only get more by another.
+        let has_leftovers = saved.is_err() && progress.borrow().bytes > LEFTOVER_BYTES_MAX && record.prune_error.is_none();
+        if has_leftovers && let Ok(Listing { mut backups, warning: None, .. }) = remote.open_and_list().await {
+            let snapshots = snapshots_of(backups.iter().filter(|backup| backup.id == id && backup.is_useless()));
+            record.prune_error = self.remove((state, subject), remote, &snapshots, &mut backups).await.and_then(Result::err);
+        }
+        let consistency = saved?.or_else(|| has_command.then(|| "cmd has written the archive".to_owned()));
+        let listing = remote.list().await?.without_foreign(state);
+        record.warning = record.saved_at.and_then(|before| listing.interference(before, &id));
+        record.checked_at = record.checked_at.filter(|_| record.warning.is_none());
+        let Listing { mut backups, warning, .. } = listing;
+        let made = backups.iter().find(|backup| backup.id == id).and_then(|backup| backup.generation);
+        let made = made.ok_or("the destination does not list the backup that it has accepted")?;
+        operation.set_backup(made, with_unsaved_paths(state, subject, consistency));
+        if *subject == BackupSubject::Masters
+            && record.generations.is_empty()
+            && let Some(former) = record.earlier.first().and_then(|(id, _)| vault.with_former(id))
+        {
+            let former = remote.beside(former.repository_of(subject));
+            // The test has a short time limit.
+            let retired = former.order(BackupOrder::Test { writes: false }).and_then(|()| former.order(BackupOrder::Retire));
+            if let Err(why) = retired.await {
+                warn!("cannot mark the backups with the former recovery key as outdated, ignoring: {why}");
+            }
+        }
+        // A new backup shares the data of older ones, also if that is damaged.
+        let doubt = warning.or_else(|| record.check_failure.is_some().then(|| "the last check has failed".to_owned()));
+        (record.saved_at, record.failure, record.prune_error) = (Some(made.at), None, doubt);
+        record.saved_up_to = up_to.filter(|_| *subject == BackupSubject::Masters);
+
+        // Also those for placement, which the backups of 0.2.0 have.
+        let volumes = subject.owner().into_iter().flat_map(|owner| state.volumes_of(owner));
+        let hosts = volumes
+            .filter(|volume| !volume.is_new && state.is_volume_named(volume))
+            .map(|volume| volume.id.stem())
+            .chain([MASTERS_REPOSITORY])
+            .collect_vec();
+        let snapshots = to_forget(subject, &backups, made, &hosts, state.backup_policy(subject).keep);
+        if !snapshots.is_empty() && record.prune_error.is_none() {
+            // Even if the leader is lost now, the backup counts, and none is listed that is gone.
+            backups.retain(|backup| !backup.snapshots().any(|snapshot| snapshots.contains(&snapshot.id)));
+            set_generations(record, &backups);
+            self.record(state, record.clone()).await;
+            record.prune_error = self.remove((state, subject), remote, &snapshots, &mut backups).await.and_then(Result::err);
+        }
+        set_generations(record, &backups);
+        Ok(())
+    }
+
+    /// `state`: the one with the destination that the record is about.
+    pub(super) async fn record(&self, state: &ClusterState, record: BackupRecord) {
+        let Some(since) = state.backups.destination.as_ref().map(|destination| destination.since) else { return };
+        self.propose(BackupChange::Record { record, since }).await;
+    }
+}
+
+async fn check(
+    state: &ClusterState,
+    vault: &Vault,
+    remote: &Remote,
+    operation: &Operation,
+    record: &mut BackupRecord,
+) -> Result<(), String> {
+    let listing = remote.open_and_list().await?.without_foreign(state);
+    listing.warning.clone().map_or(Ok(()), Err)?;
+    set_generations(record, &listing.backups);
+    let (backup, generation) = listing.newest(None).ok_or("the destination has no backup of it")?;
+    operation.set_backup(generation, with_unsaved_paths(state, &operation.subject, None));
+    for archive in &backup.archives {
+        let progress = watch::Sender::default();
+        operation.count(&progress);
+        if operation.subject != BackupSubject::Masters {
+            let beside = *state.volumes_to_back_up(&operation.subject).first().ok_or("it has no volume")?;
+            let target = BackupTarget::Scratch { beside: beside.id.clone(), is_privileged: !backup.is_of_command };
+            remote.stream(read(archive, target), empty(), &progress, |_| Ok(())).await?;
+        } else {
+            let mut opener = Opener::new(&vault.key);
+            let open = |bytes: &[u8]| opener.push(bytes).map(drop).map_err(|error| error.to_string());
+            remote.stream(read(archive, BackupTarget::Leader), empty(), &progress, open).await?;
+            opener.finish().map_err(|error| error.to_string())?;
+        }
+    }
+    record.checked_at = Some(clock::now());
+    Ok(())
+}
+
+/// Adds what the backups of a subject lack to a message.
+fn with_unsaved_paths(state: &ClusterState, subject: &BackupSubject, message: Option<String>) -> Option<String> {
+    let paths = subject.owner().map(|owner| state.unsaved_paths(owner)).unwrap_or_default();
+    let unsaved = paths.iter().map(|path| format!("{path} is a path of the node, and not backed up"));
+    Some(message.into_iter().chain(unsaved).join("; ")).filter(|message| !message.is_empty())
+}
+
+fn changed_policy(before: &ClusterState, now: &ClusterState, subject: &BackupSubject) -> Option<String> {
+    let (before, now) = (before.backup_policy(subject), now.backup_policy(subject));
+    (before.is_off != now.is_off || before.command != now.command).then(|| "its `backup` has been changed".to_owned())
+}
+
+fn changed_volume(before: &ClusterState, now: &ClusterState, subject: &BackupSubject) -> Option<String> {
+    before.volumes_to_back_up(subject).into_iter().find_map(|volume| match now.volumes.get(&volume.id) {
+        Some(same) => same.phase.transfer().map(|_| format!("{volume} {}", same.phase)),
+        None => Some(format!("{volume} has been moved, replaced or deleted")),
+    })
+}
+
+fn source_of(state: &ClusterState, subject: &BackupSubject) -> BackupSource {
+    let BackupSubject::Instance { owner, instance } = subject else { return BackupSource::Leader };
+    let policy = state.backup_policy(subject);
+    let volumes =
+        state.volumes_to_back_up(subject).into_iter().map(|volume| (volume.id.clone(), volume.name.clone())).collect_vec();
+    let task = state.task_of_instance(owner, *instance).filter(|task| task.state == TaskState::Running);
+    match (&policy.command, task, &volumes[..]) {
+        (Some(line), Some(task), [volume]) => {
+            BackupSource::Command { volume: volume.clone(), task: task.id.clone(), line: line.clone() }
+        }
+        _ => BackupSource::Volumes { volumes, max_freeze: policy.max_freeze.unwrap_or(MAX_FREEZE_DEFAULT) },
+    }
+}
+
+pub(super) fn read(archive: &Snapshot, target: BackupTarget) -> BackupOrder {
+    BackupOrder::Read { snapshot: archive.id.clone(), file: archive.file().to_owned(), target }
+}

@@ -1,0 +1,326 @@
+//! Carries out the moves and deletions of volumes while this master leads. The replicated state has the phases
+//! ([`drover_core::model::volumes::volume_transfer`]), so a new leader continues where its predecessor has stopped. Every step can be repeated.
+//!
+//! An import is carried out by the handler that has its archive. This module only aborts one that has no handler any more.
+
+use crate::agents::Agents;
+use crate::agents::transfers::{Place, TransferError};
+use crate::clock;
+use crate::work::leading::{lead_once, propose_until_decided};
+use drover_api::agent::TransferProgress;
+use drover_consensus::Consensus;
+use drover_core::decide::volume_moves::{is_worth_another_pass, obstacle, prefetches};
+use drover_core::model::apps::one_off::OneOffKind;
+use drover_core::model::cluster::agent::Agent;
+use drover_core::model::event::EventKind;
+use drover_core::model::frameworks::framework::Launch;
+use drover_core::model::ids::{TaskId, VolumeId};
+use drover_core::model::table::Table;
+use drover_core::model::tasks::resources::Allocation;
+use drover_core::model::tasks::task::{TaskSpec, TaskState};
+use drover_core::model::volumes::volume::Volume;
+use drover_core::model::volumes::volume_change::VolumeChange;
+use drover_core::model::volumes::volume_transfer::{Phase, Transfer};
+use drover_core::node::unit::VolumeRecord;
+use drover_core::state::{ClusterState, Command};
+use itertools::Itertools;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+use tokio::sync::{Semaphore, watch};
+use tokio_util::task::AbortOnDropHandle;
+use tracing::{info, warn};
+
+/// Number of moves that copy while their tasks run. They all pass through the leader. Those whose tasks are stopped never wait.
+const COPIES_MAX: usize = 4;
+
+/// Number of orders to delete a directory that are in progress at a time.
+const DELETIONS_MAX: usize = 16;
+
+/// A move is aborted when its connections have been interrupted this often.
+const INTERRUPTIONS_MAX: u32 = 60;
+
+/// Pause before a step is repeated.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// The longest pause between two orders to delete the same directory.
+const DELETION_PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// The shortest time between two looks at the state.
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The transfers of this master.
+pub(crate) struct VolumeTransfers {
+    consensus: Consensus,
+    agents: Arc<Agents>,
+    /// By the id of the new directory.
+    progress: Mutex<HashMap<VolumeId, watch::Receiver<TransferProgress>>>,
+    copies: Semaphore,
+    deletions: Semaphore,
+}
+
+/// What the leader has to do.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Work {
+    Move { transfer: String },
+    Abort { transfer: String, why: String },
+    Delete { directory: VolumeId },
+}
+
+impl VolumeTransfers {
+    pub(crate) fn new(consensus: Consensus, agents: Arc<Agents>) -> Self {
+        let (copies, deletions) = (Semaphore::new(COPIES_MAX), Semaphore::new(DELETIONS_MAX));
+        Self { consensus, agents, progress: Mutex::default(), copies, deletions }
+    }
+
+    /// Registers that this master writes a new directory, until the result is dropped.
+    pub(crate) fn track(&self, directory: VolumeId) -> watch::Sender<TransferProgress> {
+        let (sender, receiver) = watch::channel(TransferProgress::default());
+        let mut progress = self.lock();
+        progress.retain(|_, receiver| receiver.has_changed().is_ok());
+        progress.insert(directory, receiver);
+        sender
+    }
+
+    /// The progress of a new directory. `None` unless this master writes it.
+    pub(crate) fn progress_of(&self, directory: &VolumeId) -> Option<TransferProgress> {
+        self.lock().get(directory).filter(|receiver| receiver.has_changed().is_ok()).map(|receiver| *receiver.borrow())
+    }
+
+    /// Works whenever this master is the leader.
+    pub(crate) async fn run(self: Arc<Self>) {
+        while lead_once(&self.consensus, self.lead()).await {}
+    }
+
+    /// Waits until `find` returns something.
+    pub(crate) async fn wait_for<T>(&self, mut find: impl FnMut(&ClusterState) -> Option<T>) -> T {
+        let mut applied = self.consensus.applied();
+        loop {
+            applied.borrow_and_update();
+            if let Some(found) = self.consensus.read(&mut find) {
+                return found;
+            }
+            if applied.changed().await.is_err() {
+                // The master is stopping.
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// Proposes a step until it is applied. Returns `false` if it is rejected, because the state is no longer the one that it belongs to.
+    pub(crate) async fn propose(&self, change: VolumeChange) -> bool {
+        let command = || Command::ChangeVolumes { change: Box::new(change.clone()), at: clock::now() };
+        propose_until_decided(&self.consensus, RETRY_PAUSE, command).await
+    }
+
+    /// The same for a command that is planned on the state of each attempt.
+    pub(crate) async fn propose_planned(&self, plan: impl Fn(&ClusterState) -> Command) -> bool {
+        propose_until_decided(&self.consensus, RETRY_PAUSE, || plan(&self.consensus.copy().1)).await
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<VolumeId, watch::Receiver<TransferProgress>>> {
+        self.progress.lock().expect("nothing panics while it holds this")
+    }
+
+    /// Keeps a task running for each piece of work that follows from the state. Never returns.
+    async fn lead(self: &Arc<Self>) {
+        let mut applied = self.consensus.applied();
+        let (mut seen, mut in_transfer) = (Table::default(), BTreeSet::new());
+        let mut running: HashMap<Work, AbortOnDropHandle<()>> = HashMap::new();
+        loop {
+            applied.borrow_and_update();
+            let (_, state) = self.consensus.copy();
+            for (id, _, volume) in state.volumes.changes_since(&seen) {
+                match volume.and_then(|volume| volume.phase.transfer()) {
+                    Some(_) => in_transfer.insert(id.clone()),
+                    None => in_transfer.remove(id),
+                };
+            }
+            seen = state.volumes.clone();
+            let wanted = self.work(&state, &in_transfer);
+            drop(state);
+            running.retain(|work, task| wanted.contains(work) && !task.is_finished());
+            for work in wanted {
+                let start = || AbortOnDropHandle::new(tokio::spawn(Arc::clone(self).carry_out(work.clone())));
+                running.entry(work.clone()).or_insert_with(start);
+            }
+            tokio::time::sleep(LOOK_INTERVAL).await;
+            // The handler of an import can disappear without a command.
+            let timeout = if in_transfer.is_empty() && running.is_empty() { Duration::MAX } else { RETRY_PAUSE };
+            _ = tokio::time::timeout(timeout, applied.changed()).await;
+        }
+    }
+
+    fn work(&self, state: &ClusterState, in_transfer: &BTreeSet<VolumeId>) -> BTreeSet<Work> {
+        let of_transfer = |volume: &Volume| {
+            let transfer = volume.phase.transfer()?;
+            let is_import = matches!(volume.phase, Phase::Importing(_));
+            let has_no_handler = is_import && self.progress_of(&transfer.copy_of(&volume.id)).is_none();
+            let interrupted = has_no_handler.then(|| "the upload was interrupted, or the leader has changed".to_owned());
+            match obstacle(state, volume).or(interrupted) {
+                Some(why) => Some(Work::Abort { transfer: transfer.id.clone(), why }),
+                None => (!is_import).then(|| Work::Move { transfer: transfer.id.clone() }),
+            }
+        };
+        let deletable = state.discarded.values().filter(|volume| state.agents.get(&volume.agent).is_some_and(Agent::is_up));
+        let deletions = deletable.map(|volume| Work::Delete { directory: volume.id.clone() });
+        in_transfer.iter().filter_map(|id| of_transfer(state.volumes.get(id)?)).chain(deletions).collect()
+    }
+
+    async fn carry_out(self: Arc<Self>, work: Work) {
+        let change = match work {
+            Work::Move { transfer } => match self.copy(&transfer).await {
+                Ok(()) => VolumeChange::Switch { transfer },
+                Err(why) => VolumeChange::Abort { transfer, why },
+            },
+            Work::Abort { transfer, why } => VolumeChange::Abort { transfer, why },
+            Work::Delete { directory } => {
+                self.delete(&directory).await;
+                VolumeChange::ConfirmDeletion { volume: directory }
+            }
+        };
+        if !self.propose(change).await {
+            // If the work is still wanted, it starts again after this.
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Makes complete copies of the volumes of a move. The error is the reason to abort it.
+    async fn copy(&self, id: &str) -> Result<(), String> {
+        let volumes: Vec<Volume> = self.consensus.copy().1.volumes_in_transfer(id).cloned().collect_vec();
+        let Some((first, transfer)) = volumes.first().and_then(|first| Some((first, first.phase.transfer()?))) else {
+            return Err("it has no volumes".to_owned());
+        };
+        let progress = volumes.iter().map(|volume| self.track(transfer.copy_of(&volume.id))).collect_vec();
+        let mut pass = Pass { volumes: &volumes, transfer, progress: &progress, interruptions: 0 };
+        if first.phase.allows_tasks() {
+            let mut fetched = BTreeSet::new();
+            self.prefetch(&volumes, transfer, &mut fetched).await?;
+            let _permit = self.copies.acquire().await.expect("it is never closed");
+            let mut sent = Vec::new();
+            while is_worth_another_pass(&sent) {
+                sent.push(self.pass(&mut pass, false).await?);
+            }
+            // An app may have been deployed meanwhile.
+            self.prefetch(&volumes, transfer, &mut fetched).await?;
+            // A migration that is killed leaves half of its work, and is not started again.
+            let has_migration = |state: &ClusterState| {
+                let mut tasks = volumes.iter().flat_map(|volume| state.tasks_of_volume(&volume.id));
+                tasks.any(|task| task.spec.options.one_off == Some(OneOffKind::BeforeDeploy))
+            };
+            self.wait_for(|state| (!has_migration(state)).then_some(())).await;
+            // It is also rejected if an earlier attempt was applied.
+            self.propose(VolumeChange::StopTasks { transfer: id.to_owned() }).await;
+        }
+        let is_stopped = |state: &ClusterState, id: &VolumeId| {
+            state.volumes.get(id).is_some_and(|volume| {
+                let is_finishing = matches!(&volume.phase, Phase::Finishing(current) if current.id == transfer.id);
+                is_finishing && state.last_user_of(volume, false).is_none()
+            })
+        };
+        self.wait_for(|state| volumes.iter().all(|volume| is_stopped(state, &volume.id)).then_some(())).await;
+        self.pass(&mut pass, true).await.map(|_| ())
+    }
+
+    /// Lets the target of a move fetch what its instances need, except what is among the `fetched`.
+    async fn prefetch(&self, volumes: &[Volume], transfer: &Transfer, fetched: &mut BTreeSet<String>) -> Result<(), String> {
+        loop {
+            let next = |state: &ClusterState| {
+                let mut all = prefetches(state, volumes, &transfer.to).into_iter();
+                let next = all.find(|(_, spec)| !fetched.contains(&key_of(spec)));
+                // That of a former leader or of a rollout.
+                let is_busy = next.as_ref().is_some_and(|(app, _)| state.prefetch_on(&transfer.to, app).is_some());
+                (!is_busy).then(|| next.map(|(app, spec)| (TaskId::of_app(&app.id, &clock::new_id()), Arc::new(spec))))
+            };
+            let Some((task, spec)) = self.wait_for(next).await else { return Ok(()) };
+            let launch = Launch { task, agent: transfer.to.clone(), allocation: Allocation::default(), spec };
+            let mut events = self.consensus.events().subscribe();
+            let command = || Command::LaunchTask { launch: Box::new(launch.clone()), at: clock::now() };
+            let is_launched = propose_until_decided(&self.consensus, RETRY_PAUSE, command).await;
+            if !is_launched
+                && self.consensus.read(|state| state.tasks_of_agent(&transfer.to).any(|it| it.spec.prefetched().is_some()))
+            {
+                // Another move was faster.
+                tokio::time::sleep(RETRY_PAUSE).await;
+                continue;
+            }
+            fetched.insert(key_of(&launch.spec));
+            while is_launched && let Ok(entry) = events.next().await {
+                let terminated = entry.events.iter().find_map(|event| match &event.kind {
+                    EventKind::TaskChanged(task) if task.id == launch.task && task.state.is_terminal() => Some(task),
+                    _ => None,
+                });
+                match terminated {
+                    Some(task) if task.state == TaskState::Finished || task.kill.is_some() => break,
+                    Some(task) => return Err(format!("{} could not start there: {}", task.spec.workload.name(), task.message)),
+                    None => {}
+                }
+            }
+        }
+    }
+
+    /// Copies what has changed in all volumes of a move. Returns the number of bytes that were sent.
+    async fn pass(&self, pass: &mut Pass<'_>, is_last: bool) -> Result<u64, String> {
+        let mut sent = 0;
+        for (volume, progress) in pass.volumes.iter().zip(pass.progress) {
+            // No task has started with it, so it may have no directory. That cannot change after the tasks were stopped.
+            if self.consensus.read(|state| state.volumes.get(&volume.id).is_some_and(|volume| volume.is_new)) {
+                continue;
+            }
+            let (from, to) = (place_of(volume), place_of_copy(volume, pass.transfer));
+            sent += loop {
+                match self.agents.copy_volume(&from, &to, is_last, progress).await {
+                    Ok(copied) => break copied.bytes_sent,
+                    Err(TransferError::Interrupted(why)) if pass.interruptions < INTERRUPTIONS_MAX => {
+                        info!(%volume, "the move of {volume} is interrupted, and continues: {why}");
+                        pass.interruptions += 1;
+                        tokio::time::sleep(RETRY_PAUSE).await;
+                    }
+                    Err(error) => return Err(error.to_string()),
+                }
+            };
+        }
+        Ok(sent)
+    }
+
+    /// Orders the agent to delete a discarded directory, until it has.
+    async fn delete(&self, directory: &VolumeId) {
+        let mut pause = RETRY_PAUSE;
+        while let Some(volume) = self.consensus.read(|state| state.discarded.share(directory)) {
+            let permit = self.deletions.acquire().await.expect("it is never closed");
+            let Err(why) = self.agents.delete_volume(&volume.agent, directory).await else { return };
+            drop(permit);
+            if pause == DELETION_PAUSE_MAX {
+                warn!(%directory, "a directory of {volume} on {} is not deleted yet: {why}", volume.host);
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 3 / 2).min(DELETION_PAUSE_MAX);
+        }
+    }
+}
+
+/// What the passes of a move share.
+struct Pass<'a> {
+    volumes: &'a [Volume],
+    transfer: &'a Transfer,
+    /// For each of the volumes.
+    progress: &'a [watch::Sender<TransferProgress>],
+    interruptions: u32,
+}
+
+/// What tells the prefetches of a move apart.
+fn key_of(prefetch: &TaskSpec) -> String {
+    format!("{:?} {:?}", prefetch.workload, prefetch.prefetched())
+}
+
+/// Where a volume is.
+pub(crate) fn place_of(volume: &Volume) -> Place {
+    Place { agent: volume.agent.clone(), host: volume.host.clone(), volume: volume.id.clone(), record: None }
+}
+
+/// Where a transfer writes it.
+pub(crate) fn place_of_copy(volume: &Volume, transfer: &Transfer) -> Place {
+    let (id, group) = (transfer.copy_of(&volume.id), volume.owner.group().to_string());
+    let record = VolumeRecord { id: id.clone(), volume: volume.to_string(), group, size_bytes: volume.size, files: Vec::new() };
+    Place { agent: transfer.to.clone(), host: transfer.host.clone(), volume: id, record: Some(Box::new(record)) }
+}

@@ -1,0 +1,155 @@
+//! `droverd transfer`: one pass of a move, an export, an import, or the same for a backup, in a unit that the agent has started.
+//!
+//! Standard input and output are one socket for the bytes. Standard error is a socket for the reports, and the process exits when
+//! the agent closes that. The work is done by [`drover_volumes`], which can be killed at any time.
+
+use crate::volume::{beside, quota, write_record};
+use drover_agent::{STARTED_SUFFIX, TransferJob, TransferWork};
+use drover_api::agent::{TransferOrder, TransferProgress, TransferReport};
+use drover_api::exec::{Frame, PAYLOAD_BYTES_MAX};
+use drover_transport::batch::write_line;
+use drover_volumes::{Error, ImportRules, Numbers, Progress, Source, Stage};
+use std::io::{BufRead, BufReader, Write};
+use std::net::Shutdown;
+use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::{LazyLock, mpsc};
+use std::time::Duration;
+
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+
+static PROGRESS: LazyLock<Progress> = LazyLock::new(Progress::default);
+
+/// The arguments of `droverd transfer`.
+#[derive(Debug, Clone, clap::Args)]
+pub struct Options {
+    /// Only thaw and remove what an export has left.
+    #[arg(long)]
+    clean_up: bool,
+    /// What to do, in JSON.
+    #[arg(value_parser = |text: &str| serde_json::from_str::<TransferJob>(text))]
+    job: TransferJob,
+}
+
+/// Carries out one job, and reports its result to the agent.
+pub fn main(Options { clean_up, job }: Options) -> ExitCode {
+    let result =
+        if clean_up { job.scratch().map_or(Ok(()), |scratch| drover_volumes::clean_up_snapshot(&scratch)) } else { run(&job) };
+    result.map_or_else(
+        |error| {
+            // The agent may have closed the socket.
+            writeln!(std::io::stderr(), "error: {error}").ok();
+            ExitCode::FAILURE
+        },
+        |()| ExitCode::SUCCESS,
+    )
+}
+
+/// A transfer that fails is reported, and no error here.
+fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> std::io::Result<()> {
+    let mut stream = &UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned()?);
+    let agent = UnixStream::from(std::io::stderr().as_fd().try_clone_to_owned()?);
+    agent.set_read_timeout(Some(REPORT_INTERVAL))?;
+    let scratch = job.scratch().unwrap_or_default();
+    let watched = if matches!(work, TransferWork::Restore { .. }) { beside(directory, ".partial") } else { scratch.clone() };
+    let (to_export, replies) = mpsc::channel::<Vec<PathBuf>>();
+    std::thread::spawn(move || {
+        let (mut agent, mut line) = (BufReader::new(agent), Vec::new());
+        loop {
+            // The agent only replies to `Freezing`, with the present writers.
+            match agent.read_until(b'\n', &mut line) {
+                Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
+                Ok(_) if let Ok(writers) = serde_json::from_slice(&line) => {
+                    to_export.send(writers).ok();
+                    line.clear();
+                }
+                _ => break,
+            }
+            let numbers @ Numbers { steps, waits_for_disk, .. } = PROGRESS.numbers();
+            report(&TransferReport::Running { progress: shown(numbers), steps, waits_for_disk, obstacle: None });
+            // Tasks fill the disk too, and with reflinks each block that they overwrite counts twice.
+            if let Err(error) = drover_volumes::check_snapshot_room(&watched, 0)
+                && watched.is_dir()
+            {
+                report(&TransferReport::Failed { reason: error.to_string() });
+                break;
+            }
+        }
+        std::process::exit(0);
+    });
+    if matches!(work, TransferWork::Order(TransferOrder::Receive | TransferOrder::Import { .. }) | TransferWork::Restore { .. })
+    {
+        // The transfer reports a directory that cannot be made, and the first start sets a project that is missing.
+        quota::create_with_project(&beside(directory, ".partial")).ok();
+        record.iter().for_each(|record| write_record(directory, record));
+    }
+    let export = |further: &[PathBuf], output: &mut (dyn Write + Send), written: &dyn Fn()| {
+        let volumes = [std::slice::from_ref(directory), further].concat();
+        let is_shared = volumes.iter().any(|volume| beside(volume, STARTED_SUFFIX).exists());
+        let ask = || replies.recv().expect("its thread ends with the process");
+        let present_writers = is_shared.then_some(&ask as &dyn Fn() -> _);
+        let source = Source { volumes: &volumes, snapshot: &scratch, writers, present_writers, max_freeze: job.max_freeze() };
+        let announce = |stage| match stage {
+            Stage::Freezing => report(&TransferReport::Freezing),
+            Stage::Consistent(consistency) => report(&TransferReport::Exporting { consistency }),
+            Stage::Written => written(),
+        };
+        drover_volumes::export(&source, output, &announce, &PROGRESS)
+    };
+    let result = match *work {
+        TransferWork::Order(TransferOrder::Send { is_last }) => drover_volumes::send(directory, is_last, stream, &PROGRESS),
+        TransferWork::Order(TransferOrder::Receive) => drover_volumes::receive(directory, stream, &PROGRESS),
+        TransferWork::Order(TransferOrder::Export) => export(&[], &mut stream, &|| ()),
+        TransferWork::Order(TransferOrder::Import { size, is_privileged }) => {
+            drover_volumes::import(directory, ImportRules { size, is_privileged }, &mut stream, &PROGRESS)
+        }
+        // If the end of an archive cannot be sent, the agent does not count it.
+        TransferWork::Backup { ref further, .. } => {
+            export(further, &mut Framed(stream), &|| _ = { stream }.write_all(&Frame::Exit(0).encode()))
+        }
+        TransferWork::Restore { is_privileged } => {
+            drover_volumes::import(directory, ImportRules { size: None, is_privileged }, &mut stream, &PROGRESS)
+        }
+        TransferWork::Verify => drover_volumes::verify(directory, &mut stream, &PROGRESS),
+        TransferWork::Check { is_privileged } => {
+            // A power failure may have left the last one.
+            drover_volumes::clean_up_snapshot(&scratch)?;
+            drover_volumes::import(&scratch.join("check"), ImportRules { size: None, is_privileged }, &mut stream, &PROGRESS)
+        }
+    };
+    report(&match result {
+        Ok(()) => TransferReport::Done { progress: shown(PROGRESS.numbers()) },
+        Err(Error::Interrupted(reason)) => TransferReport::Interrupted { reason },
+        Err(Error::Failed(reason)) => TransferReport::Failed { reason },
+    });
+    // Otherwise the stream would only end with the unit.
+    stream.shutdown(Shutdown::Both).ok();
+    Ok(())
+}
+
+/// Writes bytes as frames.
+struct Framed<'a>(&'a UnixStream);
+
+impl Write for Framed<'_> {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        let piece = &bytes[..bytes.len().min(PAYLOAD_BYTES_MAX)];
+        self.0.write_all(&Frame::Stdout(piece.to_vec().into()).encode()).map(|()| piece.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+fn shown(Numbers { files, bytes, bytes_total, bytes_written, .. }: Numbers) -> TransferProgress {
+    TransferProgress { files, bytes, bytes_total, bytes_sent: bytes_written }
+}
+
+fn report(report: &TransferReport) {
+    let mut line = Vec::new();
+    write_line(report, &mut line);
+    // After an error, the other thread finds the socket closed.
+    std::io::stderr().write_all(&line).ok();
+}
