@@ -11,6 +11,8 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 PAGE = ROOT / "docs/reference/fields.md"
 TABLE = re.compile(r"(<!-- fields: (\S+) -->\n).*?(<!-- end -->)", re.DOTALL)
+# The sentence of a description that goes into the column of defaults.
+DEFAULT = re.compile(r" ?Default: (.*?)\.(?= [A-Z]|$)")
 
 Schema = dict[str, Any]
 
@@ -35,12 +37,15 @@ def select(path: str, schemas: dict[str, Schema]) -> dict[str, Schema]:
 
 def row(name: str, field: Schema) -> str:
     # Descriptions are plain text.
-    parts = [re.sub(r"[\\|*<$]", r"\\\g<0>", field["description"])]
+    description = re.sub(r"[\\|*<$]", r"\\\g<0>", field["description"])
+    default = DEFAULT.search(description)
+    sentences = [DEFAULT.sub("", description).strip()]
     if "enum" in field:
-        parts.insert(0, ", ".join(f"`{value}`" for value in field["enum"]) + ".")
+        *values, last = (f"`{value}`" for value in field["enum"])
+        sentences.append(f"The value is {', '.join(values)} or {last}.")
     if field["is_required"]:
-        parts.insert(0, "**Required.**")
-    return f"| `{name}` | {' '.join(parts)} |\n"
+        sentences.insert(0, "**Required.**")
+    return f"| `{name}` | {' '.join(filter(None, sentences))} | {default[1] if default else ''} |\n"
 
 
 def with_current_tables(page: str) -> str:
@@ -48,7 +53,7 @@ def with_current_tables(page: str) -> str:
 
     def table(found: re.Match[str]) -> str:
         rows = "".join(row(name, field) for name, field in sorted(select(found[2], schemas).items()))
-        return f"{found[1]}| Field | Meaning |\n|---|---|\n{rows}{found[3]}"
+        return f"{found[1]}| Field | Meaning | Default |\n|---|---|---|\n{rows}{found[3]}"
 
     return TABLE.sub(table, page)
 
