@@ -10,7 +10,7 @@ ROOT = Path(__file__).resolve().parents[1]
 
 # In these crates a module may define the types that its children share, and re-export their items. There, a file only depends on the files that
 # define the names which it uses.
-SHARE_TYPES_WITH_CHILDREN = {"agent", "api", "core", "images", "pki", "sim", "systemd", "telemetry"}
+SHARE_TYPES_WITH_CHILDREN = {"agent", "api", "core", "images", "mesos", "pki", "sim", "systemd", "telemetry"}
 
 # The folders of `core`, each with the others that it may import.
 CORE_FOLDERS = {
