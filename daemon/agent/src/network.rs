@@ -5,6 +5,9 @@
 //!  services, ledger ─▶ keeper ─▶ plan ─▶ droverd-network.service ─▶ status ─▶ keeper ─▶ tasks may start; key and problem, for the leader
 //!                        └─▶ droverd-resolver.socket, and each task's resolv.conf and hosts
 //! ```
+//!
+//! Invariant: a node's network follows only from its copy of the services and from its ledger. Nodes get no keys and no routes
+//! from each other. No packet passes through drover, and the resolver keeps running without the agent.
 
 mod config;
 mod daemons;

@@ -2,6 +2,10 @@
 //!
 //! A master starts with its last snapshot, which may be months old, or empty. Its own disk cannot say how much of the log it had applied:
 //! the committed index is not persisted, and a power cut can take entries that were applied. So it waits for the word of a leader.
+//!
+//! Invariant: a master that has started shows nothing of its state until it has caught up. Until then it checks no token and
+//! deletes no closure, and it serves other nodes nothing but Raft and the address of the leader. Only the response of a leader
+//! proves that something does not exist.
 
 use std::time::Duration;
 

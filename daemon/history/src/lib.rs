@@ -10,6 +10,9 @@
 //! which entries it covers. So a replay adds nothing twice, and a master can ask others for exactly the entries that it has missed.
 //!
 //! Nothing here makes consensus wait or fail. Whatever goes wrong becomes a gap in the coverage, which responses report.
+//!
+//! Invariant: no decision reads the history, and applying an entry never waits for it. A master syncs its history before it
+//! writes a snapshot, and fetches the records in its gaps from the other masters.
 
 mod changes;
 mod coverage;

@@ -48,7 +48,8 @@ impl Reader {
     pub fn piece(&self, request: &PieceRequest) -> Option<Piece> {
         self.read(|tables| {
             let Some(mut span) = tables.coverage.first_within(&request.gaps) else { return Ok(None) };
-            // The seeds before the span are all that is left of the entries before it.
+            // The piece includes the seeds at the start of the span: the runs that this master has copied from the state because it
+            // lacks the earlier entries. They are its only records of these entries.
             let seeds = Position(span.after, Position::FIRST_SEED);
             let first = request.resume.map_or(seeds, |last| seeds.max(Position(last.0, last.1.saturating_add(1))));
             let (first, last) = (first.encode(), Position(span.upto, u32::MAX).encode());

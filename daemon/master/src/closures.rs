@@ -8,6 +8,10 @@
 //! agent ─ lookup ─▶ leader, which fetches what it lacks from the others;  agent ─ archives ─▶ leader
 //! ```
 //! In the background, each master fetches what the state names and it lacks, and deletes what the state has not named for a while.
+//!
+//! Invariant: closures are a cache outside the replicated state, so a definition may name a path that the masters lack. Only
+//! administrators upload, and a push returns when a majority of the masters has persisted it. The node's Nix verifies each path,
+//! and only the node's configuration can waive signatures.
 
 mod cache;
 mod named;

@@ -6,6 +6,8 @@
 //! ```
 //! The command may restart the agent or the machine, so the agent keeps nothing in memory. It persists the id before it starts the unit, and
 //! never starts the unit for that id again.
+//!
+//! Invariant: only the node's configuration chooses the command, and the command starts at most once for each upgrade.
 
 use crate::prepare::programs;
 use drover_api::agent::NodeReply;

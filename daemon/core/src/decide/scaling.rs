@@ -69,10 +69,11 @@ pub(crate) enum Fate {
 pub(crate) enum Replacement {
     /// It has an older configuration.
     Outdated,
-    /// The same, but its replacement can only run on its node, and must fit there. Otherwise the app would be down until an operator
-    /// notices it.
+    /// It has an older configuration, and its replacement can only run on its node. The replacement must fit there before the kill.
+    /// Otherwise the app would be down until an operator notices it.
     InPlace,
-    /// The same in an app that allows none to be up, until a new instance runs. Its replacement must fit on any node.
+    /// It has an older configuration, its app allows all instances to be down, and the app has no new instance yet. So the old instances
+    /// are the only ones that serve, and this instance is only killed when its replacement fits on some node.
     Only,
     /// It leaves its node, and its replacement has been launched or it has never served.
     Moved,

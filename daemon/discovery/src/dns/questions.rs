@@ -17,13 +17,14 @@ const REMEMBERED_MAX: usize = 10 * Topic::ASKED_MAX;
 /// Sends a topic to the agent, and returns whether that has worked.
 pub type Ask = Box<dyn Fn(&Topic) -> bool + Send>;
 
-/// What a response is worth.
+/// Whether the node's copy of the services had everything that a response needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Knowledge {
+    /// The copy had everything.
     Complete,
-    /// The node may lack something for it, and no leader has replied.
+    /// The copy may lack a topic, and an earlier wait for the leader has timed out. So the response is sent without waiting.
     Incomplete,
-    /// A better one is expected.
+    /// The copy may lack a topic, and the leader has been asked for it. The response waits for the reply.
     Awaited,
 }
 

@@ -3,6 +3,8 @@
 //! The master of the client ends the WebSocket. If it does not lead, it forwards the request with the frames as both bodies. The leader
 //! reads the first frame, commits the record of the use, and joins the bodies with those of the agent's request. Each hop has a connection
 //! of its own and holds at most a window of flow control, so a slow reader slows only its own stream.
+//!
+//! Invariant: a stream into a task opens only after the record of that use is committed.
 
 use super::api::Api;
 use super::body;
@@ -207,8 +209,8 @@ async fn connect(api: &Api, caller: &Caller, task: TaskId, head: &Parts, input: 
 }
 
 pub(super) fn in_one_line(problem: Problem) -> String {
-    let parts = [Some(problem.error), problem.because, problem.remedy.map(|remedy| format!("try: {remedy}"))];
-    parts.into_iter().flatten().collect_vec().join("; ")
+    let error = [Some(problem.error), problem.because].into_iter().flatten().join("; ");
+    drover_api::exec::error_text(&error, problem.remedy.as_deref())
 }
 
 /// The leader's part. Nothing reaches the agent unless its record is committed.

@@ -2,6 +2,7 @@
 //!
 //! A part is an app, the tasks of a job or a role, the edges, a share of the other nodes, or the settings. A node has a part either
 //! whole or not at all. Its digest depends only on its content, so a new leader can tell which parts of a node are outdated.
+//! A node's copy also states for which topics it is complete, so the node can tell a missing name from a name that it was not sent.
 
 use super::topic::{Topic, dns_name, node_name};
 use super::{ServiceChange, ServiceNode, Services};

@@ -6,6 +6,9 @@
 //!    └──────────┴───────────────────────▲
 //! ```
 //! Its task id is fixed when it is queued, and only a queued one can be launched. So it runs at most once, whoever leads.
+//!
+//! Invariant: a one-off task starts at most once, and no instance of a version starts before the `beforeDeploy` of that version
+//! has succeeded.
 
 use crate::model::ids::TaskId;
 use crate::model::tasks::task::{Exit, Program, TaskState};

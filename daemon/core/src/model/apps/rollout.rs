@@ -13,7 +13,7 @@ use crate::model::table::Table;
 use crate::model::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// The start of the reason of an app that has only failed because it has waited for another one. Clients look for it.
+/// The start of the reason of an app that has only failed because it has waited for another one. Clients of 0.2.0 look for it.
 pub const NOT_UPDATED: &str = "not updated, because";
 
 /// The member `rollout` of a definition.
@@ -131,6 +131,9 @@ pub struct RolloutFailure {
     pub task: Option<TaskId>,
     /// The version whose definition was restored.
     pub restored: Option<Timestamp>,
+    /// Whether the app has only failed because it has waited for another app. Read it with [`Self::is_consequence`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_waited: bool,
 }
 
 /// A step of a rollout.
@@ -189,7 +192,8 @@ impl RolloutPhase {
 }
 
 impl Held {
-    /// With as many more as make up `instances` together with `new` new ones. They are old ones, if it has any.
+    /// The numbers after the app is scaled up to `instances`, of which `new` may run the new version. The additional instances get the old
+    /// version, because the new version has not proved itself. Only if the app keeps no old instance do they get the new version.
     pub(crate) fn grown(self, instances: u32, new: u32) -> Self {
         match self {
             Self { new: 0, old: 0 } => self,
@@ -198,7 +202,8 @@ impl Held {
         }
     }
 
-    /// Without the new ones that are neither canaries nor needed for `instances`. The number of the old ones stays for a later growth.
+    /// The numbers after the app is scaled down to `instances`. New instances only stay if they are canaries, or if the old instances are
+    /// too few. The number of old instances does not change, so that the app can grow to that number again.
     pub(crate) fn shrunk(self, instances: u32, canaries: u32) -> Self {
         match self.old {
             0 => self,
@@ -208,6 +213,12 @@ impl Held {
 }
 
 impl RolloutFailure {
+    /// Whether the app has only failed because it has waited for another app.
+    pub fn is_consequence(&self) -> bool {
+        // A failure that was recorded below cluster version 14 has only its sentence.
+        self.has_waited || self.reason.starts_with(NOT_UPDATED)
+    }
+
     /// The reason, and what has become of the app.
     pub fn summary(&self) -> String {
         match self.restored {

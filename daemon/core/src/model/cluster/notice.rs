@@ -6,7 +6,12 @@
 //!                                                          ├▶ Outbox ─▶ Batch ──┤                              ├▶ AcknowledgeNotices
 //! alarms::decide ─▶ SetAlarm; SetProblem ──────────────────┘                    └▶ a run of the notifier's job ┘
 //! ```
-//! A notice is replicated with its cause and stays until it is acknowledged, so a change of the leader can repeat it, but not lose it.
+//!
+//! Invariant: the command that causes a notice also records it. The notice stays in the outbox until its receiver has accepted
+//! it, or has accepted the report of its loss. So a new leader can repeat a message, but cannot lose it.
+//!
+//! For a problem that is measured, the masters only write its start and its end, and only if a notifier gets them. A missing report
+//! of a node ends no problem. Only administrators decide where masters connect, so only they define notifiers and pings.
 
 use crate::model::ids::{AgentId, AppId, JobName, NotifierName, RunId, TaskId};
 use crate::model::table::Table;

@@ -208,8 +208,10 @@ pub struct JobRecord {
     /// The number of consecutive failures for which `disableAfter` has disabled the job, while it is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disabled_after: Option<u64>,
-    /// The highest number in the id of a run for one of its nodes, of one whose number is after its own time, or of an early one that has
-    /// left `history`. These may be too many for that.
+    /// New runs get higher numbers in their ids than this, so that no id is used twice. Usually a run's number is its time, and `history`
+    /// shows whether that number is taken. This field has the highest number of the runs for which `history` may be too short: the runs
+    /// of a job with `everyNode`, a run whose number is later than its own time, and a run from the job's first hour that has left
+    /// `history`, whose time returns if the clock is set back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_run_number: Option<i64>,
     /// With `missed = "all"` and `overlap = "skip"`: the slots up to this time were due together, and run one after another.

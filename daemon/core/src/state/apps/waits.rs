@@ -2,6 +2,9 @@
 //! Only the end of that step releases them: a deployment that replaces theirs continues the wait, and otherwise their rollouts fail.
 //!
 //! New code waits in the same way for the `beforeDeploy` of a dependency that an earlier request has started.
+//!
+//! Invariant: only the event that a rollout waits for releases the rollout. If a deployment is cancelled and no other deployment
+//! continues it, `apply` fails the rollouts that have waited in it.
 
 use crate::model::apps::app::App;
 use crate::model::apps::deployment::Deployment;
@@ -62,8 +65,9 @@ impl ClusterState {
         for record in left {
             let Some(rollout) = record.rollout.as_deref().filter(|rollout| rollout.waits) else { continue };
             let (version, reason) = (record.app.version, format!("{NOT_UPDATED} its deployment was cancelled"));
+            let has_waited = self.has(Feature::FailureCauses);
             let failure =
-                RolloutFailure { version, deployment: Some(id.clone()), at: events.at, reason, task: None, restored: None };
+                RolloutFailure { version, deployment: Some(id.clone()), at: events.at, reason, task: None, restored: None, has_waited };
             let step = RolloutStep::FailRollout { failure: Box::new(failure), kept: rollout.kept };
             // It may have failed already.
             _ = self.change_rollout(&record.app.id, version, &step, events);
