@@ -17,7 +17,7 @@ use crate::prepare::transfers::{Running, TransferJob, TransferWork, Transfers, f
 use archives::Archives;
 use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, TransferProgress, TransferReport};
 use drover_api::exec::{Frame, Open};
-use drover_api::restic::errors::{is_missing, unread_snapshots};
+use drover_api::restic::errors::{Fault, unread_snapshots};
 use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, RETIRED, tag_of_change, tags_of_mark};
 use drover_core::model::ids::VolumeId;
 use drover_core::model::time::{Millis, Timestamp};
@@ -71,8 +71,9 @@ pub(crate) fn start(
         _ => Vec::new(),
     };
     transfers.serve(name, volumes, ledger, systemd, move |running| async move {
-        let Err(reason) = serve(&running, &backup, command).await;
-        TransferReport::Failed { reason }
+        let mut fault = Fault::Other;
+        let Err(reason) = serve(&running, &backup, command, &mut fault).await;
+        TransferReport::Failed { reason, fault: Some(fault) }
     });
 }
 
@@ -81,6 +82,7 @@ async fn serve(
     running: &Running,
     backup: &NodeBackup,
     command: Option<Result<exec::Unit, String>>,
+    fault: &mut Fault,
 ) -> Result<Infallible, String> {
     let (mut leader, of_leader) = UnixStream::pair().map_err(|error| format!("a socket cannot be created: {error}"))?;
     let (_connection, to_socket, from_leader) = running.connect(of_leader).await?;
@@ -89,7 +91,7 @@ async fn serve(
     let step = Step { running, restic, moment: OnceLock::new() };
     let result = async {
         tokio::select! {
-            result = step.carry_out(&backup.order, &mut leader, command) => result?,
+            result = step.carry_out(&backup.order, &mut leader, command) => result.inspect_err(|_| *fault = step.restic.last_fault())?,
             never = step.report_progress() => match never {},
         }
         leader.shutdown().await.ok();
@@ -112,7 +114,9 @@ impl Step<'_> {
         match order {
             BackupOrder::Open { must_exist, .. } => match self.restic.run(&["unlock"], OPEN_TIMEOUT).await {
                 // `init` of restic 0.14 overwrites a repository whose `config` it cannot read, for whatever reason.
-                Err(why) if !must_exist && is_missing(&why) => self.restic.run(&["init", "--quiet"], OPEN_TIMEOUT).await,
+                Err(_) if !must_exist && self.restic.last_fault() == Fault::Missing => {
+                    self.restic.run(&["init", "--quiet"], OPEN_TIMEOUT).await
+                }
                 result => result,
             },
             BackupOrder::Test { writes } => {
@@ -312,7 +316,7 @@ impl Step<'_> {
 
 fn reason_of(report: TransferReport) -> String {
     match report {
-        TransferReport::Failed { reason } | TransferReport::Interrupted { reason } => reason,
+        TransferReport::Failed { reason, .. } | TransferReport::Interrupted { reason } => reason,
         other => format!("the transfer has ended with {other:?}"),
     }
 }

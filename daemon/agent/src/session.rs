@@ -8,6 +8,7 @@
 //! One Tokio task, started by the agent's `run` and stopped by its token. Both channels are bounded: if the driver is
 //! stuck and its channel is full, the session stops reading from the leader, but sends heartbeats. If that lasts too long, it reconnects.
 
+use crate::config::AgentConfig;
 use crate::last_contact::since_boot;
 use crate::masters::LearnedMasters;
 use crate::metrics;
@@ -15,6 +16,7 @@ use crate::prepare::volumes::list_directories;
 use crate::services::{Follower, FromSession, Stored, Update};
 use crate::streams::{StreamConnection, StreamOpener};
 use drover_api::agent::{AgentMessage, MasterMessage, NotLeader, Protocols, SESSION_PATH, TERM_HEADER};
+use drover_api::earlier_releases;
 use drover_api::membership_status::MembershipStatus;
 use drover_core::decide::services::EdgeReport;
 use drover_core::model::cluster::agent::AgentInfo;
@@ -32,7 +34,7 @@ use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -54,7 +56,7 @@ const SUCCESSOR_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What the session reports to the driver.
 #[derive(Debug)]
-pub(crate) enum FromLeader {
+pub enum FromLeader {
     /// A leader has admitted this agent. The leader accepts messages from now on and needs the newest status of every task.
     Connected {
         /// How often the leader wants resource usage; `None`: never.
@@ -75,11 +77,11 @@ pub(crate) struct HelloContent {
 }
 
 /// The driver's handles to the session.
-pub(crate) struct SessionHandles {
+pub struct SessionHandles {
     /// Events and messages of the leader.
-    pub(crate) from_leader: mpsc::Receiver<FromLeader>,
+    pub from_leader: mpsc::Receiver<FromLeader>,
     /// Messages to the current leader. Nothing reads them while there is no leader, so `send` may block for long.
-    pub(crate) to_leader: mpsc::Sender<AgentMessage>,
+    pub to_leader: mpsc::Sender<AgentMessage>,
     /// Content of the next Hello. A change of `info` is sent immediately, a new generation alone is not.
     pub(crate) hello: watch::Sender<HelloContent>,
     /// Opens streams to the current leader.
@@ -109,13 +111,35 @@ impl LeaderExpiry {
     }
 }
 
-pub(crate) fn start(
+impl SessionHandles {
+    /// Sets the generation of the newest assignment. It is sent with the next Hello, and does not cause one.
+    pub fn set_generation(&self, generation: u64) {
+        self.hello.send_if_modified(|hello| {
+            hello.generation = generation;
+            false
+        });
+    }
+}
+
+/// Starts the session of an agent that has only an identity in `data_dir`: no volumes, and the default configuration.
+pub fn start_without_node(
+    data_dir: &Path,
     credentials: Credentials,
-    configured: Vec<String>,
-    learned: LearnedMasters,
-    (info, volumes): (AgentInfo, Option<PathBuf>),
+    info: AgentInfo,
     services: Option<Follower>,
-    line_bytes_max: usize,
+    shutdown: CancellationToken,
+) -> SessionHandles {
+    let config = AgentConfig::new(&info.host, data_dir.to_owned(), Vec::new());
+    start(&config, credentials, LearnedMasters::open(&data_dir.join("agent")), info, None, services, shutdown)
+}
+
+pub(crate) fn start(
+    config: &AgentConfig,
+    credentials: Credentials,
+    learned: LearnedMasters,
+    info: AgentInfo,
+    volumes: Option<PathBuf>,
+    services: Option<Follower>,
     shutdown: CancellationToken,
 ) -> SessionHandles {
     let (to_driver, from_leader) = mpsc::channel(64);
@@ -123,7 +147,7 @@ pub(crate) fn start(
     let (to_hello, hello) = watch::channel(HelloContent { info, generation: 0 });
     let (to_stream_connection, stream_connection) = watch::channel(None);
     let detector =
-        MasterDetector::new(learned.addresses().iter().chain(&configured).chain(&credentials.identity.peers).cloned());
+        MasterDetector::new(learned.addresses().iter().chain(&config.masters).chain(&credentials.identity.peers).cloned());
     let leader_expiry = LeaderExpiry::default();
     let (to_membership_status, membership_status) =
         watch::channel(MembershipStatus::Waiting("looking for the leader".to_owned()));
@@ -144,7 +168,7 @@ pub(crate) fn start(
         leader_address: to_leader_address,
         address_lookup: JoinSet::new(),
         renewal: JoinSet::new(),
-        line_bytes_max,
+        line_bytes_max: config.limits.message,
     };
     tokio::spawn(async move {
         tokio::select! {
@@ -166,7 +190,7 @@ struct Session {
     to_driver: mpsc::Sender<FromLeader>,
     from_driver: mpsc::Receiver<AgentMessage>,
     hello: watch::Receiver<HelloContent>,
-    /// The directory with the volumes. A simulated agent has none.
+    /// The directory with the volumes. See [`start_without_node`] for `None`.
     volumes: Option<PathBuf>,
     stream_connection: watch::Sender<Option<Arc<StreamConnection>>>,
     leader_expiry: LeaderExpiry,
@@ -192,6 +216,8 @@ enum DisconnectReason {
     Unreachable(#[from] ClientError),
     #[error("it rejected this agent: {0}")]
     Rejected(String),
+    #[error("it rejected this agent: {0}")]
+    Removed(String),
     #[error("it responded with {0}")]
     Status(StatusCode),
     #[error("it sent nothing for {0:?}")]
@@ -221,7 +247,7 @@ impl Session {
                     let reasons = std::mem::take(&mut round).join("; ");
                     if !reasons.is_empty() {
                         let search = format!("no master leads: {reasons}");
-                        self.membership_status.send_replace(MembershipStatus::Waiting(search.clone()));
+                        self.report_waiting(search.clone());
                         if search != logged {
                             warn!("{search}; trying again until one does");
                             logged = search;
@@ -238,16 +264,19 @@ impl Session {
             let for_detector = match &disconnected {
                 DisconnectReason::NoDriver => return,
                 // It would reject the agent again, as it does after the node's removal. Try the other masters first, then wait.
-                DisconnectReason::Rejected(_) => node::DisconnectReason::Failed,
+                DisconnectReason::Rejected(_) | DisconnectReason::Removed(_) => node::DisconnectReason::Failed,
                 _ if connected => node::DisconnectReason::LeaderLost,
                 DisconnectReason::NotLeader(leader) => node::DisconnectReason::NotLeader(leader.clone()),
                 _ => node::DisconnectReason::Failed,
             };
             let reason = error_chain(&disconnected);
+            if matches!(disconnected, DisconnectReason::Removed(_)) {
+                self.membership_status.send_replace(MembershipStatus::Removed(reason.clone()));
+            }
             if connected {
                 let lost = format!("lost the leader {master}, looking for another: {reason}");
                 warn!(master, "{lost}");
-                self.membership_status.send_replace(MembershipStatus::Waiting(lost));
+                self.report_waiting(lost);
                 (round, logged) = (Vec::new(), String::new());
                 if self.to_driver.send(FromLeader::Lost).await.is_err() {
                     return;
@@ -258,6 +287,16 @@ impl Session {
             }
             self.detector.disconnected(&master, for_detector, since_boot());
         }
+    }
+
+    /// A removal stays in the status until a leader admits the agent.
+    fn report_waiting(&self, why: String) {
+        self.membership_status.send_modify(|status| {
+            *status = match status {
+                MembershipStatus::Removed(_) => MembershipStatus::Removed(why),
+                MembershipStatus::Member(_) | MembershipStatus::Waiting(_) => MembershipStatus::Waiting(why),
+            }
+        });
     }
 
     /// Runs a session with one master until the agent disconnects from it.
@@ -325,7 +364,10 @@ impl Session {
                     match serde_json::from_slice(&line).map_err(DisconnectReason::Malformed)? {
                         MasterMessage::Ping => {}
                         MasterMessage::Renew { authority } => self.renew(&client, Some(authority)),
-                        MasterMessage::Rejected { reason } => return Err(DisconnectReason::Rejected(reason)),
+                        MasterMessage::Rejected { reason, is_removed } if is_removed || earlier_releases::is_removal(&reason) => {
+                            return Err(DisconnectReason::Removed(reason));
+                        }
+                        MasterMessage::Rejected { reason, .. } => return Err(DisconnectReason::Rejected(reason)),
                         // The reply to a later Hello, or the masters have changed.
                         MasterMessage::Welcome { masters, .. } if *connected => self.learn(master, &masters),
                         MasterMessage::Welcome { protocol, heartbeat, masters, usage_every } => {
@@ -560,6 +602,13 @@ pub(crate) mod tests {
     use tokio::net::TcpListener;
     use tokio_rustls::TlsAcceptor;
 
+    /// The session reads no file through it.
+    fn config(masters: Vec<String>) -> AgentConfig {
+        let mut config = AgentConfig::new("a", PathBuf::new(), masters);
+        config.limits.message = 1 << 10;
+        config
+    }
+
     pub(crate) fn info() -> AgentInfo {
         AgentInfo {
             boot_id: "b1".into(),
@@ -645,7 +694,7 @@ pub(crate) mod tests {
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
         let (to_services, mut updates) = mpsc::channel(8);
         let follower = Follower { updates: to_services, is_needed: true, topics: None };
-        let session = start(agent, vec![address], learned, (info(), None), Some(follower), 1 << 10, shutdown.clone());
+        let session = start(&config(vec![address]), agent, learned, info(), None, Some(follower), shutdown.clone());
         let confirmation = tokio::time::timeout(Duration::from_secs(60), confirmations.recv()).await.unwrap();
         assert_eq!(confirmation, Some(EdgeReport { revision: 8, ..EdgeReport::default() }));
         for revision in [7, 8] {
@@ -688,7 +737,7 @@ pub(crate) mod tests {
 
         let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
-        let mut session = start(agent, vec![address], learned, (info(), None), None, 1 << 10, shutdown.clone());
+        let mut session = start(&config(vec![address]), agent, learned, info(), None, None, shutdown.clone());
         let first = tokio::time::timeout(Duration::from_secs(60), session.from_leader.recv()).await;
         assert!(matches!(first, Ok(Some(FromLeader::Connected { .. }))), "{first:?}");
         shutdown.cancel();
@@ -727,7 +776,7 @@ pub(crate) mod tests {
 
         let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
-        let mut session = start(agent, vec![address], learned, (info(), None), None, 1 << 10, shutdown.clone());
+        let mut session = start(&config(vec![address]), agent, learned, info(), None, None, shutdown.clone());
         let lost = session.membership_status.wait_for(|status| status.to_string().contains("lost the leader"));
         let lost = tokio::time::timeout(Duration::from_secs(60), lost).await.unwrap().unwrap().to_string();
         assert!(lost.ends_with("it is silent, and another master leads"), "{lost}");
@@ -768,7 +817,7 @@ pub(crate) mod tests {
 
         let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
-        let _session = start(agent, vec![address], learned, (info(), None), None, 1 << 10, shutdown.clone());
+        let _session = start(&config(vec![address]), agent, learned, info(), None, None, shutdown.clone());
         // One may precede the Welcome, and one follows it immediately.
         for _ in 0..3 {
             assert_eq!(tokio::time::timeout(Duration::from_secs(20), heartbeats.recv()).await, Ok(Some(())));
@@ -808,7 +857,7 @@ pub(crate) mod tests {
 
         let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
-        let mut session = start(agent, vec![address], learned, (info(), None), None, 1 << 10, shutdown.clone());
+        let mut session = start(&config(vec![address]), agent, learned, info(), None, None, shutdown.clone());
         let mut next = async || tokio::time::timeout(Duration::from_secs(60), session.from_leader.recv()).await.unwrap();
         assert!(matches!(next().await, Some(FromLeader::Connected { .. })));
         let connected = Instant::now();

@@ -212,6 +212,9 @@ pub enum MasterMessage {
         /// Reason as text.
         #[serde(rename = "why")]
         reason: String,
+        /// Whether its node was removed from the cluster. Masters of 0.2.0 do not send it.
+        #[serde(rename = "isRemoved", default, skip_serializing_if = "std::ops::Not::not")]
+        is_removed: bool,
     },
     /// Sent after each [`AgentMessage::Heartbeat`], and also if that is late.
     Ping,
@@ -438,10 +441,10 @@ pub struct LogLine {
     /// Set if the line is not an entry but information about the stream. Only sent if [`LogQuery::notes`] is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<LogNote>,
+    /// With [`LogNote::Failed`]: whether another attempt would fail too, because the node cannot read its journal.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_lasting: bool,
 }
-
-/// How the reason of a [`LogNote::Failed`] starts if the node cannot read its journal. Another attempt would not help.
-pub const JOURNAL_UNREADABLE: &str = "its journal cannot be read";
 
 /// The file in an agent's directory that says why it cannot read the journal. It only exists then. `drover doctor` reads it.
 pub const JOURNAL_ERROR_FILE: &str = "journal-error";

@@ -13,7 +13,7 @@ mod container;
 pub(crate) mod definition;
 mod error;
 mod network;
-mod policies;
+pub(crate) mod policies;
 mod report;
 mod shown;
 mod update;
@@ -29,3 +29,10 @@ pub use policies::{run_on, several_schedules};
 pub use report::{Durations, Leader, Percentile, Stat, graph_csv, graph_dot, metrics, percentile, stat, summary};
 pub use shown::{JobView, Version, command, job, jobs, search};
 pub use update::keep_own_members;
+
+/// Whether a schedule would be valid, but names a day that never comes, such as 31 February.
+pub fn never_comes(schedule: &str) -> bool {
+    use drover_core::model::jobs::schedule::{Part, parse};
+    let epoch = drover_core::model::time::Timestamp(0);
+    parse(schedule, "", epoch).is_err_and(|errors| errors.iter().any(|error| error.part == Part::Days))
+}

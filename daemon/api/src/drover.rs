@@ -41,6 +41,7 @@ mod notification;
 mod notifier;
 mod one_offs;
 mod plan;
+mod progress;
 mod rebalance;
 mod repair;
 pub(crate) mod resource_limits;
@@ -95,6 +96,7 @@ pub use notification::{Notification, NotificationItem};
 pub use notifier::{DeliveryAttempt, NotifierDetail, NotifierItem, NotifierTest, Notifiers, WaitingNotice};
 pub use one_offs::{OneOff, OneOffCommand, OneOffQueued, kind_name as one_off_kind};
 pub use plan::{ChangeKind, FieldChange, Plan, PlannedChange, PlannedPull, changed_fields};
+pub use progress::{DeployProgress, InstanceProgress, LastFailure};
 pub use rebalance::{InstanceMove, RebalancePlan, RebalanceRequest, RebalancedApp};
 pub use repair::{
     BackfillRequest, PlannedSlot, Repair, RepairCancelled, RepairKind, RepairPlan, RepairState, RerunRequest, SkipRequest,
@@ -138,6 +140,12 @@ fn is_zero(count: &u32) -> bool {
 
 /// Media type of [`Problem`].
 pub const PROBLEM_JSON: &str = "application/problem+json";
+
+/// The header with the [code] of an error in the format of Marathon or Chronos, if its status does not imply that code.
+pub const CODE_HEADER: &str = "drover-code";
+
+/// The header with the newest cluster version that the master supports which has handled the request. Masters up to 0.2.0 lack it.
+pub const SUPPORTS_HEADER: &str = "drover-supports";
 
 /// Media type of `/logs`.
 pub const NDJSON: &str = "application/x-ndjson";
@@ -230,9 +238,26 @@ pub struct Problem {
     pub remedy: Option<String>,
     /// Permanent code of this type of error, `D1203`.
     pub code: String,
+    /// Distinguishes errors with the same code, where a client needs that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<ProblemReason>,
     /// Validation errors of the document in the request.
     #[serde(rename = "faults", default, skip_serializing_if = "Vec::is_empty")]
     pub validation_errors: Vec<ValidationError>,
+}
+
+/// A special case of the code of a [`Problem`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum ProblemReason {
+    /// `D1001`: the master that responds was removed from the cluster.
+    Removed,
+    /// `D1006`: the leader cannot resolve the address of a new master yet.
+    Unresolved,
+    /// A reason of a later version.
+    #[serde(other)]
+    Other,
 }
 
 /// A validation error of the document in the request.
@@ -309,7 +334,7 @@ mod tests {
             because: Some("/x".into()),
             remedy: Some("drover apps list".into()),
             code: code::NOT_FOUND.into(),
-            validation_errors: vec![],
+            ..Problem::default()
         };
         let value = json!({"error": "no such app", "because": "/x", "try": "drover apps list", "code": "D1004"});
         assert_eq!(serde_json::to_value(&problem).unwrap(), value);

@@ -168,6 +168,19 @@ impl Open {
     }
 }
 
+/// Separates the error from the command that helps, in the text of [`Frame::Error`].
+const REMEDY_SEPARATOR: &str = "; try: ";
+
+/// The text of a [`Frame::Error`].
+pub fn error_text(error: &str, remedy: Option<&str>) -> String {
+    remedy.map_or_else(|| error.to_owned(), |remedy| format!("{error}{REMEDY_SEPARATOR}{remedy}"))
+}
+
+/// The arguments of [`error_text`].
+pub fn error_parts(text: &str) -> (&str, Option<&str>) {
+    text.split_once(REMEDY_SEPARATOR).map_or((text, None), |(error, remedy)| (error, Some(remedy)))
+}
+
 impl Frame {
     /// The frame in a body: with its length.
     pub fn encode(&self) -> Bytes {

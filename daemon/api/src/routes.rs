@@ -197,6 +197,7 @@ const PARTIAL: Parameter = one("partialUpdate", Flag, "With `false`, members tha
 const SCALE: Parameter = one("scale", Flag, "Lowers the number of instances, so that the tasks are not replaced.");
 const WIPE: Parameter = one("wipe", Flag, "Also deletes the volumes of the tasks. Rejected together with `scale`.");
 const TEST_NETWORK: Parameter = one("test", Flag, "Also tests the cluster network from the nodes of its tasks.");
+const PROGRESS: Parameter = one("progress", Flag, "Adds whether each app is deployed, with all its instances.");
 const DRY_RUN: Parameter = one("dryRun", Flag, "Only checks the request, and changes nothing.");
 const ONLY: Parameter = one("only", OneOf(&["disabled"]), "Changes only whether the job is disabled.");
 const EVENT_TYPE: Parameter = many("event_type", "Only events of this type.");
@@ -257,10 +258,10 @@ table! {
         ShowStatus GET "/drover/v1/status" Read, () () => d::Status { kind: Kind::Shared };
         /// The apps.
         ListApps GET "/drover/v1/apps" Read, () () => d::Apps { kind: Kind::SharedList, query: &[
-            one("group", Text, "Only apps below this group."), SEARCH, STATE, ORDER, OFFSET, LIMIT,
+            one("group", Text, "Only apps below this group."), many("app", "Only these apps."), PROGRESS, SEARCH, STATE, ORDER, OFFSET, LIMIT,
         ] };
         /// An app with its instances and its rollout.
-        ShowApp GET "/drover/v1/apps/{id+}" Read, (id) () => d::AppDetail;
+        ShowApp GET "/drover/v1/apps/{id+}" Read, (id) () => d::AppDetail { query: &[PROGRESS] };
         /// Promotes the canaries of an app, or pauses or resumes its rollout.
         ChangeRollout POST "/drover/v1/rollouts/{id+}" WriteApps, (id) d::RolloutRequest => d::RolloutChanged;
         /// Queues a one-off task: a command that runs once, with the definition of an app.

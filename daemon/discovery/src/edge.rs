@@ -585,6 +585,7 @@ impl Edge {
         for app in out_of_reach(&current.services, configuration).into_iter().take(APPS_WITH_ERRORS_MAX - routing_errors.len())
         {
             routing_errors.entry(app.clone()).or_default().push(RoutingError {
+                tolerance: drover_core::decide::services::Tolerance::None,
                 path: "/network".to_owned(),
                 label: None,
                 reason: "the edge is not on the cluster network, and the app publishes no port for it".to_owned(),

@@ -357,6 +357,7 @@ fn entries<'a>(
     for (app, service) in &services.apps {
         if let Some(reason) = node.rejected_apps.get(app) {
             let error = RoutingError {
+                tolerance: drover_core::decide::services::Tolerance::None,
                 path: "/labels".to_owned(),
                 label: None,
                 reason: format!("HAProxy rejects the configuration that the labels require: {reason}"),

@@ -96,8 +96,8 @@ pub struct Limits {
 }
 
 impl Settings {
-    /// Everything that is wrong with these settings, each as `field: what to do`.
-    pub fn faults(&self) -> Vec<String> {
+    /// Everything that is wrong with these settings, each as the field and what to do.
+    pub fn faults(&self) -> Vec<(&'static str, String)> {
         let limits = &self.limits;
         let ids_fit = self.id_count == 0 || (self.id_base > 0 && self.id_base.checked_add(self.id_count).is_some());
         let proxy =
@@ -109,35 +109,37 @@ impl Settings {
             is_network || is_domain || text.parse::<IpAddr>().is_ok()
         };
         let rules = [
-            (self.directory.is_absolute(), "directory: must be an absolute path"),
-            (ids_fit, "id_base: must be above 0, and with id_count below 4294967296"),
-            (self.max_bytes_per_second != Some(0), "max_bytes_per_second: must be above 0; omit it for no limit"),
-            (!matches!(proxy, Some(None)), "proxy: must be a URL such as http://proxy.example:3128"),
+            (self.directory.is_absolute(), "directory", "must be an absolute path"),
+            (ids_fit, "id_base", "must be above 0, and with id_count below 4294967296"),
+            (self.max_bytes_per_second != Some(0), "max_bytes_per_second", "must be above 0; omit it for no limit"),
+            (!matches!(proxy, Some(None)), "proxy", "must be a URL such as http://proxy.example:3128"),
             (
                 proxy.flatten().is_none_or(|url| url.username().is_empty() && url.password().is_none()),
-                "proxy: must not contain credentials; put `user:password` into a proxy_credentials_file",
+                "proxy",
+                "must not contain credentials; put `user:password` into a proxy_credentials_file",
             ),
             (
                 self.no_proxy.iter().all(is_exception),
-                "no_proxy: must have one domain, address or network (10.0.0.0/8) in each entry, without a port or a `*`",
+                "no_proxy",
+                "must have one domain, address or network (10.0.0.0/8) in each entry, without a port or a `*`",
             ),
-            (limits.max_depth <= 512, "limits.max_depth: must be at most 512"),
-            ((1..=86_400).contains(&limits.idle_timeout_seconds), "limits.idle_timeout_seconds: must be 1 to 86400"),
-            ((1..=86_400).contains(&limits.pull_timeout_seconds), "limits.pull_timeout_seconds: must be 1 to 86400"),
-            (limits.attempts > 0, "limits.attempts: must be above 0"),
-            (limits.parallel_downloads > 0, "limits.parallel_downloads: must be above 0"),
+            (limits.max_depth <= 512, "limits.max_depth", "must be at most 512"),
+            ((1..=86_400).contains(&limits.idle_timeout_seconds), "limits.idle_timeout_seconds", "must be 1 to 86400"),
+            ((1..=86_400).contains(&limits.pull_timeout_seconds), "limits.pull_timeout_seconds", "must be 1 to 86400"),
+            (limits.attempts > 0, "limits.attempts", "must be above 0"),
+            (limits.parallel_downloads > 0, "limits.parallel_downloads", "must be above 0"),
         ];
         let is_host = |host: &str| is_registry(host) && host == host.to_ascii_lowercase();
         let bad_hosts = self.registries.keys().filter(|host| !is_host(host));
-        let bad_hosts = bad_hosts
-            .map(|host| format!("registries: `{host}` must be `host` or `host:port` in lowercase, without a scheme or a path"));
+        let bad_hosts =
+            bad_hosts.map(|host| format!("`{host}` must be `host` or `host:port` in lowercase, without a scheme or a path"));
         let is_mirror = |mirror: &str| is_host(split_mirror(mirror).0) && format!("{mirror}/a").parse::<ImageName>().is_ok();
         let bad_mirrors = self.registries.values().flat_map(|registry| &registry.mirrors).filter(|mirror| !is_mirror(mirror));
         let bad_mirrors = bad_mirrors.map(|mirror| {
-            format!("registries: the mirror `{mirror}` must be `host`, `host:port` or `host/path` in lowercase, without a scheme or a last slash")
+            format!("the mirror `{mirror}` must be `host`, `host:port` or `host/path` in lowercase, without a scheme or a last slash")
         });
-        let broken = rules.into_iter().filter(|(holds, _)| !holds).map(|(_, fault)| fault.to_owned());
-        broken.chain(bad_hosts).chain(bad_mirrors).collect()
+        let broken = rules.into_iter().filter(|(holds, ..)| !holds).map(|(_, field, fault)| (field, fault.to_owned()));
+        broken.chain(bad_hosts.chain(bad_mirrors).map(|fault| ("registries", fault))).collect()
     }
 }
 

@@ -117,7 +117,7 @@ impl Store {
     /// # Errors
     /// [`Error::Settings`] if the settings have faults, or if the store was made with other ids or by a newer release.
     pub fn open(settings: &Settings) -> Result<Self, Error> {
-        let faults = settings.faults();
+        let faults: Vec<String> = settings.faults().iter().map(|(field, fault)| format!("{field}: {fault}")).collect();
         if !faults.is_empty() {
             return Err(Error::Settings(format!("the node's settings for images are wrong: {}", faults.join("; "))));
         }

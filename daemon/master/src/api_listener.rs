@@ -210,6 +210,7 @@ pub(crate) async fn serve(stream: Box<dyn Stream>, api: Arc<Api>, origin: Origin
 
 async fn reject(stream: impl AsyncRead + AsyncWrite + Unpin, limit: LimitReached) {
     let problem = Problem {
+        reason: None,
         error: "this master has too many connections".to_owned(),
         because: Some(format!("[master.limits] {} is reached", limit.key())),
         remedy: Some("try again in a moment, or use another master".to_owned()),
@@ -221,6 +222,7 @@ async fn reject(stream: impl AsyncRead + AsyncWrite + Unpin, limit: LimitReached
 
 async fn reject_plain_http(stream: TcpStream) {
     let problem = Problem {
+        reason: None,
         error: "this port uses TLS: use https".to_owned(),
         because: Some("plain HTTP from other machines needs [master.api] insecure = true".to_owned()),
         remedy: Some("the same with https:// in place of http://".to_owned()),

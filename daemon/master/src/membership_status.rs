@@ -1,6 +1,6 @@
 //! The status line in `systemctl status droverd-master`: whether this master takes part in consensus, and if not, why.
 
-use drover_api::membership_status::{MembershipStatus, REMOVED};
+use drover_api::membership_status::MembershipStatus;
 use drover_consensus::{Consensus, Leadership, Member, MemberRole};
 use drover_telemetry::report_status;
 use std::time::Duration;
@@ -26,7 +26,7 @@ pub(crate) async fn report(consensus: Consensus, stop: CancellationToken) {
 
 fn membership_status(leadership: &Leadership, local: Option<&Member>, is_removed: bool) -> MembershipStatus {
     match (local.map(|member| member.role), &leadership.leader) {
-        _ if is_removed => MembershipStatus::Waiting(format!("it {REMOVED}")),
+        _ if is_removed => MembershipStatus::Removed("it was removed from the cluster".to_owned()),
         (None | Some(MemberRole::Learner), _) => MembershipStatus::Waiting("it has no vote yet".to_owned()),
         (_, None) => MembershipStatus::Waiting("no master leads".to_owned()),
         (_, Some(_)) if leadership.is_me => MembershipStatus::Member(format!("leads, term {}", leadership.term)),
@@ -42,6 +42,6 @@ mod tests {
     fn the_status_of_a_removed_master_is_that_it_was_removed() {
         // Its own log may still list it as a member, without a leader.
         let membership_status = membership_status(&Leadership::default(), None, true);
-        assert_eq!(membership_status, MembershipStatus::Waiting("it was removed from the cluster".to_owned()));
+        assert_eq!(membership_status, MembershipStatus::Removed("it was removed from the cluster".to_owned()));
     }
 }

@@ -73,7 +73,7 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
             if let Err(error) = drover_volumes::check_snapshot_room(&watched, 0)
                 && watched.is_dir()
             {
-                report(&TransferReport::Failed { reason: error.to_string() });
+                report(&TransferReport::failed(error.to_string()));
                 break;
             }
         }
@@ -122,7 +122,7 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
     report(&match result {
         Ok(()) => TransferReport::Done { progress: shown(PROGRESS.numbers()) },
         Err(Error::Interrupted(reason)) => TransferReport::Interrupted { reason },
-        Err(Error::Failed(reason)) => TransferReport::Failed { reason },
+        Err(Error::Failed(reason) | Error::FullDisk(reason)) => TransferReport::failed(reason),
     });
     // Otherwise the stream would only end with the unit.
     stream.shutdown(Shutdown::Both).ok();

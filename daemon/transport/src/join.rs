@@ -35,9 +35,6 @@ pub const ANY_AUTHORITY: &str = "any-authority";
 /// Path of the request with which a node shows the leader its certificate.
 pub const SHOW_PATH: &str = "/renew/v1/show";
 
-/// Start of the error if the leader cannot resolve the address of a new master.
-pub const UNRESOLVED: &str = "the leader cannot resolve";
-
 const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
 /// Largest difference between the clocks of a joining machine and of a master. With wrong clocks, certificates, schedules and
@@ -131,6 +128,8 @@ pub enum JoinError {
         why: String,
         /// A command that helps.
         remedy: Option<String>,
+        /// Whether the leader cannot resolve the address of the new master.
+        is_unresolved: bool,
     },
     /// The master's response is invalid.
     #[error("the response of the master is invalid: {0}")]
@@ -145,8 +144,8 @@ impl JoinError {
             Self::Client(ClientError::BadAddress(_)) => false,
             Self::Client(error) => !error.is_about_certificate(),
             Self::Clock(_) => true,
-            Self::Rejected { status, why, .. } => {
-                status.is_server_error() || *status == StatusCode::CONFLICT || why.starts_with(UNRESOLVED)
+            Self::Rejected { status, is_unresolved, .. } => {
+                status.is_server_error() || *status == StatusCode::CONFLICT || *is_unresolved
             }
             Self::Directory(_) | Self::Name(_) | Self::Key(_) | Self::InvalidResponse(_) => false,
         }
@@ -285,12 +284,16 @@ fn rejection(status: StatusCode, body: &[u8]) -> JoinError {
         error: String,
         because: Option<String>,
         r#try: Option<String>,
+        reason: Option<String>,
     }
     match serde_json::from_slice::<Problem>(body) {
-        Ok(Problem { error, because, r#try: remedy }) => {
+        Ok(Problem { error, because, r#try: remedy, reason }) => {
+            // A leader of 0.2.0 sends only the sentence.
+            let is_unresolved =
+                reason.map_or_else(|| error.starts_with("the leader cannot resolve"), |reason| reason == "unresolved");
             let why = because.map_or(error.clone(), |because| format!("{error}, because {because}"));
-            JoinError::Rejected { status, why, remedy }
+            JoinError::Rejected { status, why, remedy, is_unresolved }
         }
-        Err(_) => JoinError::Rejected { status, why: format!("HTTP status {status}"), remedy: None },
+        Err(_) => JoinError::Rejected { status, why: format!("HTTP status {status}"), remedy: None, is_unresolved: false },
     }
 }

@@ -11,16 +11,9 @@ pub enum Error {
     /// Another attempt would fail too.
     #[error("{0}")]
     Failed(String),
-}
-
-/// How the error of a full disk starts.
-const FULL_DISK: &str = "the disk is full";
-
-impl Error {
-    /// It reads the text, because that is all that the other end of a transfer sends.
-    pub(crate) fn is_full_disk(&self) -> bool {
-        self.to_string().contains(FULL_DISK)
-    }
+    /// Another attempt would fail too, until there is more space.
+    #[error("{0}")]
+    FullDisk(String),
 }
 
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
@@ -51,10 +44,10 @@ impl<T, E: Into<io::Error>> Context<T> for Result<T, E> {
 }
 
 fn failed(action: &str, error: &io::Error) -> Error {
-    Error::Failed(match error.kind() {
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => format!("{FULL_DISK}: {action}"),
-        _ => format!("{action}: {error}"),
-    })
+    match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Error::FullDisk(format!("the disk is full: {action}")),
+        _ => Error::Failed(format!("{action}: {error}")),
+    }
 }
 
 /// A path in a volume, short and without control characters.

@@ -97,7 +97,7 @@ impl Partial {
             return Ok(());
         }
         let (free, needed) = (free >> 20, needed.div_ceil(1 << 20));
-        Err(Error::Failed(format!("the disk is full: the copy needs {needed} MiB, and {free} MiB are free")))
+        Err(Error::FullDisk(format!("the disk is full: the copy needs {needed} MiB, and {free} MiB are free")))
     }
 
     pub(crate) fn sync(&self, progress: &Progress) -> Result<()> {

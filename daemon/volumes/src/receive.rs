@@ -127,7 +127,7 @@ pub(crate) fn receive_tree(
 /// The result of two threads, each of which closes the other's stream when it fails.
 pub(crate) fn first_cause<T>(one: Result<T>, other: Result<()>) -> Result<T> {
     match other {
-        Err(error @ Error::Failed(_)) => Err(error),
+        Err(error @ (Error::Failed(_) | Error::FullDisk(_))) => Err(error),
         other => one.and_then(|value| other.map(|()| value)),
     }
 }

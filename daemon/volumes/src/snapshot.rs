@@ -64,7 +64,7 @@ pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage),
     let copies = copies.collect::<Result<Vec<_>>>()?;
     let is_cloned = has_reflinks(&copies[0]).of_state()?;
     let with_remedy = |error| match error {
-        Error::Failed(reason) => Error::Failed(format!("{reason}; {}", remedies(is_cloned))),
+        Error::Failed(reason) | Error::FullDisk(reason) => Error::Failed(format!("{reason}; {}", remedies(is_cloned))),
         other => other,
     };
     let pass = |unchanged, (one, other): &(UnixStream, UnixStream)| {
@@ -80,7 +80,7 @@ pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage),
         };
         let took = roots.iter().zip(&copies).map(of_volume).sum::<Result<Duration>>();
         // The remedies do not help against what a volume contains.
-        took.map_err(|error| if error.is_full_disk() { with_remedy(error) } else { error })
+        took.map_err(|error| if matches!(error, Error::FullDisk(_)) { with_remedy(error) } else { error })
     };
     approach(source.max_freeze, || pass(None, &UnixStream::pair().of_state()?), with_remedy)?;
 

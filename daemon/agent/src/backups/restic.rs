@@ -5,7 +5,7 @@ use super::progress::Progress;
 use crate::prepare::programs;
 use crate::prepare::transfers::{Running, socket_pair};
 use crate::prober::output::Output;
-use drover_api::restic::errors::{is_refused_expiry, is_retrying};
+use drover_api::restic::errors::{Fault, is_refused_expiry, is_retrying};
 use drover_api::restic::{Access, MASTERS_REPOSITORY, Repository};
 use drover_core::model::tasks::sandbox::{self, Manager};
 use drover_core::node::unit::{EnvironmentFile, PropertyValue, SKELETON, exec, volumes_directory};
@@ -56,6 +56,7 @@ pub(super) struct Restic<'a> {
     /// The file with its variables. Every user can read the properties of a unit.
     environment: String,
     pub(super) progress: Progress,
+    last_fault: Mutex<Fault>,
 }
 
 impl<'a> Restic<'a> {
@@ -86,12 +87,17 @@ impl<'a> Restic<'a> {
         }
         let program = programs::find("restic", None)?.to_string_lossy().into_owned();
         let file = EnvironmentFile::new(format!("{}/restic-{}", facts.runtime, running.name), &repository.variables());
-        let (commands, progress) = Default::default();
-        let restic = Self { running, access, program, commands, environment: file.path, progress };
+        let (commands, progress, last_fault) = Default::default();
+        let restic = Self { running, access, program, commands, environment: file.path, progress, last_fault };
         // The directory is in memory.
         let created = std::fs::File::options().write(true).create_new(true).mode(0o600).open(&restic.environment);
         let written = created.and_then(|mut created| created.write_all(file.content.as_bytes()));
         written.map(|()| restic).map_err(|error| format!("the credentials for restic cannot be written: {error}"))
+    }
+
+    /// Why the last command has failed.
+    pub(super) fn last_fault(&self) -> Fault {
+        *self.last_fault.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Fails if the destination is a directory on the mount of the node's system or of its data.
@@ -161,6 +167,8 @@ impl<'a> Restic<'a> {
         timeout: Duration,
         talk: impl FnOnce(UnixStream) -> F,
     ) -> Result<String, String> {
+        let set_fault = |fault| *self.last_fault.lock().unwrap_or_else(PoisonError::into_inner) = fault;
+        set_fault(Fault::Other);
         let (own, of_unit) = socket_pair()?;
         let (output, pipe) = Output::new().map_err(|error| format!("a pipe cannot be created: {error}"))?;
         let name = {
@@ -194,6 +202,7 @@ impl<'a> Restic<'a> {
                 RunResult::Failed(_) => "has failed".to_owned(),
                 RunResult::Cancelled(_) | RunResult::Exists => "was stopped".to_owned(),
             };
+            set_fault(Fault::of(&output));
             // These only open the repository.
             let command = if matches!(arguments[0], "unlock" | "cat") { String::new() } else { format!(" {}", arguments[0]) };
             Err(format!("restic{command} {what}: {}", self.access.reason(&output)).trim_end_matches([':', ' ']).to_owned())

@@ -5,7 +5,7 @@
 use crate::inspect::journal_health::JournalHealth;
 use crate::metrics;
 use crate::streams::StreamOpener;
-use drover_api::agent::{JOURNAL_UNREADABLE, LogLine, LogNote, LogQuery};
+use drover_api::agent::{LogLine, LogNote, LogQuery};
 use drover_systemd::journal::{self, Entry, Gap, Item, Query};
 use drover_systemd::journald;
 use drover_transport::batch::{BATCH_BYTES, write_line};
@@ -89,7 +89,9 @@ impl Logs {
             query.follow &= unreadable.is_none();
             let read = journal::read(&to_query(query), |item| sender.handle(item));
             if let Some(error) = unreadable {
-                sender.fail(format!("{JOURNAL_UNREADABLE}: {error}"));
+                let line = LogLine { is_lasting: true, ..LogLine::default() };
+                sender.note(line, LogNote::Failed(format!("its journal cannot be read: {error}")));
+                sender.send();
             } else if let Err(error) = read {
                 warn!(%error, "cannot read the journal");
                 sender.fail(format!("reading its journal failed: {error}"));
@@ -219,6 +221,7 @@ pub fn to_line(entry: Entry, node: &str) -> LogLine {
         continues: entry.continues,
         cursor: Some(entry.cursor).filter(|cursor| !cursor.is_empty()),
         note: None,
+        is_lasting: false,
     }
 }
 

@@ -34,10 +34,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 /// The name under which systemd keeps the listening socket while the agent restarts.
-pub const API_SOCKET: &str = "api";
+pub(super) const API_SOCKET: &str = "api";
 
 /// The same for Mesos' agent API.
-pub const MESOS_SOCKET: &str = "mesos";
+pub(super) const MESOS_SOCKET: &str = "mesos";
 
 /// Most clients at a time. Further ones are disconnected.
 const CLIENTS_MAX: usize = 64;
@@ -154,6 +154,7 @@ async fn forward(api: ForwardedApi, mut client: TcpStream, leaders: &StreamOpene
 /// Responds to the request of a client. The masters have received nothing of it.
 async fn reject(client: TcpStream, reason: String) {
     let problem = Problem {
+        reason: None,
         error: "no master can be reached through the agent of this node".to_owned(),
         because: Some(reason),
         remedy: Some("try again in a few seconds; or look for the cause: drover doctor".to_owned()),

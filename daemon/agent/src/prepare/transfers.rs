@@ -222,7 +222,7 @@ impl Running {
 
     /// Returns a last report, unless the unit has sent one. Then it continues to forward bytes, until the leader has all of them.
     async fn transfer(&self, NodeTransfer { volume, order, record }: NodeTransfer) -> Result<Infallible, TransferReport> {
-        let directory = self.directory_of(&volume).map_err(|reason| TransferReport::Failed { reason })?;
+        let directory = self.directory_of(&volume).map_err(TransferReport::failed)?;
         let needs_one_moment = matches!(order, TransferOrder::Export | TransferOrder::Send { is_last: true });
         let writers = if needs_one_moment { self.groups_of_writers().await? } else { Vec::new() };
         if order != TransferOrder::Export && !writers.is_empty() {
@@ -261,7 +261,7 @@ impl Running {
         for task in tasks {
             let details = self.systemd.describe(&unit_name(task)).await.map_err(|error| interrupted(error_chain(&error)))?;
             let Some(group) = details.map(|details| details.control_group).filter(|group| !group.is_empty()) else { continue };
-            let missing = || TransferReport::Failed { reason: "tasks cannot be frozen without cgroup v2".to_owned() };
+            let missing = || TransferReport::failed("tasks cannot be frozen without cgroup v2");
             groups.extend(self.shared.tree.as_ref().ok_or_else(missing)?.directory_if_populated(&group));
         }
         Ok(groups)
@@ -321,7 +321,7 @@ impl Running {
                 Ok(RunResult::Exists) => return interrupted("another transfer of the volume is in progress"),
                 Ok(RunResult::Failed(failed)) if failed.result == "exit-code" => {
                     let reason = format!("{unit} exited with status {}: see the node's journal", failed.exec_main_status);
-                    return TransferReport::Failed { reason };
+                    return TransferReport::failed(reason);
                 }
                 Ok(_) => return interrupted(format!("{unit} was stopped")),
                 Err(error) => return interrupted(error_chain(&error)),

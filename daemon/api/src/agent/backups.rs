@@ -19,7 +19,7 @@ pub struct NodeBackup {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
 pub enum BackupOrder {
-    /// Removes the locks of killed processes, or creates the repository if it [is missing](crate::restic::errors::is_missing).
+    /// Removes the locks of killed processes, or creates the repository if it [is missing](crate::restic::errors::Fault::Missing).
     Open {
         /// Whether the destination may be empty. Otherwise an empty directory is taken for one whose file system is not mounted.
         may_be_empty: bool,

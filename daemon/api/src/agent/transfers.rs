@@ -95,5 +95,15 @@ pub enum TransferReport {
     Failed {
         /// The reason.
         reason: String,
+        /// Set for every failed order of a backup, except by agents of 0.2.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        fault: Option<crate::restic::errors::Fault>,
     },
+}
+
+impl TransferReport {
+    /// A failure in which restic has no part.
+    pub fn failed(reason: impl Into<String>) -> Self {
+        Self::Failed { reason: reason.into(), fault: None }
+    }
 }

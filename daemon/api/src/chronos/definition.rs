@@ -3,11 +3,14 @@
 use super::container;
 use super::error::{Error, ValidationErrors};
 use super::{network, policies};
+use crate::field::Read::{Any, Joint, Own};
+use crate::field::{self, Field};
 use crate::members::Search;
 use crate::notifier::read_notify;
-use crate::read::{Dialect, JsonField, Reading};
+use crate::read::{Dialect, JsonField, Reading, set};
+use crate::schema::parts::{boolean, duration, list, period, text, whole, word};
 use crate::template::network::NetworkMode;
-use crate::template::{SECONDS_MAX, SharedMembers, backup, system};
+use crate::template::{SECONDS_MAX, SharedMembers, backup, system, variables_schema};
 use drover_core::model::ids::{GroupId, JobName};
 use drover_core::model::jobs::job::{
     EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger,
@@ -16,11 +19,12 @@ use drover_core::model::jobs::job_policies::{Policies, SCHEDULES_MAX};
 use drover_core::model::jobs::schedule::{self, Part, Schedule};
 use drover_core::model::tasks::kernel_limits::{self, TooLarge};
 use drover_core::model::tasks::run_spec::largest_spec;
+use drover_core::model::tasks::task::Program;
 use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::model::tasks::{sandbox, store_paths};
 use drover_core::model::time::{Millis, Timestamp};
 use itertools::Itertools;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Schedule of a job that is posted without one: once, immediately.
@@ -50,6 +54,51 @@ pub(crate) const UNSUPPORTED: [(&str, &str); 3] = [
 /// Members that the API adds to its responses, and ignores in requests. A dependent job has no use for a time zone.
 pub(crate) const READ_ONLY: [&str; 6] =
     ["errorCount", "errorsSinceLastSuccess", "lastError", "lastSuccess", "successCount", "scheduleTimeZone"];
+
+/// The fields that only jobs have, besides their [policies] and those about notifications.
+#[rustfmt::skip]
+pub(crate) const FIELDS: &[Field<Job>] = &[
+    ("name", name_schema, "Letters, digits, '_', '.' and '-'. It is unique in the cluster.", Joint),
+    ("group", text, "The group that the job belongs to, such as /shop, for tokens and for the grants of nodes.", Joint),
+    ("schedule", || json!({ "anyOf": [list(text()), text()] }), "A cron line (30 2 * * *), OnCalendar= with a calendar event of systemd, or R/START/PERIOD. Or a list of up to 16.", Joint),
+    ("schedules", || list(text()), "All schedules, as the API shows a list. Then schedule is the first.", Joint),
+    ("scheduleTimeZone", text, "The time zone of the schedule, such as Europe/Berlin. Default: UTC.", Joint),
+    ("parents", || list(name_schema()), "In place of a schedule: the job runs when each of these jobs has succeeded.", Joint),
+    ("container", container::schema, "The options of an image.", Joint),
+    ("arguments", || list(word()), "Arguments of the command: $1, $2 and so on.", Joint),
+    ("service", text, "In place of a program: the service that a run starts and waits for, in app or in its own system.", Joint),
+    ("app", text, "With service: the app with a system, of which one running instance gets the run.", Joint),
+    ("command", text, "Chronos' spelling of cmd.", Joint),
+    ("shell", boolean, "If false, command is the path of a program. Chronos' spelling of args.", Joint),
+    ("runAsUser", text, "Chronos' spelling of user.", Joint),
+    ("environmentVariables", variables_schema, "Chronos' spelling of env.", Joint),
+    ("retries", whole, "The number of attempts after the first. Default: 2.",
+        Any(|at, job, errors| set(&mut job.retries, at.whole(errors, 0..=RETRIES_MAX)))),
+    ("retryDelay", period, "The delay before a retry, such as \"90s\". Default: 1 min.",
+        Any(|at, job, errors| set(&mut job.retry_delay, at.period(errors)))),
+    ("epsilon", period, "How late a slot may be and still get a run of its own. Default: 1 min.",
+        Any(|at, job, errors| set(&mut job.epsilon, at.period(errors)))),
+    ("lease", period, "How long a run continues on a node without contact to the masters. Default: 5 min.",
+        Any(|at, job, errors| job.lease = read_lease(at, errors))),
+    ("disabled", boolean, "If true, neither the schedule nor parents start the job. Default: the current value.",
+        Any(|at, job, errors| set(&mut job.disabled, at.boolean(errors)))),
+    ("concurrent", boolean, "Whether a run may start while another one is active.",
+        Any(|at, job, errors| set(&mut job.concurrent, at.boolean(errors)))),
+    ("softError", boolean, "Whether dependent jobs run even if this one has failed.",
+        Any(|at, job, errors| set(&mut job.soft_error, at.boolean(errors)))),
+    ("highPriority", boolean, "Whether the job is placed before other jobs.",
+        Any(|at, job, errors| set(&mut job.high_priority, at.boolean(errors)))),
+    ("maxCompletionTime", duration, "An attempt is stopped after this time. Default: no limit.",
+        Any(|at, job, errors| job.run_time_max = read_run_time_max(at, errors))),
+    ("owner", text, "Mail addresses, separated by commas, that get its notices. Also available as $CHRONOS_JOB_OWNER.",
+        Any(|at, job, errors| set(&mut job.contact, at.text(errors).map(Into::into)))),
+    ("ownerName", text, "The name of the contact.",
+        Any(|at, job, errors| set(&mut job.contact_name, at.text(errors).map(Into::into)))),
+    ("description", text, "Information for people.",
+        Any(|at, job, errors| set(&mut job.description, at.text(errors).map(Into::into)))),
+    ("backup", backup::schema, backup::DESCRIPTION,
+        Own(|at, job, errors| job.backup = backup::read(at, errors).into())),
+];
 
 /// Parses the body of a request.
 ///
@@ -144,58 +193,42 @@ impl<'a> Reader<'a, '_> {
             let group = shown_group.as_ref().filter(|group| **group != GroupId::root());
             crate::template::volumes::check_job(name, group, &options.volumes, container.as_deref(), self.errors);
         }
-        let retries = self.member("retries").and_then(|at| at.whole(self.errors, 0..=RETRIES_MAX)).unwrap_or(RETRIES_DEFAULT);
-        let retry_delay = self.duration("retryDelay").unwrap_or(RETRY_DELAY_DEFAULT);
-        let epsilon = self.duration("epsilon").unwrap_or(EPSILON_DEFAULT);
-        let lease = self.lease();
         crate::template::resources::check(&options.limits, &resources, &properties, "", self.errors);
-        let [disabled, mut concurrent, soft_error, high_priority] =
-            ["disabled", "concurrent", "softError", "highPriority"].map(|name| self.boolean(name));
-        let policies = Policies { more_schedules, ..policies::read(&self.document, &mut concurrent, self.errors) };
-        let (has_schedule, has_parents) = (kind == Kind::Scheduled, kind == Kind::Dependent);
-        let (has_volumes, constraints) = (!options.volumes.is_empty(), constraints.unwrap_or_default());
-        policies::check(
-            &policies,
-            &policies::Context { has_schedule, has_parents, has_volumes, constraints: &constraints, epsilon, retry_delay },
-            self.errors,
-        );
-        let run_time_max = self.run_time_max();
-        let [owner, owner_name, description] =
-            ["owner", "ownerName", "description"].map(|name| self.text(name).unwrap_or_default());
-        let notify = read_notify(&self.document, self.errors);
-        let backup = self.document.get_own("backup").map(|at| backup::read(&at, self.errors)).unwrap_or_default();
-        backup::check(&backup, &options, "", self.errors);
-        // Return early only now, so that all errors are reported together.
-        let job = Job {
-            name: name?,
-            trigger: trigger?,
-            program: program?,
+        // Without one of these the result cannot be used, but the other members are still validated.
+        let is_complete = name.is_some() && trigger.is_some() && program.is_some();
+        let name = name.unwrap_or_else(|| JobName::parse("job").expect("job is a valid name"));
+        let trigger = trigger.unwrap_or(Trigger::Parents(BTreeSet::new()));
+        let mut job = Job {
             arguments,
-            retries,
-            retry_delay,
-            epsilon,
+            retries: RETRIES_DEFAULT,
+            retry_delay: RETRY_DELAY_DEFAULT,
+            epsilon: EPSILON_DEFAULT,
             resources,
-            disabled,
-            concurrent,
-            soft_error,
-            high_priority,
             user,
             container,
             env: env.unwrap_or_default(),
-            constraints,
-            run_time_max,
+            constraints: constraints.unwrap_or_default(),
             properties,
-            contact: owner,
-            contact_name: owner_name.into(),
-            description,
-            lease,
             kill_grace,
-            notify: notify.into(),
-            backup: backup.into(),
-            policies: policies.into(),
             options: options.into(),
-            changed_at: Timestamp(0),
+            ..Job::new(name, trigger, program.unwrap_or(Program::Argv(Vec::new())))
         };
+        field::read(FIELDS, &self.document, &mut job, self.errors);
+        job.policies = Policies { more_schedules, ..policies::read(&self.document, &mut job.concurrent, self.errors) }.into();
+        job.notify = read_notify(&self.document, self.errors).into();
+        let context = policies::Context {
+            has_schedule: kind == Kind::Scheduled,
+            has_parents: kind == Kind::Dependent,
+            has_volumes: !job.options.volumes.is_empty(),
+            constraints: &job.constraints,
+            epsilon: job.epsilon,
+            retry_delay: job.retry_delay,
+        };
+        policies::check(&job.policies, &context, self.errors);
+        backup::check(&job.backup, &job.options, "", self.errors);
+        if !is_complete {
+            return None;
+        }
         system::check_job(&job, self.errors);
         self.check_size(&job);
         Some(job)
@@ -228,14 +261,6 @@ impl<'a> Reader<'a, '_> {
         self.document.get(name)
     }
 
-    fn text(&mut self, name: &'static str) -> Option<String> {
-        self.member(name).and_then(|at| at.text(self.errors)).map(str::to_owned)
-    }
-
-    fn boolean(&mut self, name: &'static str) -> bool {
-        self.member(name).and_then(|at| at.boolean(self.errors)).unwrap_or(false)
-    }
-
     fn name(&mut self) -> Option<JobName> {
         let Some(at) = self.member("name") else {
             self.errors.push("/name", "must be given");
@@ -265,10 +290,11 @@ impl<'a> Reader<'a, '_> {
             Some(at) => at.text(self.errors).map(|text| (at.path, text)).into_iter().collect_vec(),
         };
         // Chronos returns a missing time zone as the text "null", and clients post it back.
-        let zone = self.text("scheduleTimeZone").filter(|zone| zone != "null").unwrap_or_default();
+        let zone = self.member("scheduleTimeZone").and_then(|zone| zone.text(self.errors));
+        let zone = zone.filter(|zone| *zone != "null").unwrap_or_default();
         let mut schedules: Vec<Schedule> = Vec::new();
         for (path, text) in &texts {
-            match schedule::parse(text, &zone, now) {
+            match schedule::parse(text, zone, now) {
                 Ok(schedule) if texts.len() > 1 && schedule.repeats().is_some() => {
                     self.errors.push(path, "must repeat without end, as one of several schedules: write R/ without a number");
                 }
@@ -280,7 +306,7 @@ impl<'a> Reader<'a, '_> {
                             Part::Zone
                                 if self.errors.iter().any(|known| known == ("/scheduleTimeZone", error.reason.as_str())) => {}
                             Part::Zone => self.errors.push("/scheduleTimeZone", error.reason),
-                            Part::Format => self.errors.push(path, error.reason),
+                            Part::Format | Part::Days => self.errors.push(path, error.reason),
                             part => self.errors.push(path, format!("{part}: {}", error.reason)),
                         }
                     }
@@ -313,23 +339,6 @@ impl<'a> Reader<'a, '_> {
         Some(Trigger::Parents(parents))
     }
 
-    fn duration(&mut self, name: &'static str) -> Option<Millis> {
-        self.member(name)?.period(self.errors)
-    }
-
-    fn lease(&mut self) -> Option<Millis> {
-        let lease = self.duration("lease")?;
-        if lease < LEASE_MIN {
-            self.errors.push("/lease", "must be at least PT10S: a shorter lease would expire at each change of leader");
-        }
-        Some(lease)
-    }
-
-    fn run_time_max(&mut self) -> Option<Millis> {
-        let seconds = self.member("maxCompletionTime")?.whole(self.errors, 0..=SECONDS_MAX as u32)?;
-        (seconds > 0).then(|| Millis::from_secs(seconds.into()))
-    }
-
     fn check_sandbox(&mut self, properties: &BTreeMap<String, String>, user: Option<&str>, has_image: bool) {
         let check = if has_image { sandbox::check_with_image } else { sandbox::check_of_job };
         for error in check(properties, user) {
@@ -343,6 +352,23 @@ impl<'a> Reader<'a, '_> {
     fn path_of(&self, name: &'static str, in_chronos: &str) -> String {
         self.document.get_own(name).map_or_else(|| format!("/{in_chronos}"), |at| at.path)
     }
+}
+
+fn read_lease(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Millis> {
+    let lease = at.period(errors)?;
+    if lease < LEASE_MIN {
+        at.error(errors, "must be at least PT10S: a shorter lease would expire at each change of leader");
+    }
+    Some(lease)
+}
+
+fn read_run_time_max(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Millis> {
+    let seconds = at.whole(errors, 0..=SECONDS_MAX as u32)?;
+    (seconds > 0).then(|| Millis::from_secs(seconds.into()))
+}
+
+fn name_schema() -> Value {
+    json!({ "type": ["string", "number"] })
 }
 
 /// Reads the name of a job: text, or a number as it is written, because YAML reads `name: 36` as a number.

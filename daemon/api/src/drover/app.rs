@@ -1,6 +1,6 @@
 //! Apps in lists, and the progress of their deployments. Their definitions have Marathon's format (`GET /v2/apps/{id}`).
 
-use super::{ApiVersion, ListCounts, OneOff, ResourceLimits, RolloutStatus, Task, Time, Use, Warning, is_zero};
+use super::{ApiVersion, DeployProgress, ListCounts, OneOff, ResourceLimits, RolloutStatus, Task, Time, Use, Warning, is_zero};
 use serde::{Deserialize, Serialize};
 
 /// Response of `GET /apps`.
@@ -58,6 +58,9 @@ pub struct AppItem {
     /// Owner, if the app belongs to a set of files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// How far it is from its definition; only with `progress=true`. Masters of 0.2.0 lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Box<DeployProgress>>,
 }
 
 /// Status of an app. The first of these that applies.

@@ -33,6 +33,9 @@ pub struct Event {
     /// App id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app: Option<String>,
+    /// The apps of a deployment, if it has several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub apps: Vec<String>,
     /// Deployment id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deployment: Option<String>,
@@ -60,9 +63,16 @@ pub struct Event {
     /// Whether that is an instance that has finished, and is not replaced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub final_exit: bool,
-    /// The version of its app that the task runs. During a rollout, a new task can have an earlier one.
+    /// The version of its app that the task runs. During a rollout, a new task can have an earlier one. In `app-changed`, the new
+    /// version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_version: Option<Time>,
+    /// In `app-changed`, the desired number of instances.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instances: Option<u32>,
+    /// Why the task is being killed, if the message says no more than that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ending: Option<String>,
     /// Host name of the node, or name of the master.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -205,6 +215,9 @@ impl Event {
             one_off: None,
             final_exit: false,
             app_version: None,
+            apps: Vec::new(),
+            instances: None,
+            ending: None,
             node: None,
             state: None,
             message: String::new(),
@@ -214,6 +227,7 @@ impl Event {
             EventKind::AppChanged(app) => {
                 view.kind = EventType::AppChanged;
                 view.app = Some(app.id.to_string());
+                (view.app_version, view.instances) = (Some(app.version.into()), Some(app.instances));
                 view.message = format!("version {}, {} wanted", app.version, count(app.instances.into(), "instance"));
             }
             EventKind::AppRemoved(app) => {
@@ -241,10 +255,9 @@ impl Event {
                 view.set_task(EventType::TaskChanged, task);
                 let state = if has_quit(task) { TaskState::Failed } else { task.visible_state().into() };
                 view.state = Some(state.label().to_owned());
-                view.message = match &task.kill {
-                    Some(kill) if task.message.is_empty() => format!("told to end: {}", kill.why),
-                    _ => termination_message(task),
-                };
+                view.ending = task.kill.as_ref().filter(|_| task.message.is_empty()).map(|kill| kill.why.clone());
+                view.message =
+                    view.ending.as_ref().map_or_else(|| termination_message(task), |why| format!("told to end: {why}"));
             }
             EventKind::HealthChanged { task, before: _ } => {
                 view.set_task(EventType::HealthChanged, task);
@@ -426,8 +439,9 @@ impl Event {
         self.kind = kind;
         self.deployment = Some(deployment.id.to_string());
         let apps: Vec<&str> = deployment.apps().into_iter().map(|app| app.as_str()).collect_vec();
-        if let [app] = apps.as_slice() {
-            self.app = Some((*app).to_owned());
+        match apps.as_slice() {
+            [app] => self.app = Some((*app).to_owned()),
+            several => self.apps = several.iter().map(|app| (*app).to_owned()).collect(),
         }
         self.message = apps.join(", ");
     }

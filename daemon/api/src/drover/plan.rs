@@ -65,6 +65,9 @@ pub struct PlannedChange {
     /// Consequences for running tasks, in sentences.
     #[serde(default)]
     pub effect: Vec<String>,
+    /// The deployments that the change cancels. `effect` starts with a sentence for each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cancels: Vec<String>,
 }
 
 /// Types of changes.

@@ -3,7 +3,7 @@
 use super::{ApiVersion, Time};
 use drover_core::decide::rollout_steps::due_at;
 use drover_core::model::apps::one_off::OneOffState;
-use drover_core::model::apps::rollout::{NOT_UPDATED, RolloutPhase};
+use drover_core::model::apps::rollout::RolloutPhase;
 use drover_core::state::AppRecord;
 use serde::{Deserialize, Serialize};
 
@@ -67,14 +67,12 @@ pub struct RolloutStatus {
     /// Whether it is held with instances of the last healthy version. A scaling then changes the number of these.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_old: bool,
+    /// Whether it has only failed because the app has waited for another app.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_consequence: bool,
 }
 
 impl RolloutStatus {
-    /// Whether it has only failed because the app depends on another one.
-    pub fn is_consequence(&self) -> bool {
-        self.failed_task.is_none() && self.summary.contains(NOT_UPDATED)
-    }
-
     /// That of an app.
     pub fn of(record: &AppRecord) -> Option<Self> {
         let (id, due) = (&record.app.id, due_at(record));
@@ -86,6 +84,7 @@ impl RolloutStatus {
             failed_version: None,
             failed_task: None,
             keeps_old: record.keeps_old(),
+            is_consequence: false,
         };
         let waiting = |state: &str, summary: &str, verb: &str| Self {
             continue_with: Some(format!("drover apps {verb} {id}")),
@@ -99,6 +98,7 @@ impl RolloutStatus {
             let state = if failure.restored.is_some() { "rolled-back" } else { "failed" };
             return Some(Self {
                 failed_version: Some(failure.version.into()),
+                is_consequence: failure.is_consequence(),
                 failed_task: failure.task.as_ref().map(ToString::to_string),
                 ..status(state, format!("version {} has failed: {}", failure.version, failure.summary()))
             });

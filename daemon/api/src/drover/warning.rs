@@ -19,6 +19,9 @@ pub struct Warning {
     /// The affected app, job, task, node or master.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<Subject>,
+    /// The volume of the subject, in `volume_full`: `/shop/db:data:0`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume: Option<String>,
     /// How bad the problem is.
     #[serde(rename = "state", skip_serializing_if = "Option::is_none")]
     pub severity: Option<Severity>,

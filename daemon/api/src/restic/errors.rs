@@ -1,6 +1,32 @@
 //! What the standard error of restic means. Its exit status only tells errors apart from 0.17 on, and not while it retries.
 
 use itertools::Itertools;
+use serde::{Deserialize, Serialize};
+
+/// Why restic has failed, as far as its callers act on it. It is determined where restic runs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Fault {
+    /// The destination says that it has no such repository. A destination that responds so to every read can have it all the same.
+    Missing,
+    /// The repository has another password.
+    WrongPassword,
+    /// Any other failure.
+    #[default]
+    #[serde(other)]
+    Other,
+}
+
+impl Fault {
+    /// The fault in restic's standard error.
+    pub fn of(output: &str) -> Self {
+        match cause(output) {
+            cause if cause == MISSING => Self::Missing,
+            cause if cause.contains("wrong password") => Self::WrongPassword,
+            _ => Self::Other,
+        }
+    }
+}
 
 /// The cause for a repository whose `config` the destination reports as absent.
 const MISSING: &str = "the repository does not exist";
@@ -78,13 +104,6 @@ pub fn is_refused_expiry(output: &str) -> bool {
     last.starts_with("Remove(<snapshot/") && ["Forbidden", "Access Denied"].iter().any(|words| last.contains(words))
 }
 
-/// Whether a sentence with the [reason](super::Access::reason) of a failure says that the destination has no such repository. A destination
-/// that responds so to every read can have it all the same.
-pub fn is_missing(sentence: &str) -> bool {
-    // Agents of 0.2.0 pass on the words of restic.
-    sentence.ends_with(MISSING) || cause(sentence) == MISSING
-}
-
 /// A sentence if the standard error of `restic snapshots` shows that its list lacks some. It exits with 0 all the same.
 pub fn unread_snapshots(errors: &str) -> Option<String> {
     let lacks_some = errors.contains("could not load snapshot") || errors.contains("Ignoring \"");
@@ -127,15 +146,20 @@ mod tests {
             ("context canceled", false),
         ] {
             for start in ["Fatal: ", "Fatal: repository does not exist: "] {
-                let sentence = format!("on node n1, restic has failed: {}", cause(&format!("{start}{OPENING}{error}{WHERE}")));
-                assert_eq!(is_missing(&sentence), expected, "{sentence}");
+                assert_eq!(Fault::of(&format!("{start}{OPENING}{error}{WHERE}")) == Fault::Missing, expected, "{error}");
             }
-            assert_eq!(is_missing(&format!("on node n1, restic has failed: {OPENING}{error}")), expected, "{error}");
+            assert_eq!(
+                crate::earlier_releases::fault_of_restic(&format!("on node n1, restic has failed: {OPENING}{error}"))
+                    == Fault::Missing,
+                expected,
+                "{error}"
+            );
         }
         for output in
             ["Fatal: wrong password or no key found", "Load(<key/0a>, 0, 0) failed: The specified key does not exist."]
         {
-            assert!(!is_missing(&cause(output)), "{output}");
+            assert_eq!(Fault::of(output) == Fault::WrongPassword, output.contains("wrong"), "{output}");
+            assert_ne!(Fault::of(output), Fault::Missing, "{output}");
         }
     }
 

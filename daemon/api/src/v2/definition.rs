@@ -2,18 +2,22 @@
 //! defaults), and the result is validated as a whole, so that all errors are reported together.
 
 use super::error::{Error, ValidationErrors};
-use super::network::NetworkMembers;
+use super::network::{self, NetworkMembers};
 use super::{
     checks, container, every_node, external, fields, own_defaults, persistent, rollout, routes, secrets, sidecars, status_check,
 };
+use crate::field::Read::{Any, Joint};
+use crate::field::{self, Field};
 use crate::members::Search;
 use crate::notifier::read_notify;
-use crate::read::{Dialect, Field, JsonField, Reading, set};
-use crate::schema::parts::{self, boolean, duration, list};
-use crate::template::{SharedMembers, is_configurable, one_off, read_seconds, system, volumes};
+use crate::read::{Dialect, JsonField, Reading, set};
+use crate::schema::parts::{boolean, duration, list, map, object, text, whole, word, words};
+use crate::template::secrets::aliases_schema;
+use crate::template::{SharedMembers, backup, is_configurable, one_off, read_seconds, system, volumes};
 use crate::validation::NO_PROGRAM;
 use drover_core::decide::services::ServiceDefinition;
-use drover_core::decide::services::labels::{self, Labels};
+use drover_core::decide::services::Tolerance;
+use drover_core::decide::services::labels::Labels;
 use drover_core::model::apps::app::{App, UpgradeStrategy};
 use drover_core::model::apps::app_spec;
 use drover_core::model::cluster::feature::Feature;
@@ -258,56 +262,70 @@ fn read_version(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Tim
     version
 }
 
-type Read = fn(&JsonField<'_>, &mut App, &mut ValidationErrors);
-
-/// The fields that only apps have. They are read in this order: `upgradeStrategy` depends on `everyNode`.
+/// The fields that only apps have, besides their [sidecars] and those about notifications. The order matters: `upgradeStrategy`
+/// replaces the default that `everyNode` sets.
 #[rustfmt::skip]
-pub(crate) const FIELDS: &[Field<Read>] = &[
+pub(crate) const FIELDS: &[Field<App>] = &[
+    ("id", text, "A path of lower-case segments, such as /shop/web. The segments above the last are the app's groups.", Joint),
+    ("container", container::schema, "The options of an image.", Joint),
+    ("secrets", aliases_schema, "Marathon's names for secrets. A path needs none.", Joint),
+    ("instances", whole, "How many instances drover keeps running. Default: the current number, or 1.", Joint),
+    ("portDefinitions", || list(object(fields::port_members("port"))), "Ports on the node, available as $PORT0 and $PORT_NAME. Default: one; on the cluster network only if it is used.", Joint),
+    ("ports", || list(whole()), "Older form of portDefinitions: only the service ports.", Joint),
+    ("networks", || list(network::network_schema()), "Marathon's spelling of network.", Joint),
+    ("ipAddress", network::ip_address_schema, "Older form of networks with the mode container.", Joint),
+    ("residency", persistent::residency_schema, "Accepted for an app with volumes; it changes nothing.", Joint),
+    ("everyNode", boolean, "One instance on each node that fits the constraints, in place of instances.",
+        Any(every_node::read)),
+    ("labels", || map(word()), "Labels. Those that begin with HAPROXY_ configure how edges serve the app.",
+        Any(|at, app, errors| set(&mut app.labels, at.texts(errors)))),
+    ("routes", || list(routes::schema()), "Host names and paths under which edges serve it. A change replaces no instance.",
+        Any(|at, app, errors| set(&mut app.routes, routes::read(at, errors)))),
     ("requirePorts", boolean, "Whether the ports on the node are the service ports.",
-        |at, app, errors| set(&mut app.require_ports, at.boolean(errors))),
-    ("aliases", || list(parts::word()), "At most 16 further names in its group, for an app on the cluster network.",
-        |at, app, errors| set(&mut app.aliases, super::network::aliases(at, &app.id.group(), errors))),
+        Any(|at, app, errors| set(&mut app.require_ports, at.boolean(errors)))),
+    ("aliases", || list(word()), "At most 16 further names in its group, for an app on the cluster network.",
+        Any(|at, app, errors| set(&mut app.aliases, network::aliases(at, &app.id.group(), errors)))),
     // Every Compose file has it, and must also work at an earlier cluster version.
     ("stableAddress", boolean, "Whether its name gives one lasting address on the cluster network also if it has several instances.",
-        |at, app, errors| set(&mut app.has_stable_address, at.boolean(errors).filter(|_| at.cluster_has(Feature::AppAddresses)))),
+        Any(|at, app, errors| set(&mut app.has_stable_address, at.boolean(errors).filter(|_| at.cluster_has(Feature::AppAddresses))))),
     ("portVariables", boolean, "Whether its tasks get HOST, PORT and the other variables of their ports. Default: true.",
-        |at, app, errors| app.omits_port_variables = at.boolean(errors) == Some(false) && is_supported(at, Feature::OmittedVariables, errors)),
-    ("restart", || parts::words("always on-failure"), "With on-failure, an instance that exits with 0 by itself is not started again. Default: always.",
-        |at, app, errors| app.backoff.is_success_final = is_on_failure(at, errors) && is_supported(at, Feature::FinalExits, errors)),
+        Any(|at, app, errors| app.omits_port_variables = at.boolean(errors) == Some(false) && is_supported(at, Feature::OmittedVariables, errors))),
+    ("restart", || words("always on-failure"), "With on-failure, an instance that exits with 0 by itself is not started again. Default: always.",
+        Any(|at, app, errors| app.backoff.is_success_final = is_on_failure(at, errors) && is_supported(at, Feature::FinalExits, errors))),
     ("backoffSeconds", duration, "The delay after the first failure. Default: 1 s.",
-        |at, app, errors| set(&mut app.backoff.initial, read_seconds(at, errors))),
+        Any(|at, app, errors| set(&mut app.backoff.initial, read_seconds(at, errors)))),
     ("backoffFactor", || json!({ "type": "number", "minimum": 1 }), "How the delay grows with each failure. Default: 1.15.",
-        |at, app, errors| set(&mut app.backoff.factor_milli, at.scaled(errors, 1000.0, 1.0..=1000.0))),
+        Any(|at, app, errors| set(&mut app.backoff.factor_milli, at.scaled(errors, 1000.0, 1.0..=1000.0)))),
     ("maxLaunchDelaySeconds", duration, "The longest delay after failures. Default: 5 min.",
-        |at, app, errors| set(&mut app.backoff.max, read_seconds(at, errors))),
+        Any(|at, app, errors| set(&mut app.backoff.max, read_seconds(at, errors)))),
     ("settlingSeconds", duration, "How long an instance must have been running to count as up.",
-        |at, app, errors| app.settling = read_seconds(at, errors).or(app.settling)),
-    ("healthChecks", || list(parts::health_check()), "An instance gets traffic while it passes all, and is replaced if it fails too often.",
-        |at, app, errors| set(&mut app.checks.health, checks::health_checks(at, errors))),
-    ("readinessChecks", || list(parts::readiness_check()), "A request that must succeed once before an instance counts as up.",
-        |at, app, errors| set(&mut app.checks.readiness, checks::readiness_checks(at, errors).map(|check| check.map(Box::new)))),
-    ("check", parts::status_check, "A probe whose result is only shown, as checkResult of each task.",
-        |at, app, errors| app.options.status_check = status_check::read(at, errors)),
+        Any(|at, app, errors| app.settling = read_seconds(at, errors).or(app.settling))),
+    ("healthChecks", || list(checks::health_schema()), "An instance gets traffic while it passes all, and is replaced if it fails too often.",
+        Any(|at, app, errors| set(&mut app.checks.health, checks::health_checks(at, errors)))),
+    ("readinessChecks", || list(checks::readiness_schema()), "A request that must succeed once before an instance counts as up.",
+        Any(|at, app, errors| set(&mut app.checks.readiness, checks::readiness_checks(at, errors).map(|check| check.map(Box::new))))),
+    ("check", status_check::schema, "A probe whose result is only shown, as checkResult of each task.",
+        Any(|at, app, errors| app.options.status_check = status_check::read(at, errors))),
     ("tty", boolean, "Whether the input and the output of an app with an image are a terminal.",
-        |at, app, errors| set(&mut app.options.has_terminal, at.boolean(errors))),
-    ("killSelection", || parts::words("YOUNGEST_FIRST OLDEST_FIRST"), "Which instances are stopped first. Default: YOUNGEST_FIRST.",
-        |at, app, errors| set(&mut app.kill_selection, fields::kill_selection(at, errors))),
-    ("beforeDeploy", parts::before_deploy, "A command that runs once for each new version, before any instance is replaced.",
-        |at, app, errors| app.before_deploy = one_off::read(at, errors).map(Box::new)),
-    ("backup", parts::backup, parts::BACKUP,
-        |at, app, errors| app.backup = crate::template::backup::read(at, errors).into()),
-    ("rollout", parts::rollout, "Canaries, and when a change has failed.",
-        |at, app, errors| set(&mut app.rollout, rollout::read(at, errors))),
-    ("upgradeStrategy", parts::upgrade, "How many instances run during a change of version.",
-        |at, app, errors| set(&mut app.upgrade, fields::upgrade(at, errors))),
-    ("unreachableStrategy", parts::unreachable, "What happens to instances on an unreachable node.",
-        |at, app, errors| set(&mut app.unreachable, fields::unreachable(at, errors))),
-    ("acceptedResourceRoles", || list(parts::text()), "Whether it uses the resources of its role, unreserved ones (*), or both.",
-        |at, app, errors| set(&mut app.accepted_roles, fields::accepted_roles(at, errors))),
-    ("role", parts::text, "The role whose reserved resources the app may use. Default: *.",
-        |at, app, errors| if !at.is_empty_text() { set(&mut app.role, fields::role(at, errors)) }),
-    ("dependencies", || list(parts::word()), "Apps or groups that must be up first, within one deployment.",
-        |at, app, errors| set(&mut app.dependencies, read_dependencies(at, &app.id.group(), errors))),
+        Any(|at, app, errors| set(&mut app.options.has_terminal, at.boolean(errors)))),
+    ("killSelection", || words("YOUNGEST_FIRST OLDEST_FIRST"), "Which instances are stopped first. Default: YOUNGEST_FIRST.",
+        Any(|at, app, errors| set(&mut app.kill_selection, fields::kill_selection(at, errors)))),
+    ("beforeDeploy", one_off::schema, "A command that runs once for each new version, before any instance is replaced.",
+        Any(|at, app, errors| app.before_deploy = one_off::read(at, errors).map(Box::new))),
+    ("backup", backup::schema, backup::DESCRIPTION,
+        Any(|at, app, errors| app.backup = backup::read(at, errors).into())),
+    ("rollout", rollout::schema, "Canaries, and when a change has failed.",
+        Any(|at, app, errors| set(&mut app.rollout, rollout::read(at, errors)))),
+    ("upgradeStrategy", fields::upgrade_schema, "How many instances run during a change of version.",
+        Any(|at, app, errors| set(&mut app.upgrade, fields::upgrade(at, errors)))),
+    ("unreachableStrategy", fields::unreachable_schema, "What happens to instances on an unreachable node.",
+        Any(|at, app, errors| set(&mut app.unreachable, fields::unreachable(at, errors)))),
+    ("acceptedResourceRoles", || list(text()), "Whether it uses the resources of its role, unreserved ones (*), or both.",
+        Any(|at, app, errors| set(&mut app.accepted_roles, fields::accepted_roles(at, errors)))),
+    ("role", text, "The role whose reserved resources the app may use. Default: *.",
+        Any(|at, app, errors| if !at.is_empty_text() { set(&mut app.role, fields::role(at, errors)) })),
+    ("dependencies", || list(word()), "Apps or groups that must be up first, within one deployment.",
+        Any(|at, app, errors| set(&mut app.dependencies, read_dependencies(at, &app.id.group(), errors)))),
 ];
 
 fn is_on_failure(at: &JsonField<'_>, errors: &mut ValidationErrors) -> bool {
@@ -373,23 +391,12 @@ impl AppMembers {
         // Before the members that name secrets.
         let secret_volumes = secrets::read(at, app, errors);
         let shared = SharedMembers::read(at, &mut app.resources, &mut app.options, container::read, errors);
-        sidecars::read(at, &mut app.options, errors);
+        field::read(sidecars::FIELDS, at, &mut app.options, errors);
         let instances = at.get("instances").filter(|value| is_configurable(value, INSTANCES_MAX.into(), "instances", errors));
         let instances = instances.and_then(|value| value.whole(errors, 0..=INSTANCES_MAX));
-        if let Some(every_node) = at.get("everyNode").and_then(|value| value.boolean(errors)) {
-            // Before `upgradeStrategy`, which replaces this default.
-            set(&mut app.upgrade, (every_node && !app.every_node).then_some(every_node::UPGRADE_DEFAULT));
-            app.every_node = every_node;
-        }
-        set(&mut app.labels, at.get("labels").and_then(|labels| labels.texts(errors)));
         let network = NetworkMembers::read(at, id, existing, errors);
-        set(&mut app.routes, at.get("routes").and_then(|list| routes::read(&list, errors)));
         let (persistent, has_residency) = (persistent::read(at, errors), persistent::read_residency(at, errors));
-        for (name, _, _, read) in FIELDS {
-            if let Some(member) = at.get(name) {
-                read(&member, app, errors);
-            }
-        }
+        field::read(FIELDS, at, app, errors);
         // Marathon's API keeps what the app has.
         set(&mut app.notify, if at.is_own() { Some(read_notify(at, errors)) } else { existing.map(|app| app.notify.clone()) });
         // Last, because it depends on the members that were asked for.
@@ -472,7 +479,7 @@ impl AppMembers {
         every_node::check(&app, path, errors);
         rollout::check(&app, path, errors);
         check_volumes(&app, self.has_residency, path, errors);
-        crate::template::backup::check(&app.backup, &app.options, path, errors);
+        backup::check(&app.backup, &app.options, path, errors);
         checks::resolve_ports(&mut app, path, errors);
         routes::check(&app, path, errors);
         sidecars::check(&app, path, errors);
@@ -487,8 +494,7 @@ fn check_volumes(app: &App, has_residency: bool, path: &str, errors: &mut Valida
     let requests = &app.options.volumes;
     if !requests.is_empty() {
         let user = VolumeOwner::App(app.id.clone());
-        let item_path = |index| Dialect::Marathon.item_path(&format!("{path}/volumes"), index);
-        volumes::check(&user, requests, app.container.as_deref(), (&item_path, &format!("{path}/container/volumes")), errors);
+        volumes::check(&user, requests, app.container.as_deref(), path, errors);
     }
     if !app.options.host_volumes.is_empty() {
         container::check_without_image(&app_spec::largest_spec(app), path, errors);
@@ -560,10 +566,11 @@ fn check_labels(app: &App, before: Option<&App>, at: &JsonField<'_>, errors: &mu
     if found.is_empty() || before.is_some_and(|before| before.labels == app.labels && read(before) == found) {
         return;
     }
-    for error in found.iter().filter(|error| !labels::is_accepted(error)) {
-        match labels::is_idle(error) {
-            true => at.tolerate_below(&error.path, errors, error.message()),
-            false => errors.push(&format!("{}{}", at.path, error.path), error.message()),
+    for error in found {
+        match error.tolerance {
+            Tolerance::Accepted => {}
+            Tolerance::Idle => at.tolerate_below(&error.path, errors, error.message()),
+            Tolerance::None => errors.push(&format!("{}{}", at.path, error.path), error.message()),
         }
     }
 }

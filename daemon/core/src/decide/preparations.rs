@@ -4,7 +4,6 @@
 use crate::decide::change::{self, ChangeError, Edit, Plan, Request};
 use crate::decide::rollout_steps::{dependents, restoring};
 use crate::model::apps::app::App;
-use crate::model::apps::rollout::NOT_UPDATED;
 use crate::model::ids::AppId;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppChange, AppRecord, ClusterState};
@@ -75,7 +74,7 @@ fn is_awaited(state: &ClusterState, plan: &Plan, record: &AppRecord) -> bool {
             state.apps.get(&app.id).filter(|own| own.has_failed_rollout()).and_then(|own| own.failed_rollout.as_ref());
         match record.preparation() {
             Some(_) => record.has_failed_rollout() || failure.is_some(),
-            None => failure.is_some_and(|failure| failure.reason.starts_with(NOT_UPDATED)),
+            None => failure.is_some_and(|failure| failure.is_consequence()),
         }
     };
     let changed = plan.deployment.remaining_actions().filter_map(|action| plan.app(&action.app));

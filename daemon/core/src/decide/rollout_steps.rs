@@ -32,9 +32,28 @@ enum Next {
     Step(RolloutStep),
     Fail(String),
     /// Its `beforeDeploy` has failed, or that of a dependency.
-    Unprepared(String, Option<TaskId>),
+    Unprepared(Cause),
     TooManyErrors(CanaryErrors),
     Wait(Option<Timestamp>),
+}
+
+/// Why a rollout fails.
+struct Cause {
+    reason: String,
+    /// The task whose log shows the cause.
+    task: Option<TaskId>,
+    /// Whether the app has only waited for another app.
+    has_waited: bool,
+}
+
+impl Cause {
+    fn own(reason: String, task: Option<TaskId>) -> Self {
+        Self { reason, task, has_waited: false }
+    }
+
+    fn waited(because: &str) -> Self {
+        Self { reason: format!("{NOT_UPDATED} {because}"), task: None, has_waited: true }
+    }
 }
 
 /// Returns the next step of an app's rollout, or when to decide again even if nothing has changed. `informed_at`: when the agents have had
@@ -49,16 +68,16 @@ pub(crate) fn decide(
 ) -> (Option<Command>, Option<Timestamp>) {
     let Some(rollout) = &record.rollout else { return (None, None) };
     let app = &record.app;
-    let (reason, task, restore) = match next(state, record, rollout, clock, informed_at, errors) {
+    let (cause, restore) = match next(state, record, rollout, clock, informed_at, errors) {
         Next::Step(step) => return (Some(command(record, step, clock.now)), None),
         Next::Wait(until) => return (None, until),
-        Next::Unprepared(reason, task) => {
+        Next::Unprepared(cause) => {
             // If that replaces no instance, the definition is restored. Otherwise each scaling would run the command again.
             let stays = |it: Instance<'_>| it.version() <= rollout.healthy || is_current(app, it);
             let is_untouched = !rollout.seats.values().contains(&SeatUse::Updated);
-            (reason, task, app.rollout.rollback || (is_untouched && state.instances_of_app(&app.id).all(stays)))
+            (cause, app.rollout.rollback || (is_untouched && state.instances_of_app(&app.id).all(stays)))
         }
-        Next::TooManyErrors(errors) => (errors.to_string(), Some(errors.worst), app.rollout.rollback),
+        Next::TooManyErrors(errors) => (Cause::own(errors.to_string(), Some(errors.worst)), app.rollout.rollback),
         Next::Fail(mut reason) => {
             let last = record.last_failure.as_ref().filter(|last| last.version >= app.last_config_change_at);
             let mut starting = state.instances_of_app(&app.id).filter(|it| is_current(app, *it) && !it.has_started());
@@ -71,10 +90,10 @@ pub(crate) fn decide(
             } else if state.present_instances(record).new < record.held().map_or(record.wanted(), |held| held.new) {
                 reason = format!("{reason}; no node could run one more");
             }
-            (reason, last.map(|last| last.task.clone()), app.rollout.rollback)
+            (Cause::own(reason, last.map(|last| last.task.clone())), app.rollout.rollback)
         }
     };
-    (Some(fail(state, record, &reason, task, restore, DeploymentId::new(new_id()), clock.now)), None)
+    (Some(fail(state, record, &cause, restore, DeploymentId::new(new_id()), clock.now)), None)
 }
 
 /// Finishes the rollouts that only wait for the step of a held deployment, so that their apps can be changed again.
@@ -94,12 +113,11 @@ pub fn command(record: &AppRecord, step: RolloutStep, at: Timestamp) -> Command 
 
 /// The command that fails the rollout of an app, and its deployment. The apps of the deployment that depend on it are not updated.
 /// With `restore`, all these return to their last healthy versions. That, and the remaining steps of the other apps, are the
-/// deployment `next`. `task`: the one whose log shows the cause.
-pub fn fail(
+/// deployment `next`.
+fn fail(
     state: &ClusterState,
     record: &AppRecord,
-    reason: &str,
-    task: Option<TaskId>,
+    Cause { reason, task, has_waited }: &Cause,
     restore: bool,
     next: DeploymentId,
     now: Timestamp,
@@ -122,7 +140,7 @@ pub fn fail(
         Ok::<_, String>(plan)
     };
     let (plan, reason) = match plan(restore && (record.preparation().is_some() || restoring(state, record).is_some())) {
-        Ok(plan) => (Some(plan), reason.to_owned()),
+        Ok(plan) => (Some(plan), reason.clone()),
         Err(error) => (plan(false).ok(), format!("{reason}; it cannot be rolled back: {error}")),
     };
     let reason = reason[..reason.floor_char_boundary(REASON_BYTES_MAX)].replace(char::is_control, " ");
@@ -137,6 +155,7 @@ pub fn fail(
             reason: if is_cause { reason.clone() } else { format!("{NOT_UPDATED} {} has failed", record.app.id) },
             task: task.clone().filter(|_| is_cause),
             restored: version_to_restore(one).filter(|_| is_restored).map(|app| app.version),
+            has_waited: (*has_waited || !is_cause) && state.has(Feature::FailureCauses),
         };
         commands.push(command(one, RolloutStep::FailRollout { failure: Box::new(failure), kept: kept(state, one, now) }, now));
     }
@@ -186,16 +205,16 @@ fn next(
     }
     let preparation = record.preparation().filter(|_| rollout.phase != RolloutPhase::Failed);
     if let Some(OneOff { task, state: OneOffState::Ended { message, .. }, .. }) = preparation {
-        return Next::Unprepared(format!("beforeDeploy has failed: {message}"), Some(task.clone()));
+        return Next::Unprepared(Cause::own(format!("beforeDeploy has failed: {message}"), Some(task.clone())));
     }
     match state.unprepared_dependency(record) {
         _ if rollout.phase == RolloutPhase::Failed => {}
-        Some(other) => return Next::Unprepared(format!("{NOT_UPDATED} the beforeDeploy of {other} has not succeeded"), None),
+        Some(other) => return Next::Unprepared(Cause::waited(&format!("the beforeDeploy of {other} has not succeeded"))),
         None if rollout.waits
             && let Some(other) = state.restored_dependency(record) =>
         {
             let remedy = "repair that, or repeat this change if it does not need it";
-            return Next::Unprepared(format!("{NOT_UPDATED} the last beforeDeploy of {other} has failed; {remedy}"), None);
+            return Next::Unprepared(Cause::waited(&format!("the last beforeDeploy of {other} has failed; {remedy}")));
         }
         None if state.is_wait_over(record) => return Next::Step(RolloutStep::EndWait),
         None => {}
@@ -249,9 +268,10 @@ fn next(
         true => {
             errors.filter(|errors| errors.exceeds_limit(true)).map_or(Next::Step(RolloutStep::Promote), Next::TooManyErrors)
         }
-        false if let Some(one) = preparation => {
-            Next::Unprepared(format!("beforeDeploy has not started within {} s", time.0.div_ceil(1000)), Some(one.task.clone()))
-        }
+        false if let Some(one) = preparation => Next::Unprepared(Cause::own(
+            format!("beforeDeploy has not started within {} s", time.0.div_ceil(1000)),
+            Some(one.task.clone()),
+        )),
         false => Next::Fail(format!("no progress for {} s: {up} of {wanted} new instances are up", time.0.div_ceil(1000))),
     }
 }

@@ -40,7 +40,7 @@ pub(crate) use ports::kept_service_ports;
 pub use ports::{host_ports, renamed_port};
 pub use resolv_conf::resolv_conf;
 pub use routes::{certified_hosts, route_errors};
-pub use routing_error::RoutingError;
+pub use routing_error::{RoutingError, Tolerance};
 pub use selection::{Interest, Inventory, Selection};
 pub use topic::{Topic, dns_name, mesos_label, node_name};
 pub use tracker::{ChangedObjects, Tracker};

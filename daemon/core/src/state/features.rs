@@ -100,6 +100,9 @@ impl Command {
             Self::QueueOneOff { .. } | Self::CancelOneOff { .. } => used.add(Feature::OneOffs),
             Self::ChangeGroups { .. } => used.add(Feature::Groups),
             Self::ChangeRollout { step: RolloutStep::EndWait, .. } => used.add(Feature::FirmHolds),
+            Self::ChangeRollout { step: RolloutStep::FailRollout { failure, .. }, .. } if failure.has_waited => {
+                used.add(Feature::FailureCauses);
+            }
             Self::ChangeRollout { .. } => used.add(Feature::Rollouts),
             Self::PutContents { .. } => used.add(Feature::Files),
             Self::LaunchTask { launch, .. } => add_launch(launch, used),

@@ -39,9 +39,8 @@ pub(super) fn images(reader: &mut Reader<'_>) -> (bool, ImagesConfig) {
         pull_secret: None,
         nix_store: settings.nix_store,
     };
-    for fault in settings.faults() {
-        let (key, why) = fault.split_once(": ").unwrap_or(("", &fault));
-        reader.error(key, why);
+    for (key, why) in settings.faults() {
+        reader.error(key, &why);
     }
     let policy = Policy {
         max_bytes: reader.value("max_bytes", policy.max_bytes, size),

@@ -142,7 +142,7 @@ fn other_ids_and_wrong_settings_are_refused() {
     node.settings.no_proxy = vec!["a.example, b.example".into()];
     let faults = node.settings.faults();
     assert_eq!(
-        faults.iter().filter_map(|fault| fault.split(':').next()).collect::<Vec<_>>(),
+        faults.iter().map(|(field, _)| *field).collect::<Vec<_>>(),
         ["directory", "id_base", "proxy", "no_proxy", "registries", "registries", "registries"]
     );
 }

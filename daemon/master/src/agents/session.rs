@@ -249,7 +249,8 @@ impl Session {
         | CloseReason::Copied = &reason
         {
             // Ignore an error: the agent may have closed the connection.
-            self.send(MasterMessage::Rejected { reason: reason.to_string() }.into()).ok();
+            let is_removed = matches!(reason, CloseReason::Logic(session::SessionError::Removed));
+            self.send(MasterMessage::Rejected { reason: reason.to_string(), is_removed }.into()).ok();
         }
         if let ServiceFeed::Edge(_) = self.services {
             self.agents.update_edges(|edges| {
@@ -684,7 +685,7 @@ impl Session {
     fn negotiate(&self, agent: Protocols) -> Result<u32, CloseReason> {
         let shared = Protocols::ours().shared_with(agent);
         if let Err(error) = &shared {
-            self.send(MasterMessage::Rejected { reason: error.to_string() }.into())?;
+            self.send(MasterMessage::Rejected { reason: error.to_string(), is_removed: false }.into())?;
         }
         Ok(shared?)
     }

@@ -14,6 +14,8 @@
 use super::{Agents, Opened, Piece, Stream, status};
 use bytes::{Bytes, BytesMut};
 use drover_api::agent::{MasterMessage, NodeBackup, NodeQuery, NodeTransfer, TransferOrder, TransferProgress, TransferReport};
+use drover_api::earlier_releases::fault_of_restic;
+use drover_api::restic::errors::Fault;
 use drover_core::model::cluster::agent::AgentInfo;
 use drover_core::model::ids::{AgentId, VolumeId};
 use drover_core::node::unit::VolumeRecord;
@@ -63,6 +65,15 @@ pub(crate) enum TransferError {
     /// Another attempt would fail too.
     #[error("{0}")]
     Failed(String),
+    /// restic cannot open the repository: it is missing, or has another password.
+    #[error("{1}")]
+    Repository(Fault, String),
+}
+
+impl From<TransferError> for String {
+    fn from(error: TransferError) -> Self {
+        error.to_string()
+    }
 }
 
 /// An export whose archive is ready to be read.
@@ -272,7 +283,12 @@ impl Side {
                 self.reported_at = Instant::now();
                 return match serde_json::from_slice(&self.unread.split_to(end + 1)) {
                     Ok(TransferReport::Interrupted { reason }) => Err(TransferError::Interrupted(self.sentence(&reason))),
-                    Ok(TransferReport::Failed { reason }) => Err(TransferError::Failed(self.sentence(&reason))),
+                    Ok(TransferReport::Failed { reason, fault }) => {
+                        Err(match fault.unwrap_or_else(|| fault_of_restic(&reason)) {
+                            Fault::Other => TransferError::Failed(self.sentence(&reason)),
+                            fault => TransferError::Repository(fault, self.sentence(&reason)),
+                        })
+                    }
                     Ok(report) => Ok(report),
                     Err(_) => Err(TransferError::Failed(self.sentence("its report is invalid"))),
                 };
@@ -319,7 +335,7 @@ async fn follow(
             }
             Ok(TransferReport::Exporting { consistency }) if until_exporting => return Ok(Some(consistency)),
             Ok(_) => continue,
-            Err(error @ TransferError::Failed(_)) => return Err(error),
+            Err(error @ (TransferError::Failed(_) | TransferError::Repository(..))) => return Err(error),
             Err(error) => {
                 // An agent that fails closes its stream, which the other may notice and report first.
                 side.is_done = true;
@@ -352,7 +368,7 @@ async fn next_of_any(sides: &mut [Side]) -> Option<(usize, Result<TransferReport
 async fn failure_of(sides: &mut [Side]) -> Option<TransferError> {
     loop {
         match next_of_any(sides).await? {
-            (_, Err(error @ TransferError::Failed(_))) => return Some(error),
+            (_, Err(error @ (TransferError::Failed(_) | TransferError::Repository(..)))) => return Some(error),
             (index, Err(_) | Ok(TransferReport::Done { .. })) => sides[index].is_done = true,
             (_, Ok(_)) => {}
         }
@@ -433,7 +449,7 @@ mod tests {
         let lost = || TransferReport::Interrupted { reason: "the stream was closed".into() };
         assert_eq!(copy(done(), done()).await, Ok(progress));
         assert_eq!(copy(done(), lost()).await, Err(TransferError::Interrupted("on node n2, the stream was closed".into())));
-        let full = TransferReport::Failed { reason: "the disk is full".into() };
+        let full = TransferReport::failed("the disk is full");
         assert_eq!(copy(lost(), full).await, Err(TransferError::Failed("on node n2, the disk is full".into())));
     }
 
@@ -452,7 +468,7 @@ mod tests {
             let Export { consistency, body } = export.unwrap();
             assert_eq!(consistency, "frozen");
             let done = TransferReport::Done { progress: TransferProgress::default() };
-            reports.send(if is_whole { done } else { TransferReport::Failed { reason: "it changed".into() } }).await;
+            reports.send(if is_whole { done } else { TransferReport::failed("it changed") }).await;
             let read = body.collect().await.map(|body| body.to_bytes()).map_err(|error| error.to_string());
             assert_eq!(read, if is_whole { Ok("archive".into()) } else { Err("on node n1, it changed".to_owned()) });
             reports.0.closed().await;

@@ -15,7 +15,7 @@ use drover_pki::tls::Expect;
 use drover_pki::token::MalformedToken;
 use drover_pki::{Authority, Credentials, Identity, JoinToken, PeerIdentity, Role, random_master_id};
 use drover_transport::client::{self, Body, ClusterClient};
-use drover_transport::join::{ANY_AUTHORITY, JOIN_PATH, JoinRequest, JoinResponse, RenewRequest, RenewResponse, UNRESOLVED};
+use drover_transport::join::{ANY_AUTHORITY, JOIN_PATH, JoinRequest, JoinResponse, RenewRequest, RenewResponse};
 use hyper::body::{Bytes, Incoming};
 use hyper::header::HeaderName;
 use hyper::{Request, Response, StatusCode};
@@ -246,9 +246,12 @@ async fn check_resolves(address: &str) -> Result<(), ProblemResponse> {
         Ok(Err(error)) => error.to_string(),
         Err(_) => "the resolver does not respond".to_owned(),
     };
-    let error = format!("{UNRESOLVED} {address}, where the other masters would reach this one");
+    let error = format!("the leader cannot resolve {address}, where the other masters would reach this one");
     let remedy = "drover node join … --advertise ADDRESS:7071   # or make the name known to every master";
-    Err(ProblemResponse::bad_request(error).because(reason).remedy(remedy))
+    Err(ProblemResponse::bad_request(error)
+        .reason(drover_api::drover::ProblemReason::Unresolved)
+        .because(reason)
+        .remedy(remedy))
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ use super::caller::Caller;
 use super::decision::{Decision, DecisionError};
 use super::dialect::Dialect;
 use super::preconditions::{Preconditions, etag};
-use super::problem::propose_error_status;
+use super::problem::{of_proposal, propose_error_status};
 use super::request::query;
 use super::response::ApiResponse;
 use super::routing::Match;
@@ -79,7 +79,9 @@ pub(super) async fn handle(
         Ok((response, warning)) => response.with_warnings(warning).into(),
         Err(DecisionError::Request(error)) => error_response(&error).into(),
         Err(DecisionError::NoLeader) => Dialect::Chronos.no_leader(),
-        Err(DecisionError::Propose(error)) => Dialect::Chronos.error(propose_error_status(&error), &error.to_string(), ""),
+        Err(DecisionError::Propose(error)) => {
+            of_proposal(&error, Dialect::Chronos.error(propose_error_status(&error), &error.to_string(), ""))
+        }
         Err(DecisionError::Contended) => {
             error_response(&Error::Conflict("the job is being changed by others all the time: try again".into())).into()
         }
@@ -283,6 +285,7 @@ fn propose(commands: Vec<Command>) -> HandlerResult {
 fn error_response(error: &Error) -> ApiResponse {
     let status = StatusCode::from_u16(error.status()).expect("errors have valid statuses");
     ApiResponse::json(status, &error.body(status.canonical_reason().unwrap_or_default()))
+        .of_limit_if(matches!(error, Error::LimitReached(_)))
 }
 
 fn find<'a>(state: &'a ClusterState, name: &str) -> Result<&'a JobEntry, Error> {

@@ -3,6 +3,7 @@
 use super::problem::{self, ProblemResponse};
 use super::response::{json, text};
 use crate::metrics;
+use drover_api::drover::{ProblemReason, code};
 use drover_api::routes::{Id, Open, ROUTES};
 use drover_transport::client::Body;
 use hyper::header::{HeaderValue, RETRY_AFTER};
@@ -95,7 +96,17 @@ impl Dialect {
         };
         let hint = "drover masters list --stale   # if this lasts longer than a few seconds: which are silent; \
                     if a majority is lost for good: drover cluster recover --help";
-        self.error(StatusCode::SERVICE_UNAVAILABLE, message, hint)
+        problem::with_code(self.error(StatusCode::SERVICE_UNAVAILABLE, message, hint), code::NO_LEADER)
+    }
+
+    /// The response of a master that was removed from the cluster.
+    pub(super) fn removed(self) -> Response<Body> {
+        let (message, hint) =
+            ("this master was removed from the cluster", "run the command on another master; here: drover doctor");
+        match self {
+            Self::Drover => ProblemResponse::no_leader(message).reason(ProblemReason::Removed).remedy(hint).into(),
+            Self::Marathon | Self::Chronos | Self::Mesos => self.error(StatusCode::SERVICE_UNAVAILABLE, message, hint),
+        }
     }
 }
 

@@ -6,7 +6,6 @@ use super::mesos_protocol::{STREAM_ID, opens_stream};
 use super::problem::CHECK_FIRST;
 use super::request::is_read;
 use bytes::Bytes;
-use drover_api::membership_status::REMOVED;
 use drover_api::routes::{Kind, Route};
 use drover_consensus::{Consensus, Leader, Leadership};
 use drover_pki::Credentials;
@@ -87,6 +86,7 @@ impl Forwarder {
         let (mut head, body) = response.into_parts();
         head.headers.remove(CONNECTION);
         head.version = hyper::Version::HTTP_11;
+        head.extensions.insert(Forwarded);
         Ok(Response::from_parts(head, body.map_err(Into::into).boxed_unsync()))
     }
 
@@ -120,10 +120,7 @@ impl Forwarder {
                     debug!(leader = address, "forwarding the request to the leader at {address}");
                     address
                 }
-                None if *self.consensus.removed().borrow() => {
-                    let hint = "run the command on another master; here: drover doctor";
-                    return Some(dialect.error(StatusCode::SERVICE_UNAVAILABLE, &format!("this master {REMOVED}"), hint));
-                }
+                None if *self.consensus.removed().borrow() => return Some(dialect.removed()),
                 None => return Some(dialect.no_leader()),
             };
             let gives_up = async {
@@ -198,6 +195,10 @@ impl Forwarder {
         }
     }
 }
+
+/// Marks a response that another master has made.
+#[derive(Clone, Copy)]
+pub(super) struct Forwarded;
 
 fn unknown_outcome(dialect: Dialect, reason: &str) -> Response<Body> {
     let message = format!("the leader did not complete the request, so it is unknown whether it took effect: {reason}");

@@ -1,7 +1,7 @@
 //! Errors of drover's own API: a [`Problem`] as `application/problem+json`.
 
 use super::response::json;
-use drover_api::drover::{PROBLEM_JSON, Problem, ValidationError, code};
+use drover_api::drover::{CODE_HEADER, PROBLEM_JSON, Problem, ProblemReason, ValidationError, code};
 use drover_consensus::ProposeError;
 use drover_core::requests::access::RequiredGrant;
 use drover_core::state::Rejection;
@@ -62,6 +62,12 @@ impl ProblemResponse {
         let mut response = Self::new(StatusCode::UNPROCESSABLE_ENTITY, code::BAD_REQUEST, "the request is not valid");
         response.problem.validation_errors = errors;
         response
+    }
+
+    /// Names the special case of its code.
+    pub(crate) fn reason(mut self, reason: ProblemReason) -> Self {
+        self.problem.reason = Some(reason);
+        self
     }
 
     /// Adds the cause.
@@ -126,6 +132,17 @@ pub(super) fn propose_error_status(error: &ProposeError) -> StatusCode {
         ProposeError::NotLeader { .. } | ProposeError::TooBusy => StatusCode::SERVICE_UNAVAILABLE,
         ProposeError::Unavailable => StatusCode::GATEWAY_TIMEOUT,
     }
+}
+
+/// Adds the code to an error in the format of Marathon or Chronos.
+pub(super) fn with_code(mut response: Response<Body>, code: &'static str) -> Response<Body> {
+    response.headers_mut().insert(CODE_HEADER, HeaderValue::from_static(code));
+    response
+}
+
+/// The response to a failed proposal in the format of Marathon or Chronos. A reached limit has the status of a missing permission.
+pub(super) fn of_proposal(error: &ProposeError, response: Response<Body>) -> Response<Body> {
+    if matches!(error, ProposeError::Rejected(Rejection::Full(_))) { with_code(response, code::LIMIT) } else { response }
 }
 
 /// An error that occurs before a handler runs. Its code follows from the status.

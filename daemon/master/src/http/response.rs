@@ -1,5 +1,6 @@
 //! Constructors of HTTP responses.
 
+use drover_api::drover::{CODE_HEADER, code};
 use drover_transport::client::{self, Body};
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, WARNING};
 use hyper::{Response, StatusCode};
@@ -48,6 +49,11 @@ impl ApiResponse {
             self.headers.insert(name, value);
         }
         self
+    }
+
+    /// Marks an error in the format of Marathon or Chronos as a reached limit, which has the status of a missing permission.
+    pub(super) fn of_limit_if(self, is_limit: bool) -> Self {
+        if is_limit { self.with_header(HeaderName::from_static(CODE_HEADER), code::LIMIT) } else { self }
     }
 
     /// Adds `Warning: 299 - "text"` (RFC 7234, 5.5) for each text. Marathon's and Chronos' APIs have no place for

@@ -4,6 +4,7 @@ use super::access::{self, session};
 use super::api::Api;
 use super::caller::{AuthMethod, Caller};
 use super::dialect::Dialect;
+use super::forward::Forwarded;
 use super::mesos_protocol::STREAM_ID;
 use super::request::{Origin, PREFER, allows_stale, is_read, request_id, without_double_slash};
 use super::routing::{self, Lookup, Match};
@@ -14,6 +15,7 @@ use crate::clock;
 use crate::metrics;
 use crate::scrape;
 use bytes::Bytes;
+use drover_api::drover::SUPPORTS_HEADER;
 use drover_api::request_id::REQUEST_ID_HEADER;
 use drover_api::routes::{Direct, Drover, Id, Kind, Mesos, Open};
 use drover_consensus::computing;
@@ -83,6 +85,10 @@ impl Api {
             }
         }
         response.headers_mut().insert(HeaderName::from_static(REQUEST_ID_HEADER), id_value);
+        // During an upgrade, the leader may have an older release than this master.
+        if response.extensions().get::<Forwarded>().is_none() {
+            response.headers_mut().insert(SUPPORTS_HEADER, drover_core::state::supported_version().into());
+        }
         // Keep pages of other sites from reading the response by loading it as a script or an image.
         response.headers_mut().insert("x-content-type-options", HeaderValue::from_static("nosniff"));
         response.headers_mut().insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));

@@ -124,6 +124,7 @@ impl<'a> AppStates<'a> {
             mem_bytes: resources.mem_bytes,
             resource_limits: drover_api::drover::ResourceLimits::of(&app.options.limits),
             usage: None,
+            progress: None,
             version: app.version.into(),
             owner: ownership.as_ref().map(|ownership| ownership.owner.to_string()),
         }

@@ -7,36 +7,45 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::ListQuery;
 use crate::http::problem::ProblemResponse;
-use drover_api::drover::{ApiVersion, AppDetail, AppItem, Apps, ValidationError};
+use drover_api::drover::{ApiVersion, AppDetail, AppItem, Apps, DeployProgress, ValidationError};
 use drover_core::model::ids::{AppId, GroupId};
 use drover_core::model::tasks::task::Task;
 use itertools::Itertools;
+use std::collections::BTreeSet;
 
 /// Maximum number of instances in the response for one app.
 const TASKS_MAX: usize = 100;
 
-pub(crate) fn apps(api: &Api, parameters: &[(String, String)]) -> Result<Apps, ProblemResponse> {
+pub(crate) fn apps(api: &Api, parameters: &[(String, String)], has_progress: bool) -> Result<Apps, ProblemResponse> {
     let query = ListQuery::read::<AppRow<'_>>(parameters)?;
     let group = parameters.iter().find(|(name, _)| name == "group").map(|(_, path)| GroupId::parse(path)).transpose();
     let group = group.map_err(|error| {
         ProblemResponse::invalid(vec![ValidationError { path: "/query/group".to_owned(), message: error.to_string() }])
     })?;
+    let named = parameters.iter().filter(|(name, _)| name == "app").map(|(_, id)| AppId::parse(id));
+    let named = named.collect::<Result<BTreeSet<_>, _>>().map_err(|error| {
+        ProblemResponse::invalid(vec![ValidationError { path: "/query/app".to_owned(), message: error.to_string() }])
+    })?;
     let queue = api.launch_queue.borrow().clone();
     let usage = api.agents.usage();
     Ok(api.read(|state| {
         let states = AppStates::new(state, &queue, clock::now());
-        let mut rows = states.all(&mut api.task_index.lock());
+        let mut rows = match named.is_empty() {
+            true => states.all(&mut api.task_index.lock()),
+            false => named.iter().filter_map(|id| state.apps.get(id)).map(|record| states.one(record)).collect_vec(),
+        };
         rows.retain(|row| group.as_ref().is_none_or(|group| group.contains(&row.record.app.id)));
         let (selected, counts) = query.select(rows);
         let item = |row: &AppRow<'_>| {
             let usage = usage.of_tasks(state.tasks_of_app(&row.record.app.id));
-            AppItem { usage, ..states.to_api(row) }
+            let progress = has_progress.then(|| Box::new(DeployProgress::of(state, row.record, states.now)));
+            AppItem { usage, progress, ..states.to_api(row) }
         };
         Apps { api_version: ApiVersion, apps: selected.iter().map(item).collect_vec(), counts }
     }))
 }
 
-pub(crate) fn app(api: &Api, path: &str) -> Result<AppDetail, ProblemResponse> {
+pub(crate) fn app(api: &Api, path: &str, has_progress: bool) -> Result<AppDetail, ProblemResponse> {
     let missing = || ProblemResponse::not_found(format!("app {path}")).remedy("drover apps list");
     let id = AppId::parse(path).map_err(|_| missing())?;
     let queue = api.launch_queue.borrow().clone();
@@ -48,9 +57,10 @@ pub(crate) fn app(api: &Api, path: &str) -> Result<AppDetail, ProblemResponse> {
         let edges = edges.reports().map(|(edge, applied, _)| (edge, applied)).collect_vec();
         let routing_errors = routing_errors(state, &row.record.app, &edges);
         let (instances, _) = ListQuery::worst(TASKS_MAX).select(state.tasks_of_app(&id).collect::<Vec<&Task>>());
+        let progress = has_progress.then(|| Box::new(DeployProgress::of(state, row.record, states.now)));
         Some(AppDetail {
             api_version: ApiVersion,
-            app: AppItem { usage: usage.of_tasks(state.tasks_of_app(&id)), ..states.to_api(&row) },
+            app: AppItem { usage: usage.of_tasks(state.tasks_of_app(&id)), progress, ..states.to_api(&row) },
             warnings: warnings::app_warning(&states, &row)
                 .into_iter()
                 .chain(warnings::routing_warning(&id, &routing_errors))

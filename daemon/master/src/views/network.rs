@@ -120,5 +120,5 @@ fn problem_of(state: &ClusterState, agent: &Agent) -> Option<String> {
         NoAddress::NoSubnet => state.is_range_full().then_some(NoAddress::RangeFull(range))?,
         reason => reason,
     };
-    Some(reason.to_string().trim_start_matches("cluster network: ").to_owned())
+    Some(reason.cause())
 }

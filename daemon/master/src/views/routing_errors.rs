@@ -15,14 +15,14 @@ pub(crate) fn routing_errors(state: &ClusterState, app: &App, edges: &[(&AgentId
     let labels = Labels::read(&ServiceDefinition::of(app));
     let without_edge = labels.rules.iter().filter_map(|rule| no_edge_for(rule, edges, &host));
     let found_here = without_edge.chain(labels.errors);
-    let mut errors: BTreeMap<RoutingError, Vec<String>> = found_here.map(|error| (error, Vec::new())).collect();
+    let key = |error: &RoutingError| (error.path.clone(), error.message());
+    let mut errors: BTreeMap<_, Vec<String>> = found_here.map(|error| (key(&error), Vec::new())).collect();
     for (edge, report) in edges {
         for error in report.routing_errors.get(&app.id).into_iter().flatten() {
-            errors.entry(error.clone()).or_default().push(host(edge));
+            errors.entry(key(error)).or_default().push(host(edge));
         }
     }
-    let line = |(error, edges): (RoutingError, Vec<String>)| NotServed { message: error.message(), path: error.path, edges };
-    errors.into_iter().map(line).collect_vec()
+    errors.into_iter().map(|((path, message), edges)| NotServed { path, message, edges }).collect_vec()
 }
 
 /// An error if no edge serves a rule: the cluster has no edge, or none of the rule's groups.

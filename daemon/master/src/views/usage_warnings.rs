@@ -130,7 +130,11 @@ fn of_volume(volume: &Volume, percent: u64, is_enforced: bool) -> Warning {
     let (severity, how) = how_full(percent, is_enforced);
     let kind = if matches!(volume.owner, VolumeOwner::App(_)) { SubjectKind::App } else { SubjectKind::Job };
     let remedy = Some(format!("drover volumes show {volume}"));
-    Warning { remedy, ..warning(kind, volume.owner.as_str(), severity, format!("volume {volume} is {how}")) }
+    Warning {
+        remedy,
+        volume: Some(volume.to_string()),
+        ..warning(kind, volume.owner.as_str(), severity, format!("volume {volume} is {how}"))
+    }
 }
 
 fn how_full(percent: u64, is_enforced: bool) -> (Severity, &'static str) {

@@ -8,6 +8,7 @@
 //! Settings of an edge are not known here: the groups (`HAPROXY_GROUP`) that it serves, the ports that it may open, and the
 //! labels that its operator allows.
 
+use super::routing_error::Tolerance;
 use super::{RoutingError, ServiceDefinition, ServicePort, Target};
 use crate::model::apps::route::is_of_path;
 use crate::model::ids::AppId;
@@ -39,8 +40,7 @@ const IS_TEMPLATE: &str = "is text of HAProxy's configuration, which edges do no
 /// Error for a label of a port that is only for UDP.
 const IS_UDP: &str = "belongs to a port for UDP only, which edges do not serve";
 
-/// Errors for labels that have no effect in marathon-lb either. The first is followed by an index.
-const NO_SUCH_PORT: &str = "the app has no port ";
+/// Errors for labels that have no effect in marathon-lb either.
 const NEEDS_HOST: &str = "has no effect without a host name";
 const NEEDS_HTTP: &str = "has no effect on a port that is served as plain TCP";
 
@@ -88,11 +88,14 @@ impl Labels {
                 Some((index, name)) if index < service.ports.len() => {
                     labels_by_port[index].insert(name, (label, value));
                 }
-                Some((index, _)) => errors.push(RoutingError::of_label(
-                    label,
-                    format!("{NO_SUCH_PORT}{index}"),
-                    format!("ports count from 0, and this app has {}", service.ports.len()),
-                )),
+                Some((index, _)) => errors.push(
+                    RoutingError::of_label(
+                        label,
+                        format!("the app has no port {index}"),
+                        format!("ports count from 0, and this app has {}", service.ports.len()),
+                    )
+                    .tolerated(Tolerance::Idle),
+                ),
                 None if rest == "GROUP" => group = Some(value),
                 None if rest == "DEPLOYMENT_GROUP" && is_name(value) => deployment = Some(value.to_owned()),
                 None if rest == "DEPLOYMENT_GROUP" => {
@@ -123,11 +126,10 @@ impl Labels {
             match read {
                 // The port is disabled.
                 Ok((_, false)) => {}
-                _ if !port.tcp => errors.extend(
-                    labels
-                        .values()
-                        .map(|(label, _)| RoutingError::of_label(label, IS_UDP, "leave it out, or change the port's protocol")),
-                ),
+                _ if !port.tcp => errors.extend(labels.values().map(|(label, _)| {
+                    RoutingError::of_label(label, IS_UDP, "leave it out, or change the port's protocol")
+                        .tolerated(Tolerance::Accepted)
+                })),
                 Ok((rule, true)) => of_ports.extend(is_served.then_some(rule)),
                 Err(found) => errors.extend(found),
             }
@@ -176,17 +178,6 @@ fn haproxy(labels: &BTreeMap<String, String>) -> impl Iterator<Item = (&str, &st
     from.map(|(label, value)| (label.as_str(), value.as_str())).take_while(|(label, _)| label.starts_with(PREFIX))
 }
 
-/// Whether the error only prevents edges from serving the port, while a separate marathon-lb may serve it. Apps may have such
-/// labels.
-pub fn is_accepted(error: &RoutingError) -> bool {
-    [IS_TEMPLATE, IS_UDP].contains(&error.reason.as_str())
-}
-
-/// Whether the error is about a label without effect. Edges serve the app as if it did not have that label.
-pub fn is_idle(error: &RoutingError) -> bool {
-    error.reason.starts_with(NO_SUCH_PORT) || [NEEDS_HOST, NEEDS_HTTP].contains(&error.reason.as_str())
-}
-
 /// Whether the app's nth port has a label of its own.
 pub(super) fn has_labels(labels: &BTreeMap<String, String>, index: usize) -> bool {
     let prefix = format!("{PREFIX}{index}_");
@@ -220,8 +211,8 @@ fn remove_conflicts(rules: &mut Vec<Rule>, errors: &mut Vec<RoutingError>) {
 
 fn unknown_label(label: &str) -> RoutingError {
     let is_template = ["HEAD", "OPTIONS", "GLUE", "ACL", "MAP", "FRONTEND", "BACKEND"].iter().any(|part| label.contains(part));
-    let reason = if is_template { IS_TEMPLATE } else { "is not known" };
-    RoutingError::of_label(label, reason, "docs/reference/edges.md lists the available labels")
+    let (reason, tolerance) = if is_template { (IS_TEMPLATE, Tolerance::Accepted) } else { ("is not known", Tolerance::None) };
+    RoutingError::of_label(label, reason, "docs/reference/edges.md lists the available labels").tolerated(tolerance)
 }
 
 /// Applies the labels of a port to the defaults. Also returns whether the port is enabled. `idle` gets the labels without effect.
@@ -246,7 +237,7 @@ fn rule(
     }
     let label = |name: &str| labels.get(name).map_or(name, |(label, _)| *label).to_owned();
     let mut report = |name: &str, was_set: bool, reason: &str, remedy: &str| {
-        idle.extend(was_set.then(|| RoutingError::of_label(&label(name), reason, remedy)));
+        idle.extend(was_set.then(|| RoutingError::of_label(&label(name), reason, remedy).tolerated(Tolerance::Idle)));
     };
     // An invalid host name has its own error.
     if labels.get("VHOST").is_none_or(|(_, hosts)| hosts.trim().is_empty()) {

@@ -17,23 +17,56 @@ pub struct RoutingError {
     pub reason: String,
     /// How to fix it.
     pub remedy: String,
+    /// What the error means for a definition. Edges do not report it.
+    #[serde(skip)]
+    pub tolerance: Tolerance,
+}
+
+/// What a [`RoutingError`] means for the definition that causes it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Tolerance {
+    /// The definition is invalid.
+    #[default]
+    None,
+    /// The label has no effect, in marathon-lb either. Edges serve the app as if it did not have that label.
+    Idle,
+    /// Edges do not serve the port, but a separate marathon-lb may serve it. Apps may have such labels.
+    Accepted,
 }
 
 impl RoutingError {
     /// An error in a label.
     pub fn of_label(label: &str, reason: impl Into<String>, remedy: impl Into<String>) -> Self {
         let path = format!("/labels/{}", label.replace('~', "~0").replace('/', "~1"));
-        Self { path, label: Some(label.to_owned()), reason: reason.into(), remedy: remedy.into() }
+        Self { path, label: Some(label.to_owned()), reason: reason.into(), remedy: remedy.into(), tolerance: Tolerance::None }
     }
 
     /// An error in the app's nth port.
     pub fn of_port(index: usize, reason: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { path: format!("/portDefinitions/{index}"), label: None, reason: reason.into(), remedy: remedy.into() }
+        Self {
+            path: format!("/portDefinitions/{index}"),
+            label: None,
+            reason: reason.into(),
+            remedy: remedy.into(),
+            tolerance: Tolerance::None,
+        }
     }
 
     /// An error in a field of the app's nth route.
     pub fn of_route(index: usize, field: &str, reason: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { path: format!("/routes/{index}/{field}"), label: None, reason: reason.into(), remedy: remedy.into() }
+        Self {
+            path: format!("/routes/{index}/{field}"),
+            label: None,
+            reason: reason.into(),
+            remedy: remedy.into(),
+            tolerance: Tolerance::None,
+        }
+    }
+
+    /// The same error with another tolerance.
+    #[must_use]
+    pub fn tolerated(self, tolerance: Tolerance) -> Self {
+        Self { tolerance, ..self }
     }
 
     /// The error and its fix, without the path.

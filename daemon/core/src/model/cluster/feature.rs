@@ -226,6 +226,8 @@ pub enum Feature {
     PortsOnRequest,
     /// The state records which changes the masters' backup lacks, and which backups an operator has cancelled.
     PromptBackups,
+    /// A failed rollout records whether it has only waited for another app.
+    FailureCauses,
 }
 
 impl Feature {
@@ -265,6 +267,7 @@ impl Feature {
             | RuledOutJobs => 13,
             AppAddresses | Systems | Closures | SecretTemplates => 13,
             PromptBackups => 14,
+            FailureCauses => 14,
         }
     }
 }

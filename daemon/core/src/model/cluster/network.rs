@@ -79,16 +79,21 @@ pub enum NoAddress {
 
 impl fmt::Display for NoAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if *self == Self::BridgeFull { "bridge network: " } else { "cluster network: " })?;
+        write!(f, "{} network: {}", if *self == Self::BridgeFull { "bridge" } else { "cluster" }, self.cause())
+    }
+}
+
+impl NoAddress {
+    /// The reason, without the name of the network.
+    pub fn cause(&self) -> String {
         match self {
-            Self::NoSubnet => f.write_str("the node has no subnet yet"),
-            Self::RangeFull(range) => write!(
-                f,
+            Self::NoSubnet => "the node has no subnet yet".to_owned(),
+            Self::RangeFull(range) => format!(
                 "other nodes have all subnets of {range}; remove nodes that are gone, or set a larger range in [master.network]"
             ),
-            Self::BridgeFull => f.write_str("all its addresses are taken; set a larger subnet in [agent.images.bridge]"),
-            Self::Problem(problem) => f.write_str(problem),
-            Self::SubnetFull(subnet) => write!(f, "all {} addresses of its subnet {subnet} are taken", subnet.task_count()),
+            Self::BridgeFull => "all its addresses are taken; set a larger subnet in [agent.images.bridge]".to_owned(),
+            Self::Problem(problem) => problem.to_string(),
+            Self::SubnetFull(subnet) => format!("all {} addresses of its subnet {subnet} are taken", subnet.task_count()),
         }
     }
 }

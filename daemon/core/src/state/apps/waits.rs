@@ -66,8 +66,15 @@ impl ClusterState {
             let Some(rollout) = record.rollout.as_deref().filter(|rollout| rollout.waits) else { continue };
             let (version, reason) = (record.app.version, format!("{NOT_UPDATED} its deployment was cancelled"));
             let has_waited = self.has(Feature::FailureCauses);
-            let failure =
-                RolloutFailure { version, deployment: Some(id.clone()), at: events.at, reason, task: None, restored: None, has_waited };
+            let failure = RolloutFailure {
+                version,
+                deployment: Some(id.clone()),
+                at: events.at,
+                reason,
+                task: None,
+                restored: None,
+                has_waited,
+            };
             let step = RolloutStep::FailRollout { failure: Box::new(failure), kept: rollout.kept };
             // It may have failed already.
             _ = self.change_rollout(&record.app.id, version, &step, events);

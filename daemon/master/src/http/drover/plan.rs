@@ -55,7 +55,9 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
         }));
         let fields = fields.into_iter().map(FieldChange::shortened).collect_vec();
         let files = if is_notifier { Vec::new() } else { differences.remove(change.name.as_str()).unwrap_or_default() };
-        PlannedChange { kind, name: change.name.clone(), change: change_kind, fields, files, effect }
+        let may_cancel = kind == SubjectKind::App && (is_changed || change_kind == ChangeKind::Remove);
+        let cancels = if may_cancel { effects.cancels(&change.name) } else { Vec::new() };
+        PlannedChange { kind, name: change.name.clone(), change: change_kind, fields, files, effect, cancels }
     };
     let apps = response.apps.iter().map(|change| (SubjectKind::App, change));
     let jobs = response.jobs.iter().map(|change| (SubjectKind::Job, change));

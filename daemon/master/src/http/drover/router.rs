@@ -72,9 +72,12 @@ async fn respond(
     let parameters = query(head);
     match route {
         Drover::ShowStatus => ok::<r::ShowStatus>(&run_blocking(api, views::status).await),
-        Drover::ListApps => ok::<r::ListApps>(&run_blocking(api, move |api| views::apps(api, &parameters)).await?),
+        Drover::ListApps => {
+            let has_progress = volumes::flag(&parameters, "progress")?;
+            ok::<r::ListApps>(&run_blocking(api, move |api| views::apps(api, &parameters, has_progress)).await?)
+        }
         Drover::ShowApp => {
-            let mut app = views::app(api, &app_id(id))?;
+            let mut app = views::app(api, &app_id(id), volumes::flag(&parameters, "progress")?)?;
             images::add_progress_to_rollout(api, app.rollout.as_mut()).await;
             ok::<r::ShowApp>(&app)
         }
@@ -104,7 +107,9 @@ async fn respond(
         }
         Drover::ListChanges => {
             let filter = history::change_filter(&parameters)?;
-            ok::<r::ListChanges>(&run_blocking(api, move |api| api.history.reader().changes(&filter, clock::now())).await)
+            let mut found = run_blocking(api, move |api| api.history.reader().changes(&filter, clock::now())).await;
+            found.changes.iter_mut().for_each(|change| drover_api::earlier_releases::add_version(&mut change.event));
+            ok::<r::ListChanges>(&found)
         }
         Drover::RunJob => ok::<r::RunJob>(&run_job(api, caller, id, &body).await?),
         Drover::RerunJob => ok::<r::RerunJob>(&repairs::carry_out(api, caller, id, &body, repairs::rerun).await?),

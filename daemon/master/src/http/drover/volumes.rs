@@ -248,7 +248,7 @@ fn detail(api: &Api, state: &ClusterState, volume: &Volume) -> VolumeDetail {
 fn failure(what: String, error: &TransferError) -> ProblemResponse {
     let problem = match error {
         TransferError::Interrupted(_) => ProblemResponse::new(StatusCode::BAD_GATEWAY, code::NODE_SILENT, what),
-        TransferError::Failed(_) => ProblemResponse::conflict(what),
+        TransferError::Failed(_) | TransferError::Repository(..) => ProblemResponse::conflict(what),
     };
     problem.because(error.to_string())
 }

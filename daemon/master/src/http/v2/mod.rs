@@ -22,7 +22,7 @@ use super::api::Api;
 use super::caller::Caller;
 use super::decision::{Decision, DecisionError};
 use super::dialect::Dialect;
-use super::problem::propose_error_status;
+use super::problem::{of_proposal, propose_error_status};
 use super::response::{ApiResponse, json, text};
 use super::routing::PathParameters;
 use crate::clock;
@@ -63,7 +63,10 @@ pub(super) async fn handle(
         Ok((response, warning)) => response.with_warnings(warning),
         Err(DecisionError::Request(error)) => error_response(&error),
         Err(DecisionError::NoLeader) => return Dialect::Marathon.no_leader(),
-        Err(DecisionError::Propose(error)) => message(propose_error_status(&error), &error.to_string()),
+        Err(DecisionError::Propose(error)) => {
+            let response = message(propose_error_status(&error), &error.to_string());
+            return of_proposal(&error, with_marathon_headers(response, &server).into());
+        }
         Err(DecisionError::Contended) => error_response(&Error::Contended),
     };
     with_marathon_headers(response, &server).into()

@@ -22,6 +22,7 @@ pub(super) fn message(status: StatusCode, message: &str) -> ApiResponse {
 
 pub(super) fn error_response(error: &Error) -> ApiResponse {
     ApiResponse::json(StatusCode::from_u16(error.status()).expect("errors have valid statuses"), &error.body())
+        .of_limit_if(matches!(error, Error::LimitReached(_)))
 }
 
 /// The response to a request that starts a deployment.

@@ -44,7 +44,7 @@ impl Backups {
         })?;
         match remote.test_reads(&vault).await {
             Ok(()) => Some(Reach::Works),
-            Err(TransferError::Failed(why)) => Some(Reach::Fails(why)),
+            Err(TransferError::Failed(why) | TransferError::Repository(_, why)) => Some(Reach::Fails(why)),
             Err(TransferError::Interrupted(_)) => None,
         }
     }

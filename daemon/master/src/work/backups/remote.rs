@@ -6,7 +6,7 @@ use super::operation::Operation;
 use crate::agents::Agents;
 use crate::agents::transfers::TransferError;
 use drover_api::agent::{BackupOrder, NodeBackup, TransferProgress};
-use drover_api::restic::errors::is_missing;
+use drover_api::restic::errors::Fault;
 use drover_api::restic::{self, Repository};
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::{Agent, AgentInfo};
@@ -47,20 +47,24 @@ impl Remote {
 
     /// Gives an order that has no streams.
     pub(crate) async fn order(&self, order: BackupOrder) -> Result<(), String> {
-        self.stream(order, empty(), &watch::Sender::default(), |_| Ok(())).await.map(drop)
+        Ok(self.try_order(order).await?)
+    }
+
+    async fn try_order(&self, order: BackupOrder) -> Result<(), TransferError> {
+        self.run(order, empty(), &watch::Sender::default(), |_| Ok(())).await.map(drop)
     }
 
     /// Removes stale locks. Returns `false` if the destination says that it has no such repository.
-    pub(crate) async fn unlock(&self, may_be_empty: bool) -> Result<bool, String> {
+    pub(crate) async fn unlock(&self, may_be_empty: bool) -> Result<bool, TransferError> {
         let opened = async {
             // An agent of 0.2.0 runs `init` after any failure, so it first has to read the repository.
             if !self.node.can(Ability::SafeRepositories) && self.repository.access.directory().is_none() {
-                self.order(BackupOrder::Test { writes: false }).await?;
+                self.try_order(BackupOrder::Test { writes: false }).await?;
             }
-            self.order(BackupOrder::Open { may_be_empty, must_exist: true }).await
+            self.try_order(BackupOrder::Open { may_be_empty, must_exist: true }).await
         };
         match opened.await {
-            Err(why) if is_missing(&why) => Ok(false),
+            Err(TransferError::Repository(Fault::Missing, _)) => Ok(false),
             result => result.map(|()| true),
         }
     }
@@ -81,7 +85,7 @@ impl Remote {
         for vault in [vault.clone()].into_iter().chain(former) {
             let masters = self.beside(vault.repository_of(&BackupSubject::Masters));
             match masters.run(BackupOrder::Test { writes: false }, empty(), &watch::Sender::default(), |_| Ok(())).await {
-                Err(TransferError::Failed(why)) if is_missing(&why) => {}
+                Err(TransferError::Repository(Fault::Missing, _)) => {}
                 result => return result.map(drop),
             }
         }
@@ -100,11 +104,12 @@ impl Remote {
 
     /// The same, and a repository that is proved missing has no backups.
     pub(crate) async fn list_if_any(&self, vault: &Vault) -> Result<Listing, String> {
-        match self.open_and_list().await {
-            Err(why) if is_missing(&why) => {
+        match self.try_order(BackupOrder::Test { writes: false }).await {
+            Err(TransferError::Repository(Fault::Missing, _)) => {
                 self.test_reads(vault).await.map(|()| Listing::default()).map_err(|error| error.to_string())
             }
-            result => result,
+            Err(error) => Err(error.into()),
+            Ok(()) => self.list().await,
         }
     }
 

@@ -35,7 +35,7 @@ fn which_ports_are_served() {
     ] {
         let Labels { rules, errors, .. } = read(&[("HAPROXY_GROUP", "external"), idle]);
         assert_eq!(rules, read(&[("HAPROXY_GROUP", "external")]).rules, "{idle:?}");
-        assert!(errors.len() == 1 && is_idle(&errors[0]), "{errors:?}");
+        assert!(errors.len() == 1 && errors[0].tolerance == Tolerance::Idle, "{errors:?}");
     }
     let groups = |labels: &[(&str, &str)]| -> Vec<String> {
         read(labels).rules.iter().map(|rule| rule.groups.iter().cloned().collect::<Vec<_>>().join("+")).collect()

@@ -22,6 +22,8 @@ pub struct ValidationError {
 pub enum Part {
     /// The format as a whole.
     Format,
+    /// The days of a calendar, none of which ever comes.
+    Days,
     /// `R[n]`.
     Repeats,
     /// The first slot.
@@ -35,7 +37,7 @@ pub enum Part {
 impl fmt::Display for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Part::Format => "format",
+            Part::Format | Part::Days => "format",
             Part::Repeats => "repeats",
             Part::Start => "start",
             Part::Period => "period",
@@ -119,7 +121,7 @@ pub fn parse(text: &str, zone: &str, now: Timestamp) -> Result<Schedule, Vec<Val
     let text = text.split_whitespace().collect_vec().join(" ");
     let schedule = Schedule { text, zone: zone.or(own_zone).unwrap_or(Zone::Offset(0)), rule: Rule::Calendar(calendar) };
     if schedule.slot_at_or_after(Timestamp(0)).is_none() {
-        errors.push(ValidationError { part: Part::Format, reason: "names a day that never comes".into() });
+        errors.push(ValidationError { part: Part::Days, reason: "names a day that never comes".into() });
     }
     if errors.is_empty() { Ok(schedule) } else { Err(errors) }
 }

@@ -1,6 +1,7 @@
 //! `PUT /backups/destination`: tests a destination from the nodes, and seals its credentials in the state.
 
 use super::reject_rehearsal;
+use crate::agents::transfers::TransferError;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
@@ -10,6 +11,7 @@ use crate::work::backups::remote::Remote;
 use crate::work::backups::{Vault, able_nodes};
 use drover_api::agent::BackupOrder;
 use drover_api::drover::{ApiVersion, DestinationRequest, DestinationSet, ValidationError};
+use drover_api::restic::errors::Fault;
 use drover_api::restic::{Access, Repository};
 use drover_consensus::ProposeError;
 use drover_core::model::cluster::feature::Feature;
@@ -81,12 +83,9 @@ fn lists_masters(state: &ClusterState) -> bool {
     state.backups.record_of(&BackupSubject::Masters).is_some_and(|record| !record.generations.is_empty())
 }
 
-/// Creates the masters' repository if it is missing. If it had backups, a new repository first has to prove that the destination shows its files.
-async fn open_or_create(state: &ClusterState, vault: &Vault, remote: &Remote) -> Result<(), String> {
+/// Creates the masters' repository, which is missing. If it had backups, a new repository first has to prove that the destination shows its files.
+async fn create(state: &ClusterState, vault: &Vault, remote: &Remote) -> Result<(), String> {
     const CREATE: BackupOrder = BackupOrder::Open { may_be_empty: true, must_exist: false };
-    if remote.unlock(true).await? {
-        return Ok(());
-    }
     let is_present = state.backups.destination.as_ref().is_some_and(|present| present.address == vault.access.shown());
     if is_present && lists_masters(state) {
         let name = format!("test-{}", clock::new_id());
@@ -101,15 +100,8 @@ async fn open_or_create(state: &ClusterState, vault: &Vault, remote: &Remote) ->
 
 /// One node opens or creates the masters' repository, and then all read it and write to it. Returns whether it has a backup.
 async fn test(api: &Api, state: &ClusterState, vault: &Vault) -> Result<bool, ProblemResponse> {
-    let failed = |why: String| {
-        let problem = ProblemResponse::conflict(format!("{} cannot be used for backups", vault.access.shown()));
-        match why.contains("wrong password") {
-            true => problem
-                .because("it has backups with another recovery key")
-                .remedy("the same command with their --key-file, or with an empty path"),
-            false => problem.because(why),
-        }
-    };
+    let unusable = || ProblemResponse::conflict(format!("{} cannot be used for backups", vault.access.shown()));
+    let failed = |why: String| unusable().because(why);
     let with_volumes: BTreeSet<_> = state.volumes.values().map(|volume| &volume.agent).collect();
     let nodes = able_nodes(state).sorted_by_key(|agent| !with_volumes.contains(&agent.info.id)).take(NODES_MAX);
     let remotes = nodes.map(|node| Remote::new(&api.agents, node, vault.repository_of(&BackupSubject::Masters)));
@@ -120,7 +112,16 @@ async fn test(api: &Api, state: &ClusterState, vault: &Vault) -> Result<bool, Pr
     if remotes.len() == 1 {
         first.order(BackupOrder::TestApart).await.map_err(failed)?;
     }
-    open_or_create(state, vault, first).await.map_err(failed)?;
+    match first.unlock(true).await {
+        Ok(true) => {}
+        Ok(false) => create(state, vault, first).await.map_err(failed)?,
+        Err(TransferError::Repository(Fault::WrongPassword, _)) => {
+            return Err(unusable()
+                .because("it has backups with another recovery key")
+                .remedy("the same command with their --key-file, or with an empty path"));
+        }
+        Err(error) => return Err(failed(error.into())),
+    }
     let tests = join_all(remotes.iter().map(|remote| remote.order(BackupOrder::Test { writes: false }))).await;
     let errors = tests.into_iter().filter_map(Result::err).join("\n");
     if !errors.is_empty() {

@@ -2,7 +2,8 @@
 
 use crate::agents::{Agents, Piece};
 use bytes::BytesMut;
-use drover_api::agent::{JOURNAL_UNREADABLE, LogLine, LogNote, LogQuery, MasterMessage};
+use drover_api::agent::{LogLine, LogNote, LogQuery, MasterMessage};
+use drover_api::earlier_releases;
 use drover_consensus::Consensus;
 use drover_core::model::ids::AgentId;
 use itertools::Itertools;
@@ -58,6 +59,8 @@ enum ReadResult {
     Disconnected,
     /// The agent did not open a stream, for this reason.
     Failed(String),
+    /// The node cannot read its journal, for this reason. Another attempt would not help.
+    Unreadable(String),
     /// The log stream was closed.
     Closed,
 }
@@ -78,10 +81,12 @@ impl NodeReader {
                     is_unavailable = false;
                     Some(NodeEvent::Disconnected)
                 }
+                ReadResult::Unreadable(reason) => {
+                    (!std::mem::replace(&mut is_unavailable, true)).then_some(NodeEvent::Unavailable(reason))
+                }
                 ReadResult::Failed(reason) => {
                     let is_up = self.consensus.read(|state| state.agents.get(&self.agent).is_some_and(|agent| agent.is_up()));
-                    let is_lasting = !is_up || reason.starts_with(JOURNAL_UNREADABLE);
-                    let is_new = !is_unavailable && (is_lasting || Instant::now() >= deadline);
+                    let is_new = !is_unavailable && (!is_up || Instant::now() >= deadline);
                     is_unavailable |= is_new;
                     is_new.then_some(NodeEvent::Unavailable(reason))
                 }
@@ -139,7 +144,7 @@ impl NodeReader {
             }
             let mut lines = take_lines(&mut buffer, &self.host);
             let failed = lines.iter().position(|line| matches!(line.note, Some(LogNote::Failed(_))));
-            let failed = failed.and_then(|at| lines.drain(at..).next()?.note);
+            let failed = failed.and_then(|at| lines.drain(at..).next());
             for line in &lines {
                 has_notes |= line.note.is_some();
                 has_caught_up |= line.note == Some(LogNote::CaughtUp);
@@ -148,8 +153,9 @@ impl NodeReader {
             if !lines.is_empty() && self.events.send(NodeEvent::Lines(lines)).await.is_err() {
                 return ReadResult::Closed;
             }
-            if let Some(LogNote::Failed(reason)) = failed {
-                return ReadResult::Failed(reason);
+            if let Some(LogLine { note: Some(LogNote::Failed(reason)), is_lasting, .. }) = failed {
+                let is_lasting = is_lasting || earlier_releases::is_journal_unreadable(&reason);
+                return if is_lasting { ReadResult::Unreadable(reason) } else { ReadResult::Failed(reason) };
             }
             if buffer.len() > LINE_BYTES_MAX {
                 return ReadResult::Failed(format!("the node sent a line of more than {LINE_BYTES_MAX} bytes"));

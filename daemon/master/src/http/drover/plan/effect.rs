@@ -256,9 +256,17 @@ impl<'a> Effects<'a> {
     }
 
     /// The deployments of an app that the change cancels.
+    pub(super) fn cancels(&self, app: &str) -> Vec<String> {
+        let record = self.state.apps.get(app).filter(|_| self.is_forced);
+        record
+            .into_iter()
+            .flat_map(|record| self.state.deployments_of(&record.app.id))
+            .map(|other| other.id.to_string())
+            .collect()
+    }
+
     fn cancelled_deployments(&self, app: &AppId) -> Vec<String> {
-        let cancelled = self.state.deployments_of(app).filter(|_| self.is_forced);
-        cancelled.map(|other| format!("deployment {}, which changes it now, is cancelled", other.id)).collect_vec()
+        self.cancels(app.as_str()).iter().map(|id| format!("deployment {id}, which changes it now, is cancelled")).collect_vec()
     }
 
     /// What happens to the runs of a removed job.

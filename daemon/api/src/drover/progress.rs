@@ -1,0 +1,146 @@
+//! Whether an app runs as it is defined. Clients wait for this after a change.
+
+use super::{RolloutStatus, Time};
+use drover_core::decide::settling::{Settling, is_current};
+use drover_core::model::apps::instance::Instance;
+use drover_core::model::tasks::task::{Task, TaskState};
+use drover_core::model::time::Timestamp;
+use drover_core::state::{AppRecord, ClusterState};
+use serde::{Deserialize, Serialize};
+
+/// How far an app is from its definition.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct DeployProgress {
+    /// Whether the wanted instances are up with the current configuration, and no others exist. With `everyNode`, the nodes that the
+    /// deployment has left out do not count.
+    pub is_deployed: bool,
+    /// Whether it has the wanted number of instances, of any version. A scaling during a held rollout achieves no more.
+    pub is_scaled: bool,
+    /// Whether it is not scaled to 0, and all its instances are up, of any version, or have finished.
+    pub is_active: bool,
+    /// Version of the definition.
+    pub version: Time,
+    /// The version that has last changed more than the number of instances.
+    pub configured_at: Time,
+    /// Number of instances that should run.
+    pub wanted: u32,
+    /// Number of instances that have finished, and are not restarted.
+    pub finished: u32,
+    /// All instances.
+    pub instances: Vec<InstanceProgress>,
+    /// The instance that has failed last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_failure: Option<LastFailure>,
+    /// The state of its rollout, if that has a policy, is paused or has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout_status: Option<RolloutStatus>,
+}
+
+/// An instance in [`DeployProgress`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct InstanceProgress {
+    /// Task id.
+    pub task: String,
+    /// Host name of the node.
+    pub node: String,
+    /// Whether it has the current configuration.
+    pub is_current: bool,
+    /// Whether it has passed the settling time, passes its checks, and is not being killed.
+    pub is_up: bool,
+}
+
+/// An instance that has failed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct LastFailure {
+    /// Task id.
+    pub task: String,
+    /// Host name of the node.
+    pub node: String,
+    /// When it has failed.
+    pub at: Time,
+    /// Details as text.
+    pub message: String,
+}
+
+impl DeployProgress {
+    /// The progress of an app.
+    pub fn of(state: &ClusterState, record: &AppRecord, now: Timestamp) -> Self {
+        let (app, settling) = (&record.app, Settling::of(state, &record.app));
+        let instance = |task: &Task| InstanceProgress {
+            task: task.id.to_string(),
+            node: task.host.clone(),
+            is_current: is_current(app, Instance::of(task)),
+            is_up: task.visible_state() == TaskState::Running && settling.is_up(Instance::of(task), now),
+        };
+        let facts = Self {
+            version: app.version.into(),
+            configured_at: app.last_config_change_at.into(),
+            wanted: record.wanted(),
+            finished: u32::try_from(record.finished.len()).unwrap_or(u32::MAX),
+            instances: state.tasks_of_app(&app.id).map(instance).collect(),
+            last_failure: record.last_failure.as_ref().map(|failure| LastFailure {
+                task: failure.task.to_string(),
+                node: failure.host.clone(),
+                at: failure.at.into(),
+                message: if failure.message.is_empty() { failure.state.as_str().to_owned() } else { failure.message.clone() },
+            }),
+            rollout_status: RolloutStatus::of(record),
+            ..Self::default()
+        };
+        facts.judged(app.every_node && state.deployments_of(&app.id).next().is_none())
+    }
+
+    /// Derives the three verdicts from the other fields. `is_on_its_nodes`: the app has `everyNode` and no deployment.
+    #[must_use]
+    pub fn judged(self, is_on_its_nodes: bool) -> Self {
+        let count = |counts: fn(&InstanceProgress) -> bool| self.instances.iter().filter(|one| counts(one)).count();
+        let (all, current, up) = (self.instances.len(), count(|one| one.is_current), count(|one| one.is_up));
+        let (current_up, wanted) = (count(|one| one.is_current && one.is_up), self.wanted as usize);
+        Self {
+            is_deployed: (is_on_its_nodes && (wanted == 0 || current_up > 0)) || (current_up == wanted && all == wanted),
+            // Canaries may run in addition.
+            is_scaled: (current.max(all - current)..=up).contains(&wanted),
+            is_active: (wanted > 0 || self.finished > 0) && up >= wanted,
+            ..self
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_verdicts_follow_from_the_instances() {
+        // `n` is a new instance and `o` an old one; capitals are up. The verdicts: deployed, scaled, active.
+        for (instances, wanted, finished, is_on_its_nodes, expected) in [
+            ("NN", 2, 0, false, (true, true, true)),
+            ("Nn", 2, 0, false, (false, false, false)),
+            ("NNo", 2, 0, false, (false, true, true)),
+            ("OO", 2, 0, false, (false, true, true)),
+            ("OOON", 2, 0, false, (false, false, true)),
+            ("", 0, 0, false, (true, true, false)),
+            ("n", 0, 0, false, (false, false, false)),
+            ("", 0, 1, false, (true, true, true)),
+            ("No", 3, 0, true, (true, false, false)),
+            ("O", 3, 0, true, (false, false, false)),
+        ] {
+            let instance = |one: char| InstanceProgress {
+                task: String::new(),
+                node: String::new(),
+                is_current: one.eq_ignore_ascii_case(&'n'),
+                is_up: one.is_uppercase(),
+            };
+            let facts =
+                DeployProgress { wanted, finished, instances: instances.chars().map(instance).collect(), ..Default::default() };
+            let DeployProgress { is_deployed, is_scaled, is_active, .. } = facts.judged(is_on_its_nodes);
+            assert_eq!((is_deployed, is_scaled, is_active), expected, "{instances:?} of {wanted}");
+        }
+    }
+}
