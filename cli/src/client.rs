@@ -2,6 +2,7 @@
 
 pub(crate) mod calls;
 mod failures;
+mod releases;
 mod request;
 mod streams;
 
@@ -11,7 +12,7 @@ pub(crate) use streams::{ByteStream, EventStream, LineStream};
 use crate::endpoint::{Connections, Endpoint, LOOPBACK, Purpose, RequestBody, SOCKET, tls};
 use crate::exit::{Exit, Failure};
 use bytes::Bytes;
-use drover_api::drover::{PROBLEM_JSON, code};
+use drover_api::drover::code;
 use drover_api::routes::{Call, Target};
 use failures::{combine, connection_lost, failure_of, redirected, stalled, timed_out, unreachable, with_tls};
 use http_body_util::{BodyExt, Full, Limited};
@@ -20,6 +21,7 @@ use hyper::header::{self, HeaderValue};
 use hyper::upgrade::Upgraded;
 use hyper::{Method, Request, Response, StatusCode};
 use nix::unistd::{Uid, geteuid};
+use releases::Releases;
 use request::{JSON, RequestTemplate, Timeouts, WEBSOCKET};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -68,6 +70,7 @@ pub(crate) struct Client {
     stale: bool,
     /// The `Authorization` header, marked as sensitive so that it is never printed.
     token: Option<HeaderValue>,
+    releases: Releases,
 }
 
 #[derive(Debug)]
@@ -119,6 +122,7 @@ impl Client {
             has_custom_addresses: access.addr.is_some(),
             stale: access.stale,
             token,
+            releases: Releases::default(),
         })
     }
 
@@ -163,9 +167,19 @@ impl Client {
         hyper::upgrade::on(response).await.map_err(|error| connection_lost(&master, &error))
     }
 
+    /// As [`Client::send_to_masters`], unless they are too old. A write that has taken effect is reported as such.
+    async fn send_to_any(&self, template: &RequestTemplate<'_>) -> Result<(String, Response<Incoming>), Failure> {
+        self.releases.check_known()?;
+        let result = self.send_to_masters(template).await;
+        if result.as_ref().map_or_else(|failure| !failure.is_transient(), |_| template.is_read) {
+            self.check_release().await?;
+        }
+        result
+    }
+
     /// Sends the request to one master after the other until one accepts it. A write is only repeated if it certainly had no effect on the
     /// master before.
-    async fn send_to_any(&self, template: &RequestTemplate<'_>) -> Result<(String, Response<Incoming>), Failure> {
+    async fn send_to_masters(&self, template: &RequestTemplate<'_>) -> Result<(String, Response<Incoming>), Failure> {
         // The socket always comes first: trying it is cheap, and the master may have started a moment ago.
         let first = match self.masters[0].endpoint {
             Endpoint::Socket(_) => 0,
@@ -248,6 +262,7 @@ impl Client {
             RequestError { may_try_another, failure: if may_try_another { failure } else { template.lost(failure) } }
         })?;
         let status = response.status();
+        self.releases.note(response.headers());
         if status.is_redirection() {
             return Err(redirected(&master.endpoint, &response).into());
         }
@@ -255,13 +270,8 @@ impl Client {
             return Ok(response);
         }
         let (head, body) = response.into_parts();
-        let is_problem = head
-            .headers
-            .get(header::CONTENT_TYPE)
-            .and_then(|kind| kind.to_str().ok())
-            .is_some_and(|kind| kind.starts_with(PROBLEM_JSON));
         let body = self.read_body(&master.endpoint.to_string(), body).await.unwrap_or_default();
-        let mut failure = failure_of(status, is_problem, &body, template.path);
+        let mut failure = failure_of(status, &head.headers, &body, template.path);
         if failure.exit == Exit::NotPermitted {
             failure = self.with_permission_remedy(status, failure);
         }
@@ -476,8 +486,13 @@ mod tests {
 
     #[test]
     fn errors_of_all_apis_are_converted() {
-        let of =
-            |status, problem, body: &str| failure_of(StatusCode::from_u16(status).unwrap(), problem, body.as_bytes(), "/p");
+        let with_header = |status, (name, value), body: &str| {
+            let headers = [(header::HeaderName::from_static(name), HeaderValue::from_static(value))].into_iter().collect();
+            failure_of(StatusCode::from_u16(status).unwrap(), &headers, body.as_bytes(), "/p")
+        };
+        let of = |status, is_problem, body: &str| {
+            with_header(status, ("content-type", if is_problem { "application/problem+json" } else { JSON }), body)
+        };
         let problem = of(404, true, r#"{"error":"no such node","because":"n9","try":"drover nodes list","code":"D1004"}"#);
         assert_eq!(
             (problem.exit, problem.error.as_str(), problem.code.as_deref()),
@@ -497,6 +512,8 @@ mod tests {
         // The status of a missing permission is also that of a reached limit.
         let limit = of(403, true, r#"{"error":"This cluster may have 2 apps at most.","code":"D1010"}"#);
         assert_eq!((limit.exit, limit.remedy), (Exit::Failed, None));
+        assert_eq!(with_header(403, ("drover-code", code::LIMIT), r#"{"message":"Too many."}"#).exit, Exit::Failed);
+        // Masters of 0.2.0 send no code.
         let marathon =
             r#"{"message":"This cluster may have 2 apps at most, and has 2. Raise [master.limits] apps, or remove some."}"#;
         assert_eq!(of(403, false, marathon).exit, Exit::Failed);

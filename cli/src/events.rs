@@ -147,7 +147,7 @@ impl EventPrinter<'_> {
         self.last.take().into_iter().flatten().try_for_each(|line| self.context.screen.print(&line))
     }
 
-    /// Reads the recorded changes, if the arguments select some. Masters of earlier releases have none.
+    /// Reads the recorded changes, if the arguments select some.
     async fn read_changes(&mut self) -> Result<(), Failure> {
         if self.since.is_none() && self.app.is_none() && self.job.is_none() {
             return Ok(());
@@ -157,8 +157,7 @@ impl EventPrinter<'_> {
         loop {
             let target = routes::ListChanges::at().with("limit", HISTORY_LIMIT_MAX).with_all("before", before.take());
             let target = target.with_all("since", self.since).with_all("app", &self.app).with_all("job", &self.job);
-            let Some(reply) = client.find(target).await? else { break };
-            let page = reply.decode()?;
+            let page = client.read(target).await?;
             if let Some(until) = page.incomplete_until.filter(|_| changes.is_empty()) {
                 screen.notice(&format!("-- changes before {} may be missing --", text::instant(until, &screen.zone)));
             }
@@ -296,12 +295,12 @@ fn describe(change: &RecordedChange) -> String {
     [change.event.message.as_str(), what.as_str()].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
 }
 
-/// The event of a deployment of several apps lists them in its message: `step 1 of 2: /db, /web`. A failure has only the app that has
-/// failed, and then any text. So the app's deployments are kept in `known`.
+/// Masters of 0.2.0 do not name the apps of a deployment that has failed. So the app's deployments are kept in `known`.
 fn is_about(event: &Event, app: &str, known: &mut BTreeSet<String>) -> bool {
     let (None, Some(deployment)) = (&event.app, &event.deployment) else { return event.app.as_deref() == Some(app) };
-    let list = event.message.split(": ").find(|part| part.starts_with('/')).unwrap_or_default();
-    let is_about = known.remove(deployment) || list.split(", ").any(|listed| listed == app);
+    let mut complete = event.clone();
+    drover_api::earlier_releases::add_apps(&mut complete);
+    let is_about = known.remove(deployment) || complete.apps.iter().any(|listed| listed == app);
     if is_about && !matches!(event.kind, EventType::DeploymentSucceeded | EventType::DeploymentFailed) {
         known.insert(deployment.clone());
     }

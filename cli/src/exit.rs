@@ -8,7 +8,7 @@
 //! ```
 
 use crate::text::hanging;
-use drover_api::drover::Problem;
+use drover_api::drover::{Problem, ProblemReason, ValidationError};
 use std::fmt;
 use std::process::ExitCode;
 
@@ -103,12 +103,16 @@ pub(crate) struct Failure {
     pub(crate) remedy: Option<String>,
     /// Identifies the kind of failure, such as `D1004`.
     pub(crate) code: Option<String>,
+    /// The special case of that code.
+    pub(crate) reason: Option<ProblemReason>,
+    /// The mistakes that the masters have found in the request. They are printed after the causes.
+    pub(crate) faults: Box<[ValidationError]>,
 }
 
 impl Failure {
     /// A failure with this text.
     pub(crate) fn new(exit: Exit, error: impl Into<String>) -> Self {
-        Self { exit, error: error.into(), because: Vec::new(), remedy: None, code: None }
+        Self { exit, error: error.into(), because: Vec::new(), remedy: None, code: None, reason: None, faults: Box::default() }
     }
 
     /// The reader of standard output has closed it. The command ends without a message.
@@ -173,8 +177,9 @@ impl Failure {
             return String::new();
         }
         let mut text = format!("{} {}\n", red("error:"), hanging(&self.error, 7));
-        for line in &self.because {
-            text.push_str(&format!("because: {}\n", hanging(line, 9)));
+        let faults = self.faults.iter().map(|fault| format!("{}: {}", fault.path, fault.message));
+        for line in self.because.iter().cloned().chain(faults) {
+            text.push_str(&format!("because: {}\n", hanging(&line, 9)));
         }
         if let Some(remedy) = &self.remedy {
             text.push_str(&format!("try: {}\n", hanging(remedy, 5)));
@@ -190,7 +195,7 @@ impl From<(Exit, Problem)> for Failure {
     fn from((exit, problem): (Exit, Problem)) -> Self {
         let mut failure = Self::new(exit, problem.error);
         failure.because.extend(problem.because);
-        failure.because.extend(problem.validation_errors.iter().map(|error| format!("{}: {}", error.path, error.message)));
+        (failure.reason, failure.faults) = (problem.reason, problem.validation_errors.into());
         failure.remedy = problem.remedy;
         failure.code = Some(problem.code).filter(|code| !code.is_empty());
         failure

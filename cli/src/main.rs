@@ -18,6 +18,7 @@ mod generate;
 mod names;
 mod operate;
 mod other_systems;
+mod progress;
 mod retry;
 mod screen;
 mod setup;
@@ -190,6 +191,25 @@ enum Command {
 }
 
 impl Command {
+    /// Whether an upgrade needs it, so that it also runs with masters that are older than the previous release. The switch of a NixOS
+    /// machine sets secrets, pushes closures and applies files while the leader may still be old.
+    fn serves_upgrades(&self) -> bool {
+        use Command::{Apply, Closures, Cluster, Doctor, Masters, Nodes, Plan, Proxy, Secrets, Status};
+        matches!(
+            self,
+            Status(_)
+                | Masters(_)
+                | Nodes(_)
+                | Cluster(_)
+                | Doctor(_)
+                | Proxy(_)
+                | Apply(_)
+                | Plan(_)
+                | Secrets(_)
+                | Closures(_)
+        )
+    }
+
     fn reach(&self) -> Reach {
         use operate::cluster::ClusterCommand::{AcceptCopy, Init, Recover, Secrets, Snapshot};
         match self {
@@ -235,8 +255,18 @@ async fn run(cli: Cli, matches: &ArgMatches, screen: Screen) -> Result<Exit, Fai
         return Err(Failure::new(Exit::Usage, "-o dot is only for graphs").remedy("drover jobs graph -o dot"));
     }
     let access = contexts::choose(&cli.options.access, matches, cli.command.as_ref().map_or(Reach::Cluster, Command::reach))?;
-    let context = CommandContext { client: Client::new(&access)?, screen, cluster: access.context };
-    let context = &context;
+    let mut client = Client::new(&access)?;
+    if !cli.command.as_ref().is_none_or(Command::serves_upgrades) {
+        client.reject_old_masters();
+    }
+    let context = CommandContext { client, screen, cluster: access.context };
+    match run_command(&context, cli, matches).await {
+        Err(failure) => Err(context.client.explain_old_masters(failure).await),
+        done => done,
+    }
+}
+
+async fn run_command(context: &CommandContext, cli: Cli, matches: &ArgMatches) -> Result<Exit, Failure> {
     match cli.command {
         None => status::overview(context).await,
         Some(Command::Status(args)) => status::run(context, args).await,

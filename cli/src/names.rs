@@ -352,17 +352,14 @@ pub(crate) async fn any(context: &CommandContext, text: &str) -> Result<Target, 
         client.read(routes::ListJobs::at()),
         client.read(routes::ListTasks::at()),
         client.read(routes::ListNodes::at()),
-        // Masters of earlier releases have none.
-        client.find(routes::ListFrameworks::at())
+        client.read(routes::ListFrameworks::at())
     )?;
     let mut known: Vec<(String, Target)> = Vec::new();
     known.extend(app_ids(&apps).into_iter().map(|id| (id.trim_start_matches('/').to_owned(), Target::App(id.to_owned()))));
     known.extend(jobs.jobs.into_iter().map(|job| (job.name.clone(), Target::Job(job.name))));
     known.extend(nodes.nodes.into_iter().map(|node| (node.name.clone(), Target::Node(node.name))));
     known.extend(tasks.tasks.into_iter().map(|task| (task.id.clone(), Target::Task(task.id))));
-    if let Some(reply) = frameworks {
-        known.extend(known_frameworks(&reply.decode()?.frameworks));
-    }
+    known.extend(known_frameworks(&frameworks.frameworks));
     let target = choose_any(text, &known)?;
     if !known.iter().any(|(name, known)| name == text && *known == target) {
         context.screen.notice(&format!("{text}: {}", describe(&target)));

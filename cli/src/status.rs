@@ -7,7 +7,8 @@ use crate::operate::{frameworks, nodes};
 use crate::screen::{StatusDot, Style};
 use crate::workloads::{apps, backups, jobs, logs, tasks};
 use crate::{text, warning};
-use drover_api::drover::{Master, MasterRole, Severity, Status};
+use drover_api::drover::AppState::{Deploying, Failing, Finished, Healthy, Suspended, Unreachable, Waiting};
+use drover_api::drover::{AppState, Master, MasterRole, Severity, Status};
 use drover_api::routes;
 use jiff::Timestamp;
 use std::time::Duration;
@@ -153,8 +154,8 @@ fn page(status: &Status, style: Style, now: Timestamp) -> String {
     out.push('\n');
 
     out.push_str(&format!("  apps  {}", status.apps.total));
-    let waiting = status.apps.total.saturating_sub(status.apps.healthy + status.apps.deploying);
-    let apps = counts(&[(status.apps.healthy, "healthy"), (status.apps.deploying, "deploying"), (waiting, "unhealthy")]);
+    let states = [Healthy, Deploying, Failing, Waiting, Unreachable, Suspended, Finished].map(AppState::label);
+    let apps = counts(&states.map(|state| (status.apps.states.get(state).copied().unwrap_or(0), state)));
     if !apps.is_empty() {
         out.push_str(&format!(": {apps}"));
     }
@@ -205,7 +206,7 @@ mod tests {
             ],
             "agents": {"up": 14, "unreachable": 1, "draining": 1, "cordoned": 1},
             "capacity": {"total": {"cpus": 100.0, "memBytes": 1000}, "used": {"cpus": 58.0, "memBytes": 790}},
-            "apps": {"total": 41, "healthy": 40, "deploying": 1, "unsettled": [{"id": "/shop/web", "running": 2, "instances": 4, "deploying": true}]},
+            "apps": {"total": 41, "healthy": 40, "deploying": 1, "states": {"healthy": 38, "deploying": 1, "suspended": 2}, "unsettled": [{"id": "/shop/web", "running": 2, "instances": 4, "deploying": true}]},
             "jobs": {"total": 63, "failing": 1, "next": {"job": "billing-close", "at": "2026-11-22T11:00:00.000Z"}},
             "tasks": {"running": 165, "staging": 2},
             "warnings": [
@@ -226,7 +227,7 @@ mod tests {
             "\
 ● prod  9 warnings        leader m2 (term 7, 3 masters)
   nodes 12 up, 1 draining, 1 cordoned, 1 unreachable   cpu ██████░░░░ 58%   mem ████████░░ 79%
-  apps  41: 40 healthy, 1 deploying (/shop/web 2/4)      tasks 165 running, 2 starting
+  apps  41: 38 healthy, 1 deploying, 2 suspended (/shop/web 2/4)      tasks 165 running, 2 starting
   jobs  63: next billing-close in 4min; 1 failing
   ! /batch/ml waits for memory (since 12min, with 3 others)   try: drover why /batch/ml
     It needs 16 GiB. Starts when they are free.

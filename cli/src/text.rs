@@ -192,6 +192,11 @@ pub(crate) fn parse_instant(text: &str, now: &Zoned) -> Result<Timestamp, String
     at.map(|at| at.timestamp()).map_err(|_| bad())
 }
 
+/// A time as the APIs write it, such as the version of an app.
+pub(crate) fn api_time(text: &str) -> Option<Time> {
+    text.parse::<Timestamp>().ok().map(|at| Time(at.as_microsecond()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,23 +1,26 @@
-//! Waits until a change is deployed. The state is read from the API. Events trigger the next read earlier, and contain the
-//! reasons of failures. The event that the deployment has failed ends the wait with an error. ^C stops waiting; the change
+//! Waits until a change is deployed. The masters say whether each app is ([`DeployProgress`]). Events trigger the next read earlier, and
+//! contain the reasons of failures. The event that the deployment has failed ends the wait with an error. ^C stops waiting; the change
 //! continues.
 
 use crate::client::{Client, EventStream};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::follow::{Pace, detachable_with_hint, poll_with_events};
 use crate::names::short_task;
-use crate::screen::{Color, StatusDot};
+use crate::progress::{Apps, ProgressReader, deployments};
+use crate::screen::StatusDot;
 use crate::text;
 use crate::workloads::{logs, why};
-use drover_api::drover::{Event, EventType, RolloutStatus};
-use drover_api::routes::{self, Target};
+use drover_api::drover::{AppState, DeployProgress, Event, EventType, InstanceProgress, Time};
+use drover_api::routes;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// An app keeps failing after as many consecutive failures as instances are missing, and this many more.
-const EXTRA_FAILURES: u64 = 2;
+const EXTRA_FAILURES: usize = 2;
 /// Failures that an error lists at most.
 const FAILURES_LISTED: usize = 3;
 /// Log lines shown of an app that keeps failing.
@@ -30,8 +33,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const REASON_AFTER: Duration = Duration::from_secs(4);
 /// Interval between two such requests.
 const REASON_INTERVAL: Duration = Duration::from_secs(15);
-/// Up to this number of apps, each is read by itself; beyond it, all apps of the cluster are read together.
-const SINGLE_READS_MAX: usize = 8;
 /// After the timeout, the reason is requested for at most this number of apps.
 const REASONS_MAX: usize = 50;
 
@@ -76,6 +77,12 @@ impl Change {
     fn all_apps(&self) -> impl Iterator<Item = &String> {
         self.apps.iter().chain(&self.removed)
     }
+
+    fn concerns(&self, event: &Event) -> bool {
+        event.deployment.is_some() && event.deployment == self.deployment
+            || event.app.as_ref().is_some_and(|app| self.all_apps().any(|changed| changed == app))
+            || event.job.as_ref().is_some_and(|job| self.removed_jobs.contains(job))
+    }
 }
 
 /// Waits until an accepted change is deployed, unless `--no-block` is set, and prints the result.
@@ -95,9 +102,10 @@ pub(crate) async fn finish(context: &CommandContext, watch: Watch, change: Chang
         })?;
         return Ok(Exit::Ok);
     }
+    let started = watch.started;
     let deployed = watch.wait_until_deployed(context, &change, wait.timeout).await?;
-    let elapsed_ms = text::millis(deployed.elapsed);
-    let apps: Vec<Value> = deployed.apps.iter().map(|(id, instances)| json!({"id": id, "instances": instances})).collect();
+    let elapsed_ms = text::millis(started.elapsed());
+    let apps: Vec<Value> = deployed.iter().map(|(id, app)| json!({"id": id, "instances": app.wanted})).collect();
     let mut value = json!({"apiVersion": "drover/v1", "outcome": "settled", "deployment": change.deployment, "apps": apps, "elapsedMs": elapsed_ms});
     if !removed.is_empty() {
         value["removed"] = json!(removed);
@@ -105,17 +113,17 @@ pub(crate) async fn finish(context: &CommandContext, watch: Watch, change: Chang
     screen.object(&value, &names, || {
         let after = text::span(elapsed_ms);
         let mut out = String::new();
-        for (id, instances) in &deployed.apps {
-            out.push_str(&match instances {
-                n if let Some(up) = deployed.incomplete.get(id) => {
+        for (id, app) in &deployed {
+            out.push_str(&match (app.wanted, up(app).count()) {
+                (0, _) => {
+                    let state = if app.finished > 0 { AppState::Finished } else { AppState::Suspended };
+                    format!("{} {id}  {} after {after}\n", screen.out.dot(StatusDot::Off), state.label())
+                }
+                (n, up) if up < n as usize => {
                     let dot = screen.out.dot(StatusDot::Bad);
                     format!("{dot} {id}  {up}/{n} running after {after}; `drover why {id}` names the other nodes\n")
                 }
-                0 if deployed.finished.contains(id) => {
-                    format!("{} {id}  finished after {after}\n", screen.out.dot(StatusDot::Off))
-                }
-                0 => format!("{} {id}  stopped after {after}\n", screen.out.dot(StatusDot::Off)),
-                n => format!("{} {id}  {n}/{n} running after {after}\n", screen.out.dot(StatusDot::Good)),
+                (n, _) => format!("{} {id}  {n}/{n} running after {after}\n", screen.out.dot(StatusDot::Good)),
             });
         }
         for name in &removed {
@@ -129,125 +137,9 @@ pub(crate) async fn finish(context: &CommandContext, watch: Watch, change: Chang
     Ok(Exit::Ok)
 }
 
-/// How far the deployment of an app is.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct AppProgress {
-    /// Number of instances that should run.
-    pub(crate) wanted: u64,
-    /// Number of those that have finished instead.
-    finished: u64,
-    /// Whether it has `everyNode` and no deployment. Nodes that are unreachable or full may then still lack the new version.
-    pub(crate) is_on_its_nodes: bool,
-    /// Tasks of the current configuration that are up, with their host.
-    pub(crate) current: BTreeMap<String, String>,
-    /// All tasks, with their host.
-    pub(crate) tasks: BTreeMap<String, String>,
-    /// Tasks of an earlier configuration.
-    outdated: BTreeSet<String>,
-    /// Those of them that are up, with their host.
-    outdated_up: BTreeMap<String, String>,
-    /// Whether only the number of instances is awaited, because its rollout is held.
-    is_scaled_in_hold: bool,
-    /// When its configuration was last changed.
-    configured_at: String,
-    /// The version of the app.
-    pub(crate) version: String,
-    /// The last failure: the task, and its host with the message.
-    pub(crate) failure: Option<(String, String)>,
-    /// The state of its rollout, with the version that has failed as text.
-    pub(crate) rollout: Option<(RolloutStatus, String)>,
-}
-
-impl AppProgress {
-    /// Reads an app with its tasks, in Marathon's format.
-    pub(crate) fn from_app(app: &Value) -> Self {
-        let text = |value: &Value, key: &str| value.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
-        let configured_at = app.get("versionInfo").map(|info| text(info, "lastConfigChangeAt")).unwrap_or_default();
-        let has_checks = app.get("healthChecks").and_then(Value::as_array).is_some_and(|checks| !checks.is_empty());
-        let finished = app["tasksFinished"].as_u64().unwrap_or(0);
-        let mut progress = Self {
-            wanted: app["instances"].as_u64().unwrap_or(0).saturating_sub(finished),
-            finished,
-            is_on_its_nodes: app["everyNode"] == true && app["deployments"].as_array().is_some_and(Vec::is_empty),
-            version: text(app, "version"),
-            configured_at,
-            rollout: app
-                .get("rolloutStatus")
-                .and_then(|status| Some((serde_json::from_value(status.clone()).ok()?, text(status, "failedVersion")))),
-            ..Self::default()
-        };
-        for task in app.get("tasks").and_then(Value::as_array).into_iter().flatten() {
-            let (id, host) = (text(task, "id"), node_of(task).to_owned());
-            let is_up = is_task_up(task);
-            let results = task.get("healthCheckResults").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-            let alive = |result: &Value| result.get("alive").and_then(Value::as_bool).unwrap_or(false);
-            let is_healthy = !has_checks || (!results.is_empty() && results.iter().all(alive));
-            // Versions are timestamps in one format, so their text sorts by time.
-            if text(task, "version") < progress.configured_at {
-                progress.outdated.insert(id.clone());
-                progress.outdated_up.extend((is_up && is_healthy).then(|| (id.clone(), host.clone())));
-            } else if is_up && is_healthy {
-                progress.current.insert(id.clone(), host.clone());
-            }
-            progress.tasks.insert(id, host);
-        }
-        progress.failure = app.get("lastTaskFailure").map(|failure| {
-            let message = text(failure, "message");
-            let what = if message.is_empty() { text(failure, "state") } else { message };
-            (text(failure, "taskId"), format!("{}: {what}", text(failure, "host")))
-        });
-        progress
-    }
-
-    /// Reads an app as far as it concerns a change.
-    fn of_change(app: &Value, change: &Change) -> Self {
-        let mut progress = Self::from_app(app);
-        let is_scaled = change.may_scale && change.version.as_ref().is_some_and(|version| progress.configured_at < *version);
-        if progress.rollout.take_if(|(status, _)| is_scaled && status.keeps_old).is_some() {
-            progress.current.append(&mut progress.outdated_up);
-            progress.is_scaled_in_hold = true;
-        }
-        progress
-    }
-
-    fn is_deployed(&self) -> bool {
-        // Canaries may run in addition.
-        let largest = self.outdated.len().max(self.tasks.len() - self.outdated.len());
-        if self.is_scaled_in_hold {
-            return (largest as u64..=self.current.len() as u64).contains(&self.wanted);
-        }
-        (self.is_on_its_nodes && (self.wanted == 0 || !self.current.is_empty()))
-            || (self.current.len() as u64 >= self.wanted && self.tasks.len() as u64 == self.wanted)
-    }
-}
-
-/// An app, with the fields that say whether an instance has been running for its settling time.
-pub(crate) fn app_target(id: &str) -> Target<routes::GetApp> {
-    routes::GetApp::at(id).with("embed", "app.settling")
-}
-
-/// Whether an instance is up: it has been running for its settling time. Masters of earlier releases only return that it runs.
-pub(crate) fn is_task_up(task: &Value) -> bool {
-    task["state"] == "TASK_RUNNING" && task.get("up").and_then(Value::as_bool).unwrap_or(true)
-}
-
-/// The name of a task's node. Masters of earlier releases return it as `host`.
-pub(crate) fn node_of(task: &Value) -> &str {
-    let text = |key| task.get(key).and_then(Value::as_str);
-    text("node").or_else(|| text("host")).unwrap_or_default()
-}
-
-/// A deployed change.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Deployed {
-    /// The apps that exist, with their number of instances.
-    pub(crate) apps: BTreeMap<String, u64>,
-    /// The apps with `everyNode` that are not up on all their nodes, with the number of those on which they are.
-    pub(crate) incomplete: BTreeMap<String, u64>,
-    /// The apps with instances that have finished.
-    finished: BTreeSet<String>,
-    /// Time from the start of the wait.
-    pub(crate) elapsed: Duration,
+/// The instances that are up with the current configuration.
+fn up(app: &DeployProgress) -> impl Iterator<Item = &InstanceProgress> {
+    app.instances.iter().filter(|instance| instance.is_current && instance.is_up)
 }
 
 /// Subscribes to events before the change is sent, so that it receives all events about it.
@@ -266,82 +158,45 @@ impl Watch {
         Self { events, started: Instant::now() }
     }
 
-    /// Waits until the change is deployed.
-    pub(crate) async fn wait_until_deployed(
-        self,
-        context: &CommandContext,
-        change: &Change,
-        timeout: Duration,
-    ) -> Result<Deployed, Failure> {
+    /// Waits until the change is deployed. Returns the apps that it has created or updated.
+    async fn wait_until_deployed(self, context: &CommandContext, change: &Change, timeout: Duration) -> Result<Apps, Failure> {
         let mut state = WaitState::new(context, change, self.started);
-        let mut events = self.events;
-        // The state is read at least once, also if the request has taken all the time.
         let mut end = self.started + timeout;
-        let deadline = tokio::time::sleep_until(end.max(Instant::now() + FIRST_READ_TIMEOUT));
-        tokio::pin!(deadline);
-        let interrupt = tokio::signal::ctrl_c();
-        tokio::pin!(interrupt);
-        loop {
-            let updated = tokio::select! {
-                updated = state.update() => updated,
-                _ = &mut deadline => return Err(state.timed_out(timeout).await),
-                _ = &mut interrupt => return Err(state.detached()),
+        // The state is read at least once, also if the request has taken all the time.
+        let (deadline, timer) = watch::channel(end.max(Instant::now() + FIRST_READ_TIMEOUT));
+        // Reading all apps for each event would be too expensive.
+        let is_eager = !state.reader.reads_all();
+        let pace = Pace { interval: POLL_INTERVAL, events: self.events, concerns: &|event| change.concerns(event), is_eager };
+        let next = format!("to check again: {}", state.status_command());
+        let waiting = async {
+            let read = async |events: Vec<Event>| {
+                events.iter().for_each(|event| state.handle_event(event));
+                let deployed = state.update().await?;
+                // Otherwise the command would time out just before the rollout ends.
+                if state.has_running_time && timeout == TIMEOUT_DEFAULT {
+                    end = Instant::now() + timeout;
+                }
+                deadline.send_replace(end);
+                Ok(deployed)
             };
-            match updated {
-                Ok(true) => {
-                    return Ok(Deployed {
-                        apps: state.wanted,
-                        incomplete: state.incomplete,
-                        finished: state.finished,
-                        elapsed: self.started.elapsed(),
-                    });
-                }
-                Ok(false) => {
-                    // Otherwise the command would time out just before the rollout ends.
-                    if state.has_running_time && timeout == TIMEOUT_DEFAULT {
-                        end = Instant::now() + timeout;
-                    }
-                    deadline.as_mut().reset(end);
-                }
-                // There is no leader, or the master has stopped. The accepted change is committed, so continue.
-                Err(failure) if failure.is_transient() => state.print_failure(&failure),
-                Err(failure) => return Err(failure),
+            tokio::select! {
+                deployed = poll_with_events(&context.screen, pace, read) => deployed.map(Some),
+                () = sleep_until(timer) => Ok(None),
             }
-            let tick = tokio::time::sleep(POLL_INTERVAL);
-            tokio::pin!(tick);
-            loop {
-                tokio::select! {
-                    _ = &mut deadline => return Err(state.timed_out(timeout).await),
-                    _ = &mut interrupt => return Err(state.detached()),
-                    _ = &mut tick => break,
-                    event = next_event(&mut events) => match event {
-                        None => events = None,
-                        Some(event) if state.concerns(&event) => {
-                            state.handle_event(&event);
-                            // Reading all apps for each event would be too expensive.
-                            if change.all_apps().count() <= SINGLE_READS_MAX {
-                                break;
-                            }
-                        }
-                        Some(_) => {}
-                    }
-                }
-            }
+        };
+        match detachable_with_hint(&context.screen, "the change continues in the cluster", &next, waiting).await? {
+            Some(deployed) => Ok(deployed),
+            None => Err(state.timed_out(timeout).await),
         }
     }
 }
 
-/// The next event; `None` when the stream has ended. Without a stream it never returns.
-pub(crate) async fn next_event(events: &mut Option<EventStream>) -> Option<Event> {
-    let Some(stream) = events else { return std::future::pending().await };
+/// Sleeps until a deadline that may move.
+async fn sleep_until(mut deadline: watch::Receiver<Instant>) {
     loop {
-        match stream.next().await {
-            Ok(Some(event)) => {
-                if let Ok(event) = serde_json::from_str(&event.data) {
-                    return Some(event);
-                }
-            }
-            Ok(None) | Err(_) => return None,
+        let at = *deadline.borrow_and_update();
+        if !matches!(tokio::time::timeout_at(at, deadline.changed()).await, Ok(Ok(()))) {
+            return;
         }
     }
 }
@@ -350,29 +205,27 @@ pub(crate) async fn next_event(events: &mut Option<EventStream>) -> Option<Event
 struct WaitState<'a> {
     context: &'a CommandContext,
     change: &'a Change,
+    /// [`Change::version`].
+    version: Option<Time>,
+    reader: ProgressReader<'a>,
     started: Instant,
     last_progress: Instant,
     last_reason_at: Option<Instant>,
     printed_reason: String,
-    has_printed_failure: bool,
     cancelled: bool,
     /// Whether a rollout will fail or be promoted by itself.
     has_running_time: bool,
     /// Tasks that have been up at any read; some may have stopped since.
     up: BTreeSet<String>,
-    /// Tasks of the first read that have not stopped yet, with their host. That read comes after the change was accepted.
+    /// Tasks of the first read that have not stopped yet, with their node. That read comes after the change was accepted.
     before: BTreeMap<String, String>,
-    wanted: BTreeMap<String, u64>,
-    /// As in [`Deployed`].
-    incomplete: BTreeMap<String, u64>,
-    finished: BTreeSet<String>,
     /// Apps that were not up at the last read; all before the first.
     pending: Vec<String>,
     failures: Vec<FailedTask>,
     /// The tasks that the change replaces. Their failures do not count against it.
     outdated: BTreeSet<String>,
     /// By app, since one of its instances last came up.
-    consecutive_failures: BTreeMap<String, u64>,
+    consecutive_failures: BTreeMap<String, usize>,
     /// Tasks that had already failed at the first read; `None` before it.
     failures_before: Option<BTreeSet<String>>,
 }
@@ -390,30 +243,22 @@ impl<'a> WaitState<'a> {
         Self {
             context,
             change,
+            version: change.version.as_deref().and_then(text::api_time),
+            reader: ProgressReader::new(&context.client, change.all_apps()),
             started,
             last_progress: started,
             last_reason_at: None,
             printed_reason: String::new(),
-            has_printed_failure: false,
             cancelled: false,
             has_running_time: false,
             up: BTreeSet::new(),
             before: BTreeMap::new(),
-            wanted: BTreeMap::new(),
-            incomplete: BTreeMap::new(),
-            finished: BTreeSet::new(),
             pending: change.apps.clone(),
             failures: Vec::new(),
             outdated: BTreeSet::new(),
             consecutive_failures: BTreeMap::new(),
             failures_before: None,
         }
-    }
-
-    fn concerns(&self, event: &Event) -> bool {
-        event.deployment.is_some() && event.deployment == self.change.deployment
-            || event.app.as_ref().is_some_and(|app| self.change.all_apps().any(|changed| changed == app))
-            || event.job.as_ref().is_some_and(|job| self.change.removed_jobs.contains(job))
     }
 
     fn handle_event(&mut self, event: &Event) {
@@ -451,95 +296,81 @@ impl<'a> WaitState<'a> {
         }
         let dot = self.context.screen.err.dot(StatusDot::Bad);
         self.context.screen.notice(&format!("{dot} {} failed on {}", short_task(&failed.id), failed.what));
-        *self.consecutive_failures.entry(failed.app.clone()).or_default() += u64::from(!self.outdated.contains(&failed.id));
+        *self.consecutive_failures.entry(failed.app.clone()).or_default() += usize::from(!self.outdated.contains(&failed.id));
         self.failures.push(failed);
         self.last_progress = Instant::now();
     }
 
     /// Whether the instances of this app keep failing and none comes up.
-    fn keeps_failing(&self, app: &str, progress: &AppProgress) -> bool {
-        let missing = progress.wanted.saturating_sub(progress.current.len() as u64);
-        let failures = self.consecutive_failures.get(app).copied().unwrap_or(0);
+    fn keeps_failing(&self, id: &str, app: &DeployProgress) -> bool {
+        let missing = (app.wanted as usize).saturating_sub(up(app).count());
+        let failures = self.consecutive_failures.get(id).copied().unwrap_or(0);
         // The masters decide when such a rollout has failed.
-        let is_judged =
-            progress.rollout.as_ref().is_some_and(|(status, _)| status.due_at.is_some() || status.state == "canary");
+        let is_judged = app.rollout_status.as_ref().is_some_and(|status| status.due_at.is_some() || status.state == "canary");
         !is_judged && missing > 0 && failures >= missing + EXTRA_FAILURES
     }
 
-    /// Reads the state once. Returns whether the change is deployed.
-    async fn update(&mut self) -> Result<bool, Failure> {
+    /// If the change only scales an app whose rollout is held, instances of any version count for it, and the rollout does not.
+    fn ignore_hold(&self, app: &mut DeployProgress) {
+        let is_scaling = self.change.may_scale && Some(app.configured_at) < self.version;
+        if app.rollout_status.take_if(|status| is_scaling && status.keeps_old).is_some() {
+            app.is_deployed = app.is_scaled;
+            app.instances.iter_mut().for_each(|instance| instance.is_current |= instance.is_up);
+        }
+    }
+
+    /// Reads the state once. Returns the apps if the change is deployed.
+    async fn update(&mut self) -> Result<Option<Apps>, Failure> {
         let is_in_progress = match &self.change.deployment {
             None => false,
-            Some(id) => {
-                let list = self.context.client.call(routes::GetDeployments::at()).await?.json;
-                list.as_array().into_iter().flatten().any(|deployment| deployment["id"] == *id)
-            }
+            Some(id) => deployments(&self.context.client).await?.iter().any(|deployment| deployment.id == *id),
         };
-        let mut apps = self.read_apps().await?;
-        // An app fails together with those that depend on it, but it may have been read just before.
-        if apps.len() > 1 && apps.values().flatten().any(|progress| self.has_failed(progress)) {
-            apps = self.read_apps().await?;
+        let mut apps = self.reader.read().await?;
+        let unremoved = apps.extract_if(.., |id, _| self.change.removed.contains(id)).count();
+        if self.failures_before.is_none() {
+            let outdated = apps.values().flat_map(|app| &app.instances).filter(|one| !one.is_current);
+            self.outdated = outdated.map(|one| one.task.clone()).collect();
         }
-        let removed: Vec<Option<AppProgress>> = self.change.removed.iter().filter_map(|app| apps.remove(app)).collect();
+        apps.values_mut().for_each(|app| self.ignore_hold(app));
         let have_jobs_stopped = self.have_jobs_stopped().await?;
-        self.has_printed_failure = false;
         // After a rollback the old instances would be printed as progress.
         self.check_rollouts(&apps).await?;
         self.print_progress(&apps);
-        if !is_in_progress && removed.iter().any(Option::is_some) {
+        if !is_in_progress && unremoved > 0 {
             return Err(self.superseded());
         }
-        if let Some((app, _)) = apps.iter().find(|(_, progress)| progress.is_none()) {
-            return Err(Failure::new(Exit::DeploymentFailed, format!("app {app} was deleted meanwhile")));
+        if let Some(id) = self.change.apps.iter().find(|id| !apps.contains_key(*id)) {
+            return Err(Failure::new(Exit::DeploymentFailed, format!("app {id} was deleted meanwhile")));
         }
-        let present = apps.iter().filter_map(|(app, progress)| Some((app, progress.as_ref()?)));
-        self.pending = present.filter(|(_, progress)| !progress.is_deployed()).map(|(app, _)| app.clone()).collect();
+        self.pending = apps.iter().filter(|(_, app)| !app.is_deployed).map(|(id, _)| id.clone()).collect();
         if self.pending.is_empty() && !is_in_progress {
-            let counts =
-                apps.iter().filter_map(|(app, progress)| progress.as_ref().map(|it| (app, it.current.len() as u64, it.wanted)));
-            self.incomplete = counts.filter(|(_, up, wanted)| up < wanted).map(|(app, up, _)| (app.clone(), up)).collect();
-            let finished = apps.iter().filter(|(_, progress)| progress.as_ref().is_some_and(|it| it.finished > 0));
-            self.finished = finished.map(|(app, _)| app.clone()).collect();
-            return Ok(have_jobs_stopped);
+            return Ok(have_jobs_stopped.then_some(apps));
         }
-        // No newer change has replaced it. Older versions pass, too.
-        let is_not_replaced =
-            |progress: &AppProgress| self.change.version.as_ref().is_none_or(|version| progress.version <= *version);
-        let is_replaced = !is_in_progress && !apps.values().flatten().all(is_not_replaced);
+        let is_replaced = !is_in_progress && self.version.is_some_and(|own| apps.values().any(|app| app.version > own));
         if (self.cancelled && !self.change.apps.is_empty()) || is_replaced {
             return Err(self.superseded());
         }
-        let present = apps.iter().filter_map(|(app, progress)| Some((app, progress.as_ref()?)));
-        if let Some((app, _)) = present.into_iter().find(|(app, progress)| self.keeps_failing(app, progress)) {
-            return Err(self.failing(app).await);
+        if let Some((id, _)) = apps.iter().find(|(id, app)| self.keeps_failing(id, app)) {
+            return Err(self.failing(id).await);
         }
         self.print_reason().await;
-        Ok(false)
-    }
-
-    /// Whether the rollout of this change has failed for an app.
-    fn has_failed(&self, progress: &AppProgress) -> bool {
-        let Some((status, version)) = &progress.rollout else { return false };
-        status.state == "failed" || self.change.version.as_ref().is_some_and(|own| version >= own)
+        Ok(None)
     }
 
     /// Fails if the rollout of this change has failed, or only continues on an operator's request.
-    async fn check_rollouts(&mut self, apps: &BTreeMap<String, Option<AppProgress>>) -> Result<(), Failure> {
+    async fn check_rollouts(&mut self, apps: &Apps) -> Result<(), Failure> {
         let (mut failed, mut waiting) = (Vec::new(), None);
         self.has_running_time = false;
-        for (app, progress) in apps {
-            let Some(progress @ AppProgress { rollout: Some((status, _)), .. }) = progress else { continue };
+        for (id, status) in apps.iter().filter_map(|(id, app)| Some((id, app.rollout_status.as_ref()?))) {
             self.has_running_time |= status.due_at.is_some() || status.state == "before-deploy";
-            if self.has_failed(progress) {
-                failed.push((app, status));
+            if status.state == "failed" || self.version.is_some_and(|own| status.failed_version >= Some(own)) {
+                failed.push((id, status));
             } else if let Some(command) = &status.continue_with {
-                waiting = Some(
-                    Failure::new(Exit::TimedOut, format!("{app} is not deployed yet: {}", status.summary))
-                        .remedy(command.clone()),
-                );
+                let failure = Failure::new(Exit::TimedOut, format!("{id} is not deployed yet: {}", status.summary));
+                waiting = Some(failure.remedy(command.clone()));
             }
         }
-        failed.sort_by_key(|(_, status)| (status.is_consequence(), status.failed_task.is_none()));
+        failed.sort_by_key(|(_, status)| (status.is_consequence, status.failed_task.is_none()));
         let Some((cause, status)) = failed.first().copied() else {
             return waiting.filter(|_| !self.has_running_time).map_or(Ok(()), Err);
         };
@@ -547,8 +378,8 @@ impl<'a> WaitState<'a> {
             logs::print_cause(self.context, "task", task, FAILED_LOG_LINES).await;
         }
         let mut failure = Failure::new(Exit::DeploymentFailed, format!("the deployment of {} has failed", self.subject()));
-        for (app, status) in failed {
-            failure = failure.because(format!("{app}: {}", status.summary));
+        for (id, status) in failed {
+            failure = failure.because(format!("{id}: {}", status.summary));
         }
         Err(failure.remedy(format!("drover why {cause}")))
     }
@@ -562,75 +393,38 @@ impl<'a> WaitState<'a> {
         Ok(!tasks.tasks.iter().filter_map(|task| task.job.as_ref()).any(|job| self.change.removed_jobs.contains(job)))
     }
 
-    async fn read_apps(&self) -> Result<BTreeMap<String, Option<AppProgress>>, Failure> {
-        let client = &self.context.client;
-        let mut apps = BTreeMap::new();
-        if self.change.all_apps().count() <= SINGLE_READS_MAX {
-            for id in self.change.all_apps() {
-                let found = client.find(app_target(id)).await?;
-                apps.insert(
-                    id.clone(),
-                    found.as_ref().and_then(|found| found.json.get("app")).map(|app| AppProgress::of_change(app, self.change)),
-                );
-            }
-            return Ok(apps);
-        }
-        let embed = ["apps.tasks", "apps.lastTaskFailure", "apps.settling"];
-        let all = client.call(routes::GetApps::at().with_all("embed", embed)).await?;
-        let all: BTreeMap<&str, &Value> = all.items("apps").iter().filter_map(|app| Some((app["id"].as_str()?, app))).collect();
-        for id in self.change.all_apps() {
-            apps.insert(id.clone(), all.get(id.as_str()).map(|app| AppProgress::of_change(app, self.change)));
-        }
-        Ok(apps)
-    }
-
-    fn print_progress(&mut self, apps: &BTreeMap<String, Option<AppProgress>>) {
+    fn print_progress(&mut self, apps: &Apps) {
         let screen = &self.context.screen;
-        let present: Vec<&AppProgress> = apps.values().flatten().collect();
-        let wanted: u64 = present.iter().map(|progress| progress.wanted).sum();
-        self.wanted = apps.iter().filter_map(|(id, progress)| Some((id.clone(), progress.as_ref()?.wanted))).collect();
-        let tasks: BTreeMap<String, String> = present.iter().flat_map(|progress| progress.tasks.clone()).collect();
-        // Tasks that were already up at the first read are not printed.
-        let is_first = self.failures_before.is_none();
-        for (app, progress) in apps.iter().filter_map(|(app, progress)| Some((app, progress.as_ref()?))) {
-            for (task, host) in &progress.current {
-                if self.up.insert(task.clone()) && !is_first {
-                    let is_up = |up: &&String| present.iter().any(|progress| progress.current.contains_key(*up));
-                    let at = self.up.iter().filter(is_up).count();
-                    screen.notice(&format!("[{at}/{wanted}] {}  {host}  running  {}", short_task(task), self.elapsed()));
-                    self.consecutive_failures.remove(app);
-                    self.last_progress = Instant::now();
-                }
-            }
-        }
-        if is_first {
-            self.before = tasks;
-            self.outdated = present.iter().flat_map(|progress| progress.outdated.clone()).collect();
-        } else {
-            // Only tasks of the first read. A later one that stops has usually failed, which is printed as a failure.
-            for (task, host) in self.before.extract_if(.., |task, _| !tasks.contains_key(task)) {
-                screen.notice(&format!("{} {}  {host}  stopped", screen.err.dot(StatusDot::Off), short_task(&task)));
+        let instances = || apps.values().flat_map(|app| &app.instances);
+        let failed = apps.iter().filter_map(|(id, app)| {
+            let last = app.last_failure.as_ref()?;
+            Some(FailedTask { id: last.task.clone(), app: id.clone(), what: format!("{}: {}", last.node, last.message) })
+        });
+        // What is so at the first read is not printed.
+        let Some(failures_before) = &self.failures_before else {
+            self.up = apps.values().flat_map(up).map(|one| one.task.clone()).collect();
+            self.before = instances().map(|one| (one.task.clone(), one.node.clone())).collect();
+            self.failures_before = Some(failed.map(|failed| failed.id).collect());
+            return;
+        };
+        let failed: Vec<_> = failed.filter(|failed| !failures_before.contains(&failed.id)).collect();
+        let wanted: u64 = apps.values().map(|app| u64::from(app.wanted)).sum();
+        let mut count = apps.values().flat_map(up).filter(|one| self.up.contains(&one.task)).count();
+        for (id, InstanceProgress { task, node, .. }) in apps.iter().flat_map(|(id, app)| up(app).map(move |one| (id, one))) {
+            if self.up.insert(task.clone()) {
+                count += 1;
+                screen.notice(&format!("[{count}/{wanted}] {}  {node}  running  {}", short_task(task), self.elapsed()));
+                self.consecutive_failures.remove(id);
                 self.last_progress = Instant::now();
             }
         }
-        let failed = apps.iter().filter_map(|(app, progress)| {
-            let (id, what) = progress.as_ref()?.failure.clone()?;
-            Some(FailedTask { id, app: app.clone(), what })
-        });
-        match &self.failures_before {
-            None => self.failures_before = Some(failed.map(|failed| failed.id).collect::<BTreeSet<_>>()),
-            Some(before) => {
-                let new: Vec<_> = failed.filter(|failed| !before.contains(&failed.id)).collect();
-                new.into_iter().for_each(|failed| self.note_failure(failed));
-            }
+        // Only tasks of the first read. A later one that stops has usually failed, which is printed as a failure.
+        let present: BTreeSet<&String> = instances().map(|one| &one.task).collect();
+        for (task, node) in self.before.extract_if(.., |task, _| !present.contains(task)) {
+            screen.notice(&format!("{} {}  {node}  stopped", screen.err.dot(StatusDot::Off), short_task(&task)));
+            self.last_progress = Instant::now();
         }
-    }
-
-    fn print_failure(&mut self, failure: &Failure) {
-        if !std::mem::replace(&mut self.has_printed_failure, true) {
-            let because = failure.because.first().map(|because| format!(" ({because})")).unwrap_or_default();
-            self.context.screen.notice(&format!("{}{because}; still waiting", failure.error));
-        }
+        failed.into_iter().for_each(|failed| self.note_failure(failed));
     }
 
     async fn print_reason(&mut self) {
@@ -697,13 +491,6 @@ impl<'a> WaitState<'a> {
             .remedy(format!("drover logs {app}"))
     }
 
-    fn detached(&self) -> Failure {
-        let screen = &self.context.screen;
-        screen.notice(&screen.err.paint(Color::Bold, "detached; the change continues in the cluster"));
-        screen.notice(&format!("to check again: {}", self.status_command()));
-        Failure::new(Exit::Detached, "")
-    }
-
     /// The failure after the timeout: an app that no node can run, or an unfinished change.
     async fn timed_out(&self, timeout: Duration) -> Failure {
         let span = text::span(text::millis(timeout));
@@ -736,38 +523,4 @@ impl<'a> WaitState<'a> {
 /// Whether no node has joined the cluster. Without a response, there may be nodes.
 pub(crate) async fn has_no_nodes(client: &Client) -> bool {
     client.read(routes::ListNodes::at().with("limit", 1)).await.is_ok_and(|nodes| nodes.nodes.is_empty())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn only_tasks_of_the_current_configuration_count() {
-        let task = |id: &str, state: &str, version: &str| json!({"id": id, "host": "n1", "state": state, "version": version});
-        let app = json!({
-            "id": "/web", "instances": 2, "version": "2024-01-03T00:00:00.000Z",
-            "versionInfo": {"lastConfigChangeAt": "2024-01-02T00:00:00.000Z"},
-            "tasks": [
-                task("old", "TASK_RUNNING", "2024-01-01T00:00:00.000Z"),
-                task("new", "TASK_RUNNING", "2024-01-02T00:00:00.000Z"),
-                task("scaled", "TASK_STAGING", "2024-01-03T00:00:00.000Z"),
-            ],
-            "lastTaskFailure": {"taskId": "x", "host": "n2", "state": "TASK_FAILED", "message": "exit 3"},
-        });
-        let progress = AppProgress::from_app(&app);
-        assert_eq!(progress.current.keys().collect::<Vec<_>>(), ["new"]);
-        assert_eq!(progress.tasks.len(), 3);
-        assert!(!progress.is_deployed());
-        assert_eq!(progress.failure, Some(("x".into(), "n2: exit 3".into())));
-    }
-
-    #[test]
-    fn with_health_checks_running_is_not_enough() {
-        let app = |results: Value| json!({"instances": 1, "healthChecks": [{}], "tasks": [{"id": "a", "state": "TASK_RUNNING", "version": "2", "healthCheckResults": results}]});
-        assert!(!AppProgress::from_app(&app(json!([]))).is_deployed());
-        assert!(!AppProgress::from_app(&app(json!([{"alive": true}, {"alive": false}]))).is_deployed());
-        assert!(AppProgress::from_app(&app(json!([{"alive": true}]))).is_deployed());
-    }
 }

@@ -16,6 +16,7 @@ mod images;
 mod joining;
 mod names;
 mod owner;
+mod releases;
 mod rollouts;
 mod secrets;
 mod skipped;
@@ -23,11 +24,13 @@ mod support;
 mod terminal;
 mod volumes;
 
+use drover_api::drover::DeployProgress;
 use serde_json::{Value, json};
 use support::{Answer, End, Outcome, Server, drover, finish};
 
 pub(crate) const V1: &str = "2026-11-22T10:00:00.000Z";
 const V2: &str = "2026-11-22T11:00:00.000Z";
+const APPS: &str = "GET /drover/v1/apps";
 const SSE: &str = "text/event-stream";
 const NDJSON: &str = "application/x-ndjson";
 
@@ -35,7 +38,7 @@ const NDJSON: &str = "application/x-ndjson";
 fn app(id: &str, instances: u64, version: &str, tasks: &[(&str, &str)]) -> Value {
     let tasks: Vec<Value> = tasks
         .iter()
-        .map(|(id, version)| json!({"id": id, "host": "n1", "state": "TASK_RUNNING", "version": version, "startedAt": V1, "ports": [31000]}))
+        .map(|(id, version)| json!({"id": id, "node": "n1", "state": "TASK_RUNNING", "up": true, "version": version, "startedAt": V1, "ports": [31000]}))
         .collect();
     json!({
         "id": id, "cmd": "run", "instances": instances, "cpus": 0.5, "mem": 128, "version": version,
@@ -46,6 +49,37 @@ fn app(id: &str, instances: u64, version: &str, tasks: &[(&str, &str)]) -> Value
 
 fn shown(app: Value) -> Answer {
     Answer::json(200, json!({"app": app}))
+}
+
+/// The same app as drover's API shows it. Its `state` is healthy unless it has another one.
+fn item(app: &Value) -> Value {
+    let instance = |task: &Value| json!({"task": task["id"], "node": "n1", "isCurrent": task["version"] == app["version"], "isUp": task["up"]});
+    let facts = json!({
+        "isDeployed": false, "isScaled": false, "isActive": false, "version": app["version"], "configuredAt": app["version"],
+        "wanted": app["instances"], "finished": 0, "instances": app["tasks"].as_array().unwrap().iter().map(instance).collect::<Value>(),
+        "rolloutStatus": app["rolloutStatus"], "lastFailure": app["lastFailure"],
+    });
+    let progress = serde_json::from_value::<DeployProgress>(facts).unwrap().judged(false);
+    json!({
+        "id": app["id"], "state": app["state"].as_str().unwrap_or("healthy"), "instances": app["instances"], "version": app["version"],
+        "running": app["tasksRunning"], "up": app["tasksRunning"], "cells": {}, "cpus": 0.5, "memBytes": 1, "progress": progress,
+    })
+}
+
+/// The response of [`APPS`].
+fn listed(apps: &[Value]) -> Answer {
+    ok(json!({"apiVersion": "drover/v1", "apps": apps.iter().map(item).collect::<Value>()}))
+}
+
+/// Lets the server respond to all that `apps show` asks for.
+fn show(server: &Server, app: &Value) {
+    let id = app["id"].as_str().unwrap();
+    let task =
+        |task: &Value| json!({"id": task["id"], "node": "n1", "state": "running", "reason": "", "unit": "", "stagedAt": V1});
+    let tasks: Value = app["tasks"].as_array().unwrap().iter().map(task).collect();
+    let detail = json!({"apiVersion": "drover/v1", "app": item(app), "warnings": [], "tasks": tasks});
+    server.on(&format!("GET /v2/apps{id}"), [shown(app.clone())]).on(&format!("GET /drover/v1/apps{id}"), [ok(detail)]);
+    server.on("GET /drover/v1/volumes", [ok(json!({"apiVersion": "drover/v1", "volumes": []}))]);
 }
 
 fn ok(body: Value) -> Answer {
@@ -77,7 +111,8 @@ fn deploying(looks: usize, after: Value) -> Server {
     let under_way = std::iter::repeat_n(ok(json!([{"id": "d1", "affectedApps": ["/web"]}])), looks);
     server.on("POST /drover/v1/apply", [applied("d1", None, app("/web", 2, V2, &[]))]);
     server.on("GET /v2/deployments", under_way.chain([ok(json!([]))]));
-    server.on("GET /v2/apps/web", [shown(app("/web", 2, V2, &[])), shown(after)]);
+    server.on("GET /v2/apps/web", [shown(app("/web", 2, V2, &[]))]);
+    server.on(APPS, [listed(&[app("/web", 2, V2, &[])]), listed(&[after])]);
     server
 }
 
@@ -100,7 +135,7 @@ fn nobody_there_is_69_with_something_to_try() {
     assert_eq!(outcome.out, "");
     // Of two addresses it is enough that one answers.
     let server = Server::start();
-    server.on("GET /v2/apps", [ok(json!({"apps": []}))]);
+    server.on("GET /v2/apps", [ok(json!({"apps": []}))]).on(APPS, [listed(&[])]);
     let both = format!("{address},{}", server.address);
     finish(drover(&["--addr", &both, "apps", "list"])).expect(0, &["No apps."]);
 }
@@ -134,14 +169,15 @@ fn a_write_that_may_have_happened_is_not_repeated() {
 #[test]
 fn a_list_comes_in_every_format() {
     let server = Server::start();
-    let apps = [app("/b", 1, V1, &[("b.1", V1)]), app("/a", 0, V1, &[])];
-    server.on("GET /v2/apps", [ok(json!({"apps": apps}))]);
+    let mut apps = [app("/b", 1, V1, &[("b.1", V1)]), app("/a", 0, V1, &[])];
+    apps[1]["state"] = json!("suspended");
+    server.on("GET /v2/apps", [ok(json!({"apps": apps}))]).on(APPS, [listed(&apps)]);
     let table = run(&server, &["apps", "list"]);
     table.expect(0, &[]);
     let lines: Vec<&str> = table.out.lines().collect();
-    assert_eq!(lines[0], "  APP  HEALTH   INST  CPU  MEM   PORTS  DEPLOY  CHANGED");
-    assert!(lines[1].starts_with("○ /a   stopped  0/0   0.5  128M  10000  –       "), "{table:?}");
-    assert!(lines[2].starts_with("● /b   running  1/1 "), "{table:?}");
+    assert_eq!(lines[0], "  APP  HEALTH     INST  CPU  MEM   PORTS  DEPLOY  CHANGED");
+    assert!(lines[1].starts_with("○ /a   suspended  0/0   0.5  128M  10000  –       "), "{table:?}");
+    assert!(lines[2].starts_with("● /b   healthy    1/1 "), "{table:?}");
     assert!(!table.out.contains('\x1b'));
     assert!(run(&server, &["apps", "list", "--color", "always"]).out.contains("\x1b[32m●\x1b[0m /b"));
     assert!(
@@ -151,7 +187,7 @@ fn a_list_comes_in_every_format() {
             command
         })
         .out
-        .starts_with("o /a  stopped  0/0  0.5  128M  10000  -  ")
+        .starts_with("o /a  suspended  0/0  0.5  128M  10000  -  ")
     );
 
     assert_eq!(run(&server, &["apps", "list", "-o", "name"]).out, "/a\n/b\n");
@@ -243,9 +279,9 @@ fn a_cancelled_deployment_is_6() {
 #[test]
 fn failures_of_the_replaced_version_do_not_fail_its_repair() {
     let old = ["web.1", "web.2", "web.3", "web.4"].map(|id| (id, V1));
-    let server = deploying(4, Value::Null);
-    let repaired = shown(app("/web", 2, V2, &[("web.5", V2), ("web.6", V2)]));
-    server.on("GET /v2/apps/web", std::iter::repeat_n(shown(app("/web", 2, V2, &old)), 5).chain([repaired]));
+    let server = deploying(4, app("/web", 2, V2, &[]));
+    let repaired = listed(&[app("/web", 2, V2, &[("web.5", V2), ("web.6", V2)])]);
+    server.on(APPS, std::iter::repeat_n(listed(&[app("/web", 2, V2, &old)]), 5).chain([repaired]));
     let events = old.map(|(id, _)| {
         let event = json!({"apiVersion": "drover/v1", "index": 1, "at": V2, "type": "task-changed", "app": "/web", "task": id, "node": "n1", "state": "failed", "message": "exit 3"});
         format!("data: {event}\n\n")
@@ -299,7 +335,7 @@ fn control_c_detaches_and_says_so() {
 
 #[test]
 fn a_refused_change_says_what_is_wrong() {
-    let server = deploying(0, Value::Null);
+    let server = deploying(0, app("/web", 2, V2, &[]));
     let (_dir, path) = file("web.json", r#"[{"id": "/web"}, {"name": "etl", "schedule": "x", "retires": 2}]"#);
     let fault = |path: &str, message: &str| json!({"path": path, "message": message});
     let faults = json!({"error": "the request is not valid", "code": "D1006", "faults": [
@@ -457,7 +493,7 @@ fn only_what_the_files_change_is_waited_for() {
     };
     server.on("POST /drover/v1/apply", [answer(Value::Null), answer(web.clone())]);
     server.on("GET /v2/deployments", [ok(json!([]))]);
-    server.on("GET /v2/apps/web", [shown(web.clone())]).on("GET /v2/apps/old", [shown(broken.clone())]);
+    server.on(APPS, [listed(&[web.clone(), broken.clone()])]);
     let outcome = run(&server, &["apply", "-f", &path, "--timeout", "1s"]);
     outcome.expect(0, &["created /web", "unchanged /old"]);
     assert!(outcome.out.starts_with("● /web  1/1 running"), "{outcome:?}");
@@ -490,14 +526,7 @@ fn jobs_are_applied_together_in_any_order() {
 fn scaling_sends_a_number() {
     let server = Server::start();
     let done = app("/web", 3, V2, &[("web.1", V2), ("web.2", V2), ("web.3", V2)]);
-    server.on(
-        "GET /v2/apps/web",
-        [
-            shown(app("/web", 2, V1, &[("web.1", V1), ("web.2", V1)])),
-            shown(app("/web", 2, V1, &[("web.1", V1), ("web.2", V1)])),
-            shown(done),
-        ],
-    );
+    server.on("GET /v2/apps/web", [shown(app("/web", 2, V1, &[("web.1", V1), ("web.2", V1)]))]).on(APPS, [listed(&[done])]);
     server.on("PUT /v2/apps/web?force=false", [ok(json!({"deploymentId": "d1", "version": V2}))]);
     server.on("GET /v2/deployments", [ok(json!([]))]);
     let outcome = run(&server, &["apps", "scale", "web=+1"]);
@@ -511,16 +540,7 @@ fn scaling_sends_a_number() {
 #[test]
 fn what_destroys_must_be_confirmed() {
     let server = Server::start();
-    server.on(
-        "GET /v2/apps/web",
-        [
-            shown(app("/web", 1, V1, &[("web.1", V1)])),
-            shown(app("/web", 1, V1, &[("web.1", V1)])),
-            shown(app("/web", 1, V1, &[("web.1", V1)])),
-            shown(app("/web", 1, V1, &[("web.1", V1)])),
-            Answer::json(404, json!({"message": "gone"})),
-        ],
-    );
+    server.on("GET /v2/apps/web", [shown(app("/web", 1, V1, &[("web.1", V1)]))]).on(APPS, [listed(&[])]);
     server.on("DELETE /v2/apps/web", [ok(json!({"deploymentId": "d1", "version": V2}))]);
     server.on("GET /v2/deployments", [ok(json!([]))]);
     run(&server, &["apps", "delete", "/web"]).expect(2, &["This kills 1 instance of /web", "--yes", "code: D2005"]);

@@ -58,11 +58,9 @@ impl<T> Reply<T> {
     pub(crate) fn date(&self) -> Option<Time> {
         Some(Time(jiff::fmt::rfc2822::parse(self.header("date")?).ok()?.timestamp().as_microsecond()))
     }
-}
 
-impl Reply<Value> {
-    /// The body of a route for which the table has no type.
-    pub(crate) fn decode_as<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+    /// The body of a route for which the table has no type that can be read.
+    pub(crate) fn decode_as<Own: DeserializeOwned>(&self) -> Result<Own, Failure> {
         json_value::read(&self.json).map_err(|error| invalid_response(&self.path, &error))
     }
 }

@@ -4,9 +4,10 @@ use crate::endpoint::Endpoint;
 use crate::exit::{Exit, Failure};
 use crate::setup::defaults::DATA_DIR;
 use crate::stream::LineTooLong;
-use drover_api::drover::{Problem, code};
+use drover_api::drover::{CODE_HEADER, PROBLEM_JSON, Problem, code};
+use drover_api::earlier_releases;
 use hyper::body::Incoming;
-use hyper::{Method, Response, StatusCode, header};
+use hyper::{HeaderMap, Method, Response, StatusCode, header};
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
@@ -30,6 +31,8 @@ pub(crate) mod own_code {
     pub(crate) const CHANGED: &str = "D2006";
     /// Permission denied.
     pub(crate) const NOT_PERMITTED: &str = "D2007";
+    /// The masters are older than the previous release.
+    pub(crate) const OLD_MASTERS: &str = "D2008";
 }
 
 /// Combines the failures of all masters, at least one. The failure of a master that responded counts most.
@@ -146,7 +149,9 @@ pub(super) fn connection_lost(master: &str, error: &(dyn std::error::Error + 'st
 }
 
 /// Converts an error response of any of the three APIs.
-pub(super) fn failure_of(status: StatusCode, is_problem: bool, body: &[u8], path: &str) -> Failure {
+pub(super) fn failure_of(status: StatusCode, headers: &HeaderMap, body: &[u8], path: &str) -> Failure {
+    let header = |name: &str| headers.get(name)?.to_str().ok();
+    let is_problem = header("content-type").is_some_and(|kind| kind.starts_with(PROBLEM_JSON));
     let exit = match status.as_u16() {
         // The request is invalid. It was built from the command line or from a file.
         400 | 413 | 422 => Exit::Usage,
@@ -157,7 +162,8 @@ pub(super) fn failure_of(status: StatusCode, is_problem: bool, body: &[u8], path
     };
     // A reached limit has the status of a missing permission, but no token helps.
     let exit_of_limit = if exit == Exit::NotPermitted { Exit::Failed } else { exit };
-    if is_problem && let Ok(problem) = serde_json::from_slice::<Problem>(body) {
+    if is_problem && let Ok(mut problem) = serde_json::from_slice::<Problem>(body) {
+        problem.reason = problem.reason.or_else(|| earlier_releases::reason_of(&problem.error));
         return Failure::from((if problem.code == code::LIMIT { exit_of_limit } else { exit }, problem));
     }
     let value: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
@@ -168,8 +174,9 @@ pub(super) fn failure_of(status: StatusCode, is_problem: bool, body: &[u8], path
         let failure = Failure::new(exit, format!("{path} returned status {status}"));
         return if first_line.is_empty() { failure } else { failure.because(first_line) };
     };
-    // The formats of Marathon and Chronos have no codes.
-    let exit = if message.contains("[master.limits]") { exit_of_limit } else { exit };
+    // The formats of Marathon and Chronos have no place for a code.
+    let code = header(CODE_HEADER).or_else(|| earlier_releases::code_of(message));
+    let exit = if code == Some(code::LIMIT) { exit_of_limit } else { exit };
     // Only the first line: Chronos may append a stack trace.
     let mut failure = Failure::new(exit, message.lines().next().unwrap_or_default());
     if status == StatusCode::PRECONDITION_FAILED {

@@ -4,7 +4,6 @@ use crate::context::CommandContext;
 use crate::definitions::apply_request::{OwnerArgs, request_of, send};
 use crate::definitions::changes::{kind_of, print_change};
 use crate::definitions::closures;
-use crate::definitions::copy_guard;
 use crate::definitions::copy_to::{self, CopyArgs};
 use crate::definitions::documents::Documents;
 use crate::definitions::plan;
@@ -17,7 +16,7 @@ use crate::setup::service;
 use crate::text;
 use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
-use drover_api::drover::{self, ChangeKind, code};
+use drover_api::drover::{self, ApplyRequest, ChangeKind, Plan, code};
 use drover_api::routes;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -176,44 +175,19 @@ pub(crate) async fn apply_documents(
     }
     let mut wait = wait.clone();
     let mut body = request_of(documents, request.options.force, &request.owner);
-    let plan = if documents.project.is_some() {
-        // The plan guards a project.
-        Some(plan::request(context, documents, Vec::new(), request.options.force, &request.owner).await?)
-    } else if request.asks
-        || (documents.apps.values().any(has_image_and_volumes) && !request.attempt.as_ref().is_some_and(Attempt::is_at_boot))
-    {
-        // The request itself reports the same errors.
-        match send(context, routes::Plan::at(), documents, &body).await {
-            Err(failure) if request.asks && failure.is_transient() => return Err(failure),
-            plan => plan.ok(),
-        }
-    } else {
-        None
-    };
-    plan.iter().try_for_each(|plan| copy_guard::check(documents, plan, request.options.force))?;
-    if let Some(plan) = plan.as_ref().filter(|plan| request.asks && !plan.to_confirm.is_empty()) {
+    let plan = plan_if_needed(context, documents, request, &mut body).await?;
+    if request.asks && !plan.to_confirm.is_empty() {
         context.confirm(&plan.to_confirm.join(".\n"), false)?;
     }
-    let plan = plan.unwrap_or_default();
     for pull in plan.pulls {
         images::pull_before_change(context, pull, wait.timeout).await?;
     }
     project_volumes::fill(context, documents, &plan.new_volumes).await?;
     request.attempt.as_ref().map_or(Ok(()), Attempt::begin)?;
-    let protected = request.owner.protected(documents);
     let (watch, applied) = loop {
         body.waited_ms = request.attempt.as_ref().and_then(Attempt::waited_ms);
         let watch = Watch::open(context, &wait).await;
-        let sent = async {
-            // The client checks this, so that it works with masters of every release.
-            if !protected.is_empty() || documents.varying.is_some() {
-                let plan = send(context, routes::Plan::at(), documents, &body).await?;
-                protected.check(&plan)?;
-                copy_guard::check(documents, &plan, body.force)?;
-            }
-            send(context, routes::Apply::at(), documents, &body).await
-        };
-        let failure = match sent.await {
+        let failure = match send(context, routes::Apply::at(), documents, &body).await {
             Ok(applied) => break (watch, applied),
             Err(failure) => failure,
         };
@@ -265,6 +239,32 @@ pub(crate) async fn apply_documents(
         warn_of_uncopied_files(context, documents).await;
     }
     Ok(exit)
+}
+
+/// The one plan of an apply. It guards a Compose project, files with variables, and what skipped files may define. It also names what the
+/// user has to confirm, and the images to pull first. It is empty if none of these applies.
+async fn plan_if_needed(
+    context: &CommandContext,
+    documents: &Documents,
+    request: &mut Request,
+    body: &mut ApplyRequest,
+) -> Result<Plan, Failure> {
+    let protected = request.owner.protected(documents);
+    let is_guard = documents.project.is_some() || documents.varying.is_some() || !protected.is_empty();
+    let may_pull =
+        documents.apps.values().any(has_image_and_volumes) && !request.attempt.as_ref().is_some_and(Attempt::is_at_boot);
+    if !is_guard && !request.asks && !may_pull {
+        return Ok(Plan::default());
+    }
+    loop {
+        body.waited_ms = request.attempt.as_ref().and_then(Attempt::waited_ms);
+        match (plan::guarded(context, documents, body, &request.owner, &protected).await, &mut request.attempt) {
+            (Err(failure), Some(attempt)) if is_guard => attempt.wait_for_leader(&context.screen, failure).await?,
+            (Err(failure), _) if is_guard || (request.asks && failure.is_transient()) => return Err(failure),
+            // The request itself reports the same errors.
+            (plan, _) => return Ok(plan.unwrap_or_default()),
+        }
+    }
 }
 
 /// Only a node that has the image knows its `VOLUME`s. The files are applied, so an error of this request is ignored.

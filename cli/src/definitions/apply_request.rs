@@ -4,7 +4,7 @@ use crate::context::CommandContext;
 use crate::definitions::documents::{Documents, Protected};
 use crate::exit::{Exit, Failure};
 use drover_api::drover::{ApplyRequest, SecretValue, code};
-use drover_api::routes::{Call, Target};
+use drover_api::routes::{self, Call, Target};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -12,6 +12,9 @@ use std::collections::BTreeSet;
 /// The remedy for files that are too large for one request.
 pub(crate) const TOO_LARGE_REMEDY: &str =
     "raise [master.limits] proposal on all masters, or divide the files among several owners (--owner)";
+
+/// The cluster version that has all fields of the services of Compose.
+const COMPOSE_VERSION: u32 = 13;
 
 /// The owner of the apps and jobs in the files.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -76,32 +79,33 @@ pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOw
     request: &ApplyRequest,
 ) -> Result<C::Response, Failure> {
     let mut result = context.client.send(target.clone(), request).await.and_then(|reply| reply.decode());
-    // Every service of Compose has this field, which needs cluster version 13.
-    let names_field = |failure: &Failure| failure.because.iter().any(|line| line.contains("portVariables"));
-    if let Some(project) = documents.project.as_ref().filter(|_| result.as_ref().is_err_and(names_field)) {
+    let is_rejected =
+        result.as_ref().is_err_and(|failure| matches!(failure.code.as_deref(), Some(code::BAD_REQUEST | code::VERSION)));
+    // Every service of Compose has fields that need cluster version 13. Without a status, the rejection is reported.
+    if let Some(project) = documents.project.as_ref().filter(|_| is_rejected)
+        && context.client.read(routes::ShowStatus::at()).await.is_ok_and(|status| status.version < COMPOSE_VERSION)
+    {
         let mut request = request.clone();
         let ids: BTreeSet<_> = project.translation.apps.values().filter_map(|app| app["id"].as_str()).collect();
         request.apps.iter_mut().filter(|app| app["id"].as_str().is_some_and(|id| ids.contains(id))).for_each(for_version_12);
         context.screen.notice("below cluster version 13, services are restarted after every exit, and get PORT and HOST");
         result = context.client.send(target, &request).await.and_then(|reply| reply.decode());
     }
-    result.map_err(|mut failure| {
-        let lines = failure.because.iter().map(|line| documents.with_source(line));
-        failure.because = lines.collect();
-        // A leader of an earlier release does not support these. The next leader may.
-        for (member, what) in [("owner", "owners"), ("notifiers", "notifiers"), ("secrets", "secrets")] {
-            if failure.because.iter().chain([&failure.error]).any(|line| line.contains(&format!("unknown field `{member}`"))) {
-                let error = format!("the release of the leader does not support {what}; nothing was changed");
-                return Failure { exit: Exit::Unavailable, error, ..failure };
-            }
-        }
-        if failure.code.as_deref() == Some(code::BAD_REQUEST) {
-            failure = Failure { exit: Exit::Usage, error: "the files are invalid; nothing was changed".to_owned(), ..failure };
-        }
-        // Applying the files in parts is no solution: with an owner, each part would delete the rest.
-        if failure.code.as_deref() == Some(code::LIMIT) && failure.exit == Exit::Usage {
-            failure = failure.remedy(TOO_LARGE_REMEDY);
-        }
-        failure
-    })
+    let Err(mut failure) = result else { return result };
+    let faults = std::mem::take(&mut failure.faults);
+    failure.because.extend(faults.iter().map(|fault| documents.with_source(fault)));
+    // An old leader cannot decode a request with members that it lacks. The next leader may.
+    if faults.iter().any(|fault| fault.path == "/")
+        && let Some(old) = context.client.old_masters().await
+    {
+        return Err(Failure { exit: Exit::Unavailable, error: format!("{}; nothing was changed", old.error), ..old.clone() });
+    }
+    if failure.code.as_deref() == Some(code::BAD_REQUEST) {
+        failure = Failure { exit: Exit::Usage, error: "the files are invalid; nothing was changed".to_owned(), ..failure };
+    }
+    // Applying the files in parts is no solution: with an owner, each part would delete the rest.
+    if failure.code.as_deref() == Some(code::LIMIT) && failure.exit == Exit::Usage {
+        failure = failure.remedy(TOO_LARGE_REMEDY);
+    }
+    Err(failure)
 }

@@ -75,7 +75,9 @@ async fn push_if_possible(context: &CommandContext, documents: &Documents) -> Re
             Err(failure) if failure.code.as_deref() == Some(code::LIMIT) => {
                 std::iter::once(&failure.error).chain(&failure.because).join(": ")
             }
-            Err(failure) if failure.exit == Exit::NotFound => "the masters run an earlier release".to_owned(),
+            Err(failure) if failure.exit == Exit::NotFound && context.client.old_masters().await.is_some() => {
+                "the masters run an earlier release".to_owned()
+            }
             result => return result,
         },
         Err(failure) => failure.error,

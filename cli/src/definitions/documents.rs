@@ -17,6 +17,7 @@ use crate::client::own_code;
 use crate::exit::{Exit, Failure};
 use crate::screen::Screen;
 pub(crate) use compose::{ComposeArgs, Project};
+use drover_api::drover::ValidationError;
 use drover_api::{encoding, members};
 use file_sources::NamedSources;
 pub(crate) use format::Format;
@@ -98,10 +99,10 @@ impl Documents {
     }
 
     /// Replaces the position in a request (`/apps/3/mem: …`) by the file and the name (`shop.toml: app /shop/web: mem: …`).
-    pub(crate) fn with_source(&self, line: &str) -> String {
+    pub(crate) fn with_source(&self, ValidationError { path, message }: &ValidationError) -> String {
         let located = || {
-            let (kind, rest) = line.strip_prefix('/')?.split_once('/')?;
-            let (index, rest) = rest.split_at(rest.find(['/', ':'])?);
+            let (kind, rest) = path.strip_prefix('/')?.split_once('/')?;
+            let (index, field) = rest.split_once('/').unwrap_or((rest, ""));
             let index: usize = index.parse().ok()?;
             let what = match kind {
                 "apps" => format!("app {}", self.apps.keys().nth(index)?),
@@ -110,18 +111,20 @@ impl Documents {
                 _ => return None,
             };
             let source = self.sources.get(&what)?;
-            let rest = rest.trim_start_matches('/').trim_start_matches([':', ' ']);
             // A Compose file has no list of parameters in which a position could be found.
             let of_parameter = || {
                 self.project.as_ref().filter(|project| project.source == *source)?;
-                let (position, why) = rest.strip_prefix("container/docker/parameters(")?.split_once("): ")?;
+                let position = field.strip_prefix("container/docker/parameters(")?.strip_suffix(')')?;
                 let parameter =
                     &self.apps.values().nth(index)?["container"]["docker"]["parameters"][position.parse::<usize>().ok()?];
-                Some(format!("{} {}: {why}", parameter["key"].as_str()?, parameter["value"]))
+                Some(format!("{} {}", parameter["key"].as_str()?, parameter["value"]))
             };
-            Some(format!("{source}: {what}: {}", of_parameter().as_deref().unwrap_or(rest)))
+            Some(match of_parameter().as_deref().unwrap_or(field) {
+                "" => format!("{source}: {what}: {message}"),
+                field => format!("{source}: {what}: {field}: {message}"),
+            })
         };
-        located().unwrap_or_else(|| line.to_owned())
+        located().unwrap_or_else(|| format!("{path}: {message}"))
     }
 }
 
@@ -142,8 +145,8 @@ pub(crate) fn read_with(
 ) -> (Documents, Vec<String>) {
     let mut errors = Vec::new();
     let variables = Variables::new(variables, &mut errors);
-    let named_sources = find_sources(paths, recursive, variables.clone());
-    let mut reader = Reader { named_sources, variables, errors, ..Reader::default() };
+    let Reader { seen_sources: named_sources, read_before, .. } = find_sources(paths, recursive, variables.clone());
+    let mut reader = Reader { named_sources, read_before, variables, errors, ..Reader::default() };
     for path in paths {
         match path.as_os_str() == "-" {
             true => reader.standard_input(),
@@ -172,16 +175,19 @@ pub(crate) fn invalid_files(errors: Vec<String>) -> Failure {
     failure
 }
 
-/// The sources that the definitions name, which are no definitions themselves. Only needed if a directory is read.
-fn find_sources(paths: &[PathBuf], recursive: bool, variables: Variables) -> NamedSources {
+/// The first pass. It finds the sources that the definitions name, which are no definitions themselves. Only a directory needs it.
+fn find_sources(paths: &[PathBuf], recursive: bool, variables: Variables) -> Reader {
     let mut reader = Reader { only_finds_sources: true, variables, ..Reader::default() };
     if paths.iter().any(|path| path.is_dir()) {
         // A pipe can only be read once.
         paths.iter().filter(|path| path.is_file()).for_each(|path| reader.file(path, true));
         paths.iter().filter(|path| path.is_dir()).for_each(|path| reader.directory(path, recursive));
     }
-    reader.seen_sources
+    reader
 }
+
+/// The documents in a file, or its syntax error.
+type Parsed = Result<Vec<Value>, String>;
 
 #[derive(Default)]
 struct Reader {
@@ -191,9 +197,11 @@ struct Reader {
     origin: Option<PathBuf>,
     /// What is skipped in directories.
     named_sources: NamedSources,
-    /// Whether this is the first pass, whose only result is `seen_sources`.
+    /// Whether this is the first pass, whose only results are `seen_sources` and `read_before`.
     only_finds_sources: bool,
     seen_sources: NamedSources,
+    /// The files that the first pass has parsed, so that the second neither reads nor parses them again.
+    read_before: BTreeMap<PathBuf, (String, Parsed)>,
     compose_files: compose::Files,
     variables: Variables,
     /// Whether a file cannot be parsed, so that its variables are unknown.
@@ -266,9 +274,12 @@ impl Reader {
         if self.only_finds_sources && self.origin.is_none() {
             return;
         }
-        let text = match encoding::read_file(path) {
-            Ok(text) => text,
-            Err(error) => return self.errors.push(format!("{source}: {error}")),
+        let (text, parsed) = match self.read_before.remove(path) {
+            Some((text, parsed)) => (text, Some(parsed)),
+            None => match encoding::read_file(path) {
+                Ok(text) => (text, None),
+                Err(error) => return self.errors.push(format!("{source}: {error}")),
+            },
         };
         if self.only_finds_sources {
             // Errors of the first pass must not stop it.
@@ -289,7 +300,10 @@ impl Reader {
         {
             return;
         }
-        let parsed = format.parse(&text);
+        let parsed = parsed.unwrap_or_else(|| format.parse(&text));
+        if self.only_finds_sources {
+            self.read_before.insert(path.to_owned(), (text.clone(), parsed.clone()));
+        }
         let is_of_another_program = match &parsed {
             _ if is_named || format != Format::Yaml => false,
             Ok(values) => !values.is_empty() && !values.iter().any(has_definitions),
@@ -341,7 +355,7 @@ impl Reader {
         self.found.project = Some(project);
     }
 
-    fn parsed(&mut self, source: &str, parsed: Result<Vec<Value>, String>) {
+    fn parsed(&mut self, source: &str, parsed: Parsed) {
         self.has_unparsed |= parsed.is_err();
         match parsed {
             Ok(mut values) => {

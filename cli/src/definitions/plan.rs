@@ -3,7 +3,7 @@
 use crate::context::CommandContext;
 use crate::definitions::apply_request::{OwnerArgs, request_of, send};
 use crate::definitions::changes::{field_line, paint, without_variables};
-use crate::definitions::documents::{self, Documents};
+use crate::definitions::documents::{self, Documents, Protected};
 use crate::definitions::project_volumes;
 use crate::definitions::sources::SourceArgs;
 use crate::definitions::{copy_guard, project_guard, spelling};
@@ -11,7 +11,7 @@ use crate::exit::{Exit, Failure};
 use crate::screen::{Color, Style};
 use crate::text;
 use crate::warning::warn;
-use drover_api::drover::{ChangeKind, FileChange, Plan, SubjectKind};
+use drover_api::drover::{ApplyRequest, ChangeKind, FileChange, Plan, SubjectKind};
 use drover_api::routes;
 
 #[derive(Debug, clap::Args)]
@@ -65,10 +65,7 @@ pub(crate) async fn request(
     owner: &OwnerArgs,
 ) -> Result<Plan, Failure> {
     if errors.is_empty() {
-        let plan = send(context, routes::Plan::at(), documents, &request_of(documents, force, owner)).await?;
-        project_guard::check(context, documents, &plan, owner.is_implied).await?;
-        copy_guard::check(documents, &plan, force)?;
-        return owner.protected(documents).check(&plan).map(|()| plan);
+        return guarded(context, documents, &request_of(documents, force, owner), owner, &owner.protected(documents)).await;
     }
     // Without the owner: the definitions are incomplete, and the plan would delete the missing ones.
     let no_owner = OwnerArgs::default();
@@ -81,6 +78,20 @@ pub(crate) async fn request(
         errors.extend(failure.because);
     }
     Err(documents::invalid_files(errors))
+}
+
+/// The plan of a request, unless it loses something that the files do not show.
+pub(crate) async fn guarded(
+    context: &CommandContext,
+    documents: &Documents,
+    request: &ApplyRequest,
+    owner: &OwnerArgs,
+    protected: &Protected,
+) -> Result<Plan, Failure> {
+    let plan = send(context, routes::Plan::at(), documents, request).await?;
+    project_guard::check(context, documents, &plan, owner.is_implied).await?;
+    copy_guard::check(documents, &plan, request.force)?;
+    protected.check(&plan).map(|()| plan)
 }
 
 /// Shows a plan. Its text has the names of fields that `documents` use, and its JSON those of the API.

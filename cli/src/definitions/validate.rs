@@ -30,7 +30,7 @@ pub(crate) async fn run(context: &CommandContext, args: ValidateArgs) -> Result<
     let now = Time(jiff::Timestamp::now().as_microsecond());
     let request = request_of(&documents, false, &OwnerArgs::default());
     let found = request.check(now);
-    errors.extend(found.iter().map(|error| documents.with_source(&format!("{}: {}", error.path, error.message))));
+    errors.extend(found.iter().map(|error| documents.with_source(error)));
     if !errors.is_empty() {
         return Err(documents::invalid_files(errors));
     }

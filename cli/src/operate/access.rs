@@ -161,11 +161,7 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
 async fn revoke(context: &CommandContext, name: &str, recursive: bool, yes: bool) -> Result<Exit, Failure> {
     let mut target = routes::RevokeAccess::at(name);
     if recursive {
-        // A leader of an earlier release lacks this route, and would ignore the parameter.
-        let reply = context.client.find(routes::ListCreatedTokens::at(name)).await?.ok_or_else(|| {
-            Failure::new(Exit::Unavailable, "the release of the masters records no creators; nothing was changed")
-                .remedy(format!("drover access revoke {name}"))
-        })?;
+        let reply = context.client.call(routes::ListCreatedTokens::at(name)).await?;
         let all: Vec<_> = reply.decode()?.created.iter().filter(|token| !token.is_of_earlier_token).map(described).collect();
         context.confirm(&format!("With {name}, this revokes {}", all.join(", ")), yes || all.is_empty())?;
         target = target.with("recursive", true);

@@ -84,13 +84,12 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
 pub(crate) async fn show(context: &CommandContext, text: &str) -> Result<bool, Failure> {
     let framework = names::framework(context, text).await?;
     let own = context.client.read(routes::ListTasks::at().with("framework", &framework.id)).await?;
-    // Masters of earlier releases do not explain it.
-    let why = context.client.find(routes::WhyFramework::at(&framework.id)).await?;
-    let explained = why.as_ref().map(|why| why.decode()).transpose()?;
+    let why = context.client.call(routes::WhyFramework::at(&framework.id)).await?;
+    let explained = why.decode()?;
     let screen = &context.screen;
-    let value = json!({"apiVersion": "drover/v1", "framework": framework, "tasks": own.tasks, "why": why.map(|why| why.json)});
+    let value = json!({"apiVersion": "drover/v1", "framework": framework, "tasks": own.tasks, "why": why.json});
     screen.object(&value, &framework.id, || {
-        let mut out = page(&framework, explained.as_ref(), screen.out, &screen.zone, screen.now());
+        let mut out = page(&framework, Some(&explained), screen.out, &screen.zone, screen.now());
         if !own.tasks.is_empty() {
             out.push_str(&tasks::table(&own.tasks, false, screen.now()).render(screen.out, true));
         }

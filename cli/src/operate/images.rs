@@ -3,6 +3,7 @@
 use crate::client::calls::Reply;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::follow::poll;
 use crate::names::exact_node;
 use crate::screen::{Format, Listing, Table};
 use crate::text;
@@ -193,17 +194,20 @@ async fn wait_at_most(
 /// Waits until an operation has succeeded.
 async fn wait(context: &CommandContext, node: &Node, mut operation: ImageOperation) -> Result<ImageOperation, Failure> {
     let (mut answered_at, mut printed_at) = (Instant::now(), Instant::now());
-    while !operation.done {
-        tokio::time::sleep(POLL_INTERVAL).await;
-        match context.client.read(routes::ShowImageOperation::at(&node.id, &operation.id)).await {
-            Ok(current) => (operation, answered_at) = (current, Instant::now()),
-            Err(failure) if failure.is_transient() && answered_at.elapsed() < UNAVAILABLE_MAX => continue,
-            Err(failure) => return Err(failure),
-        }
-        if let Some(progress) = operation.progress.filter(|_| printed_at.elapsed() >= PROGRESS_INTERVAL) {
-            printed_at = Instant::now();
-            context.screen.notice(&format!("{}: {progress}", node.name));
-        }
+    if !operation.done {
+        let read = async || {
+            let current = match context.client.read(routes::ShowImageOperation::at(&node.id, &operation.id)).await {
+                Err(failure) if answered_at.elapsed() >= UNAVAILABLE_MAX => return Ok(Some(Err(failure))),
+                current => current?,
+            };
+            answered_at = Instant::now();
+            if let Some(progress) = current.progress.filter(|_| printed_at.elapsed() >= PROGRESS_INTERVAL) {
+                printed_at = Instant::now();
+                context.screen.notice(&format!("{}: {progress}", node.name));
+            }
+            Ok(current.done.then_some(Ok(current)))
+        };
+        operation = poll(&context.screen, POLL_INTERVAL, read).await??;
     }
     operation.error.take().map_or(Ok(operation), |error| Err(Failure::new(Exit::Failed, error)))
 }

@@ -193,9 +193,8 @@ async fn remove(context: &CommandContext, text: &str, force: bool, yes: bool) ->
 }
 
 async fn warn_of_data(context: &CommandContext, node: &Node) -> Result<(), Failure> {
-    // Masters of the first release do not have this route.
-    let preview = context.client.find(routes::PreviewDrain::at(&node.id)).await?.map(|reply| reply.decode()).transpose()?;
-    if let Some(DrainPreview { data_of, .. }) = preview.filter(|preview| !preview.data_of.is_empty()) {
+    let DrainPreview { data_of, .. } = context.client.read(routes::PreviewDrain::at(&node.id)).await?;
+    if !data_of.is_empty() {
         let warning =
             format!("{} has the data of {}; new instances start on other nodes, without it", node.name, data_of.join(", "));
         crate::warning::warn(&context.screen, &[warning]);

@@ -131,12 +131,9 @@ async fn show(context: &CommandContext) -> Result<Exit, Failure> {
                 .screen
                 .print(&format!("\n{host} is not admitted as an edge, and serves no app\n  drover proxy admit {id}\n"))?;
         }
-        // The masters of the first release lack this route.
-        if let Ok(reply) = context.client.call(routes::ListCertificates::at()).await {
-            let certificates = reply.decode()?.certificates;
-            let problems = certificates.iter().filter(|item| item.state.is_problem());
-            context.screen.print(&problems.filter_map(explanation).collect::<String>())?;
-        }
+        let certificates = context.client.read(routes::ListCertificates::at()).await?.certificates;
+        let problems = certificates.iter().filter(|item| item.state.is_problem());
+        context.screen.print(&problems.filter_map(explanation).collect::<String>())?;
     }
     Ok(Exit::Ok)
 }

@@ -6,7 +6,7 @@ use crate::exit::{Exit, Failure};
 use crate::setup::recover;
 use crate::text;
 use drover_api::drover::Time;
-use drover_api::restic::errors::{is_missing, is_retrying, unread_snapshots};
+use drover_api::restic::errors::{Fault, is_retrying, unread_snapshots};
 use drover_api::restic::{self, Access, MASTERS_REPOSITORY, Repository};
 use drover_pki::authority::cluster_of;
 use drover_pki::backup::Backup;
@@ -65,7 +65,7 @@ pub(crate) async fn fetch(context: &CommandContext, args: &RestoreArgs, data_dir
     // 0.2.0 has taken such an address for the root.
     if let Some(access) = repository.access.at_home(args.restore.as_deref().unwrap_or_default()) {
         let at_home = Repository { access, ..repository.clone() };
-        if !run(context, &at_home, &["cat", "config"], |_| Ok(())).await.is_err_and(|why| is_missing(&why)) {
+        if !run(context, &at_home, &["cat", "config"], |_| Ok(())).await.is_err_and(|(fault, _)| fault == Fault::Missing) {
             repository = at_home;
         }
     }
@@ -73,7 +73,7 @@ pub(crate) async fn fetch(context: &CommandContext, args: &RestoreArgs, data_dir
     let mut list = Vec::new();
     let collect = |bytes: &[u8]| list.write_all(bytes).map_err(|error| error.to_string());
     let listed = run(context, &repository, &["snapshots", "--json"], collect).await;
-    let errors = listed.map_err(|why| match why.contains("wrong password") {
+    let errors = listed.map_err(|(fault, why)| match fault == Fault::WrongPassword {
         true => failed(format!("the backups in {} have another recovery key than {}", repository.access.shown(), key.id())),
         false => failed(format!("{} cannot be read: {why}", repository.access.shown())),
     })?;
@@ -115,7 +115,9 @@ pub(crate) async fn fetch(context: &CommandContext, args: &RestoreArgs, data_dir
         Ok(())
     };
     let archive = &backup.archives[0];
-    let read = run(context, &repository, &["dump", "--", &archive.id, &format!("/{}", archive.file())], open).await;
+    let read = run(context, &repository, &["dump", "--", &archive.id, &format!("/{}", archive.file())], open)
+        .await
+        .map_err(|(_, why)| why);
     read.and_then(|_| opener.finish().map_err(|error| error.to_string()))
         .map_err(|why| failed(why).remedy(format!("if that backup is damaged, the same command with an --at before {when}")))?;
     let mut backup = Backup::parse(state, Path::new(archive.file()))
@@ -187,7 +189,8 @@ async fn run(
     repository: &Repository,
     arguments: &[&str],
     mut output: impl FnMut(&[u8]) -> Result<(), String>,
-) -> Result<String, String> {
+) -> Result<String, (Fault, String)> {
+    let other = |why: String| (Fault::Other, why);
     let mut command = tokio::process::Command::new("restic");
     // Those of the user's own repositories would take precedence.
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"RESTIC_")) {
@@ -195,7 +198,7 @@ async fn run(
     }
     command.args(["--no-cache", "--no-lock"]).args(arguments).envs(repository.variables());
     let spawned = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn();
-    let mut restic = spawned.map_err(|error| format!("restic cannot be run: {error}; install it"))?;
+    let mut restic = spawned.map_err(|error| other(format!("restic cannot be run: {error}; install it")))?;
     let (mut stdout, mut stderr) = (restic.stdout.take().expect("it is piped"), restic.stderr.take().expect("it is piped"));
     let (mut piece, mut errors) = (vec![0; 128 << 10], Vec::new());
     let read = async {
@@ -218,11 +221,12 @@ async fn run(
         }
         Ok(())
     };
-    match tokio::try_join!(read, show_retries)? {
+    match tokio::try_join!(read, show_retries).map_err(other)? {
         (true, _) => Ok(String::from_utf8_lossy(&errors).into_owned()),
-        (false, _) if errors.is_empty() => Err(format!("{} does not respond", repository.access.shown())),
+        (false, _) if errors.is_empty() => Err(other(format!("{} does not respond", repository.access.shown()))),
         (false, _) => {
-            Err(format!("restic {} has failed: {}", arguments[0], repository.access.reason(&String::from_utf8_lossy(&errors))))
+            let errors = String::from_utf8_lossy(&errors);
+            Err((Fault::of(&errors), format!("restic {} has failed: {}", arguments[0], repository.access.reason(&errors))))
         }
     }
 }

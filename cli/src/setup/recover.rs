@@ -5,7 +5,6 @@ use crate::client::own_code;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use drover_api::drover::code;
-use drover_api::membership_status::REMOVED;
 use drover_api::routes;
 use drover_pki::backup::{self, Backup, BackupError};
 use drover_pki::directory::Error as DirectoryError;
@@ -125,8 +124,8 @@ pub(crate) fn failure(what: &str, error: &BackupError) -> Failure {
 async fn check_lost(context: &CommandContext) -> Result<(), Failure> {
     let seen = match context.client.read(routes::ListMasters::at()).await {
         Ok(seen) => seen,
-        Err(failure) if failure.error.contains(REMOVED) => {
-            return Err(Failure::new(Exit::Failed, format!("this master {REMOVED}, so it would start a second one"))
+        Err(failure) if failure.reason == Some(drover_api::drover::ProblemReason::Removed) => {
+            return Err(Failure::new(Exit::Failed, "this master was removed from the cluster, so it would start a second one")
                 .remedy("recover on another master; if this is the last copy: systemctl stop droverd-master, and repeat the command")
                 .code(code::CONFLICT));
         }

@@ -2,6 +2,7 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::follow::poll;
 use crate::setup::defaults::DATA_DIR;
 use drover_api::membership_status::MembershipStatus;
 use drover_pki::Role;
@@ -115,13 +116,13 @@ impl Service {
     async fn wait_until_joined(&self, context: &CommandContext, since: i64, timeout: Duration) -> Result<(), Failure> {
         let started = Instant::now();
         let mut printed = String::new();
-        loop {
+        poll(&context.screen, POLL_INTERVAL, async || {
             let why = match self.read_state().await?.membership_status() {
                 MembershipStatus::Member(how) => {
                     context.screen.notice(&format!("{}: {how}", self.unit));
-                    return Ok(());
+                    return Ok(Some(()));
                 }
-                membership_status if membership_status.is_removed() => {
+                MembershipStatus::Removed(_) => {
                     return Err(Failure::new(Exit::Failed, format!("this {} was removed from the cluster", self.role))
                         .because("its identity is no longer accepted: the machine needs a new one")
                         .remedy(format!("{}   # then run the command again, with a new token", reset_command(self.role))));
@@ -137,8 +138,9 @@ impl Service {
                 context.screen.notice(&format!("{}: waiting: {why}", self.unit));
                 printed = why;
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+            Ok(None)
+        })
+        .await
     }
 
     /// Reads the state from systemd.

@@ -13,18 +13,18 @@ use crate::definitions::changes::{field_line, without_variables};
 use crate::definitions::documents;
 use crate::exit::{Exit, Failure};
 use crate::names;
+use crate::progress::{deployments, previous_release};
 use crate::screen::{Format, Listing, StatusDot, Table};
 use crate::text;
-use crate::wait::{self, Change, WaitArgs, Watch, finish};
+use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
-use drover_api::drover::{AppItem, AppState, ApplyRequest, RolloutAction, changed_fields};
+use drover_api::drover::{AppItem, ApplyRequest, RolloutAction, RolloutStatus, changed_fields};
 use drover_api::routes;
 use drover_api::v2::envelope::Versions;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-pub(crate) use view::parse_time;
-use view::{page, table, task_health, warnings_and_rollout};
+use view::{page, table, warnings_and_rollout};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum AppsCommand {
@@ -260,19 +260,12 @@ async fn change<T>(
     finish(context, watch, change, wait).await
 }
 
-/// Whether an app is not scaled to 0, and all its instances are up, of any version, or have finished.
-fn is_active(app: &Value) -> bool {
-    let wanted = app["instances"].as_u64().unwrap_or(0);
-    let up =
-        app["tasks"].as_array().into_iter().flatten().filter(|task| wait::is_task_up(task) && task_health(task) != "failing");
-    wanted > 0 && up.count() as u64 + app["tasksFinished"].as_u64().unwrap_or(0) >= wanted
-}
-
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     let mut apps = context.client.call(routes::GetApps::at().with("embed", "apps.settling")).await?.items("apps").to_vec();
     apps.sort_by(|a, b| a["id"].as_str().cmp(&b["id"].as_str()));
     let screen = &context.screen;
-    let states = if screen.is_for_programs() { BTreeMap::new() } else { states(context).await };
+    let states = if screen.is_for_programs() { Vec::new() } else { context.client.read(routes::ListApps::at()).await?.apps };
+    let states: BTreeMap<String, AppItem> = states.into_iter().map(|app| (app.id.clone(), app)).collect();
     let listing = Listing {
         kind: "apps",
         names: apps.iter().map(id_of).collect(),
@@ -284,23 +277,21 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// The state of each app, as the masters see it. Those of the first release do not return it.
-async fn states(context: &CommandContext) -> BTreeMap<String, AppItem> {
-    let response = context.client.read(routes::ListApps::at()).await;
-    response
-        .map(|response| response.apps.into_iter().map(|app| (app.id.clone(), app)).collect::<BTreeMap<_, _>>())
-        .unwrap_or_default()
-}
-
-/// Shows one app. Returns whether it [is active](is_active).
+/// Shows one app. Returns whether it is active.
 pub(crate) async fn show(context: &CommandContext, id: &str) -> Result<bool, Failure> {
-    let app = context.client.call(wait::app_target(id)).await?.json["app"].clone();
-    let screen = &context.screen;
-    // Masters of the first release do not have this route.
-    let detail = context.client.read(routes::ShowApp::at(id)).await.ok();
-    let owner = detail.as_ref().and_then(|detail| detail.app.owner.as_deref());
-    let mut value = json!({"apiVersion": "drover/v1", "app": app});
-    if let Some(owner) = owner {
+    let (client, screen) = (&context.client, &context.screen);
+    let reply = client.call(routes::GetApp::at(id).with("embed", "app.settling")).await?;
+    let mut detail = client.read(routes::ShowApp::at(id).with("progress", true)).await?;
+    let progress = match detail.app.progress.take() {
+        Some(progress) => *progress,
+        None => previous_release::of_app(&reply)?,
+    };
+    // The detail has a limited number of instances.
+    if progress.instances.len() > detail.tasks.len() && !screen.is_for_programs() {
+        detail.tasks = client.read(routes::ListTasks::at().with("app", id)).await?.tasks;
+    }
+    let mut value = json!({"apiVersion": "drover/v1", "app": reply.json["app"]});
+    if let Some(owner) = &detail.app.owner {
         value["owner"] = json!(owner);
     }
     let volumes = crate::workloads::volumes::of(context, "app", id).await?;
@@ -308,12 +299,17 @@ pub(crate) async fn show(context: &CommandContext, id: &str) -> Result<bool, Fai
         value["volumes"] = json!(volumes);
     }
     screen.object(&value, id, || {
-        let is_failing = detail.as_ref().is_some_and(|detail| detail.app.state == AppState::Failing);
-        let page = page(&app, owner, is_failing, screen.out, &screen.zone, screen.now());
+        let page = page(&reply.json["app"], &detail, &progress, screen.out, &screen.zone, screen.now());
         let page = page + &crate::workloads::volumes::view::section(&volumes, screen.out, screen.now());
-        page + &detail.as_ref().map(|detail| warnings_and_rollout(detail, screen.out, screen.now())).unwrap_or_default()
+        page + &warnings_and_rollout(&detail, screen.out, screen.now())
     })?;
-    Ok(is_active(&app))
+    Ok(progress.is_active)
+}
+
+/// The state of an app's rollout, if the app exists and its rollout has a policy, is paused or has failed.
+async fn rollout_status(context: &CommandContext, id: &str) -> Result<Option<RolloutStatus>, Failure> {
+    let Some(reply) = context.client.find(routes::ShowApp::at(id)).await? else { return Ok(None) };
+    Ok(reply.decode()?.rollout_status)
 }
 
 async fn scale(context: &CommandContext, targets: &[String], force: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
@@ -427,8 +423,7 @@ async fn history(context: &CommandContext, name: &str) -> Result<Exit, Failure> 
     for one in &listed {
         definitions.push(version(context, &id, one).await?);
     }
-    let app = context.client.find(wait::app_target(&id)).await?;
-    let failed = app.and_then(|app| wait::AppProgress::from_app(&app.json["app"]).rollout).map(|(_, version)| version);
+    let failed = rollout_status(context, &id).await?.and_then(|status| Some(status.failed_version?.to_string()));
     let screen = &context.screen;
     let mut table = Table::new(&["VERSION", "CHANGED", "INST", "CHANGES"]);
     for (at, (text_of, definition)) in listed.iter().zip(&definitions).enumerate() {
@@ -441,7 +436,7 @@ async fn history(context: &CommandContext, name: &str) -> Result<Exit, Failure> 
             Some(changes) if changes.is_empty() => "restart".to_owned(),
             Some(changes) => changes.iter().map(|change| field_line(change, screen.out.arrow())).collect::<Vec<_>>().join("  "),
         };
-        let changed = parse_time(text_of).map(|at| text::relative(at, screen.now())).unwrap_or_default();
+        let changed = text::api_time(text_of).map(|at| text::relative(at, screen.now())).unwrap_or_default();
         let (dot, changes) = match at {
             _ if failed.as_ref() == Some(text_of) => (StatusDot::Bad, format!("failed: {changes}")),
             0 => (StatusDot::Good, changes),
@@ -462,8 +457,7 @@ async fn rollback(
     wait: &WaitArgs,
 ) -> Result<Exit, Failure> {
     let id = names::exact_app(&context.client, name).await?;
-    let app = if wanted.is_none() { context.client.find(wait::app_target(&id)).await? } else { None };
-    let status = app.and_then(|app| wait::AppProgress::from_app(&app.json["app"]).rollout).map(|(status, _)| status);
+    let status = if wanted.is_none() { rollout_status(context, &id).await? } else { None };
     // The version before the current one is the one that has failed.
     if let Some(status) = status.filter(|status| status.state == "rolled-back") {
         context.screen.notice(&format!("{id} has been rolled back already: {}", status.summary));
@@ -541,10 +535,9 @@ async fn reject_if_secret_is_newer(context: &CommandContext, id: &str, defined_a
 
 /// Whether the deployments of an app contain no other apps. A rollback may cancel those.
 async fn has_own_deployment(context: &CommandContext, id: &str) -> Result<bool, Failure> {
-    let deployments = context.client.call(routes::GetDeployments::at()).await?.json;
-    let affected = deployments.as_array().into_iter().flatten().filter_map(|deployment| deployment["affectedApps"].as_array());
-    let conflicting: Vec<&Vec<Value>> = affected.filter(|apps| apps.iter().any(|app| app == id)).collect();
-    Ok(!conflicting.is_empty() && conflicting.iter().all(|apps| apps.len() == 1))
+    let mut conflicting = deployments(&context.client).await?;
+    conflicting.retain(|deployment| deployment.affected_apps.iter().any(|app| app == id));
+    Ok(!conflicting.is_empty() && conflicting.iter().all(|deployment| deployment.affected_apps.len() == 1))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::screen::{Listing, StatusDot, Table};
 use crate::text;
 use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
-use crate::workloads::apps::{self, parse_time};
+use crate::workloads::apps;
 use drover_api::routes;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -239,7 +239,7 @@ fn row(context: &CommandContext, id: String, instances: u64, item: &Value) -> Ve
 }
 
 fn changed(context: &CommandContext, version: &str) -> String {
-    parse_time(version).map(|at| text::relative(at, context.screen.now())).unwrap_or_default()
+    text::api_time(version).map(|at| text::relative(at, context.screen.now())).unwrap_or_default()
 }
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {

@@ -8,15 +8,16 @@ mod view;
 use crate::client::{EventStream, own_code};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::follow::{Pace, detachable_with_hint, poll_with_events};
 use crate::names;
-use crate::screen::{Color, Format, Listing, StatusDot};
+use crate::screen::{Format, Listing, StatusDot};
 use crate::warning::warn;
 use crate::workloads::schedule::{self, ScheduleArgs};
 use crate::workloads::termination::{exit_of, has_details};
 use crate::workloads::{graph, logs, why};
 use crate::{text, wait};
 use clap::ValueEnum;
-use drover_api::drover::{ApplyRequest, ChangeKind, Job, JobDetail, JobState, Run, RunRequest, RunState, TaskState};
+use drover_api::drover::{Job, JobDetail, JobState, Run, RunRequest, RunState, TaskState};
 use drover_api::routes;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -264,78 +265,53 @@ async fn start(
 async fn wait_for_runs(
     context: &CommandContext,
     run: &Run,
-    mut events: Option<EventStream>,
+    events: Option<EventStream>,
     timeout: Option<Duration>,
 ) -> Result<Vec<Run>, Failure> {
     let screen = &context.screen;
-    let deadline = async {
-        match timeout {
-            Some(timeout) => tokio::time::sleep(timeout).await,
-            None => std::future::pending().await,
+    let logs_command = format!("drover logs -f {}", run.id);
+    let (mut printed, mut is_placed, mut done) = (String::new(), false, BTreeMap::new());
+    // The state is read at least once.
+    let has_read = tokio::sync::Notify::new();
+    let read = async |_| {
+        let detail = context.client.read(routes::ShowJob::at(&run.job)).await;
+        has_read.notify_one();
+        let is_own = |known: &Run| known.id == run.id || known.first_run.as_ref() == Some(&run.id);
+        let (finished, live): (Vec<Run>, Vec<Run>) =
+            detail?.runs.into_iter().filter(is_own).partition(|known| known.state == RunState::Done);
+        done.extend(finished.into_iter().map(|known| (known.id.clone(), known)));
+        let state = match live.as_slice() {
+            [] if done.is_empty() => {
+                return Err(Failure::new(Exit::Failed, format!("the masters no longer have run {}", run.id))
+                    .remedy(format!("drover jobs history {}", run.job)));
+            }
+            [] => return Ok(Some(std::mem::take(&mut done).into_values().collect())),
+            [only] => describe(only),
+            _ => format!("not over on {} nodes", live.len()),
+        };
+        is_placed = live.iter().all(|known| known.state != RunState::Queued);
+        if state != printed {
+            screen.notice(&format!("{} {}  {state}", screen.err.dot(StatusDot::Busy), run.id));
+            printed = state;
+        }
+        Ok(None)
+    };
+    let pace = Pace { interval: POLL_INTERVAL, events, concerns: &|event| event.run.as_ref() == Some(&run.id), is_eager: true };
+    let waiting = async {
+        let deadline = async { tokio::join!(tokio::time::sleep(timeout.unwrap_or(Duration::MAX)), has_read.notified()) };
+        tokio::select! {
+            runs = poll_with_events(screen, pace, read) => runs.map(Some),
+            _ = deadline => Ok(None),
         }
     };
-    tokio::pin!(deadline);
-    let interrupt = tokio::signal::ctrl_c();
-    tokio::pin!(interrupt);
-    let logs_command = format!("drover logs -f {}", run.id);
-    let mut printed = String::new();
-    let mut is_placed = false;
-    let mut done = BTreeMap::new();
-    loop {
-        match context.client.read(routes::ShowJob::at(&run.job)).await {
-            Ok(detail) => {
-                let is_own = |known: &Run| known.id == run.id || known.first_run.as_ref() == Some(&run.id);
-                let (finished, live): (Vec<Run>, Vec<Run>) =
-                    detail.runs.into_iter().filter(is_own).partition(|known| known.state == RunState::Done);
-                done.extend(finished.into_iter().map(|known| (known.id.clone(), known)));
-                let state = match live.as_slice() {
-                    [] if done.is_empty() => {
-                        return Err(Failure::new(Exit::Failed, format!("the masters no longer have run {}", run.id))
-                            .remedy(format!("drover jobs history {}", run.job)));
-                    }
-                    [] => return Ok(done.into_values().collect()),
-                    [only] => describe(only),
-                    _ => format!("not over on {} nodes", live.len()),
-                };
-                is_placed = live.iter().all(|known| known.state != RunState::Queued);
-                if state != printed {
-                    screen.notice(&format!("{} {}  {state}", screen.err.dot(StatusDot::Busy), run.id));
-                    printed = state;
-                }
-            }
-            Err(failure) if failure.is_transient() => {
-                if printed != failure.error {
-                    screen.notice(&format!("{}; still waiting", failure.error));
-                    printed = failure.error;
-                }
-            }
-            Err(failure) => return Err(failure),
-        }
-        let tick = tokio::time::sleep(POLL_INTERVAL);
-        tokio::pin!(tick);
-        loop {
-            tokio::select! {
-                () = &mut deadline => {
-                    let no_node = if is_placed { None } else { no_node(context, run).await };
-                    return Err(no_node.unwrap_or_else(|| {
-                        let what = format!("run {} is not complete; it continues", run.id);
-                        Failure::new(Exit::TimedOut, what).remedy(logs_command)
-                    }));
-                }
-                _ = &mut interrupt => {
-                    screen.notice(&screen.err.paint(Color::Bold, &format!("detached; run {} continues", run.id)));
-                    screen.notice(&format!("to check again: {logs_command}"));
-                    return Err(Failure::new(Exit::Detached, ""));
-                }
-                () = &mut tick => break,
-                event = wait::next_event(&mut events) => match event {
-                    None => events = None,
-                    Some(event) if event.run.as_deref() == Some(run.id.as_str()) => break,
-                    Some(_) => {}
-                }
-            }
-        }
+    let (continues, next) = (format!("run {} continues", run.id), format!("to check again: {logs_command}"));
+    if let Some(runs) = detachable_with_hint(screen, &continues, &next, waiting).await? {
+        return Ok(runs);
     }
+    let no_node = if is_placed { None } else { no_node(context, run).await };
+    Err(no_node.unwrap_or_else(|| {
+        Failure::new(Exit::TimedOut, format!("run {} is not complete; it continues", run.id)).remedy(logs_command)
+    }))
 }
 
 /// The failure of a run that no node can take, with the reasons.
@@ -387,43 +363,18 @@ async fn switch(context: &CommandContext, name: &str, disabled: bool) -> Result<
     Ok(Exit::Ok)
 }
 
-/// Sends the complete definition, which masters of earlier releases need. Fails if another client has changed the job since it was read.
+/// Changes only this flag, although the request needs a complete definition. Fails if another client has changed the job since it was read.
 async fn set_disabled(context: &CommandContext, name: &str, disabled: bool) -> Result<(), Failure> {
     let client = &context.client;
     let read = client.call(routes::GetJob::at(name)).await?;
     let (mut definition, etag) = (read.json.clone(), read.header("etag"));
-    let mut warnings: Vec<String> = keep_command_line(context, &mut definition).await?.into_iter().collect();
     definition["disabled"] = Value::Bool(disabled);
     let written = match definition["parents"].as_array().is_some_and(|parents| !parents.is_empty()) {
         true => client.send_if(routes::PutDependentJob::at().with("only", "disabled"), &definition, etag).await?,
         false => client.send_if(routes::PutScheduledJob::at().with("only", "disabled"), &definition, etag).await?,
     };
-    warnings.extend(written.warnings());
-    warn(&context.screen, &warnings);
+    warn(&context.screen, &written.warnings());
     Ok(())
-}
-
-/// Cluster version 1 made the arguments of a job part of its command line. Masters that do not support `only=disabled` hide that, and
-/// would pass them as parameters from now on. Their plan reveals it: an update without a difference. Then this moves the arguments into the
-/// command, so that the job runs the same, and returns a warning.
-async fn keep_command_line(context: &CommandContext, definition: &mut Value) -> Result<Option<String>, Failure> {
-    let arguments: Vec<&str> = definition["arguments"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-    if arguments.is_empty() || definition["shell"] != true {
-        return Ok(None);
-    }
-    let request = ApplyRequest { jobs: vec![definition.clone()], ..ApplyRequest::default() };
-    let is_hidden = match context.client.send(routes::Plan::at(), &request).await.and_then(|reply| reply.decode()) {
-        Ok(plan) => plan.changes.first().is_some_and(|job| job.change == ChangeKind::Update && job.fields.is_empty()),
-        Err(failure) if failure.is_transient() => return Err(failure),
-        // The first release has no plans, and keeps the command line. An invalid definition is reported when it is sent.
-        Err(_) => false,
-    };
-    if !is_hidden {
-        return Ok(None);
-    }
-    let line = format!("{} {}", definition["command"].as_str().unwrap_or_default(), arguments.join(" ").replace(';', ""));
-    (definition["command"], definition["arguments"]) = (line.into(), json!([]));
-    Ok(Some("its arguments are now part of its command: with these masters it would otherwise run differently".to_owned()))
 }
 
 async fn delete(context: &CommandContext, name: &str, dependents: Option<Children>, yes: bool) -> Result<Exit, Failure> {

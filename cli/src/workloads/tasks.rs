@@ -110,7 +110,12 @@ async fn list(
     Ok(Exit::Ok)
 }
 
-fn status_dot(task: &Task) -> StatusDot {
+/// The state, in the words of the web interface.
+pub(crate) fn state_word(task: &Task) -> &'static str {
+    if task.ending.is_some() && task.state != TaskState::Killing { "ending" } else { task.state.label() }
+}
+
+pub(crate) fn status_dot(task: &Task) -> StatusDot {
     match task.state {
         TaskState::Running if matches!(task.health, Some(TaskHealth::Failing | TaskHealth::Failed)) => StatusDot::Bad,
         TaskState::Running => StatusDot::Good,
@@ -149,8 +154,7 @@ pub(crate) fn table(tasks: &[Task], wide: bool, now: Timestamp) -> Table {
     let mut table = Table::new(&headings);
     for task in tasks {
         let id = if wide { task.id.clone() } else { short_task(&task.id) };
-        let state = if task.ending.is_some() && task.state != TaskState::Killing { "ending" } else { task.state.label() };
-        let mut cells = vec![id, owner(task), task.node.clone(), state.to_owned(), since(task, now), ports(task)];
+        let mut cells = vec![id, owner(task), task.node.clone(), state_word(task).to_owned(), since(task, now), ports(task)];
         cells.extend(has_addresses.then(|| task.cluster_address.clone().unwrap_or_default()));
         if wide {
             let message = if task.message.is_empty() { &task.status_text } else { &task.message };

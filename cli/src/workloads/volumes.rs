@@ -2,6 +2,7 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::follow::poll;
 use crate::screen::{Format, Listing};
 use crate::{names, text};
 use archives::{ExportArgs, ImportArgs};
@@ -9,7 +10,6 @@ use drover_api::drover::{Volume, VolumeState};
 use drover_api::routes;
 use moves::MoveArgs;
 use std::time::Duration;
-use tokio::time::Instant;
 
 pub(crate) mod archives;
 pub(crate) mod moves;
@@ -133,12 +133,10 @@ pub(crate) async fn run(context: &CommandContext, command: VolumesCommand) -> Re
     Ok(Exit::Ok)
 }
 
-/// The volumes of an `app`, a `job` or a `node`, without directories that are being deleted. Masters of earlier releases have none.
+/// The volumes of an `app`, a `job` or a `node`, without directories that are being deleted.
 pub(crate) async fn of(context: &CommandContext, kind: &str, name: &str) -> Result<Vec<Volume>, Failure> {
-    let Some(reply) = context.client.find(routes::ListVolumes::at().with("copies", true).with(kind, name)).await? else {
-        return Ok(Vec::new());
-    };
-    Ok(reply.decode()?.volumes.into_iter().filter(|volume| volume.state != VolumeState::Deleting).collect())
+    let listed = context.client.read(routes::ListVolumes::at().with("copies", true).with(kind, name)).await?;
+    Ok(listed.volumes.into_iter().filter(|volume| volume.state != VolumeState::Deleting).collect())
 }
 
 async fn list(context: &CommandContext, search: Option<String>, node: Option<String>) -> Result<(), Failure> {
@@ -195,14 +193,10 @@ async fn delete(context: &CommandContext, texts: &[String], force: bool, yes: bo
 
 /// Waits until the node has deleted the directory.
 async fn is_deleted(context: &CommandContext, volume: &Volume) -> bool {
-    let deadline = Instant::now() + DELETE_TIMEOUT;
-    while Instant::now() < deadline {
-        let left = context.client.read(routes::ListVolumes::at().with("search", &volume.directory)).await;
+    let deleting = poll(&context.screen, POLL_INTERVAL, async || {
+        let left = context.client.read(routes::ListVolumes::at().with("search", &volume.directory)).await?;
         // The first directory of a volume has the name of its id, so the search also finds the current one.
-        if left.is_ok_and(|left| left.volumes.iter().all(|other| other.directory != volume.directory)) {
-            return true;
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    false
+        Ok(left.volumes.iter().all(|other| other.directory != volume.directory).then_some(()))
+    });
+    matches!(tokio::time::timeout(DELETE_TIMEOUT, deleting).await, Ok(Ok(())))
 }

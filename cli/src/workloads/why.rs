@@ -40,9 +40,7 @@ pub(crate) async fn run(context: &CommandContext, args: WhyArgs) -> Result<Exit,
         }
     };
     let why = reply.decode()?;
-    // Masters of earlier releases return only how many instances run, not how many are up.
-    let up = reply.json["up"].as_u64().filter(|_| why.subject.kind == SubjectKind::App).unwrap_or(why.running.into());
-    let is_up = up >= why.wanted.into();
+    let is_up = why.wanted <= if why.subject.kind == SubjectKind::App { why.up } else { why.running };
     context.screen.object(&reply.json, &why.subject.name, || render(&why, is_up, context.screen.out, context.screen.now()))?;
     Ok(if is_up && why.waiting.is_empty() { Exit::Ok } else { Exit::NotActive })
 }

@@ -26,7 +26,7 @@ fn with_token(mut command: Command, file: &str) -> Command {
 fn a_socket_is_an_address_like_others() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start_on(&dir.path().join("api.sock"));
-    server.on("GET /v2/apps", [ok(json!({"apps": []}))]);
+    server.on("GET /v2/apps", [ok(json!({"apps": []}))]).on(crate::APPS, [crate::listed(&[])]);
     run(&server, &["apps", "list"]).expect(0, &["No apps."]);
     // As one of several, first and last.
     let gone = format!("unix:{}", dir.path().join("gone.sock").display());
@@ -60,7 +60,7 @@ fn a_token_goes_to_the_address_that_it_is_for() {
     let dir = tempfile::tempdir().unwrap();
     let file = token_file(dir.path());
     let (server, other) = (Server::start(), Server::start());
-    server.on("GET /v2/apps", [ok(json!({"apps": []}))]);
+    server.on("GET /v2/apps", [ok(json!({"apps": []}))]).on(crate::APPS, [crate::listed(&[])]);
     finish(with_token(server.drover(&["apps", "list"]), &file)).expect(0, &[]);
     assert_eq!(server.asked()[0].authorization.as_deref(), Some(&*format!("Bearer {SECRET}")));
     // Without one, nothing is said.
@@ -123,7 +123,7 @@ fn tls_trusts_whom_it_is_told_to() {
     let dir = tempfile::tempdir().unwrap();
     let authority = dir.path().join("ca.pem");
     let server = Server::start_tls(&authority);
-    server.on("GET /v2/apps", [ok(json!({"apps": []}))]);
+    server.on("GET /v2/apps", [ok(json!({"apps": []}))]).on(crate::APPS, [crate::listed(&[])]);
     let authority = authority.to_str().unwrap();
     run(&server, &["--ca", authority, "apps", "list"]).expect(0, &["No apps."]);
     run(&server, &["apps", "list"]).expect(69, &["invalid peer certificate", "try: drover --ca FILE"]);

@@ -27,6 +27,7 @@ fn a_project_is_its_owner_and_its_secrets_are_sent_with_its_apps() {
     assert_eq!(server.asked_of(PLAN)[0].body["owner"], "shop");
 
     run(&server, &["apply", "--no-block", "-f", &path]).expect(0, &["set secret /shop/key"]);
+    assert_eq!(server.asked_of(PLAN).len(), 2, "one for each command");
     assert_eq!(server.asked_of(APPLY)[0].body["secrets"], json!({"/shop/key": {"base64": "czNjcmV0"}}));
     let sent = &server.asked_of(APPLY)[0].body;
     assert_eq!((&sent["owner"], &sent["apps"][0]["files"][0]["secret"]), (&json!("shop"), &json!("/shop/key")));

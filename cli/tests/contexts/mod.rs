@@ -16,7 +16,7 @@ fn run(home: &Path, line: &str) -> Outcome {
 /// A server, and a context whose token is its name.
 fn cluster(home: &Path, name: &str) -> Server {
     let server = Server::start();
-    server.on("GET /v2/apps", [ok(json!({"apps": []}))]);
+    server.on("GET /v2/apps", [ok(json!({"apps": []}))]).on(crate::APPS, [crate::listed(&[])]);
     std::fs::write(home.join(name), name).unwrap();
     run(home, &format!("context add {name} --addr {} --api-token-file {name}", server.address)).expect(0, &[]);
     server
@@ -82,7 +82,7 @@ fn a_context_follows_its_file_of_authorities() {
     let dir = tempfile::tempdir().unwrap();
     let home = dir.path();
     let [_, server] = ["ca.pem", "new.pem"].map(|name| Server::start_tls(&home.join(name)));
-    server.on("GET /v2/apps", [ok(json!({"apps": []}))]);
+    server.on("GET /v2/apps", [ok(json!({"apps": []}))]).on(crate::APPS, [crate::listed(&[])]);
     run(home, &format!("context add prod --addr {} --ca ca.pem", server.address)).expect(0, &[]);
     run(home, "--context prod apps list").expect(69, &["invalid peer certificate"]);
     let both = ["ca.pem", "new.pem"].map(|name| std::fs::read_to_string(home.join(name)).unwrap()).concat();

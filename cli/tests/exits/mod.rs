@@ -1,7 +1,7 @@
 //! How commands end, by the state of what they are about: a row for each state and command.
 
 use crate::support::{Answer, End, Outcome, Server, finish};
-use crate::{SSE, V1, V2, etl_run, job, ok, shown};
+use crate::{APPS, SSE, V1, V2, etl_run, job, listed, ok, show};
 use serde_json::{Value, json};
 
 /// An app `/x` with one task in this state, if any; `up` says whether it has been running for its settling time.
@@ -11,8 +11,19 @@ fn app(id: &str, instances: u64, task: Option<(&str, bool)>) -> Value {
         .map(|(state, up)| json!({"id": "x.1", "host": "n1", "state": format!("TASK_{state}"), "version": V2, "startedAt": V2, "up": up}))
         .collect();
     let count = |wanted: &str| u32::from(task.is_some_and(|(state, _)| state == wanted));
+    let state = match (instances, task) {
+        (0, None) => "suspended",
+        (_, None) => "waiting",
+        (_, Some((_, up))) => {
+            if up {
+                "healthy"
+            } else {
+                "deploying"
+            }
+        }
+    };
     json!({
-        "id": id, "cmd": "run", "instances": instances, "version": V2, "versionInfo": {"lastConfigChangeAt": V2}, "deployments": [],
+        "id": id, "state": state, "cmd": "run", "instances": instances, "version": V2, "versionInfo": {"lastConfigChangeAt": V2}, "deployments": [],
         "tasksRunning": count("RUNNING"), "tasksStaged": count("STAGING"), "tasksUp": u32::from(task.is_some_and(|(_, up)| up)), "tasks": tasks,
     })
 }
@@ -27,11 +38,12 @@ fn ends(id: &str, state: &str) -> String {
 fn cluster(apps: &[(&str, Vec<Value>)], events: &str) -> Server {
     let server = Server::start();
     for (id, states) in apps {
-        server.on(&format!("GET /v2/apps{id}"), [shown(states[0].clone())]);
-        server.on(&format!("GET /v2/apps{id}?embed=app.settling"), states.iter().cloned().map(shown));
+        show(&server, &states[0]);
         server.on(&format!("PUT /v2/apps{id}"), [ok(json!({"deploymentId": "d1", "version": V2}))]);
         server.on(&format!("POST /v2/apps{id}/restart"), [ok(json!({"deploymentId": "d1", "version": V2}))]);
     }
+    let at = |read: usize| apps.iter().map(|(_, states)| states[read.min(states.len() - 1)].clone()).collect::<Vec<_>>();
+    server.on(APPS, (0..apps[0].1.len()).map(|read| listed(&at(read))));
     let changes: Vec<Value> = apps.iter().map(|(id, states)| json!({"name": id, "before": null, "after": states[0]})).collect();
     server.on(
         "POST /drover/v1/apply",
@@ -67,17 +79,15 @@ fn commands_end_as_the_app_stands() {
     let starting = one(Some(("STAGING", false)));
     let stopping = vec![app("/x", 0, Some(("KILLING", false))), app("/x", 0, None)];
     let stopped = vec![app("/x", 0, None)];
-    let mut never_deployed = app("/x", 1, None);
-    never_deployed["deployments"] = json!([{"id": "d1"}]);
     let (failed, finished) = (ends("/x", "failed"), ends("/x", "finished"));
     for (state, states, events, command, code, said) in [
-        ("up", &up, "", "status /x", 0, "● /x  running  1/1"),
+        ("up", &up, "", "status /x", 0, "● /x  healthy  1/1"),
         ("up", &up, "", "apps scale x=1", 0, "● /x  1/1 running after"),
         ("up", &up, "", "apps restart x", 0, "● /x  1/1 running after"),
         ("crashing", &crashing, "", "status /x", 3, "× /x  waiting  0/1"),
         ("crashing", &crashing, &failed, "apps scale x=1", 6, "error: /x keeps failing"),
         ("ends with success", &crashing, &finished, "apps scale x=1", 6, "error: /x keeps failing"),
-        ("runs for a moment", &for_a_moment, "", "status /x", 3, "↻ /x  starting  1/1"),
+        ("runs for a moment", &for_a_moment, "", "status /x", 3, "↻ /x  deploying  1/1"),
         ("runs for a moment", &for_a_moment, &failed, "apps restart x", 6, "error: /x keeps failing"),
         (
             "runs for a moment",
@@ -87,13 +97,12 @@ fn commands_end_as_the_app_stands() {
             124,
             "error: the change of /x is not complete after 1s",
         ),
-        ("starting", &starting, "", "status /x", 3, "↻ /x  starting  0/1"),
-        ("never deployed", &vec![never_deployed], "", "status /x", 3, "↻ /x  deploying  0/1"),
-        ("stopping", &stopping, "", "apps stop x", 0, "○ /x  stopped after"),
-        ("stopping", &stopping, "", "apps scale x=0", 0, "○ /x  stopped after"),
-        ("stopping", &stopping, &failed, "apps stop x", 0, "○ /x  stopped after"),
-        ("stopped", &stopped, "", "status /x", 3, "○ /x  stopped  0/0"),
-        ("stopped", &stopped, "", "apps stop x", 0, "○ /x  stopped after"),
+        ("starting", &starting, "", "status /x", 3, "↻ /x  deploying  0/1"),
+        ("stopping", &stopping, "", "apps stop x", 0, "○ /x  suspended after"),
+        ("stopping", &stopping, "", "apps scale x=0", 0, "○ /x  suspended after"),
+        ("stopping", &stopping, &failed, "apps stop x", 0, "○ /x  suspended after"),
+        ("stopped", &stopped, "", "status /x", 3, "○ /x  suspended  0/0"),
+        ("stopped", &stopped, "", "apps stop x", 0, "○ /x  suspended after"),
     ] {
         check(&cluster(&[("/x", states.clone())], events), state, command, code, said);
     }
@@ -109,14 +118,10 @@ fn an_app_that_keeps_failing_is_told_though_another_is_up() {
 
 #[test]
 fn why_ends_as_the_app_stands() {
-    for (wanted, running, up, code) in
-        [(2, 2, Some(2), 0), (2, 2, Some(1), 3), (2, 1, Some(1), 3), (0, 0, Some(0), 0), (1, 1, None, 0), (1, 0, None, 3)]
-    {
+    for (wanted, running, up, code) in [(2, 2, 2, 0), (2, 2, 1, 3), (2, 1, 1, 3), (0, 0, 0, 0)] {
         let server = cluster(&[("/x", vec![app("/x", wanted, None)])], "");
         let mut why = json!({"apiVersion": "drover/v1", "subject": {"kind": "app", "name": "/x"}, "wanted": wanted, "running": running, "summary": ""});
-        if let Some(up) = up {
-            why["up"] = json!(up);
-        }
+        why["up"] = json!(up);
         server.on("GET /drover/v1/why/apps/x", [ok(why)]);
         check(&server, &format!("{up:?} up, {running} running of {wanted}"), "why /x", code, "");
     }

@@ -1,13 +1,13 @@
 //! Names as people type them: exact where something is changed.
 
 use crate::support::{Answer, End, Server};
-use crate::{NDJSON, V1, app, ok, run, shown};
+use crate::{NDJSON, V1, app, ok, run};
 use serde_json::json;
 
 #[test]
 fn names_are_exact_then_a_prefix_then_a_question() {
     let server = Server::start();
-    server.on("GET /v2/apps/shop/web", [shown(app("/shop/web", 1, V1, &[("shop_web.0b1c2d3e-4f5a", V1)]))]);
+    crate::show(&server, &app("/shop/web", 1, V1, &[("shop_web.0b1c2d3e-4f5a", V1)]));
     server.on(
         "GET /v2/apps",
         [ok(json!({"apps": [app("/shop/web", 1, V1, &[]), app("/shop/api", 1, V1, &[]), app("/batch", 1, V1, &[])]}))],
@@ -15,7 +15,7 @@ fn names_are_exact_then_a_prefix_then_a_question() {
     let exact = run(&server, &["apps", "show", "shop/web"]);
     exact.expect(0, &[]);
     assert!(
-        exact.out.starts_with("● /shop/web  running  1/1 instances\n") && exact.out.contains("shop_web.0b1c2d3e"),
+        exact.out.starts_with("● /shop/web  healthy  1/1 instances\n") && exact.out.contains("shop_web.0b1c2d3e"),
         "{exact:?}"
     );
     run(&server, &["apps", "show", "/shop/w"]).expect(0, &["/shop/w: app /shop/web\n"]);

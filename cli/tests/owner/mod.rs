@@ -30,8 +30,8 @@ fn server() -> Server {
     let jobs = json!([{"name": "gone", "before": gone}]);
     let applied = json!({"apiVersion": "drover/v1", "deployment": "d1", "version": V2, "apps": apps, "jobs": jobs});
     server.on(APPLY, [ok(applied)]);
-    server.on("GET /v2/deployments", [ok(json!([{"id": "d1"}])), ok(json!([]))]);
-    server.on("GET /v2/apps/web", [shown(web)]);
+    server.on("GET /v2/deployments", [ok(json!([{"id": "d1", "affectedApps": []}])), ok(json!([]))]);
+    server.on(crate::APPS, [crate::listed(&[web])]);
     let task = json!({"id": "ct:1:0:gone:", "job": "gone", "node": "n1", "state": "running", "reason": "", "unit": "x", "stagedAt": V1});
     let tasks = |tasks: Value| ok(json!({"apiVersion": "drover/v1", "tasks": tasks}));
     server.on(STATUS, [cluster("c1")]);

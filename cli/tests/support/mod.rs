@@ -107,6 +107,8 @@ pub(crate) struct Asked {
 struct Script {
     routes: Vec<(String, VecDeque<Answer>)>,
     asked: Vec<Asked>,
+    /// Whether it leaves out the header that masters up to 0.2.0 lack.
+    is_released: bool,
 }
 
 /// The server. It ends with the test's process.
@@ -215,6 +217,12 @@ impl Server {
         self
     }
 
+    /// Responds as the masters of 0.2.0 and before do: without naming their version.
+    pub(crate) fn hide_version(&self) -> &Self {
+        self.script.lock().expect("no test panics while holding it").is_released = true;
+        self
+    }
+
     pub(crate) fn asked(&self) -> Vec<Asked> {
         self.script.lock().expect("no test panics while holding it").asked.clone()
     }
@@ -272,6 +280,9 @@ async fn answer(script: Arc<Mutex<Script>>, request: Request<Incoming>) -> Resul
     });
     let found = found.unwrap_or_else(|| Answer::json(404, serde_json::json!({"message": format!("nothing at {key}")})));
     let mut response = Response::builder().status(found.status).header("content-type", found.kind);
+    if !script.is_released {
+        response = response.header("drover-supports", "14");
+    }
     if let Some(id) = found.deployment {
         response = response.header("marathon-deployment-id", id);
     }

@@ -1,7 +1,7 @@
 //! What a terminal is sent: nothing that comes from the cluster steers it.
 
 use crate::support::{Answer, End, Server, drover};
-use crate::{NDJSON, V1, app, file, ok, shown};
+use crate::{NDJSON, V1, app, file, ok};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use serde_json::json;
 use std::fs::{File, OpenOptions};
@@ -39,8 +39,9 @@ fn a_terminal_is_shown_what_would_steer_it() {
         nasty[key] = json!(NASTY);
     }
     nasty["labels"] = json!({ "k": NASTY });
-    nasty["lastTaskFailure"] = json!({"taskId": "x.0", "host": "n1", "message": NASTY});
-    server.on("GET /v2/apps/x", [shown(nasty.clone())]);
+    nasty["lastFailure"] = json!({"task": "x.0", "node": "n1", "at": V1, "message": NASTY});
+    crate::show(&server, &nasty);
+    server.on(crate::APPS, [crate::listed(&[nasty.clone()])]);
     server.on("GET /v2/apps", [ok(json!({"apps": [nasty]}))]);
     server.on(
         "GET /drover/v1/jobs",

@@ -57,7 +57,6 @@ def create_cluster():
     http("POST", "/v2/apps", sleeper("/calm", 4))
     http("POST", "/v2/apps", sleeper("/as-user", 1, user="nobody"))
     http("POST", "/v1/scheduler/iso8601", {"name": "piped", **PIPED})
-    http("POST", "/v1/scheduler/iso8601", {"name": "folded", **PIPED})
     http("POST", "/v1/scheduler/iso8601", {"name": "watched", "command": "true", "schedule": NEVER, "unit": {"WatchdogSec": "60"}})
     http("POST", "/v1/scheduler/iso8601", {"name": "as-user", "command": "true", "schedule": NEVER, "runAsUser": "nobody"})
     http("PUT", "/v1/scheduler/job/as-user")
@@ -81,13 +80,21 @@ def output_of(job):
 
 
 def switch(client, job):
-    """Disables and enables a job. Returns its definition, and what the client has printed."""
-    said = ""
+    """Disables and enables a job. Returns its definition."""
     for verb in ("disable", "enable"):
-        said += n1.succeed(f"{client} --addr n1:7070 jobs {verb} {job} 2>&1")
+        n1.succeed(f"{client} --addr n1:7070 jobs {verb} {job}")
         definition = http("GET", f"/v1/scheduler/job/{job}")
         assert definition["disabled"] == (verb == "disable"), definition
-    return definition, said
+    return definition
+
+
+def check_current_client():
+    """The current client shows the status of old masters, and changes no job there."""
+    client, definition = "drover-current --addr n1:7070", http("GET", "/v1/scheduler/job/piped")
+    assert "leader" in n1.succeed(f"{client} status")
+    said = n1.fail(f"{client} jobs disable piped 2>&1")
+    assert "try: upgrade drover on " in said and "code: D2008" in said, said
+    unchanged(http("GET", "/v1/scheduler/job/piped"), definition)
 
 
 def warnings():
@@ -124,7 +131,7 @@ def upgrade_from(release):
         for client in ("drover", OLD_CLIENT):
             for job in ("piped", "watched"):
                 definition = http("GET", f"/v1/scheduler/job/{job}")
-                unchanged(switch(client, job)[0], definition)
+                unchanged(switch(client, job), definition)
         assert output_of("piped") == "A B"
         write_file(n1, "/root/piped.json", json.dumps({"name": "piped", **PIPED}))
         plan = n1.execute("drover plan -f /root/piped.json 2>&1")[1]
@@ -148,9 +155,8 @@ def upgrade_from(release):
 start_all()
 n1.succeed("cp /usr/bin/drover /usr/local/bin/drover-current")
 create_cluster()
-with subtest(f"{FIRST}: the current client changes only the flag of a job"):
-    definition = http("GET", "/v1/scheduler/job/piped")
-    unchanged(switch("drover-current", "piped")[0], definition)
+with subtest(f"{FIRST}: the current client says what to upgrade"):
+    check_current_client()
 upgrade_from(FIRST)
 
 # The cluster of the second release has the history of the first.
@@ -159,7 +165,6 @@ for machine in machines:
     install(machine, SECOND)
     wait_complete()
 n1.wait_until_succeeds("drover cluster raise-version --yes", timeout=SOON)
-with subtest(f"{SECOND}: with the current client, a job of {FIRST} runs the same after it was disabled"):
-    assert "now part of its command" in switch("drover-current", "folded")[1]
-    assert output_of("folded") == "A B"
+with subtest(f"{SECOND}: the current client says what to upgrade"):
+    check_current_client()
 upgrade_from(SECOND)

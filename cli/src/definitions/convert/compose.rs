@@ -53,7 +53,7 @@ pub(super) fn run(context: &CommandContext, args: &ConvertArgs) -> Result<Exit, 
     let (documents, mut errors) = documents::read_with(&paths, false, true, &compose, &documents::VariableArgs::default());
     documents.print_notices(&context.screen);
     let found = request_of(&documents, false, &OwnerArgs::default()).check(Time(jiff::Timestamp::now().as_microsecond()));
-    errors.extend(found.iter().map(|error| documents.with_source(&format!("{}: {}", error.path, error.message))));
+    errors.extend(found.iter().map(|error| documents.with_source(error)));
     let project = documents.project.as_ref().filter(|_| documents.own_owner().is_some());
     if errors.is_empty() && project.is_none() {
         errors.push("each must be a Compose file, with services".to_owned());

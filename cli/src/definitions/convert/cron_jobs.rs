@@ -208,7 +208,7 @@ impl Machine {
         let list = if is_app { "apps" } else { "jobs" };
         let mut definition = Definition { source, list, fields, comments: entry.comments.clone(), differences };
         // A date such as 31 February is the usual way to keep a line without running it.
-        if definition.errors().iter().any(|error| error.contains("never comes")) {
+        if definition.json()["schedule"].as_str().is_some_and(drover_api::chronos::never_comes) {
             definition
                 .fields
                 .retain(|(name, _)| !["schedule", "scheduleTimeZone", "missed", "startDeadline", "spread"].contains(name));

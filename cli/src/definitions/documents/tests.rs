@@ -72,9 +72,9 @@ fn an_error_names_its_file() {
         ("/apps/1: must have a program", "a.json: app /b: must have a program"),
         ("/jobs/0/schedule: is none", "jobs.json: job etl: schedule: is none"),
         ("/apps/7/mem: x", "/apps/7/mem: x"),
-        ("deployment d0", "deployment d0"),
     ] {
-        let located = documents.with_source(line);
+        let (path, message) = line.split_once(": ").unwrap();
+        let located = documents.with_source(&ValidationError { path: path.into(), message: message.into() });
         assert!(located.ends_with(expect), "{located}");
     }
 }

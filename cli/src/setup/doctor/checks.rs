@@ -2,7 +2,7 @@
 
 use super::facts::{BRIDGE, Facts, GROUP, Master, Node};
 use crate::endpoint::LOOPBACK;
-use crate::exit::{Exit, Failure};
+use crate::exit::Failure;
 use crate::setup::join::{SET_CLOCK, reach_remedy};
 use crate::setup::service::{INSTALL_ON_NIXOS, reset_command};
 use crate::text;
@@ -357,7 +357,7 @@ fn daemon(facts: &Facts) -> Vec<Outcome> {
         }
         outcomes.push(match (unit.membership_status(), unit.active.as_str()) {
             (MembershipStatus::Member(how), _) => ok(format!("{name} {how}")),
-            (membership_status, "active") if membership_status.is_removed() => {
+            (MembershipStatus::Removed(_), _) => {
                 let remedy = format!("{}   # then drover node join, with a new token", reset_command(role));
                 problem(format!("this {role} was removed from the cluster"), remedy)
             }
@@ -435,8 +435,7 @@ fn network(facts: &Facts) -> Vec<Outcome> {
     let mut found = match &facts.network {
         Some(Ok(test)) if !test.warnings.is_empty() => test.warnings.iter().map(of_warning).collect(),
         Some(Ok(test)) if !test.paths.is_empty() => vec![ok(crate::operate::network::summary(&test.paths))],
-        // Masters of earlier releases do not have the route.
-        Some(Err(failure)) if failure.exit != Exit::NotFound => {
+        Some(Err(failure)) => {
             let remedy = "drover doctor   # on a master, or here with --api-token-file";
             vec![(Status::Ok, format!("not tested: {}", failure.error), Some(remedy.to_owned()))]
         }

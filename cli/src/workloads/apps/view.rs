@@ -2,13 +2,17 @@
 
 use crate::names::short_task;
 use crate::screen::{KeyValueList, StatusDot, Style, Table};
-use crate::{text, wait, warning};
-use drover_api::drover::{AppDetail, AppItem, AppState, Instance, Rollout, Time};
+use crate::workloads::tasks;
+use crate::{text, warning};
+use drover_api::drover::{
+    AppDetail, AppItem, AppState, DeployProgress, Instance, LastFailure, Rollout, Task, TaskHealth, Time,
+};
 use drover_api::members::Search;
 use drover_api::v2::definition::{AppUpdate, Mode, read_app};
+use itertools::Itertools;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The table of `apps list`.
@@ -23,56 +27,33 @@ pub(super) fn table(apps: &[Value], states: &BTreeMap<String, AppItem>, wide: bo
     }
     let mut table = Table::new(&headings);
     for app in apps {
-        let state = app["id"].as_str().and_then(|id| states.get(id));
-        let (dot, word) = state.map_or_else(|| health(app), |app| (state_dot(app.state), app.state.label()));
-        let number = |key: &str| app.get(key).and_then(Value::as_f64).unwrap_or(0.0);
+        // An app without a state was deleted between the two requests.
+        let Some(item) = app["id"].as_str().and_then(|id| states.get(id)) else { continue };
         let deployments = app.get("deployments").and_then(Value::as_array).into_iter().flatten();
         let deployments: Vec<String> = deployments
             .filter_map(|deployment| deployment.get("id")?.as_str())
             .map(|id| id.chars().take(8).collect())
             .collect();
-        let changed = app["version"].as_str().and_then(parse_time).map(|at| text::relative(at, now)).unwrap_or_default();
         let mut cells = vec![
-            app["id"].as_str().unwrap_or_default().to_owned(),
-            word.to_owned(),
-            format!("{}/{}", app["tasksRunning"].as_u64().unwrap_or(0), app["instances"].as_u64().unwrap_or(0)),
-            text::number(number("cpus")),
-            megabytes(number("mem")),
+            item.id.clone(),
+            item.state.label().to_owned(),
+            format!("{}/{}", item.running, item.instances),
+            text::number(app["cpus"].as_f64().unwrap_or(0.0)),
+            megabytes(app["mem"].as_f64().unwrap_or(0.0)),
             ports(app, false),
             deployments.join(","),
-            changed,
+            text::relative(item.version, now),
         ];
         if has_reasons {
-            cells.push(state.and_then(|app| app.reason.clone()).unwrap_or_default());
+            cells.push(item.reason.clone().unwrap_or_default());
         }
         if wide {
-            cells.push(app["version"].as_str().unwrap_or_default().to_owned());
+            cells.push(item.version.to_string());
             cells.push(command(app));
         }
-        table.row(Some(dot), cells);
+        table.row(Some(state_dot(item.state)), cells);
     }
     table
-}
-
-/// The state of an app in the words of `apps show`, and in lists of masters of the first release, which do not return it.
-fn health(app: &Value) -> (StatusDot, &'static str) {
-    let number = |key: &str| app.get(key).and_then(Value::as_u64).unwrap_or(0);
-    let has = |key: &str| app.get(key).and_then(Value::as_array).is_some_and(|list| !list.is_empty());
-    let (wanted, running) = (number("instances").saturating_sub(number("tasksFinished")), number("tasksRunning"));
-    let up = app.get("tasksUp").and_then(Value::as_u64).unwrap_or(running);
-    let healthy = if has("healthChecks") { number("tasksHealthy") } else { running };
-    match () {
-        () if has("deployments") => (StatusDot::Busy, "deploying"),
-        () if wanted == 0 && running == 0 && number("tasksFinished") > 0 => (StatusDot::Off, "finished"),
-        () if wanted == 0 && running == 0 => (StatusDot::Off, "stopped"),
-        () if number("tasksUnhealthy") > 0 => (StatusDot::Bad, "unhealthy"),
-        () if healthy >= wanted && up < wanted => (StatusDot::Busy, "starting"),
-        () if healthy >= wanted && has("healthChecks") => (StatusDot::Good, "healthy"),
-        () if healthy >= wanted => (StatusDot::Good, "running"),
-        // The instances run, but have not passed their health checks yet.
-        () if number("tasksStaged") > 0 || running >= wanted => (StatusDot::Busy, "starting"),
-        () => (StatusDot::Bad, "waiting"),
-    }
 }
 
 fn state_dot(state: AppState) -> StatusDot {
@@ -87,25 +68,18 @@ fn state_dot(state: AppState) -> StatusDot {
 /// The output of `apps show`.
 pub(super) fn page(
     app: &Value,
-    owner: Option<&str>,
-    is_failing: bool,
+    detail: &AppDetail,
+    progress: &DeployProgress,
     style: Style,
     zone: &TimeZone,
     now: Timestamp,
 ) -> String {
-    let (dot, word) = match health(app) {
-        // Between two exits, the instances of a failing app run.
-        (StatusDot::Good | StatusDot::Busy, _) if is_failing => (StatusDot::Bad, "failing"),
-        other => other,
-    };
+    let AppItem { id, state, running, instances, owner, version, .. } = &detail.app;
     let text_of = |key: &str| app[key].as_str().unwrap_or_default();
     let number = |key: &str| app.get(key).and_then(Value::as_f64).unwrap_or(0.0);
-    let running = app["tasksRunning"].as_u64().unwrap_or(0);
-    let wanted = app["instances"].as_u64().unwrap_or(0);
-    let mut out = format!("{} {}  {word}  {running}/{wanted} instances\n", style.dot(dot), text_of("id"));
-    let when = |text: &str| parse_time(text).map(|at| format!("{}; {}", text::instant(at, zone), text::relative(at, now)));
+    let mut out = format!("{} {id}  {}  {running}/{instances} instances\n", style.dot(state_dot(*state)), state.label());
     let mut list = KeyValueList::default();
-    list.line("Owner", owner.unwrap_or_default());
+    list.line("Owner", owner.as_deref().unwrap_or_default());
     for (label, text) in crate::workloads::container::lines(app) {
         list.line(label, text);
     }
@@ -167,45 +141,42 @@ pub(super) fn page(
         list.line("Upgrade", format!("at least {:.0}% up, at most {:.0}% more", minimum * 100.0, over * 100.0));
     }
     list.line("Notify", crate::workloads::attached::notify(app));
-    list.line("Version", when(text_of("version")).unwrap_or_default());
-    let deployments = app["deployments"].as_array().into_iter().flatten().filter_map(|deployment| deployment["id"].as_str());
-    list.line("Deployment", deployments.collect::<Vec<_>>().join(", "));
-    if let Some(failure) = app.get("lastTaskFailure") {
-        let at = failure["timestamp"]
-            .as_str()
-            .and_then(parse_time)
-            .map(|at| format!(", {}", text::relative(at, now)))
-            .unwrap_or_default();
-        let message = failure["message"].as_str().unwrap_or_default();
-        list.line(
-            "Last failure",
-            format!(
-                "{} on {}{at}: {message}",
-                short_task(failure["taskId"].as_str().unwrap_or_default()),
-                failure["host"].as_str().unwrap_or_default()
-            ),
-        );
+    list.line("Version", format!("{}; {}", text::instant(*version, zone), text::relative(*version, now)));
+    list.line("Deployment", detail.rollout.as_ref().map_or("", |rollout| &rollout.deployment));
+    if let Some(LastFailure { task, node, at, message }) = &progress.last_failure {
+        list.line("Last failure", format!("{} on {node}, {}: {message}", short_task(task), text::relative(*at, now)));
     }
     out.push_str(&list.render());
-    let mut tasks: Vec<&Value> = app["tasks"].as_array().into_iter().flatten().collect();
-    tasks.sort_by_key(|task| task["instance"].as_u64());
-    if let Some(last) = tasks.last() {
-        // Only instances with volumes have numbers.
-        let (has_numbers, has_addresses) =
-            (!last["instance"].is_null(), crate::workloads::container::network(app) == "cluster");
-        let mut columns = vec!["TASK", "NODE", "STATE", "SINCE", "HEALTH", "PORTS", "VERSION"];
-        columns.extend(has_numbers.then_some("INSTANCE"));
-        columns.extend(has_addresses.then_some("ADDRESS"));
-        let mut table = Table::new(&columns);
-        for task in tasks {
-            let mut cells = task_cells(task, app, now);
-            cells.extend(has_numbers.then(|| task["instance"].as_u64().map(|number| number.to_string()).unwrap_or_default()));
-            cells.extend(has_addresses.then(|| task["ipAddresses"][0]["ipAddress"].as_str().unwrap_or_default().to_owned()));
-            table.row(Some(task_dot(task)), cells);
-        }
-        out.push_str(&table.render(style, true));
+    if !detail.tasks.is_empty() {
+        out.push_str(&instance_table(&detail.tasks, progress.configured_at, now).render(style, true));
     }
     out
+}
+
+/// `configured_at`: instances of versions before it are old.
+fn instance_table(instances: &[Task], configured_at: Time, now: Timestamp) -> Table {
+    // Only instances with volumes have numbers.
+    let has_numbers = instances.iter().any(|task| task.instance.is_some());
+    let has_addresses = instances.iter().any(|task| task.cluster_address.is_some());
+    let mut columns = vec!["TASK", "NODE", "STATE", "SINCE", "HEALTH", "PORTS", "VERSION"];
+    columns.extend(has_numbers.then_some("INSTANCE"));
+    columns.extend(has_addresses.then_some("ADDRESS"));
+    let mut table = Table::new(&columns);
+    for task in instances.iter().sorted_by_key(|task| (task.instance, &task.id)) {
+        let mut cells = vec![
+            short_task(&task.id),
+            task.node.clone(),
+            tasks::state_word(task).to_owned(),
+            text::span(now.as_millisecond() - task.started_at.unwrap_or(task.staged_at).millis()),
+            task.health.map_or("", TaskHealth::label).to_owned(),
+            task.ports.iter().join(","),
+            if task.version < Some(configured_at) { "old" } else { "current" }.to_owned(),
+        ];
+        cells.extend(has_numbers.then(|| task.instance.map(|number| number.to_string()).unwrap_or_default()));
+        cells.extend(has_addresses.then(|| task.cluster_address.clone().unwrap_or_default()));
+        table.row(Some(tasks::status_dot(task)), cells);
+    }
+    table
 }
 
 /// Instances whose failed checks are shown at most.
@@ -256,40 +227,6 @@ fn check_line(check: &Value) -> String {
     format!("{words} every {}s", text::number(check["intervalSeconds"].as_f64().unwrap_or_default()))
 }
 
-fn task_dot(task: &Value) -> StatusDot {
-    match task["state"].as_str() {
-        Some("TASK_RUNNING") if task_health(task) == "failing" => StatusDot::Bad,
-        Some("TASK_RUNNING") => StatusDot::Good,
-        Some("TASK_STAGING" | "TASK_STARTING" | "TASK_KILLING") => StatusDot::Busy,
-        _ => StatusDot::Bad,
-    }
-}
-
-pub(super) fn task_health(task: &Value) -> &'static str {
-    let results = task["healthCheckResults"].as_array().map(Vec::as_slice).unwrap_or_default();
-    match results {
-        [] => "",
-        all if all.iter().all(|result| result["alive"] == json!(true)) => "ok",
-        _ => "failing",
-    }
-}
-
-fn task_cells(task: &Value, app: &Value, now: Timestamp) -> Vec<String> {
-    let text_of = |key: &str| task[key].as_str().unwrap_or_default();
-    let since = [text_of("startedAt"), text_of("stagedAt")].into_iter().find_map(parse_time);
-    let ports = task["ports"].as_array().into_iter().flatten().filter_map(Value::as_u64);
-    let is_old = text_of("version") < app["versionInfo"]["lastConfigChangeAt"].as_str().unwrap_or_default();
-    vec![
-        short_task(text_of("id")),
-        wait::node_of(task).to_owned(),
-        text_of("state").trim_start_matches("TASK_").to_lowercase().replace('_', "-"),
-        since.map(|at| text::span(now.as_millisecond() - at.millis())).unwrap_or_default(),
-        task_health(task).to_owned(),
-        ports.map(|port| port.to_string()).collect::<Vec<_>>().join(","),
-        if is_old { "old".to_owned() } else { "current".to_owned() },
-    ]
-}
-
 fn command(app: &Value) -> String {
     if let Some(cmd) = app["cmd"].as_str() {
         return cmd.to_owned();
@@ -332,49 +269,52 @@ fn megabytes(amount: f64) -> String {
     text::size((amount * 1048576.0) as u64)
 }
 
-pub(crate) fn parse_time(text: &str) -> Option<Time> {
-    text.parse::<Timestamp>().ok().map(|at| Time(at.as_microsecond()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::screen::tests::PLAIN;
+    use serde_json::json;
 
     fn now() -> Timestamp {
         "2026-11-22T12:00:00Z".parse().unwrap()
     }
 
-    fn app(id: &str, wanted: u64, running: u64, more: Value) -> Value {
-        let mut app = json!({
-            "id": id, "cmd": "run", "instances": wanted, "tasksRunning": running, "tasksStaged": 0, "tasksHealthy": 0, "tasksUnhealthy": 0,
-            "cpus": 0.5, "mem": 512, "deployments": [], "portDefinitions": [{"port": 10000}], "version": "2026-11-22T10:00:00.000Z",
-        });
+    fn app(id: &str, more: Value) -> Value {
+        let mut app = json!({"id": id, "cmd": "run", "cpus": 0.5, "mem": 512, "portDefinitions": [{"port": 10000}]});
         app.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         app
+    }
+
+    fn item(id: &str, state: &str, running: u32, instances: u32) -> Value {
+        json!({
+            "id": id, "state": state, "instances": instances, "running": running, "up": running, "cells": {}, "cpus": 0.5, "memBytes": 1,
+            "version": "2026-11-22T10:00:00.000Z", "owner": "nixos",
+        })
     }
 
     #[test]
     fn the_list_shows_the_state_of_each_app() {
         let apps = [
-            app("/shop/web", 4, 4, json!({"healthChecks": [{}], "tasksHealthy": 4})),
-            app("/shop/api", 4, 2, json!({"deployments": [{"id": "1f3c0000-1111"}]})),
-            app("/old", 0, 0, json!({"portDefinitions": []})),
-            app("/sick", 1, 1, json!({"tasksUnhealthy": 1})),
-            app("/ml", 1, 0, json!({"cpus": 4, "mem": 16384})),
-            app("/new", 2, 1, json!({"tasksStaged": 1})),
-            app("/slow", 1, 1, json!({"healthChecks": [{}]})),
+            app("/shop/web", json!({})),
+            app("/shop/api", json!({"deployments": [{"id": "1f3c0000-1111"}]})),
+            app("/old", json!({"portDefinitions": []})),
+            app("/deleted", json!({})),
+            app("/ml", json!({"cpus": 4, "mem": 16384})),
         ];
+        let states = [
+            ("/shop/web", "healthy", 4, 4),
+            ("/shop/api", "deploying", 2, 4),
+            ("/old", "suspended", 0, 0),
+            ("/ml", "waiting", 0, 1),
+        ]
+        .map(|(id, state, running, wanted)| (id.to_owned(), serde_json::from_value(item(id, state, running, wanted)).unwrap()));
         assert_eq!(
-            table(&apps, &BTreeMap::new(), false, now()).render(PLAIN, true),
+            table(&apps, &states.into(), false, now()).render(PLAIN, true),
             "  APP        HEALTH     INST  CPU  MEM   PORTS  DEPLOY    CHANGED
 ● /shop/web  healthy    4/4   0.5  512M  10000  –         2h ago
 ↻ /shop/api  deploying  2/4   0.5  512M  10000  1f3c0000  2h ago
-○ /old       stopped    0/0   0.5  512M  –      –         2h ago
-× /sick      unhealthy  1/1   0.5  512M  10000  –         2h ago
+○ /old       suspended  0/0   0.5  512M  –      –         2h ago
 × /ml        waiting    0/1   4    16G   10000  –         2h ago
-↻ /new       starting   1/2   0.5  512M  10000  –         2h ago
-↻ /slow      starting   1/1   0.5  512M  10000  –         2h ago
 "
         );
     }
@@ -383,22 +323,25 @@ mod tests {
     fn the_page_shows_definition_and_instances() {
         let shown = app(
             "/shop/web",
-            2,
-            1,
             json!({
                 "env": {"CACHE": "on"}, "constraints": [["rack", "UNIQUE"]],
                 "healthChecks": [{"protocol": "HTTP", "path": "/health", "intervalSeconds": 10}],
                 "upgradeStrategy": {"minimumHealthCapacity": 1, "maximumOverCapacity": 0.5},
-                "versionInfo": {"lastConfigChangeAt": "2026-11-22T10:00:00.000Z"},
-                "lastTaskFailure": {"taskId": "shop_web.aaaaaaaa-1", "host": "n2", "message": "exit 3", "timestamp": "2026-11-22T11:59:00.000Z"},
-                "tasks": [{
-                    "id": "shop_web.0b1c2d3e-4f5a", "host": "n1", "state": "TASK_RUNNING", "ports": [31000],
-                    "startedAt": "2026-11-22T11:00:00.000Z", "version": "2026-11-22T10:00:00.000Z", "healthCheckResults": [],
-                }],
             }),
         );
+        let detail: AppDetail = serde_json::from_value(json!({
+            "apiVersion": "drover/v1", "app": item("/shop/web", "waiting", 1, 2), "warnings": [],
+            "tasks": [{
+                "id": "shop_web.0b1c2d3e-4f5a", "node": "n1", "state": "running", "reason": "", "unit": "", "ports": [31000],
+                "stagedAt": "2026-11-22T10:00:00Z", "startedAt": "2026-11-22T11:00:00Z", "version": "2026-11-22T10:00:00Z",
+            }],
+        }))
+        .unwrap();
+        let failure = json!({"task": "shop_web.aaaaaaaa-1", "node": "n2", "message": "exit 3", "at": "2026-11-22T11:59:00Z"});
+        let last_failure = serde_json::from_value(failure).unwrap();
+        let progress = DeployProgress { configured_at: detail.app.version, last_failure, ..DeployProgress::default() };
         assert_eq!(
-            page(&shown, Some("nixos"), false, PLAIN, &TimeZone::UTC, now()),
+            page(&shown, &detail, &progress, PLAIN, &TimeZone::UTC, now()),
             "\
 × /shop/web  waiting  1/2 instances
          Owner: nixos

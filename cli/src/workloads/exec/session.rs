@@ -112,7 +112,7 @@ pub(super) fn start(socket: Socket, open: Open) -> (Session, impl Future<Output 
                 match Frame::from_message(message).map_err(|error| Failure::new(Exit::Failed, error.to_string()))? {
                     Frame::Exit(code) => return Ok(code),
                     Frame::Error(reason) => {
-                        let (error, remedy) = reason.split_once("; try: ").map_or((&*reason, None), |(a, b)| (a, Some(b)));
+                        let (error, remedy) = drover_api::exec::error_parts(&reason);
                         return Err(Failure { remedy: remedy.map(str::to_owned), ..Failure::new(Exit::Failed, error) });
                     }
                     Frame::Consumed(bytes) => {

@@ -43,15 +43,8 @@ pub(crate) struct HistoryArgs {
 
 pub(super) async fn run(context: &CommandContext, args: HistoryArgs) -> Result<Exit, Failure> {
     let is_filtered = args.since.is_some() || args.until.is_some() || !args.result.is_empty() || args.node.is_some();
-    let JobDetail { job, runs, .. } = names::job(context, &args.job).await?;
-    let mut history = match read(context, &job.name, &args).await? {
-        Some(history) => history,
-        None if is_filtered => {
-            return Err(Failure::new(Exit::Failed, "the leader's release keeps no history that can be filtered")
-                .remedy(format!("drover jobs history {}", job.name)));
-        }
-        None => JobHistory { job: job.name.clone(), runs, ..JobHistory::default() },
-    };
+    let JobDetail { job, .. } = names::job(context, &args.job).await?;
+    let mut history = read(context, &job.name, &args).await?;
     history.runs.truncate(args.lines.unwrap_or(usize::MAX));
     let screen = &context.screen;
     if screen.format == Format::Json {
@@ -80,8 +73,8 @@ pub(super) async fn run(context: &CommandContext, args: HistoryArgs) -> Result<E
     Ok(Exit::Ok)
 }
 
-/// The first page, with the runs and skipped slots of as many further ones as are wanted. `None` if the leader has no such route.
-async fn read(context: &CommandContext, job: &str, args: &HistoryArgs) -> Result<Option<JobHistory>, Failure> {
+/// The first page, with the runs and skipped slots of as many further ones as are wanted.
+async fn read(context: &CommandContext, job: &str, args: &HistoryArgs) -> Result<JobHistory, Failure> {
     let time = |text: &Option<String>| {
         let at = text.as_ref().map(|text| text::parse_instant(text, &context.screen.now_zoned())).transpose();
         at.map(|at| at.map(|at| Time(at.as_microsecond()))).map_err(|why| Failure::new(Exit::Usage, why))
@@ -93,13 +86,12 @@ async fn read(context: &CommandContext, job: &str, args: &HistoryArgs) -> Result
         let target = target.with_all("since", since).with_all("until", until).with_all("before", before);
         target.with_all("result", &args.result).with_all("node", &args.node)
     };
-    let Some(first) = context.client.find(page(0, None)).await? else { return Ok(None) };
-    let mut history = first.decode()?;
+    let mut history = context.client.read(page(0, None)).await?;
     loop {
         let finished = history.runs.iter().filter(|run| run.state == RunState::Done).count();
         let found = if args.result == ["skipped"] { history.skipped.len() } else { finished };
         if found >= wanted || history.next.is_none() {
-            return Ok(Some(history));
+            return Ok(history);
         }
         let more = context.client.read(page(found, history.next.take())).await?;
         history.runs.extend(more.runs);

@@ -3,10 +3,11 @@
 use super::view::{LOG_LINES, POLL_INTERVAL};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
-use crate::screen::{Color, Screen, StatusDot, Table};
+use crate::follow::{Pace, detachable_with_hint, poll_with_events};
+use crate::screen::{Screen, StatusDot, Table};
 use crate::warning::warn;
 use crate::workloads::logs;
-use crate::{names, text, wait};
+use crate::{names, text};
 use drover_api::drover::{BackfillRequest, Repair, RepairKind, RepairPlan, RepairState, RerunRequest, SkipRequest, Time};
 use drover_api::routes;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
@@ -200,14 +201,8 @@ async fn follow(
     if !screen.is_for_programs() {
         screen.print(&describe())?;
     }
-    let repair = tokio::select! {
-        finished = wait_for_end(context, plan, started) => finished?,
-        _ = tokio::signal::ctrl_c() => {
-            screen.notice(&screen.err.paint(Color::Bold, "detached; the runs continue"));
-            screen.notice(&format!("to stop them: drover jobs cancel-repair {}", plan.job));
-            return Err(Failure::new(Exit::Detached, ""));
-        }
-    };
+    let next = format!("to stop them: drover jobs cancel-repair {}", plan.job);
+    let repair = detachable_with_hint(screen, "the runs continue", &next, wait_for_end(context, plan, started)).await?;
     let has_succeeded = repair.state == RepairState::Succeeded;
     if let Some(failed) = repair.failed_job.as_ref().filter(|_| !screen.is_for_programs()) {
         print_log(context, failed, &repair).await;
@@ -229,37 +224,26 @@ async fn follow(
 async fn wait_for_end(context: &CommandContext, plan: &RepairPlan, started: &Repair) -> Result<Repair, Failure> {
     let (screen, job) = (&context.screen, &started.job);
     let mut printed = String::new();
-    let mut events = context.client.open_events(routes::Events::at(), None).await.ok();
-    loop {
-        let line = match context.client.read(routes::ShowJob::at(job)).await.map(|detail| detail.job.repair) {
-            Ok(Some(repair)) if (&repair.job, repair.started_at) == (job, started.started_at) => match repair.state {
-                RepairState::Running if repair.active.is_empty() => printed.clone(),
-                RepairState::Running => format!("{} {}", screen.err.dot(StatusDot::Busy), repair.summary),
-                RepairState::Succeeded | RepairState::Failed | RepairState::Cancelled => return Ok(repair),
-            },
-            Ok(_) => {
-                let failure = Failure::new(Exit::Failed, "the repair has finished, and another one has taken its place");
-                return Err(failure.remedy(format!("drover jobs history {job}")));
-            }
-            Err(failure) if failure.is_transient() => format!("{}; still waiting", failure.error),
-            Err(failure) => return Err(failure),
+    let events = context.client.open_events(routes::Events::at(), None).await.ok();
+    let interval = if events.is_some() { SILENCE_MAX } else { POLL_INTERVAL };
+    let is_own = |name: &String| name == job || plan.slots.iter().any(|slot| slot.runs.contains(name));
+    let pace = Pace { interval, events, concerns: &|event| event.job.as_ref().is_some_and(is_own), is_eager: true };
+    poll_with_events(screen, pace, async |_| {
+        let repair = context.client.read(routes::ShowJob::at(job)).await?.job.repair;
+        let Some(repair) = repair.filter(|repair| (&repair.job, repair.started_at) == (job, started.started_at)) else {
+            let failure = Failure::new(Exit::Failed, "the repair has finished, and another one has taken its place");
+            return Err(failure.remedy(format!("drover jobs history {job}")));
         };
-        if line != printed {
-            screen.notice(&line);
-            printed = line;
+        if repair.state != RepairState::Running {
+            return Ok(Some(repair));
         }
-        let is_own = |name: &String| name == job || plan.slots.iter().any(|slot| slot.runs.contains(name));
-        let changed = async {
-            while let Some(event) = wait::next_event(&mut events).await {
-                if event.job.as_ref().is_some_and(is_own) {
-                    return;
-                }
-            }
-            events = None;
-            tokio::time::sleep(POLL_INTERVAL).await;
-        };
-        _ = tokio::time::timeout(SILENCE_MAX, changed).await;
-    }
+        if !repair.active.is_empty() && repair.summary != printed {
+            screen.notice(&format!("{} {}", screen.err.dot(StatusDot::Busy), repair.summary));
+            printed = repair.summary;
+        }
+        Ok(None)
+    })
+    .await
 }
 
 /// Prints the last lines of the run at which a repair has stopped. Without a response, the summary has to do.

@@ -4,7 +4,7 @@ use super::progress::Progress;
 use super::view;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
-use crate::follow::detachable;
+use crate::follow::{detachable, poll};
 use drover_api::drover::{MoveRequest, Volume};
 use drover_api::routes;
 use futures_util::future::join_all;
@@ -76,18 +76,16 @@ pub(crate) async fn wait(context: &CommandContext, volumes: &[Volume]) -> Result
 
 async fn wait_for_one(context: &CommandContext, before: &Volume) -> Result<Volume, Failure> {
     let mut progress = Progress::new(&context.screen, &before.reference);
-    loop {
-        match context.client.read(routes::ShowVolume::at(&before.id)).await.map(|detail| detail.volume) {
-            Ok(volume) if volume.node_id != before.node_id => return Ok(volume),
-            Ok(Volume { transfer: Some(transfer), .. }) => progress.report(&transfer.step, || view::step(&transfer)),
-            Ok(Volume { reference, node, last_error, .. }) => {
+    poll(&context.screen, POLL_INTERVAL, async || {
+        match context.client.read(routes::ShowVolume::at(&before.id)).await?.volume {
+            volume if volume.node_id != before.node_id => return Ok(Some(volume)),
+            Volume { transfer: Some(transfer), .. } => progress.report(&transfer.step, || view::step(&transfer)),
+            Volume { reference, node, last_error, .. } => {
                 let failure = Failure::new(Exit::Failed, format!("{reference} was not moved, and is still on {node}"));
                 return Err(last_error.into_iter().fold(failure, Failure::because));
             }
-            // Another master will lead soon, and continues the move.
-            Err(failure) if failure.is_transient() => progress.report("no leader", || "waiting for a leader".to_owned()),
-            Err(failure) => return Err(failure),
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+        Ok(None)
+    })
+    .await
 }
