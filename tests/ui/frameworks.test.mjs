@@ -91,8 +91,7 @@ test("a framework with tasks is removed after the user types its id", async (tes
 });
 
 test("the page recognizes in the responses of all APIs that there is no leader", () => {
-  for (const message of ["Could not determine the current leader", "no master leads at the moment: a majority of the masters must be up"]) {
-    assert.ok(new Problem(503, { message }).isNoLeader, message);
-  }
+  assert.ok(new Problem(503, { error: "no master leads", code: "D1001" }).isNoLeader);
+  assert.ok(new Problem(503, { message: "Could not determine the current leader" }, "D1001").isNoLeader);
   assert.ok(!new Problem(503, { message: "this master is stopping" }).isNoLeader);
 });

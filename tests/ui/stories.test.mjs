@@ -25,10 +25,10 @@ test("the story of a deployment contains the change, the instances and the resul
 });
 
 test("two apps of one change are one story, even if its first events are missing", () => {
-  const both = { deployment: "d", message: "/a, /b" };
+  const both = { deployment: "d", apps: ["/a", "/b"] };
   assert.deepEqual(summaries([[1, "app-changed", { app: "/a" }], [1, "app-changed", { app: "/b" }], [1, "deployment-started", both], [2, "deployment-succeeded", both]]),
     [["deployment", "/a /b", 4, "over"]]);
-  assert.deepEqual(summaries([[2, "deployment-step-succeeded", { deployment: "d", message: "step 1 of 2: /a, /b" }], [3, "task-changed", { app: "/b", state: "running" }]]),
+  assert.deepEqual(summaries([[2, "deployment-step-succeeded", { deployment: "d", apps: ["/a", "/b"] }], [3, "task-changed", { app: "/b", state: "running" }]]),
     [["deployment", "/a /b", 2, "open"]]);
 });
 

@@ -11,21 +11,20 @@ const NO_LEADER = "D1001";
 
 /** An error response, in the same format for all dialects of the API. */
 export class Problem extends Error {
-  /** @param {number} status @param {any} body */
-  constructor(status, body) {
+  /** @param {number} status @param {any} body @param {string | null} [code]  from the header, in the formats that have no place for it */
+  constructor(status, body, code) {
     super(body?.error ?? body?.message ?? `The master answered ${status}`);
     this.status = status;
     /** @type {string | undefined} */ this.because = body?.because;
     /** @type {string | undefined} */ this.remedy = body?.try;
-    /** @type {string} */ this.code = body?.code ?? "";
+    /** @type {string} */ this.code = body?.code ?? code ?? "";
     /** @type {Fault[]} */
     this.faults = body?.faults ?? (body?.details ?? []).flatMap((/** @type {any} */ detail) =>
       [detail.errors ?? detail.error ?? []].flat().map((message) => ({ path: detail.path ?? "/", message })));
   }
 
   get isNoLeader() {
-    // The responses of Marathon's, Chronos' and Mesos' APIs have no code.
-    return this.code === NO_LEADER || (this.status === 503 && /current leader|no master leads/.test(this.message));
+    return this.code === NO_LEADER;
   }
 
   get isSignedOut() {
@@ -110,7 +109,7 @@ export async function send(method, path, { query, body, signal = method === "GET
   } catch {
     problem = { error: text.slice(0, 300) || undefined };
   }
-  throw new Problem(response.status, problem);
+  throw new Problem(response.status, problem, response.headers.get("drover-code"));
 }
 
 /**

@@ -3,7 +3,7 @@
 
 import { html } from "./html.js";
 import { Icon } from "./parts.js";
-import { clock, millis, shortTask } from "./format.js";
+import { clock, count, millis, shortTask } from "./format.js";
 import { markOf } from "./marks.js";
 import { href } from "./router.js";
 import { send } from "./api.js";
@@ -90,7 +90,7 @@ const VOLUME_TEXTS = {
 const EXEC_TEXTS = { shell: "had a shell opened", command: "had a command run", "copy-from": "had files copied out", "copy-to": "had files copied in", forward: "had a port forwarded" };
 
 /** The text of an event, without the name of its subject. @param {Api["Event"]} event */
-export function describe({ type, state = "", message, node, by, app, command, oneOff }) {
+export function describe({ type, state = "", message, node, by, app, command, oneOff, instances, ending }) {
   if (type === "exec-opened" && state === "run") return `got a one-off task${by ? ` from ${by}` : ""}${command ? `: ${command}` : ""}`;
   if (type === "exec-opened") return `${EXEC_TEXTS[state] ?? `was accessed (${state})`} on ${node}${by ? ` by ${by}` : ""}${command || message ? `: ${command || message}` : ""}`;
   if (isFailedDeployment({ type, state })) return `deployment failed: ${message}`;
@@ -98,7 +98,7 @@ export function describe({ type, state = "", message, node, by, app, command, on
   const what = isExit({ type, state, app, oneOff }) ? "exited" : type === "secret-changed" || type === "notifier-changed" ? `was ${state}` : type === "volume-changed" ? VOLUME_TEXTS[state] ?? `volume is ${state}` : EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[state] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);
   const where = node && !["node-changed", "cordon-changed", "network-changed", "master-removed"].includes(type) ? ` on ${node}` : "";
   // Some messages repeat the event, or only contain a version.
-  const more = message && state !== "finished" && type !== "cordon-changed" && message !== app && message.replace(/^(told to end: |version \S+, )/, "");
+  const more = message && state !== "finished" && type !== "cordon-changed" && message !== app && (instances === undefined ? ending ?? message : `${count(instances, "instance")} wanted`);
   return `${what}${where}${more ? `${what || where ? ": " : ""}${more}` : ""}${by ? `${more ? "," : ""} by ${by}` : ""}`;
 }
 

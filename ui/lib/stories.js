@@ -56,7 +56,7 @@ export function stories(events) {
   const ofDeployment = (/** @type {KeyedEvent} */ event) => {
     const known = present.get(`deployment ${event.deployment}`);
     if (known) return known;
-    const apps = event.app ? [event.app] : (event.message ?? "").replace(/^step \d+ of \d+: /, "").split(", ").filter(Boolean);
+    const apps = event.app ? [event.app] : event.apps ?? [];
     const story = change && change.index === event.index ? change.story : begin("deployment", event, apps);
     for (const place of [`deployment ${event.deployment}`, ...apps.map((/** @type {string} */ app) => `app ${app}`)]) present.set(place, story);
     story.isOpen = true;

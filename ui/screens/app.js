@@ -95,7 +95,7 @@ function Headline({ data: { app, rollout } }) {
     : state === "waiting" ? some(cells.waiting, "is waiting for a node", "are waiting for a node")
     : state === "unreachable" ? some(cells.unreachable, "is on an unreachable node", "are on unreachable nodes")
     : state === "finished" ? "It has finished"
-    : state === "suspended" ? (app.everyNode ? "No node fits its constraints" : "It is stopped") : `${number(up)} of ${count(instances, "instance")} are up`;
+    : state === "suspended" ? (app.everyNode ? "No node fits its constraints" : "It is suspended") : `${number(up)} of ${count(instances, "instance")} are up`;
   const rest = state === "suspended" ? "It has no instances." : state === "finished" ? "A restart or a new version runs it again." : isStuck || state === "healthy" || state === "deploying" ? "" : `${number(up)} of ${count(instances, "instance")} ${up === 1 || instances === 1 ? "is" : "are"} up.`;
   return html`<${Head} mark=${isStuck ? "bad" : markOf("app", state)} title=${`${id}: ${title[0].toLowerCase()}${title.slice(1)}`} crumbs=${crumbsOf(id)} command=${`drover status ${id}`}>
     ${rest} Version of ${versionText(version)}; ${memBytes === undefined ? "no memory limit" : `memory limit per instance: ${bytes(memBytes)}`}.
@@ -221,7 +221,7 @@ function About({ app: { id, version, owner } }) {
 function Versions({ id, data: { app, tasks, rollout }, versions, changes, chosen, isAll, open }) {
   const at = Math.max(0, versions.indexOf(chosen ?? ""));
   const version = useVersion(id, versions[at]), before = useVersion(id, versions[at + 1]);
-  const authorOf = (/** @type {string} */ of) => changes.find(({ message }) => message?.startsWith(`version ${of},`))?.by;
+  const authorOf = (/** @type {string} */ of) => changes.find(({ type, appVersion }) => type === "app-changed" && appVersion === of)?.by;
   const shown = isAll ? versions : versions.slice(0, Math.max(VERSIONS_MAX, at + 1));
   const label = (/** @type {string} */ of) => labelOf(of, versions);
   const capital = (/** @type {string} */ text) => text[0].toUpperCase() + text.slice(1);

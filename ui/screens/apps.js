@@ -69,7 +69,7 @@ const STATE_TEXTS = [
   ["unreachable", "has an instance on an unreachable node", "have instances on unreachable nodes"],
   ["waiting", "is waiting for a node", "are waiting for a node"],
   ["deploying", "is being deployed", "are being deployed"],
-  ["suspended", "is stopped", "are stopped"],
+  ["suspended", "is suspended", "are suspended"],
   ["finished", "has finished", "have finished"],
 ];
 

@@ -215,7 +215,7 @@ function Plan({ answer, isNew }) {
   const [change] = answer?.changes ?? [];
   if (!change) return html`<h2 id="plan">${isNew ? "Effects of the deployment" : "Effects of your changes"}</h2><p class="dim">They are shown here while you type. Nothing is saved yet.</p>`;
   // If a deployment is cancelled, that effect comes first, but it is not the heading.
-  const first = change.effect.find((/** @type {string} */ text) => !text.endsWith(" is cancelled"));
+  const first = change.effect.at(change.cancels?.length ?? 0);
   const then = [...change.effect.filter((/** @type {string} */ text) => text !== first), ...(answer.warnings ?? [])];
   const fields = isNew ? [] : change.fields;
   return html`<h2 id="plan">${first ? first[0].toUpperCase() + first.slice(1) : (change.change === "none" ? "This changes nothing" : change.change === "create" ? `This creates ${change.name}` : `This changes ${change.name}`)}</h2>

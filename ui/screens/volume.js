@@ -35,7 +35,7 @@ function reasonsOf(volume) {
     state === "found" && { state: "bad", message: "It may have the newest data", next,
       because: `The masters have no record of what happened to this directory on ${node}. No task starts with this volume until you choose one.` },
     lastError && { state: "warn", message: "Its last move or import has not succeeded", because: lastError, next: "The volume is unchanged." },
-    ...problemsOf(volume.app ? "app" : "job").filter(({ code, message }) => code === "volume_full" && message.includes(` ${reference} `)),
+    ...problemsOf(volume.app ? "app" : "job").filter((problem) => problem.volume === reference),
   ].filter(Boolean));
 }
 
