@@ -1,20 +1,16 @@
 //! Network probes. Each opens a new connection, because a check also tests whether the instance accepts connections.
 //! All share one TLS configuration.
+//!
+//! Responses are read with httparse, and not with hyper's client. That client fails if a server responds before it has read the
+//! request, or sends an invalid `Content-Length`. Small servers do both, and their instances must not be killed for it.
 
-use bytes::Bytes;
 use drover_core::model::tasks::health::{BODY_BYTES_MAX, HttpRequest, ProbeResult, Response};
 use drover_transport::client::error_chain;
-use http_body_util::{BodyExt, Empty};
-use hyper::client::conn::http1;
-use hyper::header::{ACCEPT, CONNECTION, CONTENT_TYPE, HOST, USER_AGENT};
-use hyper::{Request, Uri};
-use hyper_util::rt::TokioIo;
+use hyper::Uri;
 use nix::errno::Errno;
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
@@ -48,7 +44,9 @@ const USER_AGENT_VALUE: &str = concat!("drover/", env!("CARGO_PKG_VERSION"));
 /// handshake.
 const SESSIONS_MAX: usize = 2048;
 
-/// One type for both, so that hyper's client is compiled once.
+/// Most bytes that are read after the head. The body in them is shorter if it is in chunks.
+const RECEIVED_BYTES_MAX: usize = 8 * BODY_BYTES_MAX;
+
 type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
 /// HTTP client for probes.
@@ -59,10 +57,23 @@ pub(super) struct HttpClient {
 /// The part of a response that has been received.
 #[derive(Default)]
 struct PartialResponse {
-    /// 0 until the head has been received.
+    /// 0 until a head has been received. An informational status (100 to 199) is the result if no response follows.
     status: u16,
     content_type: Option<String>,
-    body: Vec<u8>,
+    framing: Framing,
+    /// How much of the body is wanted.
+    body_bytes: usize,
+    /// What has followed the last head.
+    received: Vec<u8>,
+}
+
+/// Where a body ends.
+#[derive(Default)]
+enum Framing {
+    Length(usize),
+    Chunked,
+    #[default]
+    AtClose,
 }
 
 impl HttpClient {
@@ -72,7 +83,7 @@ impl HttpClient {
         let verifier = Unverified(provider.signature_verification_algorithms.supported_schemes());
         let builder = ClientConfig::builder().dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         let mut config = builder.with_no_client_auth();
-        // Sessions are cached under invented names: see `ask`.
+        // Sessions are cached under invented names: see `request`.
         config.enable_sni = false;
         config.resumption = Resumption::in_memory_sessions(SESSIONS_MAX);
         Self { tls: TlsConnector::from(Arc::new(config)) }
@@ -88,12 +99,7 @@ impl HttpClient {
         deadline: Instant,
     ) -> ProbeResult {
         let mut partial = PartialResponse::default();
-        // An informational status (100 to 199) precedes the response. It is the result if no response follows.
-        let interim = Arc::new(AtomicU16::new(0));
-        let outcome = timeout_at(deadline, self.request(request, address, body_bytes, &interim, &mut partial)).await;
-        if partial.status == 0 {
-            partial.status = interim.load(Ordering::Relaxed);
-        }
+        let outcome = timeout_at(deadline, self.request(request, address, body_bytes, &mut partial)).await;
         match outcome {
             _ if partial.status != 0 => ProbeResult::Response(partial.into()),
             Ok(Err(result)) => result,
@@ -106,7 +112,6 @@ impl HttpClient {
         request: &HttpRequest,
         address: SocketAddr,
         body_bytes: usize,
-        interim: &Arc<AtomicU16>,
         partial: &mut PartialResponse,
     ) -> Result<(), ProbeResult> {
         let target = Uri::try_from(request.target()).map_err(|error| failed(&error))?;
@@ -119,137 +124,112 @@ impl HttpClient {
         } else {
             Either::Left(stream)
         };
-        exchange(stream, target, address, body_bytes, interim, partial).await
+        exchange(stream, &target, address, body_bytes, partial).await
     }
 }
 
+/// Sends a request, and reads the head of the response and up to `body_bytes` of its body. The start of an error's body is read in
+/// any case, because it says why a check has failed.
 async fn exchange(
-    stream: Stream,
-    target: Uri,
-    address: SocketAddr,
-    body_bytes: usize,
-    interim: &Arc<AtomicU16>,
-    partial: &mut PartialResponse,
-) -> Result<(), ProbeResult> {
-    if body_bytes == 0 {
-        return fetch_status(stream, &target, address, interim, partial).await;
-    }
-    let message = Request::get(target)
-        .header(HOST, address.to_string())
-        .header(USER_AGENT, USER_AGENT_VALUE)
-        .header(ACCEPT, "*/*")
-        .header(CONNECTION, "close")
-        .body(Empty::new());
-    let mut message = message.map_err(|error| failed(&error))?;
-    let interim = interim.clone();
-    hyper::ext::on_informational(&mut message, move |response| {
-        interim.store(response.status().as_u16(), Ordering::Relaxed);
-    });
-    fetch_body(stream, message, body_bytes, partial).await.map_err(|error| failed(&error))
-}
-
-/// Sends a request and reads the status code, which is all that most checks need, and the body of an error. Does not use hyper, whose
-/// connection costs as much CPU time as the kernel's, because a node may run thousands of checks a second.
-async fn fetch_status(
     mut stream: Stream,
     target: &Uri,
     address: SocketAddr,
-    interim: &AtomicU16,
+    body_bytes: usize,
     partial: &mut PartialResponse,
 ) -> Result<(), ProbeResult> {
     let message = format!(
         "GET {target} HTTP/1.1\r\nhost: {address}\r\nuser-agent: {USER_AGENT_VALUE}\r\naccept: */*\r\nconnection: close\r\n\r\n"
     );
-    let broken = |error: io::Error| ProbeResult::Failed(format!("the connection broke: {error}"));
     stream.write_all(message.as_bytes()).await.map_err(broken)?;
     // The TLS stream may still have the request in its buffer.
     stream.flush().await.map_err(broken)?;
-    let mut head = Vec::with_capacity(FIRST_READ_BYTES);
-    loop {
-        while let Some((status, bytes)) = read_head(&head).map_err(|error| failed(&error))? {
-            if status >= 200 || status == 101 {
-                partial.status = status;
-                if status >= 400 {
-                    let body = head.split_off(bytes);
-                    partial.body = read_error_body(stream, &head, body).await;
+    partial.read_head(&mut stream).await?;
+    if body_bytes > 0 {
+        partial.read_body(&mut stream, body_bytes).await;
+    } else if partial.status >= 400 {
+        // The status is the result, with or without a body.
+        let _ = timeout(ERROR_BODY_TIMEOUT, partial.read_body(&mut stream, BODY_BYTES_MAX)).await;
+    }
+    Ok(())
+}
+
+impl PartialResponse {
+    /// Reads heads until one is not informational.
+    async fn read_head(&mut self, stream: &mut Stream) -> Result<(), ProbeResult> {
+        self.received.reserve(FIRST_READ_BYTES);
+        loop {
+            while self.take_head().map_err(|error| failed(&error))? {
+                if self.status >= 200 || self.status == 101 {
+                    return Ok(());
                 }
-                return Ok(());
             }
-            interim.store(status, Ordering::Relaxed);
-            head.drain(..bytes);
-        }
-        if head.len() >= HEAD_BYTES_MAX {
-            return Err(ProbeResult::Failed("the head of its response is too long".to_owned()));
-        }
-        if stream.read_buf(&mut head).await.map_err(broken)? == 0 {
-            return Err(ProbeResult::Failed("the connection was closed before a response had arrived".to_owned()));
+            if self.received.len() >= HEAD_BYTES_MAX {
+                return Err(ProbeResult::Failed("the head of its response is too long".to_owned()));
+            }
+            if stream.read_buf(&mut self.received).await.map_err(broken)? == 0 {
+                return Err(ProbeResult::Failed("the connection was closed before a response had arrived".to_owned()));
+            }
         }
     }
-}
 
-/// Returns the start of a body, as far as it arrives soon. `received` is the part that came with the head.
-async fn read_error_body(mut stream: Stream, head: &[u8], mut received: Vec<u8>) -> Vec<u8> {
-    let read = async {
-        received.reserve(BODY_BYTES_MAX);
-        // The request asks the server to close the connection.
-        while received.len() < BODY_BYTES_MAX && matches!(stream.read_buf(&mut received).await, Ok(1..)) {}
-    };
-    // The status is the result, with or without a body.
-    let _ = timeout(ERROR_BODY_TIMEOUT, read).await;
-    received.truncate(BODY_BYTES_MAX);
-    let head = String::from_utf8_lossy(head).to_ascii_lowercase();
-    if !head.lines().any(|line| line.starts_with("transfer-encoding:") && line.contains("chunked")) {
-        return received;
+    /// Takes a head from the start of the received bytes. Returns whether it was complete.
+    fn take_head(&mut self) -> Result<bool, httparse::Error> {
+        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+        let mut head = httparse::Response::new(&mut headers);
+        let (httparse::Status::Complete(length), Some(status)) = (head.parse(&self.received)?, head.code) else {
+            return Ok(false);
+        };
+        let header = |name: &str| {
+            let found = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+            str::from_utf8(found.value).ok().filter(|text| text.is_ascii())
+        };
+        self.status = status;
+        self.content_type = header("content-type").filter(|text| text.len() <= CONTENT_TYPE_BYTES_MAX).map(str::to_owned);
+        self.framing = if status < 200 || status == 204 || status == 304 {
+            Framing::Length(0)
+        } else if header("transfer-encoding").is_some_and(|codings| codings.to_ascii_lowercase().contains("chunked")) {
+            Framing::Chunked
+        } else {
+            header("content-length").and_then(|length| length.parse().ok()).map_or(Framing::AtClose, Framing::Length)
+        };
+        self.received.drain(..length);
+        Ok(true)
     }
-    let (mut body, mut rest) = (Vec::new(), received.as_slice());
-    while let Ok(httparse::Status::Complete((start, size @ 1..))) = httparse::parse_chunk_size(rest) {
-        let size = usize::try_from(size).unwrap_or(usize::MAX).min(rest.len() - start);
-        body.extend_from_slice(&rest[start..start + size]);
-        rest = rest.get(start + size + "\r\n".len()..).unwrap_or_default();
-    }
-    body
-}
 
-/// Returns the status code and length of the response head at the start of `bytes`, or `None` if it is incomplete.
-fn read_head(bytes: &[u8]) -> Result<Option<(u16, usize)>, httparse::Error> {
-    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-    let mut response = httparse::Response::new(&mut headers);
-    Ok(match response.parse(bytes)? {
-        httparse::Status::Complete(length) => response.code.map(|code| (code, length)),
-        httparse::Status::Partial => None,
-    })
-}
-
-/// Sends a request and reads up to `body_bytes` of the response's body.
-async fn fetch_body(
-    stream: Stream,
-    message: Request<Empty<Bytes>>,
-    body_bytes: usize,
-    partial: &mut PartialResponse,
-) -> hyper::Result<()> {
-    let (mut sender, connection) = http1::Builder::new().max_buf_size(HEAD_BYTES_MAX).handshake(TokioIo::new(stream)).await?;
-    let response = async {
-        let mut response = sender.send_request(message).await?;
-        partial.status = response.status().as_u16();
-        let content_type = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        partial.content_type = content_type.filter(|text| text.len() <= CONTENT_TYPE_BYTES_MAX).map(str::to_owned);
-        while partial.body.len() < body_bytes
-            && let Some(frame) = response.frame().await.transpose()?
-        {
-            let data = frame.into_data().unwrap_or_default();
-            partial.body.extend_from_slice(&data[..data.len().min(body_bytes - partial.body.len())]);
+    /// Reads until the body has ended or has `body_bytes`. If the connection breaks, the body is incomplete.
+    async fn read_body(&mut self, stream: &mut Stream, body_bytes: usize) {
+        self.body_bytes = body_bytes;
+        loop {
+            let (body, has_ended) = self.body();
+            let is_done = has_ended || body.len() >= body_bytes || self.received.len() >= RECEIVED_BYTES_MAX;
+            if is_done || !matches!(stream.read_buf(&mut self.received).await, Ok(1..)) {
+                return;
+            }
         }
-        Ok::<_, hyper::Error>(())
-    };
-    // The connection makes progress only while it is polled. The request reports its errors too.
-    let connection = async {
-        let _ = connection.await;
-        std::future::pending::<Infallible>().await
-    };
-    tokio::select! {
-        biased;
-        outcome = response => outcome,
-        never = connection => match never {},
+    }
+
+    /// The received part of the body, and whether that is all of it.
+    fn body(&self) -> (Vec<u8>, bool) {
+        let mut rest = self.received.as_slice();
+        match self.framing {
+            Framing::Length(length) => (rest[..length.min(rest.len())].to_vec(), rest.len() >= length),
+            Framing::AtClose => (rest.to_vec(), false),
+            Framing::Chunked => {
+                let mut body = Vec::new();
+                loop {
+                    match httparse::parse_chunk_size(rest) {
+                        Ok(httparse::Status::Complete((start, size @ 1..))) => {
+                            let size = usize::try_from(size).unwrap_or(usize::MAX).min(rest.len() - start);
+                            body.extend_from_slice(&rest[start..start + size]);
+                            rest = rest.get(start + size + "\r\n".len()..).unwrap_or_default();
+                        }
+                        Ok(httparse::Status::Partial) => return (body, false),
+                        // The last chunk, or an invalid one.
+                        Ok(httparse::Status::Complete(_)) | Err(_) => return (body, true),
+                    }
+                }
+            }
+        }
     }
 }
 
@@ -285,13 +265,19 @@ fn is_own(error: &io::Error, address: SocketAddr) -> bool {
     }
 }
 
+fn broken(error: io::Error) -> ProbeResult {
+    ProbeResult::Failed(format!("the connection broke: {error}"))
+}
+
 fn failed(error: &dyn std::error::Error) -> ProbeResult {
     ProbeResult::Failed(error_chain(error))
 }
 
 impl From<PartialResponse> for Response {
-    fn from(PartialResponse { status, content_type, body }: PartialResponse) -> Self {
-        Self { status, content_type, body: String::from_utf8_lossy(&body).into_owned() }
+    fn from(partial: PartialResponse) -> Self {
+        let (mut body, _) = partial.body();
+        body.truncate(partial.body_bytes);
+        Self { status: partial.status, content_type: partial.content_type, body: String::from_utf8_lossy(&body).into_owned() }
     }
 }
 

@@ -77,6 +77,28 @@ async fn a_response_is_only_read_as_far_as_needed() {
 }
 
 #[tokio::test]
+async fn a_body_ends_where_its_head_says_although_the_connection_stays_open() {
+    for (rest, status, body) in [
+        ("200 OK\r\nContent-Length: 2\r\n\r\nhello", 200, "he"),
+        ("200 OK\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n3;x\r\nllo\r\n0\r\n\r\n", 200, "hello"),
+        ("204 No Content\r\n\r\n", 204, ""),
+        ("103 Early Hints\r\nContent-Type: a/b\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhe", 200, "he"),
+    ] {
+        let (address, _) = serve(format!("HTTP/1.1 {rest}")).await;
+        let result = tokio::time::timeout(Duration::from_secs(10), get(address, 9, 60_000)).await;
+        assert_eq!(result, Ok(response(status, None, body)), "{rest}");
+    }
+}
+
+#[tokio::test]
+async fn an_invalid_content_length_does_not_fail_a_check() {
+    for (body_bytes, body) in [(0, ""), (2, "ok")] {
+        let (address, _) = serve("HTTP/1.1 200 OK\r\nContent-Length: \r\n\r\nok").await;
+        assert_eq!(get(address, body_bytes, 5000).await, response(200, None, body));
+    }
+}
+
+#[tokio::test]
 async fn a_failed_check_names_its_address_and_the_response() {
     for rest in [
         "Content-Length: 7\r\n\r\nno disk",
