@@ -45,8 +45,6 @@ pub(crate) struct Asked(RefCell<BTreeMap<usize, Names>>);
 
 #[derive(Debug, Default)]
 struct Names {
-    /// The [`bit`] of each member that the object has. Most members that are asked for are missing, and this saves their search.
-    present: u64,
     read: Vec<&'static str>,
     /// Accepted without effect, and never suggested.
     ignored: &'static [&'static str],
@@ -57,9 +55,8 @@ impl Asked {
     /// A member of `object`; `None` if it is missing or `null`, or if `object` is of another type.
     pub(crate) fn get<'a>(&self, object: &'a Value, name: &'static str) -> Option<&'a Value> {
         let members = object.as_object()?;
-        let mut names = self.of(members);
-        names.read.push(name);
-        if names.present & bit(name) == 0 { None } else { members.get(name).filter(|value| !value.is_null()) }
+        self.of(members).read.push(name);
+        members.get(name).filter(|value| !value.is_null())
     }
 
     /// Accepts these members of `object` without reading them.
@@ -112,24 +109,8 @@ impl Asked {
     }
 
     fn of(&self, object: &Map<String, Value>) -> RefMut<'_, Names> {
-        RefMut::map(self.0.borrow_mut(), |all| {
-            // The first object is the definition itself.
-            let expected = if all.is_empty() { DEFINITION_MEMBERS } else { 0 };
-            all.entry(address(object)).or_insert_with(|| Names {
-                present: object.keys().fold(0, |bits, name| bits | bit(name)),
-                read: Vec::with_capacity(expected),
-                ..Names::default()
-            })
-        })
+        RefMut::map(self.0.borrow_mut(), |all| all.entry(address(object)).or_default())
     }
-}
-
-/// About how many members are asked for in an app or a job.
-const DEFINITION_MEMBERS: usize = 64;
-
-/// A hash of a name, as one bit.
-fn bit(name: &str) -> u64 {
-    1 << ((name.len() * 5 + usize::from(name.bytes().next().unwrap_or(0))) % 64)
 }
 
 fn address(object: &Map<String, Value>) -> usize {
