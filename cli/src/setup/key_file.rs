@@ -3,25 +3,19 @@
 use crate::client::own_code;
 use crate::exit::{Exit, Failure};
 use drover_pki::recovery::RecoveryKey;
-use std::fs::File;
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::{self, ErrorKind};
 use std::path::Path;
+
+const MODE: u32 = 0o600;
 
 /// Fails unless the file can be created. To be called before anything changes.
 pub(crate) fn check_new(file: &Path) -> Result<(), Failure> {
-    create(file).and_then(|_| std::fs::remove_file(file)).map_err(|error| failure(file, &error))
+    drover_files::write_new(file, MODE, b"").and_then(|()| std::fs::remove_file(file)).map_err(|error| failure(file, &error))
 }
 
 /// Creates the file, for its owner only, and persists it.
 pub(crate) fn save(file: &Path, key: &str) -> Result<(), Failure> {
-    let mut created = create(file).map_err(|error| failure(file, &error))?;
-    let written = writeln!(created, "{key}").and_then(|()| created.sync_all()).and_then(|()| drover_files::sync_parent(file));
-    written.map_err(|error| {
-        // It is not whole.
-        std::fs::remove_file(file).ok();
-        failure(file, &error)
-    })
+    drover_files::write_new(file, MODE, format!("{key}\n").as_bytes()).map_err(|error| failure(file, &error))
 }
 
 /// Whether a file has a recovery key.
@@ -34,10 +28,6 @@ pub(crate) fn has_key(file: &Path) -> bool {
 /// Tells the user what to do with the file.
 pub(crate) fn advice(file: &Path) -> String {
     format!("the recovery key is in {}. It is never shown again: keep a copy outside the cluster", file.display())
-}
-
-fn create(file: &Path) -> io::Result<File> {
-    File::options().write(true).create_new(true).mode(0o600).open(file)
 }
 
 fn failure(file: &Path, error: &io::Error) -> Failure {

@@ -57,6 +57,18 @@ pub fn replace_with(
     Ok(file)
 }
 
+/// Creates a file with `mode`, less the umask, and persists it. Never replaces a file, and follows no link.
+///
+/// # Errors
+/// The file exists, or a system call has failed. Then no new file remains.
+pub fn write_new(path: &Path, mode: u32, content: &[u8]) -> io::Result<()> {
+    let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+    file.write_all(content)
+        .and_then(|()| file.sync_all())
+        .and_then(|()| sync_parent(path))
+        .inspect_err(|_| _ = fs::remove_file(path))
+}
+
 /// Syncs the directory that contains `path`.
 ///
 /// # Errors

@@ -1,9 +1,9 @@
 //! Writes files atomically, so that they are also complete after a power failure, and with access only for their owner.
 
-use drover_files::{Durability, parent_of, sync_parent};
-use std::fs::{DirBuilder, File, OpenOptions};
+use drover_files::{Durability, parent_of};
+use std::fs::{DirBuilder, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, fchown};
 use std::path::Path;
 
 /// Creates a directory that only its owner can enter. Missing parents can be entered by all users, because they contain the
@@ -31,16 +31,6 @@ pub(crate) fn write_atomically(path: &Path, content: &[u8]) -> io::Result<()> {
 /// As [`write_atomically`], but the file always belongs to this user, whoever owns the directory.
 pub(crate) fn write_own(path: &Path, content: &[u8]) -> io::Result<()> {
     replace(path, content, |_| Ok(()))
-}
-
-/// Creates a file with mode 0600. Fails if it exists.
-pub(crate) fn write_new(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    if let Err(error) = file.write_all(content).and_then(|()| file.sync_all()) {
-        std::fs::remove_file(path)?;
-        return Err(error);
-    }
-    sync_parent(path)
 }
 
 fn replace(path: &Path, content: &[u8], set_owner: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {

@@ -77,7 +77,7 @@ impl AuthorityKey {
         files::create_dir(dir).map_err(|error| WriteError::Io(dir.to_owned(), error))?;
         let lines = [self.to_text(), self.token(Role::Master).to_string(), self.token(Role::Agent).to_string()];
         for (written, (path, line)) in paths.iter().zip(lines).enumerate() {
-            if let Err(error) = files::write_new(path, format!("{line}\n").as_bytes()) {
+            if let Err(error) = drover_files::write_new(path, 0o600, format!("{line}\n").as_bytes()) {
                 for incomplete in &paths[..written] {
                     // If it remains, the next attempt names it.
                     std::fs::remove_file(incomplete).ok();
