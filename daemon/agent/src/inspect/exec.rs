@@ -158,8 +158,8 @@ impl Execs {
     fn plan(&mut self, name: &str, order: &NodeExec, state: &AgentState, address: IpAddr) -> Result<Unit, String> {
         let node = self.facts.name.as_deref().unwrap_or_default();
         let systemd = self.systemd.clone().ok_or_else(|| format!("the systemd of the node {node} does not respond"))?;
-        let found = (state.ledger().tasks.get(&order.task), state.units().get(&unit_name(&order.task)));
-        let plan = plan::plan(order, found, (&self.droverd, address), &self.facts)?;
+        let (task, unit) = (state.ledger().tasks.get(&order.task), state.units().get(&unit_name(&order.task)));
+        let plan = plan::plan(order, task, unit, &self.droverd, address, &self.facts)?;
         let stopped = CancellationToken::new();
         self.open.push((order.task.clone(), stopped.clone()));
         Ok(Unit { name: exec_unit_name(&order.task, name), plan, systemd, stopped })

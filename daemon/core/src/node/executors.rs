@@ -44,6 +44,13 @@ pub(super) struct Decision {
     pub(super) actions: Vec<UnitAction>,
 }
 
+/// The next state of a task, with its cause.
+struct Transition {
+    state: TaskState,
+    reason: Reason,
+    message: String,
+}
+
 /// The connection of an executor to this agent.
 #[derive(Debug)]
 struct Connection {
@@ -175,7 +182,7 @@ impl Executors {
         if let Some((id, task)) = new {
             let is_killed = matches!(state, TaskState::Killing | TaskState::Killed);
             let reason = if is_killed { Reason::KillRequested } else { Reason::Normal };
-            decision.actions.push(report(id, task, (state, reason, message), Some(update), ledger, now));
+            decision.actions.push(report(id, task, Transition { state, reason, message }, Some(update), ledger, now));
             // The ledger was lost since the task was launched.
             decision.started.extend((task.phase == Phase::NotStarted).then(|| id.clone()));
         }
@@ -196,7 +203,7 @@ impl Executors {
         for (id, task) in ledger.tasks.iter().filter(|(id, _)| !decided.contains(id)) {
             let Some((executor, _)) = task.spec.runs_in() else { continue };
             match ledger.tasks.get(executor).filter(|executor| !executor.is_terminal() && !task.is_terminal()) {
-                Some(process) => self.reconcile_task(id, task, (executor, process), ledger, now, &mut decision),
+                Some(_) => self.reconcile_task(id, task, executor, ledger, now, &mut decision),
                 None if !task.is_terminal() && (task.is_assigned || task.phase != Phase::NotStarted) => {
                     decision.actions.push(report(id, task, end_with_executor(task, ledger), None, ledger, now));
                 }
@@ -207,7 +214,7 @@ impl Executors {
             }
         }
         for (id, connection) in &mut self.connections {
-            let effect = reconcile_executor(id, connection, (ledger, units), now, &mut decision);
+            let effect = reconcile_executor(id, connection, ledger, units, now, &mut decision);
             self.effects.extend(effect.map(|effect| (id.clone(), effect)));
         }
         decision
@@ -281,18 +288,18 @@ impl Executors {
         decided
     }
 
-    /// Decides about a task whose executor has not terminated. `process`: the executor.
+    /// Decides about a task whose executor has not terminated.
     fn reconcile_task(
         &mut self,
         id: &TaskId,
         task: &LedgerTask,
-        (executor, process): (&TaskId, &LedgerTask),
+        executor: &TaskId,
         ledger: &Ledger,
         now: Now,
         decision: &mut Decision,
     ) {
         // A leader may send anything, also a task that is no executor.
-        let Some(connection) = self.connections.get_mut(executor) else { return };
+        let Some((connection, process)) = self.connections.get_mut(executor).zip(ledger.tasks.get(executor)) else { return };
         let is_new = task.phase == Phase::NotStarted;
         connection.was_used |= !is_new || task.kill_reason().is_none();
         // The masters have a status of it, so the ledger was lost since the executor has received the task.
@@ -326,7 +333,7 @@ fn kill_undelivered(id: &TaskId, task: &LedgerTask, why: &str, ledger: &Ledger, 
         return UnitAction::RemoveTask { task: id.clone() };
     }
     let message = format!("{why}; its executor had not received it");
-    report(id, task, (TaskState::Killed, Reason::KillRequested, message), None, ledger, now)
+    report(id, task, Transition { state: TaskState::Killed, reason: Reason::KillRequested, message }, None, ledger, now)
 }
 
 /// An executor that runs, and its unit.
@@ -340,7 +347,8 @@ fn running<'a>(id: &TaskId, ledger: &'a Ledger, units: &'a Units) -> Option<(&'a
 fn reconcile_executor(
     id: &TaskId,
     connection: &mut Connection,
-    (ledger, units): (&Ledger, &Units),
+    ledger: &Ledger,
+    units: &Units,
     now: Now,
     decision: &mut Decision,
 ) -> Option<ExecutorEffect> {
@@ -356,7 +364,7 @@ fn reconcile_executor(
         }
     } else if let Some(why) = connection.idle_reason(now.monotonic) {
         // After this status, the task counts as killed by its node.
-        let killing = (TaskState::Killing, Reason::AgentUnreachable, why.to_owned());
+        let killing = Transition { state: TaskState::Killing, reason: Reason::AgentUnreachable, message: why.to_owned() };
         decision.actions.push(report(id, task, killing, None, ledger, now));
     }
     None
@@ -368,12 +376,12 @@ fn runs_in(task: &LedgerTask, executor: &TaskId) -> bool {
 }
 
 /// The final state of a task whose executor has terminated.
-fn end_with_executor(task: &LedgerTask, ledger: &Ledger) -> (TaskState, Reason, String) {
+fn end_with_executor(task: &LedgerTask, ledger: &Ledger) -> Transition {
     if let Some(why) = task.kill_reason() {
-        return (TaskState::Killed, Reason::KillRequested, why.to_owned());
+        return Transition { state: TaskState::Killed, reason: Reason::KillRequested, message: why.to_owned() };
     }
     let executor = task.spec.runs_in().and_then(|(executor, _)| ledger.tasks.get(executor));
-    match executor.and_then(|executor| executor.status.as_ref()) {
+    let (state, reason, message) = match executor.and_then(|executor| executor.status.as_ref()) {
         Some(end) if end.reason == Reason::Reboot => (TaskState::Gone, Reason::Reboot, end.message.clone()),
         Some(end) => {
             let reason = match end.reason {
@@ -383,14 +391,15 @@ fn end_with_executor(task: &LedgerTask, ledger: &Ledger) -> (TaskState, Reason, 
             (TaskState::Failed, reason, format!("its executor has terminated: {}", end.message))
         }
         None => (TaskState::Failed, Reason::UnitMissing, "its executor has terminated".to_owned()),
-    }
+    };
+    Transition { state, reason, message }
 }
 
 /// Reports the next status of a task. `update`: what its executor has sent.
 fn report(
     id: &TaskId,
     task: &LedgerTask,
-    (state, reason, message): (TaskState, Reason, String),
+    Transition { state, reason, message }: Transition,
     update: Option<ExecutorUpdate>,
     ledger: &Ledger,
     now: Now,

@@ -180,9 +180,9 @@ impl Cache {
         }
         let named = named();
         self.with(|index| {
-            let (kept, bytes) = in_use(index, &named);
-            self.check_space(index.bytes, bytes, needed)?;
-            self.evict(index, &named, (kept, bytes), |held, kept| self.check_space(held, kept, needed).is_ok());
+            let in_use = in_use(index, &named);
+            self.check_space(index.bytes, in_use.bytes, needed)?;
+            self.evict(index, &named, in_use, |held, kept| self.check_space(held, kept, needed).is_ok());
             Ok(())
         })?
     }
@@ -198,8 +198,8 @@ impl Cache {
     }
 
     /// Deletes all but the paths in use, and those of the newest versions for which `fits` holds. That gets the bytes before and after.
-    fn evict(&self, index: &mut Index, named: &Named, in_use: (HashSet<String>, u64), fits: impl Fn(u64, u64) -> bool) {
-        let (mut kept, mut bytes) = in_use;
+    fn evict(&self, index: &mut Index, named: &Named, in_use: InUse, fits: impl Fn(u64, u64) -> bool) {
+        let InUse { paths: mut kept, mut bytes } = in_use;
         for version in &named.versions {
             let mut more = kept.clone();
             bytes += index.reach(version, &mut more);
@@ -439,11 +439,16 @@ fn remove(file: &Path) {
 }
 
 /// The paths that current definitions name or that are being pushed, and their bytes.
-fn in_use(index: &Index, named: &Named) -> (HashSet<String>, u64) {
+struct InUse {
+    paths: HashSet<String>,
+    bytes: u64,
+}
+
+fn in_use(index: &Index, named: &Named) -> InUse {
     let offered = index.paths(|entry| entry.offered_at.is_some_and(|at| at.elapsed() < OFFER_PROTECTION));
     let mut paths = HashSet::new();
     let bytes = index.reach(&named.current, &mut paths) + index.reach(&offered, &mut paths);
-    (paths, bytes)
+    InUse { paths, bytes }
 }
 
 #[cfg(test)]

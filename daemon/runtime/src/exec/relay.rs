@@ -89,7 +89,7 @@ pub(super) fn run(socket: BlockingStream, ends: Ends, hang_up: &dyn Fn(Pid, bool
     // Keeps a terminal open, which would otherwise send a signal of its own.
     let output = watch(ends.output)?;
     let (input, errors) = (watch(ends.input)?, ends.errors.map(watch).transpose()?);
-    let result = runtime.block_on(relay.run(from_agent, input, (&output, errors.as_ref()), ends.work));
+    let result = runtime.block_on(relay.run(from_agent, input, &output, errors.as_ref(), ends.work));
     let (deadline, mut is_first) = (Instant::now() + HANG_UP_TIMEOUT, true);
     while let Some(command) = relay.command.get().filter(|_| Instant::now() < deadline) {
         hang_up(command, std::mem::take(&mut is_first));
@@ -108,7 +108,8 @@ impl Relay {
         &self,
         from_agent: OwnedReadHalf,
         input: AsyncFd<OwnedFd>,
-        (output, errors): (&AsyncFd<OwnedFd>, Option<&AsyncFd<OwnedFd>>),
+        output: &AsyncFd<OwnedFd>,
+        errors: Option<&AsyncFd<OwnedFd>>,
         work: Work,
     ) -> anyhow::Result<()> {
         let mut stop = signal(SignalKind::terminate())?;

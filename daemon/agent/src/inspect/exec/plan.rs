@@ -28,8 +28,10 @@ const STOP_TIMEOUT_US: u64 = 2_000_000;
 /// A sentence for the client.
 pub(super) fn plan(
     order: &NodeExec,
-    (task, unit): (Option<&LedgerTask>, Option<&ObservedUnit>),
-    (droverd, node): (&str, IpAddr),
+    task: Option<&LedgerTask>,
+    unit: Option<&ObservedUnit>,
+    droverd: &str,
+    node: IpAddr,
     facts: &NodeFacts,
 ) -> Result<Companion, String> {
     use PropertyValue as V;
@@ -107,7 +109,7 @@ mod tests {
             ObservedUnit { is_loaded: true, active: ActiveState::Active, slice: "a.slice".into(), ..ObservedUnit::default() };
         change(&mut task, &mut unit);
         let order = NodeExec { task: id, open, by: "ada".into() };
-        plan(&order, (Some(&task), Some(&unit)), ("/bin/droverd", [10, 0, 0, 1].into()), &prober::facts())
+        plan(&order, Some(&task), Some(&unit), "/bin/droverd", [10, 0, 0, 1].into(), &prober::facts())
     }
 
     fn command() -> Open {

@@ -41,11 +41,11 @@ pub(super) fn link_to_node(tree: &Path, covers: &BTreeSet<String>) -> io::Result
         if Path::new(FILES_VIEW).starts_with(cover) {
             create_directory(&below(&own, Path::new(FILES_VIEW)))?;
         }
-        link_entries(&own, Path::new(cover), (root, &view), &|path| path == Path::new(FILES_VIEW))?;
+        link_entries(&own, Path::new(cover), root, &view, &|path| path == Path::new(FILES_VIEW))?;
     }
     // A relative link of the node, such as /etc/os-release, may lead out of its directory.
     let is_cover = |path: &Path| covers.iter().any(|cover| path == Path::new(cover));
-    if covers.is_empty() { Ok(()) } else { link_entries(&of_node, root, (&view, root), &is_cover) }
+    if covers.is_empty() { Ok(()) } else { link_entries(&of_node, root, &view, root, &is_cover) }
 }
 
 /// `tree` has some of the node's directories. Gives `directory` in it, and those below that, a link for each entry that it lacks.
@@ -53,7 +53,8 @@ pub(super) fn link_to_node(tree: &Path, covers: &BTreeSet<String>) -> io::Result
 fn link_entries(
     tree: &Path,
     directory: &Path,
-    (seen_at, target): (&Path, &Path),
+    seen_at: &Path,
+    target: &Path,
     is_mount_point: &dyn Fn(&Path) -> bool,
 ) -> io::Result<()> {
     // The agent can read everything. The task must not learn names that its user could not list.
@@ -67,7 +68,7 @@ fn link_entries(
         let own = below(tree, &path);
         match symlink(below(&to_root, &below(target, &path)), &own) {
             Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
-            Err(_) if own.symlink_metadata()?.is_dir() => link_entries(tree, &path, (seen_at, target), is_mount_point)?,
+            Err(_) if own.symlink_metadata()?.is_dir() => link_entries(tree, &path, seen_at, target, is_mount_point)?,
             _ => {}
         }
     }
@@ -97,7 +98,7 @@ mod tests {
             }
         }
         fs::set_permissions(cover.join("keys"), Permissions::from_mode(0o711)).unwrap();
-        link_entries(tree, &cover, (Path::new("/"), Path::new("/view")), &|_| false).unwrap();
+        link_entries(tree, &cover, Path::new("/"), Path::new("/view"), &|_| false).unwrap();
         let links = ["hosts", "app", "app/a", "app/b", "keys/a"].map(|name| own.join(name).is_symlink());
         assert_eq!(links, [true, false, false, true, false]);
         let up = "../".repeat(cover.components().count());

@@ -128,18 +128,16 @@ pub(super) fn check_container(spec: &TaskSpec, image: &TaskImage, facts: &NodeFa
     errors.into_iter().map(|why| PropertyError { property: "container".into(), why }).collect()
 }
 
-/// Changes the properties of a task's unit so that it runs the image. Returns the file that `droverd` reads. `of_node`: variables that
-/// the definition can override.
-pub(super) fn run_image(
-    properties: &mut BTreeMap<&'static str, PropertyValue>,
+/// The file that tells `droverd` how to run the image of a task. `of_node`: variables that the definition can override.
+pub(super) fn container_file(
     task: &TaskId,
     spec: &TaskSpec,
-    (image, images): (&TaskImage, &ImageFacts),
+    image: &TaskImage,
+    images: &ImageFacts,
     facts: &NodeFacts,
     of_node: Vec<(String, String)>,
     devices: &[String],
 ) -> EnvironmentFile {
-    use PropertyValue as V;
     let mut env: BTreeMap<String, String> = of_node.into_iter().collect();
     env.extend(spec.env.iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
     env.entry("MESOS_SANDBOX".to_owned()).or_insert_with(|| SANDBOX.to_owned());
@@ -196,17 +194,25 @@ pub(super) fn run_image(
         service: spec.options.service.clone(),
         kill_grace: spec.kill_grace,
     };
-    let content = crate::model::json::to_string(&plan);
-    let file = EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content };
+    EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content: crate::model::json::to_string(&plan) }
+}
+
+/// Changes the properties of a task's unit so that it runs the image, as its [`container_file`] says.
+pub(super) fn run_image(
+    properties: &mut BTreeMap<&'static str, PropertyValue>,
+    task: &TaskId,
+    spec: &TaskSpec,
+    images: &ImageFacts,
+    facts: &NodeFacts,
+) {
+    use PropertyValue as V;
+    let file = EnvironmentFile::path_of(task, facts);
     // systemd would give the task's directory to root. `droverd image run` creates it for the user in the image.
     properties.retain(|name, _| !["StateDirectory", "StateDirectoryMode", "WorkingDirectory"].contains(name));
     properties.extend([
         ("Type", V::Text("notify".to_owned())),
         ("NotifyAccess", V::Text("main".to_owned())),
-        (
-            "ExecStart",
-            exec([&images.droverd, "image", "--runtime", &facts.runtime, "run", &file.path].map(str::to_owned).into()),
-        ),
+        ("ExecStart", exec([&images.droverd, "image", "--runtime", &facts.runtime, "run", &file].map(str::to_owned).into())),
         // As in Docker, only the first process gets the stop signal.
         ("KillMode", V::Text("mixed".to_owned())),
         ("RuntimeDirectory", V::Texts(vec![format!("{CONTAINERS}/{}", container_name(task))])),
@@ -219,7 +225,6 @@ pub(super) fn run_image(
         // The processes that wait for it would delay that.
         properties.insert("KillMode", V::Text("control-group".to_owned()));
     }
-    file
 }
 
 /// Changes the properties of a container's unit for a system. `droverd image run` then stays its main process.

@@ -1,6 +1,6 @@
 //! Plans the transient unit of a task.
 
-use super::container::{add_system, check_container, run_image};
+use super::container::{add_system, check_container, container_file, run_image};
 use super::contents;
 use super::devices::{self, DeviceGrant};
 use super::environment::EnvironmentFile;
@@ -136,7 +136,10 @@ pub fn plan_with_devices(
         limits::variables(spec, facts).chain(grant.variables.iter().cloned()).chain(scratch::variable(task, spec, facts)),
     );
     let environment = match spec.image.as_deref().zip(facts.images.as_ref()) {
-        Some((image, images)) => run_image(&mut properties, task, spec, (image, images), facts, of_node, &grant.paths),
+        Some((image, images)) => {
+            run_image(&mut properties, task, spec, images, facts);
+            container_file(task, spec, image, images, facts, of_node, &grant.paths)
+        }
         None => {
             let (argv, environment) = command(task, spec, facts, &of_node);
             properties.insert("ExecStart", exec(contents::with_links(with_pipe(argv, spec, facts), task, spec, facts)));

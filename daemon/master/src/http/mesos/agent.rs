@@ -99,7 +99,7 @@ async fn call(
         }
         NodeCall::Files(call) => return Ok(files::handle_call(api, caller, Some(agent), call, encoding).await),
         NodeCall::Launch { session, container, open } => {
-            let records = session::launch(api, caller, (agent, &container), session, open, encoding).await?;
+            let records = session::launch(api, caller, agent, &container, session, open, encoding).await?;
             let mut response = with_type(records, if wants_records { RECORDIO } else { encoding.media_type() });
             response.headers_mut().insert(MESSAGE_CONTENT_TYPE, HeaderValue::from_static(encoding.media_type()));
             return Ok(response);

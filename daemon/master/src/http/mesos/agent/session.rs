@@ -29,7 +29,8 @@ pub(super) type Rejected = (StatusCode, String);
 pub(super) async fn launch(
     api: &Arc<Api>,
     caller: &Caller,
-    (agent, container): (&AgentId, &str),
+    agent: &AgentId,
+    container: &str,
     id: String,
     open: Open,
     encoding: Encoding,
