@@ -33,14 +33,21 @@ export const shareOf = ({ usedBytes = 0, sizeBytes }) => (sizeBytes ? usedBytes 
 /** The steps of a move or an import. @type {Record<string, string>} */
 const STEPS = { copying: "copying while its tasks run", stopping: "stopping its tasks", finishing: "copying the rest", receiving: "receiving the archive" };
 
+/** The steps of a restore that have other words. @type {Record<string, string>} */
+const RESTORE_STEPS = { receiving: "reading the backup", finishing: "switching" };
+
+/** What users call a transfer. @param {Api["VolumeTransfer"]} transfer */
+export const kindOf = ({ source, step }) => (source === "backup" ? "restore" : step === "receiving" ? "import" : "move");
+
 /** `to n2: copying the rest, 1 of 2 GiB`. @param {Api["VolumeTransfer"]} transfer */
-export function progressOf({ to, step, bytes: done = 0, totalBytes }) {
+export function progressOf({ to, source, step, bytes: done = 0, totalBytes }) {
   const amount = step === "stopping" ? "" : totalBytes ? `, ${bytesOf(done, totalBytes)}` : done ? `, ${bytes(done)}` : "";
-  return `to ${to}: ${STEPS[step] ?? step}${amount}`;
+  return `to ${to}: ${(source === "backup" && RESTORE_STEPS[step]) || (STEPS[step] ?? step)}${amount}`;
 }
 
 /** Its state in words. The API's `unused` only means that no task mounts it now. @param {Api["Volume"]} volume */
-export const stateOf = ({ state, job, isOrphaned }) => (state !== "unused" ? state : isOrphaned ? "orphaned" : `kept for the next ${job ? "run" : "start"}`);
+export const stateOf = ({ state, job, isOrphaned, transfer }) =>
+  (transfer?.source === "backup" ? "restoring" : state !== "unused" ? state : isOrphaned ? "orphaned" : `kept for the next ${job ? "run" : "start"}`);
 
 /** What its state does not say. @param {Api["Volume"]} volume */
 export function noteOf(volume) {

@@ -9,13 +9,13 @@ import { markOf, worst } from "../lib/marks.js";
 import { href } from "../lib/router.js";
 import { pathTo, request } from "../lib/api.js";
 import { definitionPath } from "../lib/jobs.js";
-import { EVERY, isBackedUp, isCopy, isOfVolumes, ownerLink, Progress, progressOf, Use, stateOf } from "../lib/volumes.js";
+import { EVERY, isBackedUp, isCopy, isOfVolumes, ownerLink, Progress, kindOf, progressOf, Use, stateOf } from "../lib/volumes.js";
 import { LastBackup, nameOf, setOf, useBackups } from "../lib/backups.js";
 import { Adopt, Delete, Export, Move } from "./volume-changes.js";
 
 /** Descriptions of states. @type {Record<string, string>} */
 const STATE_TEXTS = {
-  "in-use": "is in use", moving: "is being moved", importing: "is being imported", unreachable: "is on an unreachable node",
+  "in-use": "is in use", moving: "is being moved", importing: "is being imported", restoring: "is being restored", unreachable: "is on an unreachable node",
   awaited: "is on a node that has not connected since the restore", lost: "is on a removed node", deleting: "is being deleted", found: "waits for a decision",
 };
 
@@ -34,7 +34,7 @@ function reasonsOf(volume) {
     state === "lost" && { state: "bad", message: `${node} was removed`, because: "Tasks that need the volume wait. The removal has deleted nothing.", next },
     state === "found" && { state: "bad", message: "It may have the newest data", next,
       because: `The masters have no record of what happened to this directory on ${node}. No task starts with this volume until you choose one.` },
-    lastError && { state: "warn", message: "Its last move or import has not succeeded", because: lastError, next: "The volume is unchanged." },
+    lastError && { state: "warn", message: "Its last move, import or restore has not succeeded", because: lastError, next: "The volume is unchanged." },
     ...problemsOf(volume.app ? "app" : "job").filter((problem) => problem.volume === reference),
   ].filter(Boolean));
 }
@@ -49,7 +49,7 @@ function View({ volume, reload }) {
   const button = (/** @type {string} */ text, /** @type {any} */ View, /** @type {string | false} */ disabled, kind = "") =>
     html`<${Button} kind=${kind} disabled=${disabled} onClick=${() => ask({ View })}>${text}<//>`;
   const buttons = mayWrite(app ?? group) && (transfer
-    ? html`<${Button} onClick=${() => request("DELETE", pathTo("/drover/v1/volumes/{id}/move", { id })).then(reload)}>Cancel ${transfer.step === "receiving" ? "import" : "move"}<//>`
+    ? html`<${Button} onClick=${() => request("DELETE", pathTo("/drover/v1/volumes/{id}/move", { id })).then(reload)}>Cancel ${kindOf(transfer)}<//>`
     : html`${isCopy(state) ? button("Adopt", Adopt, false) : button("Move", Move, isAway && `${node} cannot be reached`)}
       ${button("Export", Export, isAway && `${node} cannot be reached`)}
       ${button("Delete", Delete, !isAway && tasks.length > 0 && "A task uses it. Stop its app or run first", "danger")}`);
@@ -58,11 +58,11 @@ function View({ volume, reload }) {
     reload();
   };
   return html`
-    <${Head} mark=${worst([markOf("volume", state), ...reasons.map((reason) => reason.state ?? "warn")])} title=${`${reference} ${STATE_TEXTS[state] ?? `is ${stateOf(volume)}`}`}
+    <${Head} mark=${worst([markOf("volume", state), ...reasons.map((reason) => reason.state ?? "warn")])} title=${`${reference} ${STATE_TEXTS[stateOf(volume)] ?? `is ${stateOf(volume)}`}`}
       crumbs=${[["Volumes", href("volumes")], [reference, href("volume", id)]]} command=${`drover volumes show ${shell(reference)}`} end=${buttons}>
       ${isOrphaned && "No definition needs it at the moment. "}Its data stays until you delete the volume.<//>
     <${Reasons} warnings=${reasons} />
-    ${transfer && html`<${Section} title=${transfer.step === "receiving" ? "Import" : "Move"} note=${html`for <${Ago} at=${transfer.since} plain />`}>
+    ${transfer && html`<${Section} title=${{ restore: "Restore", import: "Import", move: "Move" }[kindOf(transfer)]} note=${html`for <${Ago} at=${transfer.since} plain />`}>
       <${Progress} transfer=${transfer} /><p class="more">From ${node} ${progressOf(transfer)}.</p><//>`}
     <${Section} title="Properties"><dl class="facts">
       <dt>${app ? "App" : "Job"}</dt><dd><a href=${ownerLink(volume)}>${app ?? job}</a></dd>

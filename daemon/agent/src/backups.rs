@@ -6,11 +6,12 @@
 //!  droverd transfer, or the leader ◀────────────────────────────────── agent ◀── restic dump, restic snapshots
 //! ```
 //!
-//! When the leader closes the reply or is lost, all units are stopped.
+//! When the leader closes the reply or is lost, all units are stopped, except those of [`restores`].
 
 mod archives;
 mod progress;
 mod restic;
+pub(crate) mod restores;
 
 use crate::inspect::exec;
 use crate::prepare::transfers::{Running, TransferJob, TransferWork, Transfers, forward_bytes, socket_pair};
@@ -26,10 +27,11 @@ use drover_core::node::unit::Ledger;
 use drover_systemd::Systemd;
 use itertools::Itertools;
 use restic::Restic;
+use restores::Restores;
 use std::convert::Infallible;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::UnixStream;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -59,10 +61,12 @@ struct Step<'a> {
 /// Starts an order, whose streams have this name. `command`: the unit for a [`BackupSource::Command`].
 pub(crate) fn start(
     transfers: &Transfers,
+    restores: Restores,
     name: String,
     backup: NodeBackup,
     command: Option<Result<exec::Unit, String>>,
-    (ledger, systemd): (&Ledger, Option<Systemd>),
+    ledger: &Ledger,
+    systemd: Option<Systemd>,
 ) {
     let volumes = match &backup.order {
         BackupOrder::Save { source: BackupSource::Volumes { volumes, .. }, .. } => {
@@ -72,7 +76,12 @@ pub(crate) fn start(
     };
     transfers.serve(name, volumes, ledger, systemd, move |running| async move {
         let mut fault = Fault::Other;
-        let Err(reason) = serve(&running, &backup, command, &mut fault).await;
+        let Err(reason) = match &backup.order {
+            BackupOrder::Read { target: BackupTarget::Volume { record, .. }, .. } => {
+                serve_restore(&running, &restores, &record.id, backup.clone()).await
+            }
+            _ => serve(&running, &backup, command, &mut fault).await,
+        };
         TransferReport::Failed { reason, fault: Some(fault) }
     });
 }
@@ -102,6 +111,39 @@ async fn serve(
         result = result => result,
         never = forward_bytes(from_leader, to_socket) => match never {},
     }
+}
+
+/// Starts a restore, unless an earlier order has, and sends its reports.
+async fn serve_restore(
+    running: &Running,
+    restores: &Restores,
+    directory: &VolumeId,
+    backup: NodeBackup,
+) -> Result<Infallible, String> {
+    // The leader gets no bytes. It only accepts their stream while it still wants the restore.
+    let (leader, of_leader) = UnixStream::pair().map_err(|error| format!("a socket cannot be created: {error}"))?;
+    let _connection = running.connect(of_leader).await?;
+    drop(leader);
+    let work = |running: Running| async move {
+        let result = async {
+            let BackupOrder::Read { snapshot, file, target } = &backup.order else { return Err("it is no restore".to_owned()) };
+            let step = Step {
+                running: &running,
+                restic: Restic::new(&running, &backup.repository, false).await?,
+                moment: OnceLock::new(),
+            };
+            let mut no_leader = tokio::io::sink();
+            tokio::select! {
+                result = step.read(snapshot, file, target, &mut no_leader) => result.map(|()| step.progress().0),
+                never = step.report_progress() => match never {},
+            }
+        };
+        result.await.map_or_else(
+            |reason| TransferReport::Failed { reason, fault: Some(Fault::Other) },
+            |progress| TransferReport::Done { progress },
+        )
+    };
+    Ok(restores.follow(directory, running, work).await)
 }
 
 impl Step<'_> {
@@ -138,7 +180,7 @@ impl Step<'_> {
                 self.restic.run(&arguments.collect_vec(), PRUNE_TIMEOUT).await
             }
             BackupOrder::Save { id, now, changed_at, source } => {
-                self.save(id, (*now, *changed_at), source, leader, command).await
+                self.save(id, *now, *changed_at, source, leader, command).await
             }
             BackupOrder::Read { snapshot, file, target } => self.read(snapshot, file, target, leader).await,
         }
@@ -147,7 +189,8 @@ impl Step<'_> {
     async fn save(
         &self,
         id: &str,
-        (now, changed_at): (Timestamp, Option<Timestamp>),
+        now: Timestamp,
+        changed_at: Option<Timestamp>,
         source: &BackupSource,
         leader: &mut UnixStream,
         command: Option<Result<exec::Unit, String>>,
@@ -239,7 +282,13 @@ impl Step<'_> {
         Ok(())
     }
 
-    async fn read(&self, snapshot: &str, file: &str, target: &BackupTarget, leader: &mut UnixStream) -> Result<(), String> {
+    async fn read(
+        &self,
+        snapshot: &str,
+        file: &str,
+        target: &BackupTarget,
+        leader: &mut (impl AsyncWrite + Unpin),
+    ) -> Result<(), String> {
         // Without a lock it works with any credentials, and after a node has died with the lock of a prune.
         let arguments = ["dump", "--no-lock", "--", snapshot, &format!("/{file}")];
         let (volume, work, record) = match target {
@@ -286,7 +335,7 @@ impl Step<'_> {
     }
 
     /// A receiver that has stopped reports why, and one that has the end of an archive needs no more. So the rest is dropped.
-    async fn copy(&self, mut from: UnixStream, to: &mut UnixStream) -> Result<(), String> {
+    async fn copy(&self, mut from: UnixStream, to: &mut (impl AsyncWrite + Unpin)) -> Result<(), String> {
         let mut piece = vec![0; PIECE_BYTES];
         loop {
             match from.read(&mut piece).await.map_err(|error| format!("the output of restic cannot be read: {error}"))? {

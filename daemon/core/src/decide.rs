@@ -2,6 +2,7 @@
 
 pub mod alarms;
 pub mod allocator;
+pub mod backup_queue;
 pub mod backups;
 pub mod canary_errors;
 pub mod change;
@@ -25,5 +26,6 @@ pub mod service_places;
 pub mod services;
 pub mod settling;
 pub(crate) mod sharers;
+pub mod transfers;
 pub mod volume_moves;
 pub mod volume_places;

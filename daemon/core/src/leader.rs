@@ -75,6 +75,7 @@ mod silences;
 mod subnets;
 mod timers;
 pub mod upgrades;
+pub mod work;
 mod workloads;
 
 #[cfg(test)]

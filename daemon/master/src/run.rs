@@ -17,7 +17,6 @@ use crate::scrape;
 use crate::secret_keys::KEYS_PATH;
 use crate::task_contents;
 use crate::work::backups::local::keep_snapshots;
-use crate::work::delivery::Explain;
 use anyhow::{Context, bail};
 use drover_api::agent::{CERTIFICATE_PATH, CONTENTS_PATH, SESSION_PATH, STREAMS_PATH, TRANSFERS_PATH};
 use drover_api::closures::LOOKUP_PATH;
@@ -146,25 +145,13 @@ async fn serve(
         let api = Arc::clone(&api);
         Box::pin(async move { api.task_index.remove_unused().await })
     });
-    until_stop(Box::pin(Arc::clone(&api.volume_transfers).run()));
-    until_stop(Box::pin(Arc::clone(&api.backups).run()));
+    until_stop(Box::pin(crate::work::runner::run(Arc::clone(&api))));
     until_stop(Box::pin(Arc::clone(&api.rotations).run()));
     until_stop(Box::pin(Arc::clone(&api.closures).run()));
-    until_stop(Box::pin(Arc::clone(&api.node_upgrades).run()));
-    until_stop(Box::pin(Arc::clone(&api.acme).run()));
     until_stop({
         let keys = Arc::clone(&api.secret_keys);
         Box::pin(async move { keys.run().await })
     });
-    let explain: Explain = {
-        let api = Arc::clone(&api);
-        Arc::new(move |notice| {
-            let api = Arc::clone(&api);
-            Box::pin(async move { http::notice_details(&api, &notice).await })
-        })
-    };
-    until_stop(Box::pin(Arc::clone(&api.deliveries).run(explain)));
-    until_stop(Box::pin(crate::work::problem_notices::notify_of_problems(Arc::clone(&api))));
     if let Some(socket) = socket {
         tracker.spawn(socket.run(Arc::clone(&api), stop.clone()));
     }

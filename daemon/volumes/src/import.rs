@@ -45,12 +45,13 @@ struct Unpacker<'a> {
     buffer: Vec<u8>,
 }
 
-/// Creates `volume` from a tar archive, with or without gzip. Owners are taken by their numbers.
+/// Creates `volume` from a tar archive, with or without gzip. Owners are taken by their numbers. If `volume` exists, an earlier
+/// attempt has made it, because no name is used twice. Then nothing is read or changed.
 ///
 /// # Errors
-/// The volume exists, the archive is not whole or breaks a rule, or the disk is full. Nothing is left then.
+/// The archive is not whole or breaks a rule, or the disk is full. Nothing is left then.
 pub fn import(volume: &Path, rules: ImportRules, archive: &mut dyn Read, progress: &Progress) -> Result<()> {
-    let partial = Partial::of(volume)?.ok_or_else(|| Error::Failed("the volume's directory exists already".to_owned()))?;
+    let Some(partial) = Partial::of(volume)? else { return Ok(()) };
     let partial = progress.wait_for_disk(|| partial.clear())?;
     match unpack(&partial, rules, archive, progress).and_then(|()| partial.sync(progress)) {
         Ok(()) => partial.publish(volume),

@@ -1,5 +1,6 @@
 //! Simulated clients, and the apps and jobs that they define. A leader plans their requests with drover's own functions.
 
+mod backups;
 mod groups;
 mod requests;
 mod volumes;
@@ -169,6 +170,7 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
             cordon(state, *agent, Some(Cordon { since: now, drain }), now)
         }
         Request::Resume { agent } => cordon(state, *agent, None, now),
+        Request::Backups(action) => backups::plan(state, *action, now, id).into_iter().collect(),
         Request::Volume { nth, action } => volumes::plan(state, *nth, *action, now, id).into_iter().collect(),
     }
 }

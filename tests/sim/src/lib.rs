@@ -15,6 +15,7 @@
 mod agent;
 mod client;
 mod framework;
+mod keys;
 mod master;
 mod mutated_apply;
 mod plan;
@@ -27,8 +28,8 @@ mod systemd;
 mod world;
 
 pub use plan::{
-    Crash, Fault, FrameworkAction, FrameworkBehaviour, GroupAction, Mount, Ms, Place, Plan, Program, Release, Request,
-    RolloutAction, Step, VolumeAction,
+    BackupAction, Crash, Fault, FrameworkAction, FrameworkBehaviour, GroupAction, Mount, Ms, Place, Plan, Program, Release,
+    Request, RolloutAction, Step, VolumeAction,
 };
 pub use run::run;
 pub use shrink::shrink;
@@ -83,11 +84,17 @@ pub enum Mutant {
     SkipsPromotion,
     /// `apply` lets a rollout continue as soon as its `beforeDeploy` is launched.
     SkipsBeforeDeploy,
+    /// A leader stops the tasks of a restore before its backup has been read.
+    SwitchesUnread,
+    /// `apply` keeps no copy of what a restore replaces.
+    DropsReplaced,
+    /// `apply` drops the backups of a former recovery key from the list.
+    ForgetsFormerBackups,
 }
 
 impl Mutant {
     /// All mutants with their names on the command line.
-    pub const ALL: [(&'static str, Mutant); 21] = [
+    pub const ALL: [(&'static str, Mutant); 24] = [
         ("acts-first", Mutant::ActsFirst),
         ("never-syncs", Mutant::NeverSyncs),
         ("takes-old-assignments", Mutant::TakesOldAssignments),
@@ -109,6 +116,9 @@ impl Mutant {
         ("extends-backlogs", Mutant::ExtendsBacklogs),
         ("skips-promotion", Mutant::SkipsPromotion),
         ("skips-before-deploy", Mutant::SkipsBeforeDeploy),
+        ("switches-unread", Mutant::SwitchesUnread),
+        ("drops-replaced", Mutant::DropsReplaced),
+        ("forgets-former-backups", Mutant::ForgetsFormerBackups),
     ];
 }
 
@@ -196,6 +206,11 @@ pub struct Coverage {
     pub returns_to_volumes: u64,
     pub moved_volumes: u64,
     pub deleted_volumes: u64,
+    pub backups: u64,
+    pub restores: u64,
+    /// Restores that another leader has finished.
+    pub continued_restores: u64,
+    pub rotations: u64,
     pub probes: u64,
     pub notices: u64,
     pub unhealthy: u64,
@@ -224,7 +239,7 @@ impl Coverage {
         sum!(resizes restarts canaries promotions paused_rollouts failed_rollouts rollbacks fatal_entries);
         sum!(starts_after_steps stops_for_sidecars missed_wakeups);
         sum!(before_deploys successful_before_deploys);
-        sum!(launches_on_every_node moved_instances);
+        sum!(launches_on_every_node moved_instances backups restores continued_restores rotations);
         sum!(returns_to_volumes moved_volumes deleted_volumes skipped_slots stopped_runs repaired_runs);
         sum!(offers rescinds framework_tasks not_launched group_kills updates removed_frameworks);
         self.longest_recovery_ms = self.longest_recovery_ms.max(other.longest_recovery_ms);

@@ -7,6 +7,7 @@ mod process;
 mod proposals;
 mod sessions;
 mod versions;
+mod work;
 
 use crate::client::Client;
 use crate::plan::Ms;
@@ -89,6 +90,7 @@ pub(crate) struct Proc {
     reads: Vec<Read>,
     /// When it continues with the outbox, and the message that arrives then.
     sending: (Ms, Option<Batch>),
+    runner: work::Runner,
     version_raises: Vec<VersionRaise>,
     wake_at: Option<Ms>,
 }
@@ -228,6 +230,7 @@ impl Proc {
             proposals: BTreeMap::new(),
             reads: Vec::new(),
             sending: (0, None),
+            runner: work::Runner::default(),
             version_raises: Vec::new(),
             wake_at: None,
         }

@@ -42,6 +42,12 @@ pub(crate) fn apply(state: &mut ClusterState, command: &Command, mutant: Option<
                 state.apps.get_mut(launch.spec.workload.name()).into_iter().for_each(|record| record.unprepared.clear());
             }
         }
+        Some(Mutant::DropsReplaced) => state.copies.superseded.clear(),
+        Some(Mutant::ForgetsFormerBackups) => {
+            for key in state.backups.records.clone().keys() {
+                state.backups.records.get_mut(key).into_iter().for_each(|record| record.earlier.clear());
+            }
+        }
         _ if state.volumes.is_empty() => return applied,
         Some(Mutant::DeletesOrphans) => {
             for volume in volumes(state) {

@@ -231,6 +231,8 @@ pub enum Request {
     Resume { agent: usize },
     /// Does something with one of the volumes.
     Volume { nth: usize, action: VolumeAction },
+    /// A request about backups or keys.
+    Backups(BackupAction),
 }
 
 /// A further program of each instance of an app.
@@ -289,6 +291,22 @@ pub struct Mount {
     pub of: Option<String>,
     /// Whether the tasks only read it.
     pub is_read_only: bool,
+}
+
+/// What is done with backups and keys. `nth` selects one of the subjects that exist then.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the fields say themselves what they are; each variant is documented")]
+pub enum BackupAction {
+    /// Backups get a destination, and the cluster a secret. From then on the leader does its long work.
+    Init,
+    /// A backup is requested.
+    Create { nth: usize },
+    /// The newest backup of an instance is restored: on this agent, or else on its own.
+    Restore { nth: usize, agent: Option<usize> },
+    /// The keys are replaced.
+    Rotate { with_recovery_key: bool },
+    /// A machine is removed as compromised, so that the leader replaces the keys.
+    Expose,
 }
 
 /// What is done with a volume.

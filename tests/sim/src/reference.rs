@@ -3,6 +3,7 @@
 //! function.
 
 mod addresses;
+pub(crate) mod backups;
 mod before_deploy;
 pub(crate) mod every_node;
 mod frameworks;
@@ -99,6 +100,7 @@ pub(crate) struct Reference {
     pub(crate) steps: Steps,
     pub(crate) notices: Notices,
     pub(crate) volumes: Volumes,
+    pub(crate) backups: backups::Backups,
     group_versions: groups::Versions,
     pub(crate) rollouts: Rollouts,
     pub(crate) before_deploys: BeforeDeploys,
@@ -195,6 +197,7 @@ impl Reference {
         policies::backlogs_end_as_stated(command, &state_before, &self.state)?;
         self.notices.committed(command, &state_before);
         self.volumes.committed(command, &state_before, &self.state)?;
+        self.backups.committed(command, &state_before, &self.state)?;
         self.group_versions.committed(&state_before, &self.state)?;
         let rest = self.frameworks.rest_of_failed_groups(&self.state, &applied.events)?;
         self.group_kills += rest.len() as u64;

@@ -17,6 +17,9 @@ pub fn run(plan: &Plan, options: Options) -> Report {
     (coverage.virtual_ms, coverage.entries) = (world.now, world.reference.index());
     (coverage.returns_to_volumes, coverage.moved_volumes, coverage.deleted_volumes) = world.reference.volumes.counts;
     (coverage.launches_on_every_node, coverage.moved_instances) = world.reference.spread_counts;
+    let counts = world.reference.backups.counts;
+    (coverage.backups, coverage.restores) = (counts.backups, counts.restores);
+    (coverage.continued_restores, coverage.rotations) = (counts.continued_restores, counts.rotations);
     coverage.addresses = world.reference.addresses.count();
     (coverage.fired_slots, coverage.kept_instances) = (world.reference.slots_fired, world.reference.kept_instances);
     (coverage.skipped_slots, coverage.stopped_runs, coverage.repaired_runs) = world.reference.policy_counts;

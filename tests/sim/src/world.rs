@@ -19,6 +19,7 @@ use crate::rng::Rng;
 use crate::systemd::{CallId, Scheduled};
 use crate::{Coverage, Failure, Mutant, Options};
 use drover_core::leader::session::SessionInput;
+use drover_core::model::ids::VolumeId;
 use drover_core::model::time::{Now, Timestamp};
 use drover_core::node::{Completion, Effect};
 use std::cmp::Reverse;
@@ -246,6 +247,8 @@ pub(crate) struct World {
     conns_made: u64,
     pub(crate) proposals: u64,
     pub(crate) ids: u64,
+    /// When a node will have read a backup into a directory, by that directory and the incarnation of its agent.
+    pub(crate) reads: BTreeMap<(VolumeId, u64), Ms>,
     pub(crate) reference: Reference,
     pub(crate) coverage: Coverage,
     pub(crate) failure: Option<Failure>,
@@ -287,6 +290,7 @@ impl World {
             conns_made: 0,
             proposals: 0,
             ids: 0,
+            reads: BTreeMap::new(),
             reference: Reference::new(options),
             coverage: Coverage::default(),
             failure: None,

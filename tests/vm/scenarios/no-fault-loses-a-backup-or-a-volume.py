@@ -1,7 +1,7 @@
 # nodes: masters=3 agents=2 vm=false restic=true alone=true long=true timeout=1800
 """The destination is restic's REST protocol, served by rclone. It stalls, is gone, changes its password, damages a pack, and only accepts
-new files. The power fails, the leader changes and an operator cancels during a backup, a prune and a restore. Each time the command fails with the reason, the
-task writes on, and neither its volumes nor an earlier backup is lost. No task sees the credentials."""
+new files. The power fails, the leader changes and an operator cancels during a backup, a prune and a restore. A restore continues with the next
+leader. Otherwise the command fails with the reason, the task writes on, and neither its volumes nor an earlier backup is lost. No task sees the credentials."""
 
 # It forwards requests to rclone, and holds those whose method and path match the expression in /root/hold. It is also a webhook.
 GATE = """
@@ -177,10 +177,17 @@ for name, fault in [("the leader changes", change_leader), ("the power fails", c
         moment = bank.back_up()
         count = bank.count()
         start_held("restore /bank --yes", "GET data")
+        tasks = ids(running("/bank"))
         fault()
-        assert not outcome()
-        release()
-        bank.started_with(count)
+        if fault is change_leader:
+            release()
+            assert outcome()
+            bank.started_with(*moment)
+        else:
+            assert not outcome()
+            release()
+            bank.wait_writing()
+            assert bank.count() > count and (fault is cycle_power or ids(running("/bank")) == tasks)
         restores(*moment)
 
     with subtest(f"{name} during a prune"):
@@ -209,7 +216,7 @@ with subtest("a check finds a damaged pack, and a restore of it leaves the volum
     log.log(server.succeed(f"{packs} -printf '%s bytes\\n' -exec dd if=/dev/zero of={{}} bs=1K seek=64 count=960 conv=notrunc ';'"))
     log.log(backups("check /bank", fails=True).splitlines()[-1])
     eventually("it is a problem", lambda: "/bank" in problems("backup_failed")[0])
-    count = bank.count()
+    tasks = ids(running("/bank"))
     backups("restore /bank --yes", fails=True)
-    bank.started_with(count)
+    assert ids(running("/bank")) == tasks
     eventually("nothing is left", is_idle)

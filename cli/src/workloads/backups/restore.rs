@@ -100,7 +100,10 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
     }
     if !steps.is_empty() {
         steps.iter().for_each(|step| screen.notice(step));
-        context.confirm("This stops these instances, and replaces their volumes; a node that is lost must be off", args.yes)?;
+        context.confirm(
+            "This replaces the volumes of these instances, and restarts them; a node that is lost must be off",
+            args.yes,
+        )?;
     }
     let mut finished = Vec::new();
     // One after the other, so that each is placed beside the data of those before it.

@@ -82,6 +82,7 @@ pub(super) fn amount(bytes: u64, total: Option<u64>) -> String {
 fn label(volume: &Volume) -> String {
     match (&volume.transfer, volume.state) {
         (Some(transfer), VolumeState::Moving) => format!("moving to {}", transfer.to),
+        (Some(transfer), _) if transfer.source == "backup" => format!("restoring on {}", transfer.to),
         (_, VolumeState::Unused) if volume.is_orphaned => "orphaned".to_owned(),
         (_, VolumeState::Unused) if volume.job.is_some() => "kept for the next run".to_owned(),
         (_, state) => state.label().to_owned(),

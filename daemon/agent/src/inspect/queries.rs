@@ -1,7 +1,7 @@
 //! Replies to the leader's queries about a task: its unit, its processes, its resource usage and its files, and about
 //! the node's images. Each reply is a stream of one line.
 
-use crate::backups;
+use crate::backups::{self, restores::Restores};
 use crate::clock::now;
 use crate::freezes::Freezes;
 use crate::inspect::exec;
@@ -48,6 +48,7 @@ pub(crate) struct NodeQueries {
     lookups: Lookups,
     files: Files,
     transfers: Transfers,
+    restores: Restores,
     /// `None` on a node that runs no images.
     images: Option<Images>,
     network: Network,
@@ -81,7 +82,18 @@ impl NodeQueries {
         freezes: Freezes,
     ) -> Self {
         let (files, transfers) = (Files::new(&facts.state_root), Transfers::new(opener.clone(), tree.clone(), facts, freezes));
-        Self { opener, tree, lookups: Lookups::default(), files, transfers, images, network, upgrader, systemd: None }
+        Self {
+            opener,
+            tree,
+            lookups: Lookups::default(),
+            files,
+            transfers,
+            restores: Restores::default(),
+            images,
+            network,
+            upgrader,
+            systemd: None,
+        }
     }
 
     /// Uses this connection for all further queries.
@@ -91,6 +103,7 @@ impl NodeQueries {
 
     /// Deletes a volume unless a task uses it, and sends the reply as stream `name`. `state` must know the node's units.
     pub(crate) fn delete_volume(&self, name: String, volume: VolumeId, volumes: &Volumes, state: &AgentState) {
+        self.restores.remove(&volume);
         let failed = |reason: String| ready(NodeReply::Failed { reason }).boxed();
         let reply = match (user_of_volume(state.ledger(), state.units(), &volume), &self.systemd) {
             (Some(task), _) => failed(format!("its task {task} has not stopped")),
@@ -108,7 +121,7 @@ impl NodeQueries {
         command: Option<Result<exec::Unit, String>>,
         ledger: &Ledger,
     ) {
-        backups::start(&self.transfers, name, backup, command, (ledger, self.systemd.clone()));
+        backups::start(&self.transfers, self.restores.clone(), name, backup, command, ledger, self.systemd.clone());
     }
 
     /// Sends the reply as stream `name`. `is_journal_late`: the journal may lack the last lines of a task.

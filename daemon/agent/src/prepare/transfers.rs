@@ -220,6 +220,18 @@ impl Running {
         report(&self.reports, next).await;
     }
 
+    /// Sends a report that is a line already.
+    pub(crate) async fn forward_report(&self, line: Vec<u8>) {
+        // An error means that the leader has closed the reply.
+        self.reports.send(line).await.ok();
+    }
+
+    /// The same order, with another receiver of its reports.
+    pub(crate) fn reporting_to(&self, reports: mpsc::Sender<Vec<u8>>) -> Self {
+        let (shared, writers) = (Arc::clone(&self.shared), Arc::clone(&self.writers));
+        Self { shared, systemd: self.systemd.clone(), name: self.name.clone(), writers, reports }
+    }
+
     /// Returns a last report, unless the unit has sent one. Then it continues to forward bytes, until the leader has all of them.
     async fn transfer(&self, NodeTransfer { volume, order, record }: NodeTransfer) -> Result<Infallible, TransferReport> {
         let directory = self.directory_of(&volume).map_err(TransferReport::failed)?;

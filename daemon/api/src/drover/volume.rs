@@ -105,7 +105,7 @@ pub enum VolumeState {
     Awaited,
     /// It is moved to another node.
     Moving,
-    /// It is replaced with an archive.
+    /// It is replaced with an archive or a backup.
     Importing,
     /// A directory that no volume has any more, until its node has deleted it.
     Deleting,
@@ -153,7 +153,11 @@ impl VolumeState {
 pub struct VolumeTransfer {
     /// Host name of the node that gets the volume.
     pub to: String,
+    /// `node` for a move, `archive` for an import, `backup` for a restore. Masters of 0.2.0 leave it out.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub source: String,
     /// Of a move: `copying` while the tasks run, `stopping` them, `finishing` the copy. Of an import: `receiving`.
+    /// Of a restore: `receiving`, and then `stopping` and `finishing`.
     pub step: String,
     /// When it was requested.
     pub since: Time,

@@ -1,5 +1,7 @@
 //! When the backups and checks of a [subject](BackupSubject) are due, in which order they run, and which backups expire.
 
+use crate::model::cluster::ability::Ability;
+use crate::model::cluster::agent::Agent;
 use crate::model::ids::AppId;
 use crate::model::time::{Millis, Timestamp, clock_was_set_back};
 use crate::model::volumes::backup::{
@@ -36,12 +38,70 @@ const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 86_400_000;
 
 /// What the leader does with the backups of a subject.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Work {
-    /// It makes one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// It makes a backup.
     Backup,
-    /// It restores the newest into a scratch directory.
+    /// It restores the newest backup into a scratch directory.
     Check,
+    /// It gives the volumes the data of a backup.
+    Restore,
+    /// It deletes backups on request.
+    Deletion,
+}
+
+impl Kind {
+    /// The word in messages and in the API.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Backup => "backup",
+            Self::Check => "check",
+            Self::Restore => "restore",
+            Self::Deletion => "deletion",
+        }
+    }
+}
+
+/// The nodes that can run restic.
+pub fn able_nodes(state: &ClusterState) -> impl Iterator<Item = &Agent> {
+    state.agents.values().filter(|agent| agent.is_up() && agent.info.can(Ability::Backups))
+}
+
+/// The node that backs up a subject now.
+///
+/// # Errors
+/// Why there is none, as a sentence.
+pub fn node_of<'a>(state: &'a ClusterState, subject: &BackupSubject) -> Result<&'a Agent, String> {
+    if *subject == BackupSubject::Masters {
+        // After a failure, the next node tries.
+        let failures =
+            state.backups.record_of(subject).into_iter().flat_map(|record| record.failure.iter().chain(&record.check_failure));
+        let (failures, nodes) =
+            (failures.map(|failure| failure.count as usize).sum::<usize>(), able_nodes(state).collect_vec());
+        return failures
+            .checked_rem(nodes.len())
+            .map(|index| nodes[index])
+            .ok_or_else(|| "no node is up that can upload it".to_owned());
+    }
+    let volumes = state.volumes_to_back_up(subject);
+    let first = volumes.first().ok_or("it has no volume that its definition names and a task has used")?;
+    if let Some(busy) = volumes.iter().find(|volume| volume.phase.transfer().is_some()) {
+        return Err(format!("{busy} {}", busy.phase));
+    }
+    if let Some(other) = volumes.iter().find(|volume| volume.agent != first.agent) {
+        return Err(format!("{first} is on {}, and {other} on {}", first.host, other.host));
+    }
+    state.agents.get(&first.agent).filter(|agent| agent.is_up()).ok_or_else(|| format!("{} is not up", first.host))
+}
+
+/// Whether no rotation is due, and the leader's disk has the `authority` of the last one. A backup of the masters has the keys from that disk.
+pub fn has_present_keys(state: &ClusterState, authority: u32) -> bool {
+    !state.rotation.is_due && authority >= state.rotation.number()
+}
+
+/// Whether a rotation gives the backups a new recovery key. `is_requested`: an administrator has asked for that.
+pub fn replaces_recovery_key(state: &ClusterState, is_requested: bool) -> bool {
+    (is_requested || state.rotation.is_due) && !state.backups.is_rehearsal
 }
 
 /// When the next backup of a subject is due, whatever has failed since. `None`: it gets none.
@@ -77,10 +137,10 @@ pub fn waits_for_dependency(
 ) -> bool {
     let due_at = due_at(state, subject, now);
     let volumes = saved_before(state, subject).into_iter().flat_map(|id| state.volumes_of(&VolumeOwner::App(id.clone())));
-    let others = volumes.map(|volume| BackupSubject::Instance { owner: volume.owner.clone(), instance: volume.instance });
+    let others = volumes.map(BackupSubject::of);
     others.dedup().any(|other| {
         let saved_at = state.backups.record_of(&other).and_then(|record| record.saved_at);
-        saved_at < due_at.min(Some(now)) && next_work(state, &other, now) == Some(Work::Backup) && can_start(&other)
+        saved_at < due_at.min(Some(now)) && next_work(state, &other, now) == Some(Kind::Backup) && can_start(&other)
     })
 }
 
@@ -119,7 +179,7 @@ fn slot_of(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> Opt
 }
 
 /// What is to start now.
-pub fn next_work(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> Option<Work> {
+pub fn next_work(state: &ClusterState, subject: &BackupSubject, now: Timestamp) -> Option<Kind> {
     let record = state.backups.record_of(subject);
     if paused_until(record, now).is_some() {
         return None;
@@ -127,12 +187,12 @@ pub fn next_work(state: &ClusterState, subject: &BackupSubject, now: Timestamp) 
     let failure = record.and_then(|record| record.failure.as_ref());
     // One that was requested is repeated too.
     if (due_at(state, subject, now)? <= now || failure.is_some()) && has_paused(failure, now) {
-        return Some(Work::Backup);
+        return Some(Kind::Backup);
     }
     let (record, interval) = (record?, state.backup_policy(subject).check.unwrap_or(CHECK_DEFAULT));
     let has_passed = record.checked_at.is_none_or(|at| at + interval <= now || clock_was_set_back(at, now));
     let is_due = interval > Millis(0) && !record.generations.is_empty() && (has_passed || record.check_failure.is_some());
-    (is_due && has_paused(record.check_failure.as_ref(), now)).then_some(Work::Check)
+    (is_due && has_paused(record.check_failure.as_ref(), now)).then_some(Kind::Check)
 }
 
 /// Those of the `times` of backups that expire after the one at `newest`. A later one is from before the clock was set back, and stays.

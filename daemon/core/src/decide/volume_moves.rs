@@ -1,4 +1,4 @@
-//! Decisions about moves of volumes: which ones move together, when the tasks are stopped, and when a transfer cannot succeed any more.
+//! Decisions about moves of volumes: which ones move together, and when the tasks are stopped.
 
 use crate::decide::prefetches;
 use crate::model::apps::app::App;
@@ -8,7 +8,6 @@ use crate::model::ids::{AgentId, VolumeId};
 use crate::model::tasks::resources::Scalars;
 use crate::model::tasks::task::TaskSpec;
 use crate::model::volumes::volume::{Volume, VolumeOwner};
-use crate::model::volumes::volume_transfer::Phase;
 use crate::state::ClusterState;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,16 +101,6 @@ pub fn is_worth_another_pass(sent: &[u64]) -> bool {
         [.., before, last] => *last < before / 2,
         [_] => true,
     }
-}
-
-/// Why the transfer of a volume must be aborted. An agent that only restarts is waited for. An import does not need the old node.
-pub fn obstacle(state: &ClusterState, volume: &Volume) -> Option<String> {
-    let transfer = volume.phase.transfer()?;
-    let source = (!matches!(volume.phase, Phase::Importing(_))).then_some((&volume.agent, &volume.host));
-    source.into_iter().chain([(&transfer.to, &transfer.host)]).find_map(|(agent, host)| match state.agents.get(agent) {
-        None => Some(format!("{host} was removed")),
-        Some(agent) => (!agent.tasks_count_as_running()).then(|| format!("{host} became unreachable")),
-    })
 }
 
 #[cfg(test)]

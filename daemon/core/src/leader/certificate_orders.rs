@@ -1,5 +1,7 @@
-//! Decides which host names have a [record](HostRecord), and what the leader requests from the ACME authority now. `master::acme` calls
+//! Decides which host names have a [record](HostRecord), and what the leader requests from the ACME authority now. [`super::work`] calls
 //! it. A decision depends only on the replicated state, the reports of the edges and the time, so a new leader continues every order.
+//! An order is committed before its challenge starts, and so is every pause after a failure. If the challenge is in the DNS, a new leader
+//! places the order again. That is the work of lego, which gets only a signing request and the account, and keeps nothing.
 //!
 //! ```text
 //! an app has the name ─▶ record ─▶ the edges respond to its challenges ─▶ order: key ─▶ order: URL ─▶ issued
@@ -24,7 +26,7 @@ use itertools::Itertools;
 use std::collections::BTreeSet;
 
 /// Most pieces of [`Work`] in progress.
-pub const WORK_MAX: usize = 4;
+pub(super) const WORK_MAX: usize = 4;
 
 /// Most apps whose notifiers get the notice about one certificate.
 const NOTIFIED_APPS_MAX: usize = 20;

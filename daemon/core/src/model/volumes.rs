@@ -1,6 +1,7 @@
 //! The data of apps: volumes, their copies, their transfers and their backups.
 
 pub mod backup;
+pub mod restore;
 pub mod volume;
 pub mod volume_change;
 pub mod volume_copy;

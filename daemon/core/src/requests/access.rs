@@ -322,9 +322,9 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
             };
             match change.as_ref() {
                 VolumeChange::DeleteVolume { volume, .. } | VolumeChange::Wipe { volume } => vec![of(volume)],
-                VolumeChange::StartImport { volume, .. } | VolumeChange::Adopt { volume } => {
-                    find(volume).map_or(vec![Object::Cluster], imported)
-                }
+                VolumeChange::StartImport { volume, .. }
+                | VolumeChange::StartRestore { volume, .. }
+                | VolumeChange::Adopt { volume } => find(volume).map_or(vec![Object::Cluster], imported),
                 VolumeChange::StartMove { volumes, .. } | VolumeChange::Reattach { volumes, .. } => {
                     volumes.iter().map(of).collect_vec()
                 }

@@ -56,9 +56,17 @@ impl Command {
                 used.add(Feature::Reservations);
                 used.add_if(changes.iter().any(|change| change.has_custom_resources()), Feature::CustomResources);
             }
-            Self::ChangeVolumes { change, .. } => used.add(match **change {
+            Self::ChangeVolumes { change, .. } => used.add(match &**change {
                 VolumeChange::RecordListing { .. } | VolumeChange::RecordNoListing { .. } | VolumeChange::Adopt { .. } => {
                     Feature::VolumeCopies
+                }
+                VolumeChange::StartRestore { .. } => Feature::Restores,
+                VolumeChange::StartImport { transfer, .. }
+                | VolumeChange::StartFirstImport { transfer, .. }
+                | VolumeChange::StartMove { transfer, .. }
+                    if transfer.restore.is_some() =>
+                {
+                    Feature::Restores
                 }
                 _ => Feature::Volumes,
             }),

@@ -44,6 +44,8 @@ pub(super) struct Index {
     pub(super) by_number: Groups<(VolumeOwner, u32), TaskId>,
     /// The volumes of each owner by instance and name. No map is empty.
     pub(super) volumes: Table<VolumeOwner, Table<(u32, String), VolumeId>>,
+    /// The volumes of each transfer, by its id.
+    pub(super) by_transfer: Groups<String, VolumeId>,
     /// Tasks with [`StatusUpdates`] by framework, with the framework's own ids.
     pub(super) by_framework: Groups<FrameworkId, (FrameworkTaskId, TaskId)>,
     /// The executors of frameworks, with their agents.
@@ -194,9 +196,11 @@ impl Index {
     pub(super) fn add_volume(&mut self, volume: &Volume) {
         let ids = self.volumes.get_or_insert_with(volume.owner.clone(), Table::default);
         ids.insert((volume.instance, volume.name.clone()), volume.id.clone());
+        volume.phase.transfer().iter().for_each(|transfer| put(&mut self.by_transfer, &transfer.id, &volume.id));
     }
 
     pub(super) fn remove_volume(&mut self, volume: &Volume) {
+        volume.phase.transfer().iter().for_each(|transfer| take(&mut self.by_transfer, &transfer.id, &volume.id));
         let Some(ids) = self.volumes.get_mut(&volume.owner) else { return };
         let key = (volume.instance, volume.name.clone());
         if ids.get(&key) == Some(&volume.id) {

@@ -62,6 +62,9 @@ pub(crate) enum TransferError {
     /// Another attempt may succeed.
     #[error("{0}")]
     Interrupted(String),
+    /// The node responds, but makes no progress.
+    #[error("{0}")]
+    Stalled(String),
     /// Another attempt would fail too.
     #[error("{0}")]
     Failed(String),
@@ -175,7 +178,8 @@ impl Agents {
         node: &AgentInfo,
         backup: NodeBackup,
         input: Body,
-        (progress, obstacle): (&watch::Sender<TransferProgress>, &watch::Sender<Option<String>>),
+        progress: &watch::Sender<TransferProgress>,
+        obstacle: &watch::Sender<Option<String>>,
         mut output: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<Option<String>, TransferError> {
         let (mut side, Opened { mut from_agent, to_agent }) =
@@ -351,7 +355,7 @@ async fn follow(
             let minutes = limit.as_secs() / 60;
             let obstacle = sides.iter().find_map(|side| side.obstacle.borrow().clone());
             let stalled = || format!("the transfer on {hosts} made no progress for {minutes} minutes");
-            return Err(TransferError::Interrupted(obstacle.unwrap_or_else(stalled)));
+            return Err(TransferError::Stalled(obstacle.unwrap_or_else(stalled)));
         }
     }
     Ok(None)

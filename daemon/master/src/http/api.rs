@@ -120,9 +120,13 @@ impl Api {
         let secret_keys = Arc::new(SecretKeys::new(consensus.clone(), credentials.clone(), config.data_dir.clone()));
         let volume_transfers = Arc::new(VolumeTransfers::new(consensus.clone(), Arc::clone(&agents)));
         let backups = Arc::new(Backups::new(
-            (consensus.clone(), Arc::clone(&agents)),
-            (Arc::clone(&secret_keys), Arc::clone(&volume_transfers), Arc::clone(&history)),
-            (credentials.clone(), config.data_dir.clone()),
+            consensus.clone(),
+            Arc::clone(&agents),
+            Arc::clone(&secret_keys),
+            Arc::clone(&volume_transfers),
+            Arc::clone(&history),
+            credentials.clone(),
+            config.data_dir.clone(),
         ));
         Self {
             cluster,
@@ -139,7 +143,7 @@ impl Api {
             shared_responses: SharedResponses::default(),
             task_index: SharedTaskIndex::default(),
             deliveries: Arc::new(Deliveries::new(consensus.clone(), Arc::clone(&secret_keys), Arc::clone(&config), cluster)),
-            acme: Arc::new(Acme::new(consensus.clone(), Arc::clone(&agents), Arc::clone(&secret_keys), Arc::clone(&config))),
+            acme: Arc::new(Acme::new(consensus.clone(), Arc::clone(&secret_keys), Arc::clone(&config))),
             secret_keys,
             closures: Arc::new(Closures::new(consensus.clone(), credentials.clone(), &config)),
             forwarder: Forwarder::new(credentials, consensus.clone()),

@@ -4,13 +4,14 @@ use super::problem_list::{Kind, Problems, warning};
 use super::words;
 use crate::clock;
 use crate::http::api::Api;
-use crate::work::backups::operation::{self, generation_to_api};
-use crate::work::backups::{Reach, Vault, node_of};
+use crate::work::backups::Reach;
+use crate::work::backups::operation::generation_to_api;
+use crate::work::backups::vault::Vault;
 use drover_api::drover::{
     ApiVersion, BackupDestination, BackupSet, BackupState, BackupStatus, Backups, Severity, SubjectKind, Warning,
 };
 use drover_api::restic::repository_name;
-use drover_core::decide::backups::{LATE_AFTER, due_at};
+use drover_core::decide::backups::{self as decide, LATE_AFTER, due_at, node_of};
 use drover_core::model::tasks::written_paths::WrittenPaths;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volumes::backup::{BackupRecord, BackupSubject, Destination};
@@ -35,7 +36,7 @@ struct Row<'a> {
     due_at: Option<Timestamp>,
     state: BackupState,
     /// The kind of its operation that the destination holds up, and the cause.
-    obstacle: Option<(operation::Kind, String)>,
+    obstacle: Option<(decide::Kind, String)>,
     unsaved: WrittenPaths,
 }
 
@@ -52,7 +53,7 @@ pub(crate) fn list(api: &Api, parameters: &[(String, String)]) -> Backups {
     let is_wanted = |subject: &BackupSubject| name.is_none_or(|name| subject.is_named(name));
     // Before the state, which then has the results of those that have finished.
     let operations =
-        api.backups.operations().iter().filter(|one| is_wanted(&one.subject)).map(|one| one.to_api()).collect_vec();
+        api.backups.operations().iter().filter(|one| is_wanted(&one.request.subject)).map(|one| one.to_api()).collect_vec();
     let (_, state) = api.consensus.copy();
     let vault = api.backups.vault(&state).ok();
     Backups {
@@ -145,10 +146,10 @@ fn destination_of(api: &Api, state: &ClusterState) -> Option<BackupDestination> 
 
 fn rows<'a>(api: &Api, state: &'a ClusterState, now: Timestamp) -> impl Iterator<Item = Row<'a>> + use<'a> {
     let running = api.backups.operations().into_iter().filter(|one| !one.is_waiting() && !one.is_finished()).collect_vec();
-    let saving = running.iter().filter(|one| one.kind == operation::Kind::Backup).map(|one| one.subject.clone());
+    let saving = running.iter().filter(|one| one.request.kind == decide::Kind::Backup).map(|one| one.request.subject.clone());
     let saving: BTreeSet<BackupSubject> = saving.collect();
     let mut obstacles: BTreeMap<_, _> =
-        running.iter().filter_map(|one| Some((one.subject.clone(), (one.kind, one.obstacle()?)))).collect();
+        running.iter().filter_map(|one| Some((one.request.subject.clone(), (one.request.kind, one.obstacle()?)))).collect();
     let mut present: BTreeSet<BackupSubject> = state.instances_to_back_up().collect();
     present.extend(state.backups.destination.is_some().then_some(BackupSubject::Masters));
     let with_paths = state.owners_of_unsaved_paths().map(|owner| BackupSubject::Instance { owner, instance: 0 });
@@ -169,7 +170,7 @@ impl<'a> Row<'a> {
         state: &'a ClusterState,
         subject: BackupSubject,
         data: Data,
-        obstacle: Option<(operation::Kind, String)>,
+        obstacle: Option<(decide::Kind, String)>,
         now: Timestamp,
     ) -> Self {
         let (record, due_at) = (state.backups.record_of(&subject), due_at(state, &subject, now));

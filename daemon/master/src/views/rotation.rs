@@ -4,9 +4,9 @@ use super::problem_list::{Kind, Problems, warning};
 use super::words;
 use crate::clock;
 use crate::http::api::Api;
-use crate::work::backups::node_of;
 use drover_api::drover::{ApiVersion, Exposed, PendingKey, RotationStatus, Severity, SubjectKind, Warning};
 use drover_core::decide::backups::due_at;
+use drover_core::decide::backups::node_of;
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::certificate::REVOCATION_DELAY;
 use drover_core::model::volumes::backup::BackupSubject;
@@ -81,7 +81,7 @@ fn pending(api: &Api, state: &ClusterState) -> Vec<PendingKey> {
         return vec![row(
             "cluster",
             "authority",
-            api.rotations.obstacle().as_deref().unwrap_or("the leader replaces it"),
+            api.rotations.obstacle(state).as_deref().unwrap_or("the leader replaces it"),
             false,
         )];
     }

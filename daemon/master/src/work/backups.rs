@@ -1,7 +1,7 @@
-//! Starts backups and checks while this master leads, when they are [due](drover_core::decide::backups) or requested, and carries out
-//! restores and deletions. Nodes run restic, by the orders of a [`remote`].
+//! Carries out backups, checks, restores and deletions, and lists them for clients. Nodes run restic, by the orders of a [`remote`].
 //!
-//! Only results are replicated. An operation ends with its leader: the next one finds a backup still due, and aborts the imports of a restore.
+//! A restore is in the replicated state, and continues with the next leader. Of the others only the results are replicated. They end with
+//! their leader, and the next one finds a backup still due.
 
 pub(crate) mod listing;
 pub(crate) mod local;
@@ -13,53 +13,45 @@ pub(crate) mod remote;
 pub(crate) mod removal;
 pub(crate) mod restore;
 mod steps;
+pub(crate) mod vault;
 
 use crate::agents::Agents;
 use crate::clock;
-use crate::secret_keys::{RESTORE_KEY, SecretKeys, seal};
-use crate::work::leading::{lead_once, propose_until_decided};
+use crate::secret_keys::SecretKeys;
+use crate::work::leading::propose_until_decided;
 use crate::work::volume_transfers::VolumeTransfers;
 use drover_api::drover::Time;
-use drover_api::restic::{Access, Repository, repository_name};
 use drover_consensus::Consensus;
-use drover_core::decide::backups::{Work, end_of_pause, next_work, saved_before, waits_for_dependency};
-use drover_core::model::cluster::ability::Ability;
-use drover_core::model::cluster::agent::Agent;
+use drover_core::decide::backup_queue::{Request, Wait, same_in};
+use drover_core::decide::backups::{Kind, end_of_pause};
 use drover_core::model::cluster::feature::Feature;
 use drover_core::model::cluster::rotation::KeyChange;
 use drover_core::model::time::Timestamp;
 use drover_core::model::volumes::backup::{BackupChange, BackupSubject, Destination};
-use drover_core::model::volumes::volume::VolumeOwner;
+use drover_core::model::volumes::restore::RestoreStep;
+use drover_core::model::volumes::volume_change::VolumeChange;
 use drover_core::state::{ClusterState, Command};
 use drover_history::History;
 use drover_pki::Credentials;
 use drover_pki::backup::RESTORED_DESTINATION;
 use drover_pki::recovery::RecoveryKey;
-use drover_pki::sealing::SealingKey;
-use futures_util::future::{OptionFuture, join_all};
+use futures_util::future::join_all;
 use itertools::Itertools;
-use operation::{CANCELLED, Kind, Operation};
+use operation::{CANCELLED, LEADER_CHANGED, Operation};
 use readers::Readers;
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
-use std::time::{Duration, Instant};
-use tokio::sync::{OwnedMutexGuard, Semaphore, watch};
-use tracing::{info, warn};
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+use tracing::warn;
+use vault::Vault;
 
-/// What the settings of the destination are sealed for. No secret has this name.
-const SEALED_AS: &str = "the destination of backups";
-
-/// Most backups and checks at a time.
-const RUNNING_MAX: usize = 16;
+/// The pause before a command without a result is proposed again.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Most finished operations that are listed.
 const FINISHED_MAX: usize = 1000;
-
-/// The pause between two looks at what is due. With many volumes it is this many times as long as one takes.
-const INTERVAL: Duration = Duration::from_secs(1);
-const PAUSE_FACTOR: u32 = 50;
 
 /// The backups of this master.
 pub(crate) struct Backups {
@@ -72,9 +64,8 @@ pub(crate) struct Backups {
     data_dir: PathBuf,
     /// The oldest first.
     operations: Mutex<Vec<Arc<Operation>>>,
-    /// One for each repository and each node that a backup or a check uses or waits for.
-    turns: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
-    permits: Semaphore,
+    /// Wakes the runner.
+    pub(crate) has_request: Notify,
     pub(crate) readers: Readers,
     pub(crate) reach: watch::Sender<Reach>,
     /// Held while a destination is tested and set, or keys are replaced. With the key of the last attempt that has failed, which may have made a repository.
@@ -90,57 +81,17 @@ pub(crate) enum Reach {
     Fails(String),
 }
 
-/// What is sealed in the state.
-#[derive(Serialize, Deserialize)]
-struct Settings {
-    access: Access,
-    /// The recovery key.
-    key: String,
-    #[serde(default)]
-    former: Vec<String>,
-}
-
-/// A destination with the key of its repositories.
-#[derive(Clone)]
-pub(crate) struct Vault {
-    pub(crate) access: Access,
-    pub(crate) key: RecoveryKey,
-    /// The keys that rotations have replaced. Their repositories are only read.
-    pub(crate) former: Vec<RecoveryKey>,
-}
-
-impl Vault {
-    pub(crate) fn repository_of(&self, subject: &BackupSubject) -> Repository {
-        let name = repository_name(subject) + &self.key.suffix();
-        Repository { access: self.access.clone(), password: self.key.password_of(&name), name }
-    }
-
-    /// The same destination with a new key.
-    pub(crate) fn rotated(mut self) -> Self {
-        self.former.push(std::mem::replace(&mut self.key, RecoveryKey::generate_rotated()));
-        self
-    }
-
-    /// The same destination with the former key that has this id.
-    pub(crate) fn with_former(&self, id: &str) -> Option<Self> {
-        Some(Self { key: self.former.iter().find(|key| key.id() == id)?.clone(), ..self.clone() })
-    }
-
-    pub(crate) fn seal(self, sealing: &SealingKey, since: Timestamp) -> Destination {
-        let (address, former) = (self.access.shown(), self.former.iter().map(RecoveryKey::to_text).collect());
-        let settings = drover_core::model::json::to_vec(&Settings { access: self.access, key: self.key.to_text(), former });
-        Destination { address, key_id: self.key.id().to_owned(), settings: seal(sealing, SEALED_AS, 0, &settings), since }
-    }
-}
-
 impl Backups {
     pub(crate) fn new(
-        (consensus, agents): (Consensus, Arc<Agents>),
-        (keys, transfers, history): (Arc<SecretKeys>, Arc<VolumeTransfers>, Arc<History>),
-        (credentials, data_dir): (Credentials, PathBuf),
+        consensus: Consensus,
+        agents: Arc<Agents>,
+        keys: Arc<SecretKeys>,
+        transfers: Arc<VolumeTransfers>,
+        history: Arc<History>,
+        credentials: Credentials,
+        data_dir: PathBuf,
     ) -> Self {
-        let (operations, turns, readers, reach, setting_up) = Default::default();
-        let permits = Semaphore::new(RUNNING_MAX);
+        let (operations, has_request, readers, reach, setting_up) = Default::default();
         Self {
             consensus,
             agents,
@@ -150,8 +101,7 @@ impl Backups {
             credentials,
             data_dir,
             operations,
-            turns,
-            permits,
+            has_request,
             readers,
             reach,
             setting_up,
@@ -160,154 +110,131 @@ impl Backups {
 
     /// The destination of a state. The error is a sentence.
     pub(crate) fn vault(&self, state: &ClusterState) -> Result<Vault, String> {
-        let destination = state.backups.destination.as_ref().ok_or("backups have no destination: run `drover backups init`")?;
-        let settings = self.keys.open_value(&destination.settings, SEALED_AS, 0);
-        let settings = settings.and_then(|settings| serde_json::from_slice::<Settings>(&settings).ok());
-        let parse = |Settings { access, key, former }| {
-            let former = former.iter().filter_map(|key| RecoveryKey::parse(key)).collect();
-            Some(Vault { access, key: RecoveryKey::parse(&key)?, former })
-        };
-        settings.and_then(parse).ok_or_else(|| {
-            format!("the leader lacks the key of the secrets: run `{RESTORE_KEY}`, or `drover backups init` with --key-file")
-        })
+        Vault::open(&self.keys, state)
     }
 
-    /// What is in progress, and the last that has finished.
+    /// What is in progress, and the last that have finished, the oldest first.
     pub(crate) fn operations(&self) -> Vec<Arc<Operation>> {
-        self.lock().clone()
-    }
-
-    /// Starts a backup or a check, unless the same one waits already. It first waits for the operations `after`, and a backup also for
-    /// those of the dependencies that are in progress.
-    pub(crate) fn start(
-        self: &Arc<Self>,
-        work: Work,
-        subject: BackupSubject,
-        mut after: Vec<Arc<Operation>>,
-    ) -> Arc<Operation> {
-        let (kind, others) = (if work == Work::Backup { Kind::Backup } else { Kind::Check }, self.operations());
-        self.consensus.read(|state| {
-            let dependencies = saved_before(state, &subject);
-            let is_awaited = |other: &&Arc<Operation>| {
-                let is_dependency = matches!(other.subject.owner(), Some(VolumeOwner::App(app)) if dependencies.contains(app));
-                is_dependency && (kind, other.kind) == (Kind::Backup, Kind::Backup)
-            };
-            after.extend(others.iter().filter(is_awaited).cloned());
-        });
-        after.retain(|other| !other.is_finished());
-        let is_same = |other: &&Arc<Operation>| {
-            other.kind == kind && other.subject == subject && other.is_waiting() && other.is_deferred() != after.is_empty()
-        };
-        if let Some(same) = others.iter().find(is_same) {
-            return Arc::clone(same);
+        let mut all = self.lock().clone();
+        let mut own: HashMap<_, _> =
+            all.extract_if(.., |one| one.is_in_state).map(|one| (one.request.id.clone(), one)).collect();
+        for status in self.consensus.copy().1.restores() {
+            // Only the task that reads a backup has its progress.
+            let reading = own.remove(&status.id()).filter(|one| !one.is_finished() && status.step == RestoreStep::Reading);
+            all.push(reading.unwrap_or_else(|| Arc::new(Operation::of_restore(status, true))));
         }
-        let operation = Arc::new(Operation::new(kind, subject.clone(), subject));
-        operation.set_deferred(!after.is_empty());
-        let (backups, running) = (Arc::clone(self), Arc::clone(&operation));
-        self.spawn(&operation, async move {
-            for other in after {
-                running.wait_for(Some(format!("the {} of {}", other.kind.label(), other.subject)));
-                other.finished().await;
+        all.sort_by_key(|one| one.since);
+        all
+    }
+
+    /// The backups, checks and deletions that have not finished, the oldest first.
+    pub(crate) fn queue(&self) -> Vec<Request> {
+        self.lock().iter().filter(|one| one.is_queued()).map(|one| one.request.clone()).collect_vec()
+    }
+
+    /// Queues a backup or a check, unless the same one waits already.
+    pub(crate) fn request(&self, kind: Kind, subject: BackupSubject, follows_instances: bool) -> Arc<Operation> {
+        let request = Request { id: clock::new_id(), kind, subject, follows_instances };
+        let queued = self.lock().iter().filter(|one| one.is_queued()).cloned().collect_vec();
+        let find = |request: &Request| queued.iter().find(|one| one.request.id == request.id);
+        let queue = queued.iter().map(|one| &one.request).collect_vec();
+        let same = same_in(&self.consensus.copy().1, &queue, &request, |other| find(other).is_some_and(|one| one.is_waiting()));
+        same.and_then(find).cloned().unwrap_or_else(|| self.add(Operation::new(request)))
+    }
+
+    /// Queues the deletion of the backups of one second, or of all.
+    pub(crate) fn request_deletion(&self, subject: BackupSubject, at: Option<Time>) -> Arc<Operation> {
+        self.add(Operation::of_deletion(subject, at))
+    }
+
+    /// Tells the requests with these ids what they wait for.
+    pub(crate) fn show_waits(&self, waits: Vec<(String, Wait)>) {
+        let waits: HashMap<String, Wait> = waits.into_iter().collect();
+        for operation in self.lock().iter().filter(|_| !waits.is_empty()) {
+            waits.get(&operation.request.id).iter().for_each(|wait| operation.wait_for(wait));
+        }
+    }
+
+    /// Makes, checks or deletes backups, until that is done or cancelled.
+    pub(crate) async fn carry_out(&self, request: Request) {
+        let listed = self.lock().iter().find(|one| one.request.id == request.id).cloned();
+        // What is due was not requested by a client.
+        let is_schedulable = matches!(request.kind, Kind::Backup | Kind::Check);
+        let Some(operation) = listed.or_else(|| is_schedulable.then(|| self.add(Operation::new(request)))) else { return };
+        let _unless_finished = operation.fail_on_drop();
+        let work = async {
+            match operation.request.kind {
+                Kind::Deletion => self.delete(&operation).await,
+                _ => self.back_up_or_check(&operation).await,
             }
-            running.set_deferred(false);
-            running.wait_for(Some("its previous backup or check".to_owned()));
-            let _repository = backups.turn(running.subject.key()).await;
-            let node =
-                backups.consensus.read(|state| node_taken_by(state, &running.subject).map(|agent| agent.info.host.clone()));
-            running.wait_for(node.as_ref().map(|node| format!("another backup or check on {node}")));
-            let _node = OptionFuture::from(node.map(|node| backups.turn(format!("node {node}")))).await;
-            running.wait_for(Some(format!("one of {RUNNING_MAX} other backups")));
-            let _permit = OptionFuture::from(running.subject.owner().map(|_| backups.permits.acquire())).await;
-            backups.back_up_or_check(work, &running).await
-        });
-        operation
+        };
+        tokio::select! {
+            biased;
+            () = operation.finished() => {}
+            result = work => operation.finish(result),
+        }
     }
 
-    /// Starts to delete the backups of one second, or all.
-    pub(crate) fn start_deletion(self: &Arc<Self>, subject: BackupSubject, at: Option<Time>) -> Arc<Operation> {
-        let operation = Arc::new(Operation::new(Kind::Deletion, subject.clone(), subject));
-        let (backups, running) = (Arc::clone(self), Arc::clone(&operation));
-        self.spawn(&operation, async move {
-            running.wait_for(Some("its backup or check".to_owned()));
-            let _repository = backups.turn(running.subject.key()).await;
-            running.wait_for(Some(format!("one of {RUNNING_MAX} other backups")));
-            let _permit = backups.permits.acquire().await;
-            backups.delete(&running, at).await
-        });
-        operation
-    }
-
-    /// Ends operations, and waits for their results. A backup or a check may still be due, so its subject gets a pause first.
-    pub(crate) async fn cancel(&self, operations: &[Arc<Operation>]) {
+    /// Ends operations, and returns them with their results. A backup or a check may still be due, so its subject gets a pause first.
+    pub(crate) async fn cancel(&self, operations: &[Arc<Operation>]) -> Vec<Arc<Operation>> {
         let ((_, state), now) = (self.consensus.copy(), clock::now());
-        let scheduled =
-            operations.iter().filter(|one| matches!(one.kind, Kind::Backup | Kind::Check) && !follows_instances(one));
-        let subjects: BTreeSet<_> = scheduled.map(|one| &one.subject).filter(|_| state.has(Feature::PromptBackups)).collect();
+        let may_be_due = |one: &&Arc<Operation>| {
+            matches!(one.request.kind, Kind::Backup | Kind::Check) && !(one.request.follows_instances && one.is_waiting())
+        };
+        let paused = operations.iter().filter(may_be_due).filter(|_| state.has(Feature::PromptBackups));
+        let paused: BTreeSet<&BackupSubject> = paused.map(|one| &one.request.subject).collect();
         let pause = |subject: &BackupSubject| BackupChange::Pause {
             subject: subject.clone(),
             until: end_of_pause(&state, subject, now),
         };
-        join_all(subjects.into_iter().map(|subject| self.propose(pause(subject)))).await;
-        operations.iter().for_each(|one| one.cancellation.cancel());
-        join_all(operations.iter().map(|one| one.finished())).await;
-    }
-
-    /// Lists an operation, and runs its `work` for as long as this master leads, and it is not cancelled.
-    pub(crate) fn spawn(&self, operation: &Arc<Operation>, work: impl Future<Output = Result<(), String>> + Send + 'static) {
-        let mut operations = self.lock();
-        let surplus = operations.iter().filter(|other| other.is_finished()).count().saturating_sub(FINISHED_MAX);
-        operations.extract_if(.., |other| other.is_finished()).take(surplus).for_each(drop);
-        operations.push(Arc::clone(operation));
-        let (operation, mut leadership) = (Arc::clone(operation), self.consensus.leadership());
-        tokio::spawn(async move {
-            let result = tokio::select! {
-                result = work => result,
-                // A restore aborts its imports itself.
-                () = operation.cancellation.cancelled(), if operation.kind != Kind::Restore => Err(CANCELLED.to_owned()),
-                _ = async { leadership.wait_for(|leadership| !leadership.is_me).await.is_ok() } => Err("the leader has changed".to_owned()),
-            };
-            let (kind, subject) = (operation.kind.label(), &operation.subject);
-            match &result {
-                Ok(()) => info!("the {kind} of {subject} has succeeded"),
-                Err(why) => warn!("the {kind} of {subject} has failed: {why}"),
-            }
-            operation.finish(result);
-        });
-    }
-
-    /// Works whenever this master is the leader.
-    pub(crate) async fn run(self: Arc<Self>) {
-        while lead_once(&self.consensus, self.lead()).await {}
-    }
-
-    /// Never returns.
-    async fn lead(self: &Arc<Self>) {
-        if let Err(why) = self.adopt_restored_destination().await {
-            warn!("backups keep the address and the credentials that they had before the restore: {why}");
+        join_all(paused.into_iter().map(|subject| self.propose(pause(subject)))).await;
+        operations.iter().filter(|one| one.is_queued()).for_each(|one| one.finish(Err(CANCELLED.to_owned())));
+        let transfers: BTreeSet<&String> = operations.iter().filter_map(|one| one.transfer.as_ref()).collect();
+        for transfer in &transfers {
+            self.transfers.propose(VolumeChange::Abort { transfer: (*transfer).clone(), why: CANCELLED.to_owned() }).await;
         }
-        tokio::join!(self.start_what_is_due(), self.probe_destination());
+        // The other instances of a restore are cancelled with it.
+        let ids: BTreeSet<&String> = operations.iter().map(|one| &one.request.id).collect();
+        let mut ended = self.operations();
+        ended.retain(|one| ids.contains(&one.request.id) || one.transfer.as_ref().is_some_and(|id| transfers.contains(id)));
+        join_all(ended.iter().filter(|one| !one.is_in_state).map(|one| one.finished())).await;
+        ended
     }
 
-    /// Never returns.
-    async fn start_what_is_due(self: &Arc<Self>) {
-        let mut pause = INTERVAL;
-        loop {
-            tokio::time::sleep(pause).await;
-            let (backups, started) = (Arc::clone(self), Instant::now());
-            // The panic is in the log, and the next state may not cause one.
-            for (work, subject) in tokio::task::spawn_blocking(move || backups.due()).await.unwrap_or_default() {
-                self.start(work, subject, Vec::new());
-            }
-            pause = INTERVAL.max(started.elapsed() * PAUSE_FACTOR);
-        }
+    /// This master no longer leads.
+    pub(crate) fn end_term(&self) {
+        self.lock().iter().filter(|one| !one.is_in_state).for_each(|one| one.finish(Err(LEADER_CHANGED.to_owned())));
     }
 
     /// After `drover cluster init --restore`, the address and the credentials that have worked there replace those in the restored state.
-    async fn adopt_restored_destination(&self) -> Result<(), String> {
+    pub(crate) async fn adopt_restored_destination(&self) {
         let file = self.data_dir.join(RESTORED_DESTINATION);
-        let Ok(access) = tokio::fs::read(&file).await else { return Ok(()) };
+        if let Ok(access) = tokio::fs::read(&file).await
+            && let Err(why) = self.adopt(&file, &access).await
+        {
+            warn!("backups keep the address and the credentials that they had before the restore: {why}");
+        }
+    }
+
+    /// Lists an operation.
+    fn add(&self, operation: Operation) -> Arc<Operation> {
+        let (operation, mut operations) = (Arc::new(operation), self.lock());
+        operations.retain(|other| !(other.is_in_state && other.is_finished()));
+        let surplus = operations.iter().filter(|other| other.is_finished()).count().saturating_sub(FINISHED_MAX);
+        operations.extract_if(.., |other| other.is_finished()).take(surplus).for_each(drop);
+        operations.push(Arc::clone(&operation));
+        drop(operations);
+        // Otherwise it would start whenever this master leads again.
+        if !self.consensus.leadership().borrow().is_me {
+            self.end_term();
+        }
+        self.has_request.notify_one();
+        operation
+    }
+
+    async fn adopt(&self, file: &Path, access: &[u8]) -> Result<(), String> {
         // The parser's message could quote the credentials.
-        let access = serde_json::from_slice(&access).map_err(|_| format!("{} is invalid", file.display()))?;
+        let access = serde_json::from_slice(access).map_err(|_| format!("{} is invalid", file.display()))?;
         let (_, state) = self.consensus.copy();
         let since = state.backups.destination.as_ref().map_or_else(clock::now, |destination| destination.since);
         let (_, change) = self.change_to(Vault { access, ..self.vault(&state)? }, since).await?;
@@ -315,15 +242,15 @@ impl Backups {
         // The operator has opened the backup with this key.
         if let Some(destination) = state.backups.destination.as_ref().filter(|_| state.rotation.has_unsaved_key) {
             let confirm = || crate::node_certificates::command(KeyChange::ConfirmKey { id: destination.key_id.clone() });
-            propose_until_decided(&self.consensus, INTERVAL, confirm).await;
+            propose_until_decided(&self.consensus, RETRY_PAUSE, confirm).await;
         }
-        tokio::fs::remove_file(&file).await.map_err(|error| error.to_string())
+        tokio::fs::remove_file(file).await.map_err(|error| error.to_string())
     }
 
     /// Proposes a change until it is applied or rejected.
     async fn propose(&self, change: BackupChange) {
         let command = || Command::ChangeBackups { change: Box::new(change.clone()), at: clock::now() };
-        propose_until_decided(&self.consensus, INTERVAL, command).await;
+        propose_until_decided(&self.consensus, RETRY_PAUSE, command).await;
     }
 
     /// Seals a destination. Returns it with the change that sets it.
@@ -334,92 +261,7 @@ impl Backups {
         Ok((destination.clone(), BackupChange::SetDestination { destination, key_before: state.secret_key.clone() }))
     }
 
-    /// What can start now. The masters come first, and then those with the oldest backup.
-    fn due(&self) -> Vec<(Work, BackupSubject)> {
-        // Before the state, which then has the results of the others.
-        let unfinished =
-            self.operations().into_iter().filter(|one| !one.is_finished() && !follows_instances(one)).collect_vec();
-        let ((_, state), now) = (self.consensus.copy(), clock::now());
-        if state.backups.destination.is_none() {
-            return Vec::new();
-        }
-        let busy: BTreeSet<&BackupSubject> =
-            unfinished.iter().flat_map(|operation| [&operation.subject, &operation.source]).collect();
-        let mut nodes: BTreeSet<_> = busy.iter().filter_map(|subject| Some(&node_taken_by(&state, subject)?.info.id)).collect();
-        let masters = self.has_present_keys(&state).then_some(BackupSubject::Masters);
-        let due = state.instances_to_back_up().chain(masters).filter(|subject| !busy.contains(subject));
-        let due = due.filter_map(|subject| Some((next_work(&state, &subject, now)?, subject)));
-        let saved_at = |subject: &BackupSubject| state.backups.record_of(subject).and_then(|record| record.saved_at);
-        let due =
-            due.sorted_by_cached_key(|(work, subject)| (*work == Work::Check, subject.owner().is_some(), saved_at(subject)));
-        let has_node =
-            |subject: &BackupSubject| node_of(&state, subject).is_ok_and(|agent| self.agents.is_connected(&agent.info.id));
-        let can_start = |(work, subject): &(Work, BackupSubject)| {
-            has_node(subject)
-                && !(*work == Work::Backup && waits_for_dependency(&state, subject, now, has_node))
-                && node_taken_by(&state, subject).is_none_or(|agent| nodes.insert(&agent.info.id))
-        };
-        // The masters wait for no backups of instances, which can take hours.
-        let room = RUNNING_MAX.saturating_sub(unfinished.len());
-        let started =
-            due.filter(can_start).enumerate().take_while(|(index, (_, subject))| *index < room || subject.owner().is_none());
-        started.map(|(_, one)| one).collect_vec()
-    }
-
-    /// Whether no rotation is due, and this master's disk has the result of the last.
-    fn has_present_keys(&self, state: &ClusterState) -> bool {
-        !state.rotation.is_due && self.credentials.authority_number() >= state.rotation.number()
-    }
-
-    async fn turn(&self, key: String) -> OwnedMutexGuard<()> {
-        let turn = {
-            let mut turns = self.turns.lock().expect("nothing panics while it holds this");
-            turns.retain(|_, turn| Arc::strong_count(turn) > 1);
-            Arc::clone(turns.entry(key).or_default())
-        };
-        turn.lock_owned().await
-    }
-
     fn lock(&self) -> MutexGuard<'_, Vec<Arc<Operation>>> {
         self.operations.lock().expect("nothing panics while it holds this")
     }
-}
-
-/// Whether it is for the masters, and waits for instances that were requested with it. That can take hours, so changes are saved meanwhile.
-fn follows_instances(operation: &Operation) -> bool {
-    operation.subject == BackupSubject::Masters && operation.is_deferred()
-}
-
-/// The nodes that can run restic.
-pub(crate) fn able_nodes(state: &ClusterState) -> impl Iterator<Item = &Agent> {
-    state.agents.values().filter(|agent| agent.is_up() && agent.info.can(Ability::Backups))
-}
-
-/// The node that reads no other volume meanwhile. The backup of the masters only passes through one, so nothing there can delay it.
-fn node_taken_by<'a>(state: &'a ClusterState, subject: &BackupSubject) -> Option<&'a Agent> {
-    subject.owner().and_then(|_| node_of(state, subject).ok())
-}
-
-/// The node that backs up a subject now. The error is a sentence.
-pub(crate) fn node_of<'a>(state: &'a ClusterState, subject: &BackupSubject) -> Result<&'a Agent, String> {
-    if *subject == BackupSubject::Masters {
-        // After a failure, the next node tries.
-        let failures =
-            state.backups.record_of(subject).into_iter().flat_map(|record| record.failure.iter().chain(&record.check_failure));
-        let (failures, nodes) =
-            (failures.map(|failure| failure.count as usize).sum::<usize>(), able_nodes(state).collect_vec());
-        return failures
-            .checked_rem(nodes.len())
-            .map(|index| nodes[index])
-            .ok_or_else(|| "no node is up that can upload it".to_owned());
-    }
-    let volumes = state.volumes_to_back_up(subject);
-    let first = volumes.first().ok_or("it has no volume that its definition names and a task has used")?;
-    if let Some(busy) = volumes.iter().find(|volume| volume.phase.transfer().is_some()) {
-        return Err(format!("{busy} {}", busy.phase));
-    }
-    if let Some(other) = volumes.iter().find(|volume| volume.agent != first.agent) {
-        return Err(format!("{first} is on {}, and {other} on {}", first.host, other.host));
-    }
-    state.agents.get(&first.agent).filter(|agent| agent.is_up()).ok_or_else(|| format!("{} is not up", first.host))
 }

@@ -5,7 +5,6 @@ use crate::agents::Agents;
 use crate::agents::query::NoReply;
 use crate::clock;
 use crate::command_log::CommandLog;
-use crate::work::leading::lead_once;
 use drover_api::agent::{NodeQuery, NodeReply};
 use drover_consensus::{Consensus, Member, MemberRole};
 use drover_core::leader::upgrades::{self, Observations, Voter};
@@ -59,24 +58,12 @@ impl NodeUpgrades {
         if upgrade.is_in_progress() && waits.0 == upgrade.revision { waits.1.clone() } else { BTreeMap::new() }
     }
 
-    /// Works whenever this master is the leader.
-    pub(crate) async fn run(self: Arc<Self>) {
-        while lead_once(&self.consensus, self.lead()).await {}
-    }
-
-    async fn lead(&self) {
-        let (leading_since, mut applied) = (Instant::now(), self.consensus.applied());
-        loop {
-            applied.borrow_and_update();
-            let upgrade = self.consensus.read(|state| state.upgrade.clone()).filter(|upgrade| upgrade.is_in_progress());
-            match upgrade {
-                Some(upgrade) => self.step(&upgrade, leading_since).await,
-                None => {
-                    *self.lock() = Waits::default();
-                    // After an error the master is stopping, which ends this loop.
-                    _ = applied.changed().await;
-                }
-            }
+    /// Returns when no upgrade is in progress.
+    pub(crate) async fn carry_out(&self, leading_since: Instant) {
+        *self.lock() = Waits::default();
+        while let Some(upgrade) = self.consensus.read(|state| state.upgrade.clone()).filter(|upgrade| upgrade.is_in_progress())
+        {
+            self.step(&upgrade, leading_since).await;
             tokio::time::sleep(INTERVAL).await;
         }
     }

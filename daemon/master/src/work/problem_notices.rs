@@ -9,9 +9,8 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::views;
 use crate::views::problem_list::{Kind, Notified, Problems, Row};
-use crate::work::leading::{lead_once, propose_until_decided};
+use crate::work::leading::propose_until_decided;
 use drover_api::drover::{SubjectKind, Warning};
-use drover_core::model::cluster::feature::Feature;
 use drover_core::model::cluster::notice::{Cause, Notice, PROBLEMS_MAX, Subject};
 use drover_core::model::cluster::notifier::{DOWN_AFTER_DEFAULT, LATE_AFTER_DEFAULT};
 use drover_core::model::ids::{AppId, JobName};
@@ -36,19 +35,12 @@ const PER_KIND_MAX: usize = 200;
 #[derive(Default)]
 struct Sightings(BTreeMap<String, (Duration, Duration)>);
 
-/// Works whenever this master is the leader.
-pub(crate) async fn notify_of_problems(api: Arc<Api>) {
-    while lead_once(&api.consensus, lead(&api)).await {}
-}
-
-async fn lead(api: &Arc<Api>) {
+/// Never returns.
+pub(super) async fn watch(api: &Arc<Api>) {
     let (mut sightings, mut pause) = (Sightings::default(), INTERVAL);
     loop {
         tokio::time::sleep(pause).await;
         let (_, state) = api.consensus.copy();
-        if !state.has(Feature::Problems) || (state.notifiers.is_empty() && state.problems.is_empty()) {
-            continue;
-        }
         let (shared, started) = (Arc::clone(api), Instant::now());
         let rows_max = |kind: Kind| if kind.notified() == Notified::Never { 0 } else { PER_KIND_MAX };
         let found = tokio::task::spawn_blocking(move || (views::problems(&shared, &state, rows_max), state));

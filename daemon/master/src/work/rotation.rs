@@ -12,8 +12,9 @@ use crate::clock;
 use crate::node_certificates::{Shown, command, present_authority};
 use crate::secret_keys::{RESTORE_KEY, SecretKeys, seal};
 use crate::work::backups::Backups;
-use crate::work::leading::{lead_once, propose_until_decided};
+use crate::work::leading::propose_until_decided;
 use drover_consensus::Consensus;
+use drover_core::decide::backups::replaces_recovery_key;
 use drover_core::model::cluster::rotation::{KeyChange, Successor};
 use drover_core::model::table::Table;
 use drover_core::state::{ClusterState, Command};
@@ -48,8 +49,8 @@ pub(crate) struct Rotations {
     credentials: Credentials,
     keys: Arc<SecretKeys>,
     backups: Arc<Backups>,
-    /// Why the leader's last attempt has failed to replace the keys that a compromised machine knows.
-    obstacle: Mutex<Option<String>>,
+    /// The number of an authority that a compromised machine knows, and why the last attempt to replace it has failed.
+    obstacle: Mutex<Option<(u32, String)>>,
 }
 
 impl Rotations {
@@ -57,14 +58,14 @@ impl Rotations {
         Self { consensus, credentials, keys, backups, obstacle: Mutex::default() }
     }
 
-    pub(crate) fn obstacle(&self) -> MutexGuard<'_, Option<String>> {
-        self.obstacle.lock().expect("nothing panics while it holds this")
+    /// Why the rotation that is due in a state has not happened.
+    pub(crate) fn obstacle(&self, state: &ClusterState) -> Option<String> {
+        self.lock_obstacle().clone().filter(|(number, _)| *number == state.rotation.number()).map(|(_, why)| why)
     }
 
-    /// Never returns.
+    /// The part of each master. Never returns.
     pub(crate) async fn run(self: Arc<Self>) {
-        let lead = async { while lead_once(&self.consensus, self.lead()).await {} };
-        tokio::join!(self.follow_trust(), self.follow_authority(), lead);
+        tokio::join!(self.follow_trust(), self.follow_authority());
     }
 
     /// Replaces the keys, together with the commands `also`. `by` is the principal who asks.
@@ -77,6 +78,47 @@ impl Rotations {
     ) -> Result<(), String> {
         // Meanwhile the destination stays, and no backup with the former recovery key gets the new keys.
         let _only_change = self.backups.setting_up.lock().await;
+        self.replace_alone(key, with_recovery_key, by, also).await
+    }
+
+    /// Makes one attempt to replace the keys that a compromised machine knows.
+    pub(crate) async fn replace_exposed(&self) {
+        let attempt = async {
+            let _only_change = self.backups.setting_up.lock().await;
+            // A request may have replaced them while this has waited.
+            if !self.consensus.read(|state| state.rotation.is_due) {
+                return Ok(());
+            }
+            self.replace_alone(AuthorityKey::generate().map_err(|error| error_chain(&error))?, true, None, Vec::new()).await
+        };
+        let Err(why) = attempt.await else { return };
+        let obstacle = (self.consensus.read(|state| state.rotation.number()), why);
+        if self.lock_obstacle().replace(obstacle.clone()).as_ref() != Some(&obstacle) {
+            warn!("the keys that a compromised machine knows are not replaced yet: {}", obstacle.1);
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+
+    /// Seals all secrets with the present key. Never returns.
+    pub(crate) async fn reseal_all(&self) {
+        while !self.reseal(&self.consensus.copy().1).await {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        std::future::pending().await
+    }
+
+    fn lock_obstacle(&self) -> MutexGuard<'_, Option<(u32, String)>> {
+        self.obstacle.lock().expect("nothing panics while it holds this")
+    }
+
+    /// The caller holds [`Backups::setting_up`].
+    async fn replace_alone(
+        &self,
+        key: AuthorityKey,
+        with_recovery_key: bool,
+        by: Option<&str>,
+        also: Vec<Command>,
+    ) -> Result<(), String> {
         let ((_, state), members) = (self.consensus.copy(), self.consensus.members());
         let masters: BTreeSet<String> = members.iter().map(|member| member.id.to_string()).collect();
         if masters.iter().chain([&self.credentials.identity.id]).any(|id| state.is_revoked(id)) {
@@ -95,8 +137,7 @@ impl Rotations {
         let vault = vault.transpose()?;
 
         let (sealing, at) = (self.keys.introduce(&state).await?, clock::now());
-        let closes_backups = (with_recovery_key || state.rotation.is_due) && !state.backups.is_rehearsal;
-        let destination = vault.map(|(vault, since)| match closes_backups {
+        let destination = vault.map(|(vault, since)| match replaces_recovery_key(&state, with_recovery_key) {
             true => vault.rotated().seal(&sealing, at),
             false => vault.seal(&sealing, since),
         });
@@ -110,30 +151,6 @@ impl Rotations {
             true => Ok(()),
             false => Err("the leader or the machines have changed meanwhile".to_owned()),
         }
-    }
-
-    /// Never returns.
-    async fn lead(&self) {
-        // The key that all secrets had at the last look.
-        let mut resealed = None;
-        loop {
-            tokio::time::sleep(INTERVAL).await;
-            let (_, state) = self.consensus.copy();
-            let obstacle = if state.rotation.is_due { self.replace_exposed().await.err() } else { None };
-            if std::mem::replace(&mut *self.obstacle(), obstacle.clone()) != obstacle {
-                obstacle.iter().for_each(|why| warn!("the keys that a compromised machine knows are not replaced yet: {why}"));
-            }
-            let has_new_key = state.rotation.authority.is_some() && resealed != state.secret_key;
-            if obstacle.is_some() || (has_new_key && !self.reseal(&state).await) {
-                tokio::time::sleep(RETRY_PAUSE).await;
-            } else {
-                resealed = state.secret_key.filter(|_| state.rotation.authority.is_some());
-            }
-        }
-    }
-
-    async fn replace_exposed(&self) -> Result<(), String> {
-        self.replace(AuthorityKey::generate().map_err(|error| error_chain(&error))?, true, None, Vec::new()).await
     }
 
     /// Seals the values of secrets with the present key. Returns whether none is left that a key could still open.

@@ -1,21 +1,18 @@
-//! Carries out the moves and deletions of volumes while this master leads. The replicated state has the phases
+//! Carries out moves, imports and the deletions of directories. The replicated state has the phases
 //! ([`drover_core::model::volumes::volume_transfer`]), so a new leader continues where its predecessor has stopped. Every step can be repeated.
-//!
-//! An import is carried out by the handler that has its archive. This module only aborts one that has no handler any more.
 
 use crate::agents::Agents;
 use crate::agents::transfers::{Place, TransferError};
 use crate::clock;
-use crate::work::leading::{lead_once, propose_until_decided};
+use crate::work::leading::propose_until_decided;
 use drover_api::agent::TransferProgress;
 use drover_consensus::Consensus;
-use drover_core::decide::volume_moves::{is_worth_another_pass, obstacle, prefetches};
+use drover_core::decide::transfers::end_import;
+use drover_core::decide::volume_moves::{is_worth_another_pass, prefetches};
 use drover_core::model::apps::one_off::OneOffKind;
-use drover_core::model::cluster::agent::Agent;
 use drover_core::model::event::EventKind;
 use drover_core::model::frameworks::framework::Launch;
 use drover_core::model::ids::{TaskId, VolumeId};
-use drover_core::model::table::Table;
 use drover_core::model::tasks::resources::Allocation;
 use drover_core::model::tasks::task::{TaskSpec, TaskState};
 use drover_core::model::volumes::volume::Volume;
@@ -28,7 +25,6 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
-use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
 /// Number of moves that copy while their tasks run. They all pass through the leader. Those whose tasks are stopped never wait.
@@ -37,7 +33,7 @@ const COPIES_MAX: usize = 4;
 /// Number of orders to delete a directory that are in progress at a time.
 const DELETIONS_MAX: usize = 16;
 
-/// A move is aborted when its connections have been interrupted this often.
+/// A move or a restore is aborted when its connections have been interrupted this often.
 const INTERRUPTIONS_MAX: u32 = 60;
 
 /// Pause before a step is repeated.
@@ -45,9 +41,6 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The longest pause between two orders to delete the same directory.
 const DELETION_PAUSE_MAX: Duration = Duration::from_secs(30);
-
-/// The shortest time between two looks at the state.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The transfers of this master.
 pub(crate) struct VolumeTransfers {
@@ -59,12 +52,31 @@ pub(crate) struct VolumeTransfers {
     deletions: Semaphore,
 }
 
-/// What the leader has to do.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Work {
-    Move { transfer: String },
-    Abort { transfer: String, why: String },
-    Delete { directory: VolumeId },
+/// Why the volumes of an import are unchanged.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ImportError {
+    #[error(transparent)]
+    Transfer(TransferError),
+    /// Something else has aborted it, for this reason.
+    #[error("{0}")]
+    Aborted(String),
+}
+
+/// Counts the interruptions of a transfer.
+#[derive(Default)]
+pub(crate) struct Interruptions(u32);
+
+impl Interruptions {
+    /// Waits until a step that has failed is to be repeated. Returns the error if it is not.
+    pub(crate) async fn pause(&mut self, volume: &Volume, error: TransferError) -> Result<(), TransferError> {
+        if !matches!(error, TransferError::Interrupted(_) | TransferError::Stalled(_)) || self.0 >= INTERRUPTIONS_MAX {
+            return Err(error);
+        }
+        info!(%volume, "the transfer of {volume} is interrupted, and continues: {error}");
+        self.0 += 1;
+        tokio::time::sleep(RETRY_PAUSE).await;
+        Ok(())
+    }
 }
 
 impl VolumeTransfers {
@@ -85,11 +97,6 @@ impl VolumeTransfers {
     /// The progress of a new directory. `None` unless this master writes it.
     pub(crate) fn progress_of(&self, directory: &VolumeId) -> Option<TransferProgress> {
         self.lock().get(directory).filter(|receiver| receiver.has_changed().is_ok()).map(|receiver| *receiver.borrow())
-    }
-
-    /// Works whenever this master is the leader.
-    pub(crate) async fn run(self: Arc<Self>) {
-        while lead_once(&self.consensus, self.lead()).await {}
     }
 
     /// Waits until `find` returns something.
@@ -113,76 +120,70 @@ impl VolumeTransfers {
         propose_until_decided(&self.consensus, RETRY_PAUSE, command).await
     }
 
-    /// The same for a command that is planned on the state of each attempt.
-    pub(crate) async fn propose_planned(&self, plan: impl Fn(&ClusterState) -> Command) -> bool {
-        propose_until_decided(&self.consensus, RETRY_PAUSE, || plan(&self.consensus.copy().1)).await
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<VolumeId, watch::Receiver<TransferProgress>>> {
-        self.progress.lock().expect("nothing panics while it holds this")
-    }
-
-    /// Keeps a task running for each piece of work that follows from the state. Never returns.
-    async fn lead(self: &Arc<Self>) {
-        let mut applied = self.consensus.applied();
-        let (mut seen, mut in_transfer) = (Table::default(), BTreeSet::new());
-        let mut running: HashMap<Work, AbortOnDropHandle<()>> = HashMap::new();
-        loop {
-            applied.borrow_and_update();
-            let (_, state) = self.consensus.copy();
-            for (id, _, volume) in state.volumes.changes_since(&seen) {
-                match volume.and_then(|volume| volume.phase.transfer()) {
-                    Some(_) => in_transfer.insert(id.clone()),
-                    None => in_transfer.remove(id),
-                };
-            }
-            seen = state.volumes.clone();
-            let wanted = self.work(&state, &in_transfer);
-            drop(state);
-            running.retain(|work, task| wanted.contains(work) && !task.is_finished());
-            for work in wanted {
-                let start = || AbortOnDropHandle::new(tokio::spawn(Arc::clone(self).carry_out(work.clone())));
-                running.entry(work.clone()).or_insert_with(start);
-            }
-            tokio::time::sleep(LOOK_INTERVAL).await;
-            // The handler of an import can disappear without a command.
-            let timeout = if in_transfer.is_empty() && running.is_empty() { Duration::MAX } else { RETRY_PAUSE };
-            _ = tokio::time::timeout(timeout, applied.changed()).await;
-        }
-    }
-
-    fn work(&self, state: &ClusterState, in_transfer: &BTreeSet<VolumeId>) -> BTreeSet<Work> {
-        let of_transfer = |volume: &Volume| {
-            let transfer = volume.phase.transfer()?;
-            let is_import = matches!(volume.phase, Phase::Importing(_));
-            let has_no_handler = is_import && self.progress_of(&transfer.copy_of(&volume.id)).is_none();
-            let interrupted = has_no_handler.then(|| "the upload was interrupted, or the leader has changed".to_owned());
-            match obstacle(state, volume).or(interrupted) {
-                Some(why) => Some(Work::Abort { transfer: transfer.id.clone(), why }),
-                None => (!is_import).then(|| Work::Move { transfer: transfer.id.clone() }),
-            }
-        };
-        let deletable = state.discarded.values().filter(|volume| state.agents.get(&volume.agent).is_some_and(Agent::is_up));
-        let deletions = deletable.map(|volume| Work::Delete { directory: volume.id.clone() });
-        in_transfer.iter().filter_map(|id| of_transfer(state.volumes.get(id)?)).chain(deletions).collect()
-    }
-
-    async fn carry_out(self: Arc<Self>, work: Work) {
-        let change = match work {
-            Work::Move { transfer } => match self.copy(&transfer).await {
-                Ok(()) => VolumeChange::Switch { transfer },
-                Err(why) => VolumeChange::Abort { transfer, why },
-            },
-            Work::Abort { transfer, why } => VolumeChange::Abort { transfer, why },
-            Work::Delete { directory } => {
-                self.delete(&directory).await;
-                VolumeChange::ConfirmDeletion { volume: directory }
-            }
-        };
+    /// Proposes the step that follows a piece of work.
+    pub(crate) async fn conclude(&self, change: VolumeChange) {
         if !self.propose(change).await {
             // If the work is still wanted, it starts again after this.
             tokio::time::sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// Copies the volumes of a move, and switches or aborts it.
+    pub(crate) async fn move_volumes(&self, transfer: String) {
+        let change = match self.copy(&transfer).await {
+            Ok(()) => VolumeChange::Switch { transfer },
+            Err(why) => VolumeChange::Abort { transfer, why },
+        };
+        self.conclude(change).await;
+    }
+
+    /// Has the agent delete a discarded directory.
+    pub(crate) async fn delete_directory(&self, directory: VolumeId) {
+        self.delete(&directory).await;
+        self.conclude(VolumeChange::ConfirmDeletion { volume: directory }).await;
+    }
+
+    /// Ends an import that has started: switches its volumes when `receive` has written their new directories, and otherwise aborts it.
+    /// `volume` is one of them. With `discards`, they leave no copies.
+    pub(crate) async fn import(
+        &self,
+        volume: &VolumeId,
+        transfer: &Transfer,
+        discards: bool,
+        receive: impl Future<Output = Result<(), TransferError>>,
+    ) -> Result<(), ImportError> {
+        let id = &transfer.id;
+        let switch = async {
+            receive.await?;
+            loop {
+                let is_possible =
+                    |state: &ClusterState| state.check_volume_change(&VolumeChange::Switch { transfer: id.clone() }).ok();
+                self.wait_for(is_possible).await;
+                let end = || end_import(&self.consensus.copy().1, id, discards, clock::now());
+                if propose_until_decided(&self.consensus, RETRY_PAUSE, end).await {
+                    return Ok(());
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        };
+        tokio::select! {
+            // After an abort, the deletion of the new directories lets `receive` fail too.
+            biased;
+            () = self.wait_for(|state| state.volumes_in_transfer(id).next().is_none().then_some(())) => {}
+            switched = switch => if let Err(error) = switched {
+                self.propose(VolumeChange::Abort { transfer: id.clone(), why: TransferError::to_string(&error) }).await;
+                return Err(ImportError::Transfer(error));
+            },
+        }
+        self.consensus.read(|state| match state.volumes.get(volume).map(|old| &old.phase) {
+            _ if state.volumes.contains_key(&transfer.copy_of(volume)) => Ok(()),
+            Some(Phase::Aborted(why)) => Err(ImportError::Aborted(why.clone())),
+            _ => Err(ImportError::Aborted("it was aborted".to_owned())),
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<VolumeId, watch::Receiver<TransferProgress>>> {
+        self.progress.lock().expect("nothing panics while it holds this")
     }
 
     /// Makes complete copies of the volumes of a move. The error is the reason to abort it.
@@ -192,7 +193,7 @@ impl VolumeTransfers {
             return Err("it has no volumes".to_owned());
         };
         let progress = volumes.iter().map(|volume| self.track(transfer.copy_of(&volume.id))).collect_vec();
-        let mut pass = Pass { volumes: &volumes, transfer, progress: &progress, interruptions: 0 };
+        let mut pass = Pass { volumes: &volumes, transfer, progress: &progress, interruptions: Interruptions::default() };
         if first.phase.allows_tasks() {
             let mut fetched = BTreeSet::new();
             self.prefetch(&volumes, transfer, &mut fetched).await?;
@@ -222,8 +223,13 @@ impl VolumeTransfers {
         self.pass(&mut pass, true).await.map(|_| ())
     }
 
-    /// Lets the target of a move fetch what its instances need, except what is among the `fetched`.
-    async fn prefetch(&self, volumes: &[Volume], transfer: &Transfer, fetched: &mut BTreeSet<String>) -> Result<(), String> {
+    /// Lets the target of a transfer fetch what its instances need, except what is among the `fetched`.
+    pub(crate) async fn prefetch(
+        &self,
+        volumes: &[Volume],
+        transfer: &Transfer,
+        fetched: &mut BTreeSet<String>,
+    ) -> Result<(), String> {
         loop {
             let next = |state: &ClusterState| {
                 let mut all = prefetches(state, volumes, &transfer.to).into_iter();
@@ -271,12 +277,7 @@ impl VolumeTransfers {
             sent += loop {
                 match self.agents.copy_volume(&from, &to, is_last, progress).await {
                     Ok(copied) => break copied.bytes_sent,
-                    Err(TransferError::Interrupted(why)) if pass.interruptions < INTERRUPTIONS_MAX => {
-                        info!(%volume, "the move of {volume} is interrupted, and continues: {why}");
-                        pass.interruptions += 1;
-                        tokio::time::sleep(RETRY_PAUSE).await;
-                    }
-                    Err(error) => return Err(error.to_string()),
+                    Err(error) => pass.interruptions.pause(volume, error).await.map_err(|error| error.to_string())?,
                 }
             };
         }
@@ -305,7 +306,7 @@ struct Pass<'a> {
     transfer: &'a Transfer,
     /// For each of the volumes.
     progress: &'a [watch::Sender<TransferProgress>],
-    interruptions: u32,
+    interruptions: Interruptions,
 }
 
 /// What tells the prefetches of a move apart.

@@ -67,7 +67,9 @@ fn an_export_is_unpacked_whole_by_gnu_tar_and_by_an_import() {
     assert_same(&at("volume"), &at("tar"));
     assert_eq!(imported(&at("import"), ANYTHING, &archive), Ok(()));
     assert_same(&at("volume"), &at("import"));
-    assert_eq!(imported(&at("import"), ANYTHING, &archive), Err("the volume's directory exists already".into()));
+    // The order is repeated, after an election.
+    assert_eq!(imported(&at("import"), ANYTHING, b"never read"), Ok(()));
+    assert_same(&at("volume"), &at("import"));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use super::{Client, Response, plan};
 use crate::master::Proposer;
-use crate::plan::{Place, Request};
+use crate::plan::{BackupAction, Place, Request};
 use crate::world::{Event, World, note};
 use drover_core::model::cluster::feature::Feature;
 use drover_core::state::{Command, Rejection};
@@ -24,6 +24,10 @@ impl World {
         }
         if request == Request::RaiseVersion {
             return self.raise_version(leader, client);
+        }
+        if let Request::Backups(BackupAction::Create { nth }) = request {
+            self.finish_request(&client);
+            return self.request_backup(leader, nth);
         }
         self.ids += 1;
         let id = self.ids;

@@ -34,15 +34,11 @@ pub(super) fn plan(state: &ClusterState, nth: usize, action: VolumeAction, now: 
             let to = &state.agents.get(&agent_id(agent))?.info;
             VolumeChange::StartMove {
                 volumes: state.volumes_of_instance(&volume.owner, volume.instance).map(|volume| volume.id.clone()).collect(),
-                transfer: Transfer {
-                    id: format!("t{id}"),
-                    to: to.id.clone(),
-                    host: to.host.clone(),
-                    since: now,
-                    is_first: false,
-                },
+                transfer: Transfer::new(&format!("t{id}"), to, now),
             }
         }
+        // Only the leader knows when a backup has been read.
+        VolumeAction::Stop | VolumeAction::Switch if volume.phase.is_being_replaced() => return None,
         VolumeAction::Stop => VolumeChange::StopTasks { transfer: transfer()? },
         VolumeAction::Switch => VolumeChange::Switch { transfer: transfer()? },
         VolumeAction::Abort => VolumeChange::Abort { transfer: transfer()?, why: "requested by a client".into() },

@@ -203,6 +203,7 @@ impl World {
                 proc.leads = true;
                 proc.terms += 1;
                 self.coverage.leaders += 1;
+                self.reference.backups.leaders += 1;
                 let at = self.true_time();
                 self.reference.frameworks.all_disconnected(at);
                 note!(self, "master {number} is the leader");

@@ -182,6 +182,7 @@ impl World {
             }
             any |= self.decide(number);
             self.send_notices(number);
+            self.run_work(number);
             any |= self.masters[number].proc.as_ref().is_some_and(|proc| proc.raft.is_busy());
             steps += 1;
             if steps == STEPS_MAX {

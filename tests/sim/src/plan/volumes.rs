@@ -1,6 +1,6 @@
 //! Volumes in plans: which apps and jobs mount them, and what operators do with them.
 
-use super::{Mount, Ms, Request, VolumeAction};
+use super::{BackupAction, Mount, Ms, Request, VolumeAction};
 use crate::rng::Rng;
 
 /// Gives volumes to one app and one job of some plans. Others may mount them.
@@ -43,4 +43,26 @@ pub(super) fn add_requests(agents: usize, faults_end_at: Ms, requests: &mut Vec<
             at += rng.range(10, 5_000);
         }
     }
+    if rng.chance(700) {
+        add_backups(agents, faults_end_at, requests, rng);
+    }
+}
+
+/// Backups, and restores of them. Keys are replaced at any time.
+fn add_backups(agents: usize, faults_end_at: Ms, requests: &mut Vec<(Ms, Request)>, rng: &mut Rng) {
+    let mut actions = vec![(rng.range(3_000, 12_000), BackupAction::Init)];
+    for _ in 0..rng.range(1, 4) {
+        let (at, nth) = (rng.range(15_000, faults_end_at), rng.below(8));
+        actions.push((at, BackupAction::Create { nth }));
+        for _ in 0..rng.range(1, 2) {
+            let agent = rng.chance(300).then(|| rng.below(agents));
+            actions.push((at + rng.range(3_000, 30_000), BackupAction::Restore { nth, agent }));
+        }
+    }
+    for _ in 0..rng.range(0, 2) {
+        let action =
+            if rng.chance(500) { BackupAction::Expose } else { BackupAction::Rotate { with_recovery_key: rng.chance(700) } };
+        actions.push((rng.range(12_000, faults_end_at), action));
+    }
+    requests.extend(actions.into_iter().map(|(at, action)| (at.min(faults_end_at), Request::Backups(action))));
 }

@@ -2,6 +2,7 @@
 //! for launches.
 
 use super::Violation;
+use drover_core::model::cluster::agent::Agent;
 use drover_core::model::frameworks::framework::Launch;
 use drover_core::model::ids::{AgentId, TaskId, VolumeId};
 use drover_core::model::volumes::volume_change::VolumeChange;
@@ -20,6 +21,10 @@ pub(crate) struct Volumes {
     data: BTreeMap<Name, (AgentId, VolumeId)>,
     /// The volumes that clients have deleted, by the part of their id that moves keep.
     deleted: BTreeSet<String>,
+    /// The directories with data that restores have replaced.
+    copies: BTreeSet<VolumeId>,
+    /// The replaced directories on lost nodes. A task may still write there, and what it writes is not the volume's data.
+    given_up: BTreeSet<VolumeId>,
     /// Number of launches that have found data, and of volumes with data that were moved or deleted.
     pub(crate) counts: (u64, u64, u64),
 }
@@ -43,6 +48,12 @@ impl Volumes {
                     self.deleted.insert(volume.stem().to_owned());
                 }
                 VolumeChange::Switch { transfer } => {
+                    for old in before.volumes_in_transfer(transfer).filter(|old| old.phase.is_being_replaced()) {
+                        if !before.agents.get(&old.agent).is_some_and(Agent::is_up) {
+                            self.given_up.insert(old.id.clone());
+                        }
+                        self.copies.extend(self.data.values().map(|(_, id)| id).filter(|id| **id == old.id).cloned());
+                    }
                     for (agent, id) in self.data.values_mut() {
                         let current = before.volumes.get(&*id).and_then(|volume| volume.phase.transfer());
                         if let Some(current) = current.filter(|current| current.id == *transfer) {
@@ -54,9 +65,20 @@ impl Volumes {
                 _ => {}
             }
         }
+        if let Some(id) = self.copies.iter().find(|id| after.copies.get(id).is_none() || after.discarded.contains_key(*id)) {
+            return Err(("no copy is lost", format!("a restore has replaced {id}")));
+        }
         match self.data.iter().find(|(_, (_, id))| !after.volumes.contains_key(id) || after.discarded.contains_key(id)) {
             Some((name, _)) => Err(("data is only deleted on request", format!("{name:?}"))),
             None => Ok(()),
+        }
+    }
+
+    /// A leader orders the deletion of a directory.
+    pub(crate) fn only_unused_directories_are_deleted(&self, directory: &VolumeId) -> Result<(), Violation> {
+        match self.copies.contains(directory) || self.data.values().any(|(_, id)| id == directory) {
+            true => Err(("only unused directories are deleted", directory.to_string())),
+            false => Ok(()),
         }
     }
 
@@ -87,7 +109,9 @@ impl Volumes {
         task: &TaskId,
         others: impl Iterator<Item = &'a TaskId>,
     ) -> Result<(), Violation> {
-        let written = |task: &TaskId| self.mounts.get(task).into_iter().flatten().filter(|(.., writes)| *writes);
+        let written = |task: &TaskId| {
+            self.mounts.get(task).into_iter().flatten().filter(|(_, id, writes)| *writes && !self.given_up.contains(id))
+        };
         let own: Vec<_> = written(task).filter(|(_, id, _)| !self.deleted.contains(id.stem())).cloned().collect();
         for other in others.filter(|other| *other != task) {
             if written(other).any(|(_, id, _)| own.iter().any(|(_, own, _)| own.stem() == id.stem())) {

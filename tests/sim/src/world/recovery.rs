@@ -225,9 +225,9 @@ impl World {
         self.send_persistently(requests);
     }
 
-    /// No client completes a move any more.
+    /// No client completes a move any more. With a destination of backups, the leader completes all transfers.
     fn abort_a_move(&mut self) {
-        if self.reference.state.volumes.values().any(|volume| volume.phase.transfer().is_some()) {
+        if self.reference.state.backups.destination.is_none() && self.reference.state.transfers().next().is_some() {
             self.send_persistently(vec![Request::Volume { nth: 0, action: VolumeAction::Abort }]);
         }
     }
@@ -297,7 +297,7 @@ impl World {
         }
         let Some(leader) = self.leader() else { return Some("no leader".into()) };
         let state = &leader.state;
-        if let Some(problem) = self.rollout_problem() {
+        if let Some(problem) = self.rollout_problem().or_else(|| self.unfinished_work()) {
             return Some(problem);
         }
         if let Some(deployment) =

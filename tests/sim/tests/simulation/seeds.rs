@@ -96,6 +96,10 @@ fn seeds_hold(count: u64) {
         coverage.returns_to_volumes,
         coverage.moved_volumes,
         coverage.deleted_volumes,
+        coverage.backups,
+        coverage.restores,
+        coverage.continued_restores,
+        coverage.rotations,
         coverage.probes,
         coverage.notices,
         coverage.unhealthy,
@@ -143,6 +147,9 @@ fn each_invariant_about_volumes_detects_its_mutant() {
         (Mutant::DeletesOrphans, 13, "data is only deleted on request"),
         (Mutant::RemakesVolumes, 4, "no empty volume stands in for one with data"),
         (Mutant::SharesVolumes, 9, "a volume has one writer"),
+        (Mutant::SwitchesUnread, 0, "a restore switches only to whole data"),
+        (Mutant::DropsReplaced, 0, "no copy is lost"),
+        (Mutant::ForgetsFormerBackups, 0, "a rotation loses no backup"),
     ] {
         let is_detected = |plan: &Plan| {
             let failure = run(plan, Options { mutant: Some(mutant), ..Options::default() }).failure;

@@ -103,7 +103,14 @@ fn a_lost_volume_that_is_shared_is_restored_with_the_others() {
 #[test]
 fn an_imported_volume_is_due_like_a_new_one() {
     let mut state = cluster(BackupPolicy::default());
-    let transfer = Transfer { id: "t".into(), to: AgentId::new("a"), host: "n1".into(), since: minute(200), is_first: false };
+    let transfer = Transfer {
+        id: "t".into(),
+        to: AgentId::new("a"),
+        host: "n1".into(),
+        since: minute(200),
+        is_first: false,
+        restore: None,
+    };
     state.apply(&Command::AdmitAgent { info: test_agent("a").into(), at: minute(0) }).result.unwrap();
     record(&mut state, saved(db(), &[110]));
     for change in
@@ -170,7 +177,7 @@ fn a_cancelled_backup_is_not_repeated_before_its_pause_is_over() {
     change(&mut state, BackupChange::Pause { subject: db(), until }).unwrap();
     record(&mut state, saved(db(), &[110]));
     // At 1500 the clock was set back.
-    for (now, expected) in [(2000, None), (2059, None), (2060, Some(Work::Backup)), (1500, Some(Work::Backup))] {
+    for (now, expected) in [(2000, None), (2059, None), (2060, Some(Kind::Backup)), (1500, Some(Kind::Backup))] {
         assert_eq!(next_work(&state, &db(), minute(now)), expected, "{now}");
     }
     assert_eq!(end_of_pause(&state, &db(), minute(1430)), minute(1440));
@@ -234,14 +241,14 @@ fn failures_pause_and_checks_follow_backups() {
     let failed = |count| Some(BackupFailure { at: minute(2000), count, why: String::new() });
     let (old, fresh) = (saved(db(), &[110]), saved(db(), &[1990]));
     for (known, now, expected) in [
-        (BackupRecord { failure: failed(1), ..old.clone() }, 2001, Some(Work::Backup)),
+        (BackupRecord { failure: failed(1), ..old.clone() }, 2001, Some(Kind::Backup)),
         (BackupRecord { failure: failed(3), ..old.clone() }, 2001, None),
-        (BackupRecord { failure: failed(99), ..old }, 2060, Some(Work::Backup)),
-        (BackupRecord { failure: failed(1), ..fresh.clone() }, 2001, Some(Work::Backup)),
+        (BackupRecord { failure: failed(99), ..old }, 2060, Some(Kind::Backup)),
+        (BackupRecord { failure: failed(1), ..fresh.clone() }, 2001, Some(Kind::Backup)),
         (fresh.clone(), 2000, None),
-        (BackupRecord { checked_at: None, ..fresh.clone() }, 2000, Some(Work::Check)),
-        (BackupRecord { check_failure: failed(1), ..fresh }, 2001, Some(Work::Check)),
-        (saved(db(), &[43_400, 110]), 43_410, Some(Work::Check)),
+        (BackupRecord { checked_at: None, ..fresh.clone() }, 2000, Some(Kind::Check)),
+        (BackupRecord { check_failure: failed(1), ..fresh }, 2001, Some(Kind::Check)),
+        (saved(db(), &[43_400, 110]), 43_410, Some(Kind::Check)),
     ] {
         let mut state = cluster(BackupPolicy::default());
         record(&mut state, known.clone());

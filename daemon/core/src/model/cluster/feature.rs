@@ -228,6 +228,8 @@ pub enum Feature {
     PromptBackups,
     /// A failed rollout records whether it has only waited for another app.
     FailureCauses,
+    /// A transfer names the backup that it reads, so a restore survives an election and stops its tasks only for the switch.
+    Restores,
 }
 
 impl Feature {
@@ -266,8 +268,7 @@ impl Feature {
             EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | ErrorLimits | EarlyRunNumbers | Prefetches
             | RuledOutJobs => 13,
             AppAddresses | Systems | Closures | SecretTemplates => 13,
-            PromptBackups => 14,
-            FailureCauses => 14,
+            PromptBackups | FailureCauses | Restores => 14,
         }
     }
 }

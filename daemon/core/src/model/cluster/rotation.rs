@@ -3,6 +3,9 @@
 //! One command replaces the authority, the key of the secrets and, if asked, the recovery key. It has no steps: what remains to do follows
 //! from the state. Nodes whose [`Pins`] are of a former authority renew their certificates, values with a former key are sealed again, and
 //! the certificates of host names with one are ordered again.
+//!
+//! Masters accept no signature of a former authority. Until a node has renewed its certificate, they know it by a pin of its key, which is
+//! committed before the node gets that certificate. A new key only goes to pinned masters, and never into a backup with a stolen recovery key.
 
 use crate::model::cluster::secret::{SealedValue, SecretRef};
 use crate::model::ids::{SecretKeyId, SecretName};

@@ -1,4 +1,8 @@
 //! Backups of volumes and of the masters. The destination has the backups; the state has its address, and what the leader last saw there.
+//!
+//! A backup counts only with its mark, which follows its last whole archive. A repository is only created if it is proved missing, and only
+//! pruned after its snapshots are gone. Agents run restic in a unit that sees no volume, with the password of one repository. The client only
+//! runs restic to restore the masters.
 
 use crate::model::cluster::feature::Feature;
 use crate::model::cluster::secret::SealedValue;
@@ -7,7 +11,8 @@ use crate::model::jobs::schedule::Schedule;
 use crate::model::sparse::unset;
 use crate::model::table::Table;
 use crate::model::time::{Millis, Timestamp};
-use crate::model::volumes::volume::VolumeOwner;
+use crate::model::volumes::restore::RestoreStatus;
+use crate::model::volumes::volume::{Volume, VolumeOwner};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
@@ -81,6 +86,9 @@ pub struct Backups {
     /// The [last change](crate::state::ClusterState::last_change) when the masters were last restored. They lack what their predecessors changed after that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_up_to: Option<Timestamp>,
+    /// The last restores that have finished, the oldest first. A client learns its result from here, whichever master leads by then.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub finished_restores: Arc<Vec<RestoreStatus>>,
 }
 
 /// Where backups go.
@@ -191,6 +199,11 @@ impl BackupChange {
 }
 
 impl BackupSubject {
+    /// The instance that has a volume.
+    pub fn of(volume: &Volume) -> Self {
+        Self::Instance { owner: volume.owner.clone(), instance: volume.instance }
+    }
+
     /// Differs for all subjects. The names of repositories follow from it, so it must not change.
     pub fn key(&self) -> String {
         match self {

@@ -27,9 +27,11 @@ pub enum VolumeChange {
     StartImport { volume: VolumeId, transfer: Transfer },
     /// Starts the import of a volume that does not exist yet.
     StartFirstImport { volume: Volume, transfer: Transfer },
-    /// Most of a move is copied: kills the tasks of its volumes.
+    /// Starts to restore a volume while its tasks run.
+    StartRestore { volume: VolumeId, transfer: Transfer },
+    /// Most of a move is copied, or all of a restore: kills the tasks of its volumes.
     StopTasks { transfer: String },
-    /// The new directories are complete: they replace the old ones, which a move discards and an import supersedes.
+    /// The new directories are complete: they replace the old ones, which a move discards and an import or a restore supersedes.
     Switch { transfer: String },
     /// Keeps the old directories, and discards the new ones. `why` is the cause.
     Abort { transfer: String, why: String },
@@ -50,6 +52,8 @@ pub enum VolumeEvent {
     Moved,
     Importing,
     Imported,
+    Restoring,
+    Restored,
     Aborted,
     Deleted,
     Adopted,
@@ -85,6 +89,8 @@ impl VolumeEvent {
             Self::Moved => "moved",
             Self::Importing => "importing",
             Self::Imported => "imported",
+            Self::Restoring => "restoring",
+            Self::Restored => "restored",
             Self::Aborted => "aborted",
             Self::Deleted => "deleted",
             Self::Adopted => "adopted",
@@ -107,8 +113,11 @@ impl fmt::Display for VolumeChange {
                 let volumes: Vec<&str> = volumes.iter().take(10).map(VolumeId::as_str).collect_vec();
                 write!(f, "agent {to} has the lost volumes {}", volumes.join(" "))
             }
-            Self::StartImport { volume, transfer } | Self::StartFirstImport { volume: Volume { id: volume, .. }, transfer } => {
-                write!(f, "transfer {} imports volume {volume} on {}", transfer.id, transfer.host)
+            Self::StartImport { volume, transfer }
+            | Self::StartRestore { volume, transfer }
+            | Self::StartFirstImport { volume: Volume { id: volume, .. }, transfer } => {
+                let verb = if transfer.restore.is_some() { "restores" } else { "imports" };
+                write!(f, "transfer {} {verb} volume {volume} on {}", transfer.id, transfer.host)
             }
             Self::StopTasks { transfer } => write!(f, "transfer {transfer} stops the tasks of its volumes"),
             Self::Switch { transfer } => write!(f, "transfer {transfer} is complete"),

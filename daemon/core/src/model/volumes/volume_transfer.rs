@@ -1,18 +1,29 @@
-//! The phases of a volume while it is moved to another node, or replaced with an archive. Both are transfers.
+//! A transfer gives volumes new directories. It has a [`Source`], and a node as its target. It is in the replicated state, so any leader can
+//! continue it.
 //!
 //! ```text
-//!          move            stop              switch
-//! Ready ─┬──────▶ Copying ──────▶ Finishing ──┬─────▶ Ready, with a new directory; a move discards the old one
-//!        │ import                             │ abort
-//!        └──────▶ Importing ──────────────────┴─────▶ Aborted, with the old directory; the new one is discarded
+//!  a move, or a restore      the tasks run           the tasks stop            switch
+//!  whose tasks run ────────▶ Copying ──────────────▶ Finishing ──────────┬───▶ Ready, with the new directory
+//!                                                        ▲ a restore     │
+//!  an import, or another ──▶ Importing ──────────────────┘───────────────┘
+//!  restore                   no task runs
+//!
+//!  An abort in any phase ──▶ Aborted, with the old directory; the new directory is discarded
 //! ```
-//! A transfer writes a directory with a new id, and never changes the original. A discarded id is never used again. So an order that
-//! arrives late or twice, also from a former leader, concerns no directory that is still needed.
+//! A transfer writes a directory with a new id, and never changes the original. One command switches all its volumes. A move then discards
+//! the old directory, while an import or a restore keeps it as a [copy](super::volume_copy). A discarded id is never used again. So an order
+//! that arrives late or twice, also from a former leader, concerns no directory that is still needed.
+//!
+//! A volume has one writer unless all its writers share it, and only an operator deletes it. A task is never expunged while its volume has a
+//! record. An agent makes a directory only for a volume that no task can have written, and before it records the start of that task.
 
+use super::restore::Restore;
+use crate::model::cluster::agent::AgentInfo;
 use crate::model::ids::{AgentId, VolumeId};
 use crate::model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::sync::Arc;
 
 /// Separates the first id of a volume from the id of the transfer that has made its directory.
 const SEPARATOR: &str = "--";
@@ -26,17 +37,28 @@ pub enum Phase {
     /// Nothing.
     #[default]
     Ready,
-    /// It is copied to another node while its tasks run.
+    /// Its new directory is written while its tasks run.
     Copying(Box<Transfer>),
-    /// Its tasks are stopped, and then the rest is copied.
+    /// Its tasks are stopped for the switch. Then a move copies the rest.
     Finishing(Box<Transfer>),
-    /// Its tasks are stopped, and an archive is unpacked that replaces it.
+    /// Its new directory is written from an archive or a backup, and no task may run.
     Importing(Box<Transfer>),
     /// Nothing, and its last transfer has not succeeded. Contains a sentence with the reason.
     Aborted(String),
 }
 
-/// A move or an import. Volumes that move together have the same.
+/// Where the new directory of a volume gets its content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source<'a> {
+    /// From the present directory: a move.
+    Node,
+    /// From a client's request: an import. It ends with that request.
+    Archive,
+    /// From the destination of backups: a restore.
+    Backup(&'a Restore),
+}
+
+/// A move, an import or a restore. Volumes that are switched together have the same id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transfer {
     /// Lower-case letters and digits. Never reused.
@@ -50,6 +72,10 @@ pub struct Transfer {
     /// Whether an import creates the volume. Then nothing is left of it if the import fails.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_first: bool,
+    /// The backup that it reads. Without [`Feature::Restores`](crate::model::cluster::feature::Feature::Restores), only the leader's memory
+    /// has that, and the state shows an import.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Arc<Restore>>,
 }
 
 impl Phase {
@@ -59,6 +85,20 @@ impl Phase {
             Self::Copying(transfer) | Self::Finishing(transfer) | Self::Importing(transfer) => Some(transfer),
             Self::Ready | Self::Aborted(_) => None,
         }
+    }
+
+    /// The source of the transfer that is in progress.
+    pub fn source(&self) -> Option<Source<'_>> {
+        Some(match (&self.transfer()?.restore, self) {
+            (Some(restore), _) => Source::Backup(restore),
+            (None, Self::Importing(_)) => Source::Archive,
+            (None, _) => Source::Node,
+        })
+    }
+
+    /// Whether a transfer is about to give the volume other data. Such a transfer does not need the present directory or its node.
+    pub fn is_being_replaced(&self) -> bool {
+        self.source().is_some_and(|source| source != Source::Node)
     }
 
     /// Whether a task that mounts the volume may be launched.
@@ -75,15 +115,23 @@ impl Phase {
 /// Continues "the volume".
 impl fmt::Display for Phase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Ready | Self::Aborted(_) => f.write_str("is ready"),
-            Self::Copying(transfer) | Self::Finishing(transfer) => write!(f, "is being moved to {}", transfer.host),
-            Self::Importing(transfer) => write!(f, "is being imported on {}", transfer.host),
+        match self.source().zip(self.transfer()) {
+            None => f.write_str("is ready"),
+            Some((Source::Node, transfer)) => write!(f, "is being moved to {}", transfer.host),
+            Some((Source::Archive, transfer)) => write!(f, "is being imported on {}", transfer.host),
+            Some((Source::Backup(_), transfer)) => write!(f, "is being restored on {}", transfer.host),
         }
     }
 }
 
 impl Transfer {
+    /// A transfer to an agent, of a volume that exists. `uuid` is new. Only its last part, which is random, becomes the id: the whole would
+    /// make the names of directories and units long.
+    pub fn new(uuid: &str, to: &AgentInfo, since: Timestamp) -> Self {
+        let id = uuid.rsplit('-').next().unwrap_or_default().to_owned();
+        Self { id, to: to.id.clone(), host: to.host.clone(), since, is_first: false, restore: None }
+    }
+
     /// The id of the directory that it writes for a volume.
     pub fn copy_of(&self, volume: &VolumeId) -> VolumeId {
         VolumeId::new(format!("{}{SEPARATOR}{}", volume.stem(), self.id))

@@ -1,7 +1,8 @@
-//! Tests for deleting, moving and importing volumes.
+//! Tests for deleting, moving, importing and restoring volumes.
 
 use crate::decide::change::{self, Edit, Request};
-use crate::decide::volume_moves::{companions, obstacle};
+use crate::decide::transfers::{self, Need};
+use crate::decide::volume_moves::companions;
 use crate::model::apps::app::App;
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::agent::{AgentInfo, test_agent};
@@ -13,6 +14,8 @@ use crate::model::ids::{AgentId, AppId, DeploymentId, GroupId, SecretName, TaskI
 use crate::model::tasks::resources::{Allocation, Scalars};
 use crate::model::tasks::task::{Program, TaskState};
 use crate::model::time::Timestamp;
+use crate::model::volumes::backup::{BackupSubject, Generation};
+use crate::model::volumes::restore::{Restore, RestoreStep};
 use crate::model::volumes::volume::{BoundVolume, INSTANCE_VARIABLE, Volume, VolumeOwner, VolumeRequest};
 use crate::model::volumes::volume_change::VolumeChange;
 use crate::model::volumes::volume_copy::Directory;
@@ -72,8 +75,14 @@ fn directory(id: &str, volume: &str) -> Directory {
 
 fn command(state: &ClusterState, step: &str) -> Command {
     let at = NOW;
-    let transfer =
-        |id: &str, to: &str, is_first| Transfer { id: id.into(), to: AgentId::new(to), host: to.into(), since: at, is_first };
+    let transfer = |id: &str, to: &str, is_first| Transfer {
+        id: id.into(),
+        to: AgentId::new(to),
+        host: to.into(),
+        since: at,
+        is_first,
+        restore: None,
+    };
     let change = match step.split(' ').collect::<Vec<_>>()[..] {
         ["up", host] => return Command::AdmitAgent { info: Box::new(test_agent(host)), at },
         ["able", host] => {
@@ -104,6 +113,12 @@ fn command(state: &ClusterState, step: &str) -> Command {
         ["reattach", volume, to] => VolumeChange::Reattach { volumes: vec![VolumeId::new(volume)], to: AgentId::new(to) },
         ["import", volume, to, id] => {
             VolumeChange::StartImport { volume: VolumeId::new(volume), transfer: transfer(id, to, false) }
+        }
+        ["restore", volume, to, id] => {
+            let (generation, source) = (Generation { at, bytes: 1 }, BackupSubject::Masters);
+            let restore =
+                Restore { source, key_id: "r".into(), generation, archives: [].into(), is_privileged: true, warnings: None };
+            transfers::start_restore(state, &state.volumes[&VolumeId::new(volume)], transfer(id, to, false), &Arc::new(restore))
         }
         ["create", name, to, id] => {
             VolumeChange::StartFirstImport { volume: record("w", "/db", name, 0, to), transfer: transfer(id, to, true) }
@@ -253,17 +268,66 @@ fn an_import_replaces_a_volume_only_when_it_is_complete() {
 }
 
 #[test]
-fn a_transfer_needs_its_nodes() {
+fn a_restore_stops_running_tasks_only_for_the_switch_and_lets_no_others_start() {
+    check("launch v a, restore v a 1, !switch 1", "v@a copying, runs");
+    check("launch v a, restore v a 1, stop 1, !stop 1, !switch 1", "v@a finishing, killed");
+    check("launch v a, restore v a 1, stop 1, exit, !launch v a, switch 1, launch v--1 a", "v--1@a ready, ~v@a, runs");
+    check("launch v a, restore v b 1, abort 1", "v@a aborted, -v--1@b, runs");
+    check("restore v a 1, !launch v a, !switch 1, stop 1, switch 1", "v--1@a ready, ~v@a");
+    check("launch v a, lose a, restore v b 1", "v@a importing, killed");
+    check("launch v a, restore v b 1, lose a, stop 1, switch 1", "v--1@b ready, ~v@a, killed");
+}
+
+#[test]
+fn the_state_has_the_result_of_a_restore() {
     for (steps, expected) in [
-        (&["move v b 1"][..], None),
-        (&["move v b 1", "lose a"], Some("a became unreachable")),
-        (&["move v b 1", "remove b"], Some("b was removed")),
-        (&["import v b 1", "lose a"], None),
-        (&["import v b 1", "lose b"], Some("b became unreachable")),
+        ("restore v a 1", &[RestoreStep::Reading][..]),
+        ("restore v a 1, stop 1", &[RestoreStep::Stopping]),
+        ("restore v a 1, stop 1, switch 1", &[RestoreStep::Switched]),
+        ("restore v a 1, abort 1, restore v a 2", &[RestoreStep::Aborted("no room".into()), RestoreStep::Reading]),
+        ("import v a 1, switch 1", &[]),
     ] {
         let mut state = cluster();
-        steps.iter().for_each(|step| assert!(apply(&mut state, step)));
-        assert_eq!(obstacle(&state, state.volumes.get("v").unwrap()).as_deref(), expected, "{steps:?}");
+        steps.split(", ").for_each(|step| assert!(apply(&mut state, step)));
+        assert_eq!(state.restores().map(|status| status.step).collect::<Vec<_>>(), expected, "{steps}");
+    }
+}
+
+#[test]
+fn a_restore_is_an_import_until_the_version_is_raised() {
+    let mut state = cluster();
+    assert!(apply(&mut state, "launch v a"));
+    let of_new_version = command(&state, "restore v a 1");
+    state.version = ClusterVersion(13);
+    assert!(state.clone().apply(&of_new_version).result.is_err());
+    assert_eq!(command(&state, "restore v a 1"), command(&state, "import v a 1"));
+}
+
+#[test]
+fn any_leader_knows_what_a_transfer_needs() {
+    for (steps, has_request, expected) in [
+        ("move v b 1", false, "copy"),
+        ("move v b 1, stop 1", false, "copy"),
+        ("move v b 1, lose a", false, "transfer 1 is aborted: a became unreachable"),
+        ("move v b 1, remove b", false, "transfer 1 is aborted: b was removed"),
+        ("import v b 1, lose a", true, ""),
+        ("import v b 1, lose b", true, "transfer 1 is aborted: b became unreachable"),
+        ("import v b 1", false, "transfer 1 is aborted: the upload was interrupted, or the leader has changed"),
+        ("restore v b 1, lose a", false, "read"),
+        ("launch v a, restore v a 1", false, "read"),
+        ("launch v a, restore v a 1, stop 1", false, ""),
+        ("launch v a, restore v a 1, stop 1, exit", false, "transfer 1 is complete"),
+        ("restore v b 1, stop 1, lose b", false, "transfer 1 is aborted: b became unreachable"),
+    ] {
+        let mut state = cluster();
+        steps.split(", ").for_each(|step| assert!(apply(&mut state, step)));
+        let need = match transfers::need(&state, "1", &|_| has_request) {
+            Some(Need::Copy) => "copy".to_owned(),
+            Some(Need::ReadBackups) => "read".to_owned(),
+            Some(Need::End(change)) => change.to_string(),
+            None => String::new(),
+        };
+        assert_eq!(need, expected, "{steps}");
     }
 }
 

@@ -10,7 +10,9 @@ use crate::model::sparse::Unset;
 use crate::model::tasks::written_paths::WrittenPaths;
 use crate::model::time::{Millis, Timestamp};
 use crate::model::volumes::backup::{BackupChange, BackupPolicy, BackupRecord, BackupSubject, Destination};
+use crate::model::volumes::restore::{FINISHED_RESTORES_MAX, RestoreStatus, RestoreStep};
 use crate::model::volumes::volume::{Volume, VolumeOwner};
+use crate::model::volumes::volume_transfer::Phase;
 use crate::state::{ClusterState, Command, EventSink, Rejection};
 use itertools::Itertools;
 use std::sync::Arc;
@@ -62,6 +64,30 @@ impl ClusterState {
         let numbers = self.index.volumes.iter().flat_map(|(owner, ids)| ids.keys().map(move |(number, _)| (owner, *number)));
         let instances = numbers.dedup().map(|(owner, instance)| BackupSubject::Instance { owner: owner.clone(), instance });
         instances.filter(|subject| !self.volumes_to_back_up(subject).is_empty())
+    }
+
+    /// The restores of instances that have finished lately, and those in progress.
+    pub fn restores(&self) -> impl Iterator<Item = RestoreStatus> {
+        let status = |volume: &Volume| {
+            let is_read = matches!(volume.phase, Phase::Finishing(_));
+            RestoreStatus::of(volume, if is_read { RestoreStep::Stopping } else { RestoreStep::Reading })
+        };
+        let in_progress = self.transfers().flat_map(|id| self.volumes_in_transfer(id)).filter_map(status);
+        self.backups.finished_restores.iter().cloned().chain(in_progress.sorted_by_key(RestoreStatus::id).dedup())
+    }
+
+    /// The subjects whose repositories are needed by restores in progress.
+    pub fn sources_of_restores(&self) -> impl Iterator<Item = &BackupSubject> {
+        let volumes = self.transfers().flat_map(|id| self.volumes_in_transfer(id));
+        volumes.filter_map(|volume| Some(&volume.phase.transfer()?.restore.as_ref()?.source))
+    }
+
+    /// The volumes of one instance have the same status, which is recorded once.
+    pub(super) fn record_end_of_restore(&mut self, status: Option<RestoreStatus>) {
+        let Some(status) = status.filter(|status| !self.backups.finished_restores.contains(status)) else { return };
+        let finished = Arc::make_mut(&mut self.backups.finished_restores);
+        finished.push(status);
+        finished.drain(..finished.len().saturating_sub(FINISHED_RESTORES_MAX));
     }
 
     pub(in crate::state) fn change_backups(&mut self, change: &BackupChange, events: &mut EventSink) -> Result<(), Rejection> {
@@ -136,9 +162,8 @@ impl ClusterState {
     }
 
     /// The last backup has what this volume replaces, so the next one must not wait for its slot.
-    pub(in crate::state) fn note_replacement(&mut self, Volume { owner, instance, .. }: &Volume, at: Timestamp) {
-        let subject = BackupSubject::Instance { owner: owner.clone(), instance: *instance };
-        if let Some(record) = self.backups.records.get_mut(&subject.key()) {
+    pub(in crate::state) fn note_replacement(&mut self, volume: &Volume, at: Timestamp) {
+        if let Some(record) = self.backups.records.get_mut(&BackupSubject::of(volume).key()) {
             record.replaced_at = Some(at);
         }
     }

@@ -1,4 +1,4 @@
-//! [`Command::ChangeVolumes`](crate::state::Command::ChangeVolumes): deletes, moves, imports and adopts volumes.
+//! [`Command::ChangeVolumes`](crate::state::Command::ChangeVolumes): deletes, moves, imports, restores and adopts volumes.
 //!
 //! Only a directory in [`ClusterState::discarded`] is ever deleted, and no record gets the id of one.
 
@@ -7,16 +7,22 @@ use crate::model::cluster::feature::Feature;
 use crate::model::event::EventKind;
 use crate::model::ids::{AgentId, TaskId, VolumeId};
 use crate::model::tasks::task::{KillRequest, Task, Workload};
+use crate::model::volumes::restore::{RestoreStatus, RestoreStep};
 use crate::model::volumes::volume::{VOLUMES_MAX, Volume};
 use crate::model::volumes::volume_change::{VolumeChange, VolumeConflict, VolumeEvent};
-use crate::model::volumes::volume_transfer::{Phase, Transfer};
+use crate::model::volumes::volume_transfer::{Phase, Source, Transfer};
 use crate::state::{ClusterState, EventSink, Rejection};
 use itertools::Itertools;
 
 impl ClusterState {
-    /// The volumes of the transfer with this id. Takes time for each volume of the cluster.
-    pub fn volumes_in_transfer<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a Volume> {
-        self.volumes.values().filter(move |volume| volume.phase.transfer().is_some_and(|transfer| transfer.id == id))
+    /// The ids of the transfers in progress.
+    pub fn transfers(&self) -> impl Iterator<Item = &String> {
+        self.index.by_transfer.keys()
+    }
+
+    /// The volumes of the transfer with this id.
+    pub fn volumes_in_transfer<'a>(&'a self, id: &str) -> impl Iterator<Item = &'a Volume> + use<'a> {
+        self.index.by_transfer.get(id).into_iter().flatten().filter_map(|id| self.volumes.get(id))
     }
 
     /// A task that may still change a volume in a way that matters. If `is_given_up`, those on a lost agent do not.
@@ -42,7 +48,7 @@ impl ClusterState {
             VolumeChange::Wipe { volume } => require(self.volumes.contains_key(volume)),
             VolumeChange::ConfirmDeletion { volume } => require(self.discarded.contains_key(volume)),
             VolumeChange::StartMove { volumes, transfer } => {
-                require(!volumes.is_empty() && !transfer.is_first)?;
+                require(!volumes.is_empty() && !transfer.is_first && transfer.restore.is_none())?;
                 volumes.iter().try_for_each(|id| {
                     let volume = self.idle_volume(id)?;
                     self.check_agent_of(volume)?;
@@ -58,7 +64,8 @@ impl ClusterState {
                     self.check_unused(volume, false)
                 })
             }
-            VolumeChange::StartImport { volume, transfer } => {
+            VolumeChange::StartRestore { transfer, .. } if transfer.restore.is_none() => require(false),
+            VolumeChange::StartImport { volume, transfer } | VolumeChange::StartRestore { volume, transfer } => {
                 self.idle_volume(volume)?;
                 require(!transfer.is_first)?;
                 if self.room_for_copies() == 0 {
@@ -76,14 +83,17 @@ impl ClusterState {
                 self.check_start(&volume.id, transfer)
             }
             VolumeChange::StopTasks { transfer } => {
-                require(self.volumes_in_transfer(transfer).next().is_some_and(|volume| volume.phase.allows_tasks()))
+                let may_finish = |volume: &Volume| {
+                    !matches!(volume.phase, Phase::Finishing(_)) && volume.phase.source() != Some(Source::Archive)
+                };
+                require(self.volumes_in_transfer(transfer).next().is_some_and(may_finish))
             }
             VolumeChange::Switch { transfer } => {
                 require(self.volumes_in_transfer(transfer).next().is_some())?;
                 self.volumes_in_transfer(transfer).try_for_each(|volume| {
-                    require(!volume.phase.allows_tasks())?;
+                    require(matches!(volume.phase, Phase::Finishing(_)) || volume.phase.source() == Some(Source::Archive))?;
                     volume.phase.transfer().map_or(Ok(()), |transfer| self.check_target(transfer))?;
-                    self.check_unused(volume, matches!(volume.phase, Phase::Importing(_)))
+                    self.check_unused(volume, volume.phase.is_being_replaced())
                 })
             }
             VolumeChange::Abort { transfer, .. } => require(self.volumes_in_transfer(transfer).next().is_some()),
@@ -123,20 +133,23 @@ impl ClusterState {
             VolumeChange::ConfirmDeletion { volume } => _ = self.discarded.remove(volume),
             VolumeChange::StartMove { volumes, transfer } => {
                 let phase = Phase::Copying(Box::new(transfer.clone()));
-                volumes.iter().for_each(|id| self.set_phase(id, phase.clone(), VolumeEvent::Moving, events));
+                volumes.iter().for_each(|id| self.set_phase(id, phase.clone(), events));
             }
             VolumeChange::Reattach { volumes, to } => volumes.iter().for_each(|id| self.reattach_volume(id, to, events)),
             VolumeChange::StartImport { volume, transfer } => {
-                self.set_phase(volume, Phase::Importing(Box::new(transfer.clone())), VolumeEvent::Importing, events);
+                self.set_phase(volume, Phase::Importing(Box::new(transfer.clone())), events);
+            }
+            VolumeChange::StartRestore { volume, transfer } => {
+                self.set_phase(volume, Phase::Copying(Box::new(transfer.clone())), events);
             }
             VolumeChange::StartFirstImport { volume, transfer } => {
                 self.insert_volume(volume.clone());
-                self.set_phase(&volume.id, Phase::Importing(Box::new(transfer.clone())), VolumeEvent::Importing, events);
+                self.set_phase(&volume.id, Phase::Importing(Box::new(transfer.clone())), events);
             }
             VolumeChange::StopTasks { transfer } => {
                 for id in ids_in(self, transfer) {
-                    if let Some(Phase::Copying(transfer)) = self.volumes.get(&id).map(|volume| volume.phase.clone()) {
-                        self.set_phase(&id, Phase::Finishing(transfer), VolumeEvent::Stopping, events);
+                    if let Some(transfer) = self.volumes.get(&id).and_then(|volume| volume.phase.transfer()).cloned() {
+                        self.set_phase(&id, Phase::Finishing(Box::new(transfer)), events);
                     }
                 }
             }
@@ -249,8 +262,15 @@ impl ClusterState {
         if self.is_id_taken(&transfer.copy_of(volume)) { Err(VolumeConflict::Outdated) } else { self.check_target(transfer) }
     }
 
-    fn set_phase(&mut self, id: &VolumeId, phase: Phase, event: VolumeEvent, events: &mut EventSink) {
+    fn set_phase(&mut self, id: &VolumeId, phase: Phase, events: &mut EventSink) {
         let Some(volume) = self.take_volume(id) else { return };
+        let event = match (&phase, phase.source()) {
+            (Phase::Finishing(_), _) => VolumeEvent::Stopping,
+            (_, Some(Source::Node)) => VolumeEvent::Moving,
+            (_, Some(Source::Archive)) => VolumeEvent::Importing,
+            (_, Some(Source::Backup(_))) => VolumeEvent::Restoring,
+            (_, None) => VolumeEvent::Aborted,
+        };
         let volume = Volume { phase, ..volume };
         report(&volume, event, events);
         let why = (!volume.phase.allows_tasks()).then(|| format!("its volume {volume} {}", volume.phase));
@@ -278,9 +298,15 @@ impl ClusterState {
     fn switch_volume(&mut self, id: &VolumeId, events: &mut EventSink) {
         let Some(old) = self.take_volume(id) else { return };
         let Some((mut new, is_first)) = copy_of(&old) else { return };
-        let is_imported = matches!(old.phase, Phase::Importing(_));
+        let is_imported = old.phase.is_being_replaced();
         new.is_new &= !is_imported;
-        report(&new, if is_imported { VolumeEvent::Imported } else { VolumeEvent::Moved }, events);
+        let event = match old.phase.source() {
+            Some(Source::Backup(_)) => VolumeEvent::Restored,
+            Some(Source::Archive) => VolumeEvent::Imported,
+            Some(Source::Node) | None => VolumeEvent::Moved,
+        };
+        report(&new, event, events);
+        self.record_end_of_restore(RestoreStatus::of(&old, RestoreStep::Switched));
         if is_imported {
             self.supersede_found(|copy| copy.slot() == new.slot());
             self.note_replacement(&new, events.at);
@@ -307,13 +333,13 @@ impl ClusterState {
     fn abort_transfer(&mut self, id: &VolumeId, why: &str, events: &mut EventSink) {
         let Some(volume) = self.volumes.get(id) else { return };
         let Some((copy, is_first)) = copy_of(volume) else { return };
-        let what = if matches!(volume.phase, Phase::Importing(_)) { "import on" } else { "move to" };
-        self.set_phase(
-            id,
-            Phase::Aborted(format!("the {what} {} was aborted: {why}", copy.host)),
-            VolumeEvent::Aborted,
-            events,
-        );
+        let what = match volume.phase.source() {
+            Some(Source::Backup(_)) => "restore on",
+            Some(Source::Archive) => "import on",
+            Some(Source::Node) | None => "move to",
+        };
+        self.record_end_of_restore(RestoreStatus::of(volume, RestoreStep::Aborted(why.to_owned())));
+        self.set_phase(id, Phase::Aborted(format!("the {what} {} was aborted: {why}", copy.host)), events);
         self.discard(copy);
         if is_first {
             self.take_volume(id);

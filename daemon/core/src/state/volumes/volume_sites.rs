@@ -120,7 +120,7 @@ impl ClusterState {
 
     /// What the tasks of a volume wait for whose node is not up.
     pub fn wait_of_lost(&self, volume: &Volume) -> VolumeWait {
-        if matches!(volume.phase, Phase::Importing(_)) {
+        if volume.phase.is_being_replaced() {
             return VolumeWait::Busy { volume: volume.to_string(), phase: volume.phase.to_string() };
         }
         if let Some(copy) = self.newest_found(volume.slot()) {
@@ -181,7 +181,7 @@ impl ClusterState {
 
     /// `None` also for a volume that no definition names: a restore would only replace the others of its instance.
     fn restorable(&self, volume: &Volume) -> Option<Box<Restorable>> {
-        let subject = BackupSubject::Instance { owner: volume.owner.clone(), instance: volume.instance };
+        let subject = BackupSubject::of(volume);
         let last_at = self.backups.record_of(&subject).and_then(|record| Some(record.newest()?.at));
         let may_exist = last_at.is_some() || (self.backups.destination.is_some() && !self.backup_policy(&subject).is_off);
         // Apps that share volumes only start when all these are back.
@@ -200,7 +200,7 @@ impl ClusterState {
 
     /// An empty volume waits for the listings of all nodes. One with data does not wait for a node that is lost, or cannot list.
     fn wait_for_copies(&self, slot: (&VolumeOwner, u32, &str), volume: Option<&Volume>) -> Option<VolumeWait> {
-        if volume.is_some_and(|volume| matches!(volume.phase, Phase::Importing(_))) {
+        if volume.is_some_and(|volume| volume.phase.is_being_replaced() && !volume.phase.allows_tasks()) {
             return None;
         }
         let unlisted = |all: bool| {
@@ -219,8 +219,8 @@ impl ClusterState {
         // A lost node comes first, because no volume can be moved from it or to it.
         let lost = all().find(|volume| !self.agents.get(&volume.agent).is_some_and(|agent| agent.is_up()));
         let other = lost.or_else(|| all().find(|volume| volume.agent != anchor.agent))?;
-        // An import is the way out of all these.
-        if let Some(volume) = all().find(|volume| matches!(volume.phase, Phase::Importing(_))) {
+        // An import or a restore is the way out of all these.
+        if let Some(volume) = all().find(|volume| volume.phase.is_being_replaced()) {
             return Some(VolumeWait::Busy { volume: volume.to_string(), phase: volume.phase.to_string() });
         }
         Some(lost.map_or_else(

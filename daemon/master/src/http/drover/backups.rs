@@ -6,7 +6,7 @@ use crate::http::problem::{ProblemResponse, parse};
 use crate::work::backups::operation::Operation;
 use drover_api::drover::{ApiVersion, BackupOperations, BackupRequest};
 use drover_consensus::ProposeError;
-use drover_core::decide::backups::{Work, saved_before};
+use drover_core::decide::backups::{Kind, saved_before};
 use drover_core::model::cluster::principal::Grant;
 use drover_core::model::volumes::backup::BackupSubject;
 use drover_core::model::volumes::volume::VolumeOwner;
@@ -20,7 +20,7 @@ pub(super) mod destination;
 pub(super) mod restore;
 
 /// Starts backups or checks.
-pub(super) fn start(api: &Api, caller: &Caller, work: Work, body: &[u8]) -> Result<BackupOperations, ProblemResponse> {
+pub(super) fn start(api: &Api, caller: &Caller, kind: Kind, body: &[u8]) -> Result<BackupOperations, ProblemResponse> {
     let BackupRequest { name } = if body.is_empty() { BackupRequest::default() } else { parse(body)? };
     let (_, state) = api.consensus.copy();
     let mut subjects = state.instances_to_back_up().chain([BackupSubject::Masters]).collect_vec();
@@ -32,27 +32,24 @@ pub(super) fn start(api: &Api, caller: &Caller, work: Work, body: &[u8]) -> Resu
         let has_some =
             |subject: &BackupSubject| state.backups.record_of(subject).is_some_and(|record| !record.generations.is_empty());
         subjects.retain(|subject| check_grant(&caller.grant, subject).is_ok() && !state.backup_policy(subject).is_off);
-        subjects.retain(|subject| work == Work::Backup || has_some(subject));
+        subjects.retain(|subject| kind == Kind::Backup || has_some(subject));
     }
     api.backups.vault(&state).map_err(ProblemResponse::conflict)?;
-    if work == Work::Backup {
+    if kind == Kind::Backup {
         reject_rehearsal(&state)?;
     }
     let has_only_earlier = |subject: &&BackupSubject| {
         state.backups.record_of(subject).is_some_and(|record| record.generations.is_empty() && !record.earlier.is_empty())
     };
-    if let Some(subject) = subjects.iter().find(has_only_earlier).filter(|_| work == Work::Check) {
+    if let Some(subject) = subjects.iter().find(has_only_earlier).filter(|_| kind == Kind::Check) {
         return Err(ProblemResponse::conflict(format!("{subject} has no backup with the present recovery key"))
             .remedy(format!("drover backups create {subject}")));
     }
     // An app has more dependencies than each of these.
     subjects.sort_by_cached_key(|subject| (subject.owner().is_none(), saved_before(&state, subject).len()));
-    let mut operations = Vec::new();
-    for subject in subjects {
-        // So that their backup lists those of the instances.
-        let after = if subject == BackupSubject::Masters { operations.clone() } else { Vec::new() };
-        operations.push(api.backups.start(work, subject, after));
-    }
+    let follows_instances = |subject: &BackupSubject| name.is_none() && *subject == BackupSubject::Masters;
+    let operations =
+        subjects.iter().map(|subject| api.backups.request(kind, subject.clone(), follows_instances(subject))).collect_vec();
     Ok(started(&operations))
 }
 
@@ -62,8 +59,8 @@ pub(super) async fn cancel(api: &Api, caller: &Caller, body: &[u8]) -> Result<Ba
     let mut operations = api.backups.operations();
     operations.retain(|one| !one.is_finished());
     if let Some(name) = &name {
-        operations.retain(|one| one.subject.is_named(name));
-        operations.iter().try_for_each(|one| check_grant(&caller.grant, &one.subject))?;
+        operations.retain(|one| one.request.subject.is_named(name));
+        operations.iter().try_for_each(|one| check_grant(&caller.grant, &one.request.subject))?;
         let is_known = |state: &ClusterState| {
             let recorded = state.backups.records.values().map(|record| record.subject.clone());
             recorded.chain(state.instances_to_back_up()).chain([BackupSubject::Masters]).any(|subject| subject.is_named(name))
@@ -72,10 +69,9 @@ pub(super) async fn cancel(api: &Api, caller: &Caller, body: &[u8]) -> Result<Ba
             return Err(unknown(name));
         }
     } else {
-        operations.retain(|one| check_grant(&caller.grant, &one.subject).is_ok());
+        operations.retain(|one| check_grant(&caller.grant, &one.request.subject).is_ok());
     }
-    api.backups.cancel(&operations).await;
-    Ok(started(&operations))
+    Ok(started(&api.backups.cancel(&operations).await))
 }
 
 fn started(operations: &[Arc<Operation>]) -> BackupOperations {

@@ -19,7 +19,7 @@ use crate::views;
 use bytes::Bytes;
 use drover_api::routes::{self as r, Call, Drover};
 use drover_consensus::computing;
-use drover_core::decide::backups::Work;
+use drover_core::decide::backups::Kind;
 use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::FrameworkId;
 use drover_core::model::time::Timestamp;
@@ -184,8 +184,8 @@ async fn respond(
             ok::<r::ListBackups>(&run_blocking(api, move |api| views::backups::list(api, &parameters)).await)
         }
         Drover::SetDestination => ok::<r::SetDestination>(&backups::destination::set(api, caller, &body).await?),
-        Drover::CreateBackups => ok::<r::CreateBackups>(&backups::start(api, caller, Work::Backup, &body)?),
-        Drover::CheckBackups => ok::<r::CheckBackups>(&backups::start(api, caller, Work::Check, &body)?),
+        Drover::CreateBackups => ok::<r::CreateBackups>(&backups::start(api, caller, Kind::Backup, &body)?),
+        Drover::CheckBackups => ok::<r::CheckBackups>(&backups::start(api, caller, Kind::Check, &body)?),
         Drover::CancelBackups => ok::<r::CancelBackups>(&backups::cancel(api, caller, &body).await?),
         Drover::DeleteBackups => ok::<r::DeleteBackups>(&backups::deletion::start(api, caller, &body)?),
         Drover::RestoreBackup => ok::<r::RestoreBackup>(&backups::restore::start(api, caller, &body).await?),

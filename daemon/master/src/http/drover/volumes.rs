@@ -7,16 +7,17 @@ use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::listing::ListQuery;
 use crate::http::problem::{ProblemResponse, parse};
-use crate::work::volume_transfers::{place_of, place_of_copy};
+use crate::work::volume_transfers::{ImportError, place_of, place_of_copy};
 use drover_api::drover::{self as api, ApiVersion, CONSISTENCY_HEADER, MoveRequest, TAR, VolumeDetail, Volumes, code};
 use drover_consensus::ProposeError;
+use drover_core::decide::transfers::start_import;
 use drover_core::model::cluster::feature::Feature;
 use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::AgentId;
 use drover_core::model::tasks::task::Task;
 use drover_core::model::volumes::volume::Volume;
 use drover_core::model::volumes::volume_change::VolumeChange;
-use drover_core::model::volumes::volume_transfer::{Phase, Transfer};
+use drover_core::model::volumes::volume_transfer::Phase;
 use drover_core::state::{ClusterState, Command};
 use drover_transport::client::Body;
 use http_body_util::BodyExt;
@@ -33,7 +34,7 @@ mod plan;
 mod view;
 
 pub(super) use names::instance_named;
-pub(super) use plan::{node_for_restore, start_restore};
+pub(super) use plan::{node_for_restore, to_restore};
 
 #[cfg(test)]
 mod tests;
@@ -160,7 +161,7 @@ pub(super) async fn export(api: &Api, caller: &Caller, text: &str) -> Result<Res
     Ok(response)
 }
 
-/// If the client disconnects, the future is dropped. Then [`crate::work::volume_transfers`] aborts the import.
+/// If the client disconnects, the future is dropped. Then the [runner](crate::work::runner) aborts the import.
 pub(super) async fn import(
     api: &Api,
     caller: &Caller,
@@ -179,7 +180,7 @@ pub(super) async fn import(
     let (volume, transfer) = plan::start_import(&state, &request(caller, text, node), replaces)?;
     let (transfers, to) = (&api.volume_transfers, place_of_copy(&volume, &transfer));
     let (change, not_imported) =
-        (plan::import_change(&volume, &transfer), format!("{volume} was not imported, and is unchanged"));
+        (start_import(&volume, transfer.clone()), format!("{volume} was not imported, and is unchanged"));
     submit(api, caller, &state, change.clone(), true).await?;
     let archive = archive::checked(archive, is_dry_run).await;
     let archive = archive.map_err(|why| ProblemResponse::conflict(not_imported.clone()).because(why))?;
@@ -191,33 +192,13 @@ pub(super) async fn import(
     // The definition may have another size than the last task had.
     let size = plan::defined_size(&state, &volume.owner, &volume.name).unwrap_or(volume.size);
     drop(state);
-    let receive = async {
-        api.agents.import_volume(&to, size, caller.grant == Grant::Admin, archive, &progress).await?;
-        let is_unused =
-            |state: &ClusterState| state.volumes.get(&volume.id).is_some_and(|old| state.last_user_of(old, true).is_none());
-        transfers.wait_for(|state| is_unused(state).then_some(())).await;
-        transfers.propose_planned(|state| plan::end_import(state, &volume, &transfer, discards, clock::now())).await;
-        Ok::<(), TransferError>(())
-    };
-    let has_ended = |state: &ClusterState| current(state, &volume, &transfer).is_none().then_some(());
-    tokio::select! {
-        received = receive => if let Err(error) = received {
-            transfers.propose(VolumeChange::Abort { transfer: transfer.id.clone(), why: error.to_string() }).await;
-            return Err(failure(not_imported, &error));
-        },
-        () = transfers.wait_for(has_ended) => {}
+    let receive =
+        async { api.agents.import_volume(&to, size, caller.grant == Grant::Admin, archive, &progress).await.map(drop) };
+    match transfers.import(&volume.id, &transfer, discards, receive).await {
+        Ok(()) => show(api, to.volume.as_str()),
+        Err(ImportError::Transfer(error)) => Err(failure(not_imported, &error)),
+        Err(ImportError::Aborted(why)) => Err(ProblemResponse::conflict(not_imported).because(why).remedy("drover events")),
     }
-    api.read(|state| match (state.volumes.get(&to.volume), state.volumes.get(&volume.id).map(|old| &old.phase)) {
-        (Some(imported), _) => Ok(detail(api, state, imported)),
-        (None, Some(Phase::Importing(_))) => Err(ProposeError::Unavailable.into()),
-        (None, Some(Phase::Aborted(why))) => Err(ProblemResponse::conflict(not_imported).because(why)),
-        (None, _) => Err(ProblemResponse::conflict(not_imported).because("the import was aborted").remedy("drover events")),
-    })
-}
-
-/// The record of a volume while it is in this transfer.
-fn current<'a>(state: &'a ClusterState, volume: &Volume, transfer: &Transfer) -> Option<&'a Volume> {
-    state.volumes.get(&volume.id).filter(|volume| volume.phase.transfer().is_some_and(|other| other.id == transfer.id))
 }
 
 fn request<'a>(caller: &'a Caller, volume: &'a str, node: Option<&'a str>) -> Request<'a> {
@@ -247,7 +228,9 @@ fn detail(api: &Api, state: &ClusterState, volume: &Volume) -> VolumeDetail {
 
 fn failure(what: String, error: &TransferError) -> ProblemResponse {
     let problem = match error {
-        TransferError::Interrupted(_) => ProblemResponse::new(StatusCode::BAD_GATEWAY, code::NODE_SILENT, what),
+        TransferError::Interrupted(_) | TransferError::Stalled(_) => {
+            ProblemResponse::new(StatusCode::BAD_GATEWAY, code::NODE_SILENT, what)
+        }
         TransferError::Failed(_) | TransferError::Repository(..) => ProblemResponse::conflict(what),
     };
     problem.because(error.to_string())

@@ -4,13 +4,12 @@
 use super::authority::{Authority, revoke};
 use super::diagnosis::diagnose;
 use super::lego;
-use crate::agents::Agents;
 use crate::config::MasterConfig;
 use crate::secret_keys::{self, RESTORE_KEY, SecretKeys};
-use crate::work::leading::{lead_once, propose_until_decided};
+use crate::work::leading::propose_until_decided;
 use crate::{clock, metrics};
 use drover_consensus::Consensus;
-use drover_core::leader::certificate_orders::{HostIndex, Hosts, Planner, WORK_MAX, Work, advised_at};
+use drover_core::leader::certificate_orders::{HostIndex, Hosts, Planner, Work, advised_at};
 use drover_core::leader::edges::Edges;
 use drover_core::model::cluster::certificate::{
     AcmeAccount, AcmeOrder, AcmeSettings, CHAIN_BYTES_MAX, CertificateChange, Failure, FailureKind, HostRecord, Issued,
@@ -22,17 +21,12 @@ use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, Command};
 use drover_pki::host_certificate::{Leaf, generate_key, signing_request};
 use drover_pki::sealing::SealingKey;
-use futures_util::future::join_all;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
-/// The time between two decisions, and before a proposal is repeated.
+/// The time before a proposal is repeated.
 const INTERVAL: Duration = Duration::from_millis(500);
-
-/// Most changes of records that one decision proposes.
-const CHANGES_MAX: usize = 100;
 
 /// The shortest and the longest time between two requests for advice about one certificate, in seconds.
 const ADVICE_SECONDS: (u64, u64) = (3600, 86_400);
@@ -46,15 +40,14 @@ const ACCOUNT: &str = "the ACME account";
 /// The certificates, as far as this master is concerned with them.
 pub(crate) struct Acme {
     consensus: Consensus,
-    agents: Arc<Agents>,
     keys: Arc<SecretKeys>,
     config: Arc<MasterConfig>,
     index: Mutex<HostIndex>,
 }
 
 impl Acme {
-    pub(crate) fn new(consensus: Consensus, agents: Arc<Agents>, keys: Arc<SecretKeys>, config: Arc<MasterConfig>) -> Self {
-        Self { consensus, agents, keys, config, index: Mutex::default() }
+    pub(crate) fn new(consensus: Consensus, keys: Arc<SecretKeys>, config: Arc<MasterConfig>) -> Self {
+        Self { consensus, keys, config, index: Mutex::default() }
     }
 
     /// The host names that need a certificate.
@@ -71,45 +64,8 @@ impl Acme {
         Some(format!("{}\n{}", issued.chain.trim_end(), String::from_utf8_lossy(&key)))
     }
 
-    /// Works whenever this master is the leader.
-    pub(crate) async fn run(self: Arc<Self>) {
-        while lead_once(&self.consensus, self.lead()).await {}
-    }
-
-    /// Never returns.
-    async fn lead(self: &Arc<Self>) {
-        let mut running: Vec<(Work, AbortOnDropHandle<()>)> = Vec::new();
-        loop {
-            tokio::time::sleep(INTERVAL).await;
-            // The state is read after this, so it has the results of all finished work.
-            running.retain(|(_, task)| !task.is_finished());
-            let (changes, due) = self.decide();
-            for work in due {
-                if running.len() < WORK_MAX
-                    && running.iter().all(|(other, _)| !work.waits_for(other, self.config.acme.as_ref()))
-                {
-                    let task = tokio::spawn(Arc::clone(self).carry_out(work.clone()));
-                    running.push((work, AbortOnDropHandle::new(task)));
-                }
-            }
-            let mut proposals = Vec::new();
-            for change in changes.into_iter().take(CHANGES_MAX) {
-                proposals.push(self.propose(change));
-            }
-            join_all(proposals).await;
-        }
-    }
-
-    fn decide(&self) -> (Vec<CertificateChange>, Vec<Work>) {
-        let ((_, state), edges) = (self.consensus.copy(), self.agents.edges());
-        if (self.config.acme.is_none() && state.certificates.hosts.is_empty()) || state.backups.is_rehearsal {
-            return Default::default();
-        }
-        let planner = Planner::new(&state, self.config.acme.as_ref(), &edges, clock::now());
-        (planner.changes(&self.hosts(&state)), planner.work(state.secret_key.as_ref().is_none_or(|id| self.keys.has(id))))
-    }
-
-    async fn carry_out(self: Arc<Self>, work: Work) {
+    /// Sends the requests of one item, and records the result.
+    pub(crate) async fn carry_out(&self, work: Work) {
         let Some(settings) = &self.config.acme else { return };
         match work {
             Work::Account => {

@@ -3,6 +3,7 @@
 use super::Backups;
 use bytes::Bytes;
 use drover_api::exec::{Frame, PAYLOAD_BYTES_MAX};
+use drover_core::decide::backups::has_present_keys;
 use drover_history::{Gap, PieceRequest};
 use drover_pki::recovery::{Part, RecoveryKey, Sealer};
 use drover_transport::client::{Body, BodyError, error_chain};
@@ -21,7 +22,7 @@ impl Backups {
         // The archive gets the keys that belong to its snapshot, and none that are newer than its recovery key.
         let no_rotation = self.setting_up.lock().await;
         let (_, state) = self.consensus.copy();
-        if !self.has_present_keys(&state) || self.vault(&state)?.key.id() != key.id() {
+        if !has_present_keys(&state, self.credentials.authority_number()) || self.vault(&state)?.key.id() != key.id() {
             return Err("the keys of the cluster are being replaced".to_owned());
         }
         let (index, mut snapshot) = self.consensus.backup().await.map_err(|error| format!("there is no snapshot: {error}"))?;

@@ -2,65 +2,95 @@
 
 use crate::clock;
 use drover_api::agent::TransferProgress;
-use drover_api::drover::{BackupGeneration, BackupOperation};
+use drover_api::drover::{BackupGeneration, BackupOperation, Time};
+use drover_core::decide::backup_queue::{Request, Wait};
+use drover_core::decide::backups::Kind;
+use drover_core::model::time::Timestamp;
 use drover_core::model::volumes::backup::{BackupSubject, Generation};
+use drover_core::model::volumes::restore::{RestoreStatus, RestoreStep};
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
 
 /// The reason of an operation that an operator has ended.
 pub(super) const CANCELLED: &str = "it was cancelled";
 
-/// What an operation does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
-    Backup,
-    Check,
-    Restore,
-    Deletion,
-}
+/// The reason of an operation that has ended with its leader.
+pub(super) const LEADER_CHANGED: &str = "the leader has changed";
 
 pub(crate) struct Operation {
-    pub(crate) id: String,
-    pub(crate) kind: Kind,
-    /// Whose volumes it reads or writes.
-    pub(crate) subject: BackupSubject,
-    /// Whose repository it uses.
-    pub(crate) source: BackupSubject,
-    pub(super) cancellation: CancellationToken,
+    /// For a restore, its subject is the instance that gets the data.
+    pub(crate) request: Request,
+    pub(super) since: Timestamp,
+    /// Of a deletion: the second whose backups it deletes. `None`: all backups.
+    pub(super) deletes_at: Option<Time>,
+    /// Of a restore: the id of its transfer.
+    pub(super) transfer: Option<String>,
+    /// Whether it is a restore whose result the replicated state records.
+    pub(super) is_in_state: bool,
     /// Why the destination holds it up.
     pub(super) obstacle: watch::Sender<Option<String>>,
     status: watch::Sender<Status>,
 }
+
+/// Ends an operation whose task is stopped, or has panicked.
+pub(super) struct FailOnDrop<'a>(&'a Operation);
 
 #[derive(Default)]
 struct Status {
     /// Set when it starts.
     node: Option<String>,
     backup: Option<Generation>,
+    /// What was transferred before the `streams`.
+    bytes: u64,
     /// One for each stream.
     streams: Vec<watch::Receiver<TransferProgress>>,
     message: Option<String>,
     awaited: Option<String>,
-    /// Whether it has to follow other operations that have not finished.
-    is_deferred: bool,
     result: Option<Result<(), String>>,
 }
 
-impl Kind {
-    pub(crate) fn label(self) -> &'static str {
-        match self {
-            Self::Backup => "backup",
-            Self::Check => "check",
-            Self::Restore => "restore",
-            Self::Deletion => "deletion",
-        }
+impl Drop for FailOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.finish(Err(LEADER_CHANGED.to_owned()));
     }
 }
 
 impl Operation {
-    pub(crate) fn new(kind: Kind, subject: BackupSubject, source: BackupSubject) -> Self {
-        let (cancellation, obstacle, status) = Default::default();
-        Self { id: clock::new_id(), kind, subject, source, cancellation, obstacle, status }
+    pub(super) fn new(request: Request) -> Self {
+        let (deletes_at, transfer, is_in_state, obstacle, status) = Default::default();
+        Self { request, since: clock::now(), deletes_at, transfer, is_in_state, obstacle, status }
+    }
+
+    pub(crate) fn of_deletion(subject: BackupSubject, deletes_at: Option<Time>) -> Self {
+        Self {
+            deletes_at,
+            ..Self::new(Request { id: clock::new_id(), kind: Kind::Deletion, subject, follows_instances: false })
+        }
+    }
+
+    pub(crate) fn of_restore(restore: RestoreStatus, is_in_state: bool) -> Self {
+        let id = restore.id();
+        let RestoreStatus { transfer, target, host, since, generation, warnings, step } = restore;
+        let mut status = Status { node: Some(host), backup: Some(generation), message: warnings, ..Status::default() };
+        match step {
+            RestoreStep::Reading => {}
+            RestoreStep::Stopping => {
+                (status.bytes, status.awaited) = (generation.bytes, Some("waits for its tasks to stop".to_owned()))
+            }
+            RestoreStep::Switched => (status.bytes, status.result) = (generation.bytes, Some(Ok(()))),
+            RestoreStep::Aborted(why) => status.result = Some(Err(why)),
+        }
+        let request = Request { id, kind: Kind::Restore, subject: target, follows_instances: false };
+        Self { since, transfer: Some(transfer), is_in_state, status: watch::Sender::new(status), ..Self::new(request) }
+    }
+
+    pub(super) fn fail_on_drop(&self) -> FailOnDrop<'_> {
+        FailOnDrop(self)
+    }
+
+    /// Whether it is a backup, a check or a deletion that has not finished.
+    pub(super) fn is_queued(&self) -> bool {
+        self.request.kind != Kind::Restore && !self.is_finished()
     }
 
     pub(crate) fn obstacle(&self) -> Option<String> {
@@ -72,14 +102,6 @@ impl Operation {
         status.node.is_none() && status.result.is_none()
     }
 
-    pub(super) fn is_deferred(&self) -> bool {
-        self.status.borrow().is_deferred
-    }
-
-    pub(super) fn set_deferred(&self, is_deferred: bool) {
-        self.status.send_modify(|status| status.is_deferred = is_deferred);
-    }
-
     pub(crate) fn is_finished(&self) -> bool {
         self.status.borrow().result.is_some()
     }
@@ -88,8 +110,8 @@ impl Operation {
         self.status.subscribe().wait_for(|status| status.result.is_some()).await.expect("this has the sender");
     }
 
-    pub(crate) fn wait_for(&self, what: Option<String>) {
-        self.status.send_modify(|status| status.awaited = what.map(|what| format!("waits for {what}")));
+    pub(super) fn wait_for(&self, what: &Wait) {
+        self.status.send_modify(|status| status.awaited = Some(format!("waits for {what}")));
     }
 
     pub(crate) fn start_on(&self, node: &str) {
@@ -110,8 +132,17 @@ impl Operation {
         self.status.send_modify(|status| status.streams.push(stream.subscribe()));
     }
 
-    pub(crate) fn finish(&self, result: Result<(), String>) {
-        self.status.send_modify(|status| status.result = Some(result));
+    /// Only the first result counts.
+    pub(super) fn finish(&self, result: Result<(), String>) {
+        let is_first =
+            self.status.send_if_modified(|status| status.result.is_none() && status.result.replace(result.clone()).is_none());
+        let (kind, subject) = (self.request.kind.label(), &self.request.subject);
+        match result {
+            // The command that ends it is logged.
+            _ if !is_first || self.is_in_state => {}
+            Ok(()) => info!("the {kind} of {subject} has succeeded"),
+            Err(why) => warn!("the {kind} of {subject} has failed: {why}"),
+        }
     }
 
     /// As the response to a dry run.
@@ -129,13 +160,13 @@ impl Operation {
             }
         };
         BackupOperation {
-            id: self.id.clone(),
-            kind: self.kind.label().to_owned(),
-            name: self.subject.to_string(),
+            id: self.request.id.clone(),
+            kind: self.request.kind.label().to_owned(),
+            name: self.request.subject.to_string(),
             step: step.to_owned(),
             node: status.node.clone(),
             backup: status.backup.map(generation_to_api),
-            bytes: status.streams.iter().map(|stream| stream.borrow().bytes).sum(),
+            bytes: status.bytes + status.streams.iter().map(|stream| stream.borrow().bytes).sum::<u64>(),
             message,
             obstacle: self.obstacle(),
         }

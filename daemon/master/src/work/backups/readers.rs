@@ -1,4 +1,4 @@
-//! The repositories that restores read. A prune moves their data, so it gives way. restic can be interrupted at any time.
+//! The repositories of restores that the state does not name, above all while they are planned. A prune moves their data, so it gives way. restic can be interrupted at any time.
 
 use drover_core::model::volumes::backup::BackupSubject;
 use std::sync::{Arc, Weak};

@@ -1,8 +1,8 @@
 //! A repository, as one node reaches it.
 
-use super::Vault;
 use super::listing::Listing;
 use super::operation::Operation;
+use super::vault::Vault;
 use crate::agents::Agents;
 use crate::agents::transfers::TransferError;
 use drover_api::agent::{BackupOrder, NodeBackup, TransferProgress};
@@ -138,7 +138,7 @@ impl Remote {
         self.run(order, input, progress, output).await.map_err(|error| error.to_string())
     }
 
-    async fn run(
+    pub(super) async fn run(
         &self,
         order: BackupOrder,
         input: Body,
@@ -146,6 +146,6 @@ impl Remote {
         output: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<Option<String>, TransferError> {
         let backup = NodeBackup { repository: self.repository.clone(), order };
-        self.agents.run_backup(&self.node, backup, input, (progress, &self.obstacle), output).await
+        self.agents.run_backup(&self.node, backup, input, progress, &self.obstacle, output).await
     }
 }

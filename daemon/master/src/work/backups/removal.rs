@@ -1,13 +1,13 @@
 //! Removes backups that have expired, or that an operator deletes.
 
+use super::Backups;
 use super::listing::{FORGOTTEN_MAX, Listing, snapshots_of};
 use super::operation::Operation;
 use super::remote::Remote;
-use super::{Backups, node_of};
 use drover_api::agent::BackupOrder;
-use drover_api::drover::Time;
 use drover_api::restic::{Backup, is_made_at};
 use drover_api::units::count;
+use drover_core::decide::backups::node_of;
 use drover_core::model::volumes::backup::{BackupRecord, BackupSubject, GENERATIONS_MAX, Generation};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
@@ -18,7 +18,8 @@ impl Backups {
     /// `backups` gets those that remain. `None`: it has given way to a restore.
     pub(super) async fn remove(
         &self,
-        (state, subject): (&ClusterState, &BackupSubject),
+        state: &ClusterState,
+        subject: &BackupSubject,
         remote: &Remote,
         snapshots: &[String],
         backups: &mut Vec<Backup>,
@@ -38,12 +39,17 @@ impl Backups {
             }
             remote.order(BackupOrder::Forget { snapshots: Vec::new() }).await
         };
-        self.readers.unless_read(subject, removal).await
+        let is_restored = |state: &ClusterState| state.sources_of_restores().contains(subject).then_some(());
+        tokio::select! {
+            biased;
+            () = self.transfers.wait_for(is_restored) => None,
+            removed = self.readers.unless_read(subject, removal) => removed,
+        }
     }
 
     /// Deletes the backups of one second, or all, with any recovery key. Records which remain.
-    pub(super) async fn delete(&self, operation: &Operation, at: Option<Time>) -> Result<(), String> {
-        let ((_, state), subject) = (self.consensus.copy(), &operation.subject);
+    pub(super) async fn delete(&self, operation: &Operation) -> Result<(), String> {
+        let ((_, state), subject, at) = (self.consensus.copy(), &operation.request.subject, operation.deletes_at);
         let vault = self.vault(&state)?;
         let node = node_of(&state, subject).or_else(|_| node_of(&state, &BackupSubject::Masters))?;
         let present = Remote::new(&self.agents, node, vault.repository_of(subject))?.serving(operation);
@@ -64,14 +70,14 @@ impl Backups {
             let exists = remote.unlock(false).await?;
             // If it is interrupted, none is listed that is gone. A repetition without snapshots still removes their data.
             let snapshots = snapshots_of(backups.extract_if(.., |backup| is_meant(backup.generation)).collect_vec().iter());
-            set_remaining(&mut record, (key, known), &backups);
+            set_remaining(&mut record, key, known, &backups);
             self.record(&state, record.clone()).await;
             let removed =
-                if exists { self.remove((&state, subject), &remote, &snapshots, &mut backups).await } else { Some(Ok(())) };
+                if exists { self.remove(&state, subject, &remote, &snapshots, &mut backups).await } else { Some(Ok(())) };
             if removed != Some(Ok(())) {
                 // Without a listing it is unknown which are left. A later backup or deletion finds them.
                 if let Ok(listing) = remote.open_and_list().await {
-                    set_remaining(&mut record, (key, known), &listing.without_foreign(&state).backups);
+                    set_remaining(&mut record, key, known, &listing.without_foreign(&state).backups);
                     self.record(&state, record).await;
                 }
                 return removed.unwrap_or_else(|| Err("a restore reads these backups".to_owned()));
@@ -95,7 +101,7 @@ fn known_with<'a>(record: &'a BackupRecord, key: Option<&str>) -> &'a [Generatio
 }
 
 /// Lists what a repository has. A thief of a former key could have added others to those that were `known`.
-fn set_remaining(record: &mut BackupRecord, (key, known): (Option<&str>, &[Generation]), left: &[Backup]) {
+fn set_remaining(record: &mut BackupRecord, key: Option<&str>, known: &[Generation], left: &[Backup]) {
     let complete = left.iter().filter_map(|backup| backup.generation);
     let generations = complete.filter(|one| key.is_none() || known.contains(one)).take(GENERATIONS_MAX).collect_vec();
     if let Some(key) = key {

@@ -1,78 +1,151 @@
-//! Carries out a restore whose imports have been proposed.
+//! Has nodes read the backups of a restore into new directories. A node continues that without a leader, so an order that is repeated after
+//! an election only follows what is in progress.
 
 use super::Backups;
-use super::operation::{CANCELLED, Operation};
+use super::operation::Operation;
 use super::remote::Remote;
-use super::steps::read;
-use crate::work::volume_transfers::place_of_copy;
-use drover_api::agent::{BackupTarget, TransferProgress};
-use drover_api::restic::Snapshot;
+use crate::agents::transfers::TransferError;
+use crate::work::volume_transfers::{Interruptions, place_of_copy};
+use drover_api::agent::{BackupOrder, BackupTarget, TransferProgress};
+use drover_core::model::volumes::backup::BackupSubject;
+use drover_core::model::volumes::restore::{Archive, Restore, RestoreStatus, RestoreStep};
 use drover_core::model::volumes::volume::Volume;
 use drover_core::model::volumes::volume_change::VolumeChange;
-use drover_core::model::volumes::volume_transfer::{Phase, Transfer};
-use drover_core::state::ClusterState;
+use drover_core::model::volumes::volume_transfer::Transfer;
 use drover_transport::client::{empty, full};
+use futures_util::future::try_join_all;
+use itertools::Itertools;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use tokio::sync::watch;
 
-/// A volume that a restore replaces or creates.
-pub(crate) struct Replaced {
-    pub(crate) volume: Volume,
-    pub(crate) transfer: Transfer,
-    /// `None`: it becomes empty.
-    pub(crate) archive: Option<Snapshot>,
-    /// Keeps the import from being aborted.
-    pub(crate) progress: watch::Sender<TransferProgress>,
+/// The restore of one instance, while this leader follows it.
+struct Reading {
+    operation: Arc<Operation>,
+    restore: Arc<Restore>,
+    transfer: Transfer,
+    volumes: Vec<Volume>,
+    /// For each of the volumes.
+    progress: Vec<watch::Sender<TransferProgress>>,
 }
 
 impl Backups {
-    /// Restores the archives, and then switches all volumes. They have one transfer. The error is a sentence.
-    pub(crate) async fn restore(
-        &self,
-        operation: &Operation,
-        remote: Remote,
-        volumes: Vec<Replaced>,
-        is_privileged: bool,
-    ) -> Result<(), String> {
-        let Some(Replaced { volume: first, transfer, .. }) = volumes.first() else { return Ok(()) };
-        let receive = async {
-            for one in &volumes {
-                self.receive(&remote, one, is_privileged).await?;
-            }
-            let is_unused = |state: &ClusterState| volumes.iter().all(|one| state.last_user_of(&one.volume, true).is_none());
-            self.transfers.wait_for(|state| is_unused(state).then_some(())).await;
-            let is_switched = self.transfers.propose(VolumeChange::Switch { transfer: transfer.id.clone() }).await;
-            if is_switched { Ok(()) } else { Err(format!("{} has become unreachable", transfer.host)) }
+    /// Reads the backups of a transfer, and then stops the tasks of all its instances together.
+    pub(crate) async fn restore(&self, transfer: String) {
+        let volumes = self.consensus.copy().1.volumes_in_transfer(&transfer).cloned().collect_vec();
+        let readings = self.readings(volumes, true);
+        let _unless_finished = readings.iter().map(|one| one.operation.fail_on_drop()).collect_vec();
+        let change = match self.read_all(&readings).await {
+            Ok(()) => VolumeChange::StopTasks { transfer },
+            Err(error) => VolumeChange::Abort { transfer, why: error.to_string() },
         };
-        let has_ended = |state: &ClusterState| {
-            state.volumes.get(&first.id).and_then(|volume| volume.phase.transfer()).is_none_or(|other| other.id != transfer.id)
-        };
-        let failure = tokio::select! {
-            received = receive => received.err(),
-            () = operation.cancellation.cancelled() => Some(CANCELLED.to_owned()),
-            () = self.transfers.wait_for(|state| has_ended(state).then_some(())) => None,
-        };
-        if let Some(why) = &failure {
-            self.transfers.propose(VolumeChange::Abort { transfer: transfer.id.clone(), why: why.clone() }).await;
-        }
-        self.consensus.read(|state| match state.volumes.get(&first.id).map(|old| &old.phase) {
-            _ if state.volumes.contains_key(&transfer.copy_of(&first.id)) => Ok(()),
-            Some(Phase::Aborted(why)) => Err(failure.unwrap_or_else(|| why.clone())),
-            _ => Err(failure.unwrap_or_else(|| "it was aborted".to_owned())),
-        })
+        self.transfers.conclude(change).await;
     }
 
-    /// Writes the new directory of a volume.
-    async fn receive(&self, remote: &Remote, replaced: &Replaced, is_privileged: bool) -> Result<(), String> {
-        let (place, progress) = (place_of_copy(&replaced.volume, &replaced.transfer), &replaced.progress);
-        let Some(archive) = &replaced.archive else {
-            let imported = self.agents.import_volume(&place, None, false, full(empty_archive()), progress).await;
-            return imported.map(drop).map_err(|error| error.to_string());
+    /// Carries out a restore that the state can only record as an import, in a cluster whose version has not been raised. It ends with
+    /// this leader. `volumes` have the phases that a newer version would record, and `start` proposes the import.
+    pub(crate) async fn restore_as_import<E>(
+        self: &Arc<Self>,
+        volumes: Vec<Volume>,
+        start: impl Future<Output = Result<(), E>>,
+    ) -> Result<(), E> {
+        // The runner aborts an import whose directories nothing writes.
+        let readings = self.readings(volumes, false);
+        let (backups, readers) =
+            (Arc::clone(self), readings.iter().map(|one| self.readers.add(&one.restore.source)).collect_vec());
+        let (has_started, started) = tokio::sync::oneshot::channel();
+        tokio::spawn(async move {
+            let (Some(first), _readers) = (readings.first(), readers) else { return };
+            let import = async {
+                started.await.map_err(|_| "it has not started".to_owned())?;
+                let imported =
+                    backups.transfers.import(&first.volumes[0].id, &first.transfer, false, backups.read_all(&readings));
+                imported.await.map_err(|error| error.to_string())
+            };
+            tokio::select! {
+                result = import => readings.iter().for_each(|one| one.operation.finish(result.clone())),
+                () = first.operation.finished() => {}
+            }
+        });
+        start.await.map(|()| _ = has_started.send(()))
+    }
+
+    /// Lists an operation for each instance of these volumes.
+    fn readings(&self, volumes: Vec<Volume>, is_in_state: bool) -> Vec<Reading> {
+        let reading = |volumes: Vec<Volume>| {
+            let status = RestoreStatus::of(volumes.first()?, RestoreStep::Reading)?;
+            let transfer = volumes.first()?.phase.transfer()?.clone();
+            let (restore, operation) = (transfer.restore.clone()?, self.add(Operation::of_restore(status, is_in_state)));
+            let progress = volumes.iter().map(|volume| self.transfers.track(transfer.copy_of(&volume.id))).collect_vec();
+            progress.iter().for_each(|progress| operation.count(progress));
+            Some(Reading { operation, restore, transfer, volumes, progress })
+        };
+        let sorted = volumes.into_iter().sorted_by_key(BackupSubject::of).chunk_by(BackupSubject::of);
+        sorted.into_iter().filter_map(|(_, volumes)| reading(volumes.collect_vec())).collect_vec()
+    }
+
+    async fn read_all(&self, readings: &[Reading]) -> Result<(), TransferError> {
+        let read = |reading| async move {
+            self.read(reading).await.map_err(|error| match readings {
+                [_] => error,
+                _ => TransferError::Failed(format!("for {}, {error}", reading.operation.request.subject)),
+            })
+        };
+        try_join_all(readings.iter().map(read)).await.map(drop)
+    }
+
+    /// Writes the new directories of one instance.
+    async fn read(&self, reading: &Reading) -> Result<(), TransferError> {
+        let mut interruptions = Interruptions::default();
+        for (volume, progress) in reading.volumes.iter().zip(&reading.progress) {
+            while let Err(error) = self.read_volume(reading, volume, progress).await {
+                // The node has waited long enough, and would only continue to wait.
+                if let TransferError::Stalled(_) = error {
+                    return Err(error);
+                }
+                interruptions.pause(volume, error).await?;
+            }
+        }
+        let leaving =
+            reading.volumes.iter().filter(|volume| volume.phase.allows_tasks() && volume.agent != reading.transfer.to);
+        let leaving = leaving.cloned().collect_vec();
+        // Data may be restored for a version that cannot start.
+        if let Err(why) = self.transfers.prefetch(&leaving, &reading.transfer, &mut BTreeSet::new()).await {
+            tracing::warn!("the restore of {} continues, ignoring: {why}", reading.operation.request.subject);
+        }
+        Ok(())
+    }
+
+    async fn read_volume(
+        &self,
+        reading: &Reading,
+        volume: &Volume,
+        progress: &watch::Sender<TransferProgress>,
+    ) -> Result<(), TransferError> {
+        let place = place_of_copy(volume, &reading.transfer);
+        let Some(Archive { snapshot, file }) = reading.restore.archives.get(&volume.name).cloned() else {
+            return self.agents.import_volume(&place, None, false, full(empty_archive()), progress).await.map(drop);
         };
         let record = place.record.expect("a new directory has a record");
-        remote
-            .stream(read(archive, BackupTarget::Volume { record, is_privileged }), empty(), progress, |_| Ok(()))
-            .await
-            .map(drop)
+        let target = BackupTarget::Volume { record, is_privileged: reading.restore.is_privileged };
+        let remote = self.remote_of(reading).await?;
+        remote.run(BackupOrder::Read { snapshot, file, target }, empty(), progress, |_| Ok(())).await.map(drop)
+    }
+
+    async fn remote_of(&self, Reading { operation, restore, transfer, .. }: &Reading) -> Result<Remote, TransferError> {
+        let (_, state) = self.consensus.copy();
+        // A new leader may have to get the key of the secrets from another master.
+        if let Some(destination) = &state.backups.destination {
+            self.keys.look_for(&destination.settings.key).await;
+        }
+        let vault = self.vault(&state).map_err(TransferError::Interrupted)?;
+        let vault = if vault.key.id() == restore.key_id { Some(vault) } else { vault.with_former(&restore.key_id) };
+        let vault = vault.ok_or_else(|| TransferError::Failed("the destination of backups has changed".to_owned()))?;
+        let node =
+            state.agents.get(&transfer.to).ok_or_else(|| TransferError::Failed(format!("{} was removed", transfer.host)))?;
+        Ok(Remote::new(&self.agents, node, vault.repository_of(&restore.source))
+            .map_err(TransferError::Failed)?
+            .serving(operation))
     }
 }
 

@@ -1,13 +1,14 @@
 //! The orders with which a node makes and checks a backup. Each error is a sentence.
 
+use super::Backups;
 use super::listing::{Listing, new_id, set_generations, snapshots_of, to_forget};
 use super::operation::Operation;
 use super::remote::Remote;
-use super::{Backups, Vault, node_of};
+use super::vault::Vault;
 use crate::clock;
 use drover_api::agent::{BackupOrder, BackupSource, BackupTarget};
 use drover_api::restic::{MASTERS_REPOSITORY, Snapshot};
-use drover_core::decide::backups::Work;
+use drover_core::decide::backups::{Kind, node_of};
 use drover_core::model::tasks::task::TaskState;
 use drover_core::model::volumes::backup::{BackupChange, BackupFailure, BackupRecord, BackupSubject, MAX_FREEZE_DEFAULT};
 use drover_core::state::ClusterState;
@@ -26,16 +27,17 @@ const REASON_CHARS_MAX: usize = 1000;
 
 impl Backups {
     /// Records the result too.
-    pub(super) async fn back_up_or_check(&self, work: Work, operation: &Operation) -> Result<(), String> {
-        let ((_, state), subject) = (self.consensus.copy(), &operation.subject);
+    pub(super) async fn back_up_or_check(&self, operation: &Operation) -> Result<(), String> {
+        let ((_, state), subject) = (self.consensus.copy(), &operation.request.subject);
+        let is_backup = operation.request.kind == Kind::Backup;
         let mut record = state.backups.record_of(subject).cloned().unwrap_or_else(|| BackupRecord::new(subject.clone()));
         let result = async {
             let (vault, node) = (self.vault(&state)?, node_of(&state, subject)?);
             let remote = Remote::new(&self.agents, node, vault.repository_of(subject))?.serving(operation);
             operation.start_on(&node.info.host);
-            match work {
-                Work::Backup => self.back_up(&state, &vault, &remote, operation, &mut record).await,
-                Work::Check => check(&state, &vault, &remote, operation, &mut record).await,
+            match is_backup {
+                true => self.back_up(&state, &vault, &remote, operation, &mut record).await,
+                false => check(&state, &vault, &remote, operation, &mut record).await,
             }
         };
         let result = result.await.map_err(|why| why.chars().take(REASON_CHARS_MAX).collect::<String>());
@@ -44,7 +46,7 @@ impl Backups {
         if let Some(why) = result.as_ref().err().and_then(|_| self.consensus.read(cause)) {
             return Err(why);
         }
-        let failure = if work == Work::Backup { &mut record.failure } else { &mut record.check_failure };
+        let failure = if is_backup { &mut record.failure } else { &mut record.check_failure };
         *failure = result.clone().err().map(|why| BackupFailure::after(failure.as_ref(), clock::now(), why));
         self.record(&state, record).await;
         result
@@ -58,12 +60,12 @@ impl Backups {
         operation: &Operation,
         record: &mut BackupRecord,
     ) -> Result<(), String> {
-        let (subject, progress) = (&operation.subject, watch::Sender::default());
+        let (subject, progress) = (&operation.request.subject, watch::Sender::default());
         remote.open_or_create(vault).await?;
         operation.count(&progress);
         let (now, source) = (clock::now(), source_of(state, subject));
         let has_command = matches!(source, BackupSource::Command { .. });
-        let id = new_id(state, &operation.id);
+        let id = new_id(state, &operation.request.id);
         // Before the snapshot of the masters, which then has at least these changes.
         let (changed_at, up_to) = self.consensus.read(|state| (state.last_change(), state.backups.changed_at));
         let order = BackupOrder::Save { id: id.clone(), now, changed_at, source };
@@ -82,7 +84,7 @@ impl Backups {
         let has_leftovers = saved.is_err() && progress.borrow().bytes > LEFTOVER_BYTES_MAX && record.prune_error.is_none();
         if has_leftovers && let Ok(Listing { mut backups, warning: None, .. }) = remote.open_and_list().await {
             let snapshots = snapshots_of(backups.iter().filter(|backup| backup.id == id && backup.is_useless()));
-            record.prune_error = self.remove((state, subject), remote, &snapshots, &mut backups).await.and_then(Result::err);
+            record.prune_error = self.remove(state, subject, remote, &snapshots, &mut backups).await.and_then(Result::err);
         }
         let consistency = saved?.or_else(|| has_command.then(|| "cmd has written the archive".to_owned()));
         let listing = remote.list().await?.without_foreign(state);
@@ -121,7 +123,7 @@ impl Backups {
             backups.retain(|backup| !backup.snapshots().any(|snapshot| snapshots.contains(&snapshot.id)));
             set_generations(record, &backups);
             self.record(state, record.clone()).await;
-            record.prune_error = self.remove((state, subject), remote, &snapshots, &mut backups).await.and_then(Result::err);
+            record.prune_error = self.remove(state, subject, remote, &snapshots, &mut backups).await.and_then(Result::err);
         }
         set_generations(record, &backups);
         Ok(())
@@ -145,12 +147,12 @@ async fn check(
     listing.warning.clone().map_or(Ok(()), Err)?;
     set_generations(record, &listing.backups);
     let (backup, generation) = listing.newest(None).ok_or("the destination has no backup of it")?;
-    operation.set_backup(generation, with_unsaved_paths(state, &operation.subject, None));
+    operation.set_backup(generation, with_unsaved_paths(state, &operation.request.subject, None));
     for archive in &backup.archives {
         let progress = watch::Sender::default();
         operation.count(&progress);
-        if operation.subject != BackupSubject::Masters {
-            let beside = *state.volumes_to_back_up(&operation.subject).first().ok_or("it has no volume")?;
+        if operation.request.subject != BackupSubject::Masters {
+            let beside = *state.volumes_to_back_up(&operation.request.subject).first().ok_or("it has no volume")?;
             let target = BackupTarget::Scratch { beside: beside.id.clone(), is_privileged: !backup.is_of_command };
             remote.stream(read(archive, target), empty(), &progress, |_| Ok(())).await?;
         } else {
@@ -197,6 +199,6 @@ fn source_of(state: &ClusterState, subject: &BackupSubject) -> BackupSource {
     }
 }
 
-pub(super) fn read(archive: &Snapshot, target: BackupTarget) -> BackupOrder {
+fn read(archive: &Snapshot, target: BackupTarget) -> BackupOrder {
     BackupOrder::Read { snapshot: archive.id.clone(), file: archive.file().to_owned(), target }
 }

@@ -9,7 +9,7 @@ use crate::clock;
 use crate::config::MasterConfig;
 use crate::metrics;
 use crate::secret_keys::SecretKeys;
-use crate::work::leading::{lead_once, propose_until_decided};
+use crate::work::leading::propose_until_decided;
 use drover_api::drover::DeliveryAttempt;
 use drover_consensus::Consensus;
 use drover_core::decide::outbox::{self, Batch, Recipient};
@@ -95,15 +95,13 @@ impl Deliveries {
         outcome.map_err(|failure| failure.message)
     }
 
-    /// Works whenever this master is the leader.
-    pub(crate) async fn run(self: Arc<Self>, explain: Explain) {
-        while lead_once(&self.consensus, self.lead(&explain)).await {
-            self.records().clear();
-        }
+    /// This master no longer leads.
+    pub(crate) fn end_term(&self) {
+        self.records().clear();
     }
 
     /// Never returns. Dropping it stops all attempts.
-    async fn lead(self: &Arc<Self>, explain: &Explain) {
+    pub(crate) async fn deliver_all(self: &Arc<Self>, explain: &Explain) {
         // The log may have acknowledgements of the former leader that are not applied yet.
         while self.consensus.read_index().await.is_err() {
             tokio::time::sleep(LOOK_INTERVAL).await;

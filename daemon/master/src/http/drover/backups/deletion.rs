@@ -4,7 +4,7 @@ use super::{check_grant, reject_rehearsal};
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
-use crate::work::backups::operation::{Kind, Operation, generation_to_api};
+use crate::work::backups::operation::{Operation, generation_to_api};
 use crate::work::backups::removal::outcome;
 use drover_api::drover::{ApiVersion, BackupDeletion, BackupOperation, BackupOperations, ValidationError};
 use drover_api::restic::is_made_at;
@@ -19,11 +19,11 @@ pub(in crate::http::drover) fn start(api: &Api, caller: &Caller, body: &[u8]) ->
     reject_rehearsal(&state)?;
     let start = |(subject, doomed): (BackupSubject, Vec<Generation>)| {
         if !request.dry_run {
-            return api.backups.start_deletion(subject, request.at).to_api();
+            return api.backups.request_deletion(subject, request.at).to_api();
         }
         let left = state.backups.record_of(&subject).map_or(0, |record| record.all().count()) - doomed.len();
         let (backup, message) = (doomed.first().copied().map(generation_to_api), Some(outcome(doomed.len(), left)));
-        BackupOperation { backup, message, ..Operation::new(Kind::Deletion, subject.clone(), subject).to_plan() }
+        BackupOperation { backup, message, ..Operation::of_deletion(subject, request.at).to_plan() }
     };
     Ok(BackupOperations { api_version: ApiVersion, operations: planned.into_iter().map(start).collect_vec() })
 }

@@ -1,26 +1,30 @@
-//! `POST /backups/restore`: finds the backups from the nodes that are to get them, and only then stops the instances, all together.
+//! `POST /backups/restore`: finds the backups from the nodes that are to get them, and then starts one transfer for all instances.
 
-use super::{check_grant, started, unknown};
+use super::{check_grant, unknown};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::drover::volumes::{self, node_for_restore};
 use crate::http::problem::{ProblemResponse, parse};
 use crate::work::backups::listing::{Listing, is_own};
-use crate::work::backups::operation::{Kind, Operation};
+use crate::work::backups::operation::Operation;
 use crate::work::backups::remote::Remote;
-use crate::work::backups::restore::Replaced;
-use crate::work::backups::{Vault, able_nodes};
+use crate::work::backups::vault::Vault;
 use drover_api::drover::{ApiVersion, BackupOperations, RestoreRequest, Time};
 use drover_api::restic::{self, Backup};
-use drover_core::decide::backups::saved_before;
+use drover_core::decide::backups::{able_nodes, saved_before};
 use drover_core::decide::restores::{self, RestorePlan, is_newer_than_masters, is_scaled_away};
+use drover_core::decide::transfers::{start_import, start_restore};
 use drover_core::model::apps::one_off::OneOffKind;
 use drover_core::model::cluster::agent::Agent;
+use drover_core::model::cluster::feature::Feature;
 use drover_core::model::volumes::backup::{BackupSubject, Generation};
-use drover_core::model::volumes::volume::VolumeOwner;
+use drover_core::model::volumes::restore::{Archive, Restore, RestoreStatus, RestoreStep};
+use drover_core::model::volumes::volume::{Volume, VolumeOwner};
+use drover_core::model::volumes::volume_transfer::{Phase, Transfer};
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,14 +33,9 @@ const NODES_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The restore of one instance, before it is proposed.
 struct Planned {
-    operation: Arc<Operation>,
-    generation: Generation,
+    restore: Restore,
     warnings: Vec<String>,
-    /// Keeps prunes away.
-    reader: Option<Arc<BackupSubject>>,
-    remote: Remote,
-    replaced: Vec<Replaced>,
-    is_privileged: bool,
+    volumes: Vec<(Volume, Transfer)>,
 }
 
 pub(in crate::http::drover) async fn start(
@@ -53,13 +52,15 @@ pub(in crate::http::drover) async fn start(
     // Each instance is planned on the state with the imports of those before it.
     let (_, mut state) = api.consensus.copy();
     let vault = api.backups.vault(&state).map_err(ProblemResponse::conflict)?;
-    let (mut commands, mut planned, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
+    let (present, id, now) = (state.clone(), clock::new_id(), clock::now());
+    let command = |change| Command::ChangeVolumes { change: Box::new(change), at: now };
+    let (mut readers, mut planned, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
     for (source, target) in pairs {
         let BackupSubject::Instance { owner, instance } = &target else { continue };
         let cannot = |why: String| ProblemResponse::conflict(format!("{target} cannot be restored")).because(why);
-        let reader = (!request.dry_run).then(|| api.backups.readers.add(&source));
+        readers.extend((!request.dry_run).then(|| api.backups.readers.add(&source)));
         let node = node_for(&state, &source, (owner, *instance), request.node.as_deref())?.clone();
-        let (remote, listing) = open(api, &state, &vault, &node, &source, request.at).await.map_err(cannot)?;
+        let (key_id, listing) = open(api, &state, &vault, &node, &source, request.at).await.map_err(cannot)?;
         let listing = if request.of_any_cluster { listing } else { listing.without_foreign(&state) };
         let Some((backup, generation)) = listing.newest(request.at) else {
             listing.warning.clone().map_or(Ok(()), |why| Err(cannot(why)))?;
@@ -87,49 +88,46 @@ pub(in crate::http::drover) async fn start(
         );
         warnings.extend(newer_dependencies(&state, &source, generation, request.at));
         warnings.extend(about_target(&state, (owner, *instance), &plan));
-        let (id, mut replaced) = (clock::new_id(), Vec::new());
+        let (archives_of_backup, is_privileged) = (archives, !backup.is_of_command);
+        let (mut archives, mut replaced) = (BTreeMap::new(), Vec::new());
         for (name, from) in plan.volumes {
-            let (volume, transfer, change) =
-                volumes::start_restore(&state, (owner, *instance, name), &node, (&id, clock::new_id(), clock::now()))?;
-            let command = Command::ChangeVolumes { change: Box::new(change), at: clock::now() };
-            api.check_access(caller, std::slice::from_ref(&command))?;
-            state.apply(&command).result.map_err(|rejection| cannot(rejection.to_string()))?;
-            commands.push(command);
-            let progress = api.volume_transfers.track(transfer.copy_of(&volume.id));
-            let archive = archives.iter().find(|(name, _)| Some(*name) == from).map(|(_, archive)| (*archive).clone());
-            replaced.push(Replaced { volume, transfer, archive, progress });
+            let (volume, transfer) =
+                volumes::to_restore(&state, owner, *instance, name, Transfer::new(&id, &node.info, now), clock::new_id())?;
+            let import = command(start_import(&volume, transfer.clone()));
+            api.check_access(caller, std::slice::from_ref(&import))?;
+            state.apply(&import).result.map_err(|rejection| cannot(rejection.to_string()))?;
+            if let Some((_, archive)) = archives_of_backup.iter().find(|(name, _)| Some(*name) == from) {
+                archives.insert(name.to_owned(), Archive { snapshot: archive.id.clone(), file: archive.file().to_owned() });
+            }
+            replaced.push((volume, transfer));
         }
-        let operation = Arc::new(Operation::new(Kind::Restore, target, source));
-        operation.start_on(&node.info.host);
-        replaced.iter().for_each(|one| operation.count(&one.progress));
-        let (remote, is_privileged) = (remote.serving(&operation), !backup.is_of_command);
-        planned.push(Planned { operation, generation, warnings, reader, remote, replaced, is_privileged });
+        let restore = Restore { source, key_id, generation, archives, is_privileged, warnings: None };
+        planned.push(Planned { restore, warnings, volumes: replaced });
     }
     // Instances that were added since must not keep the others from their backups.
     let Some(first) = planned.first_mut() else {
         return Err(skipped.into_iter().next().map_or_else(|| unknown(&request.name), |(_, failure)| failure));
     };
     first.warnings.extend(skipped.into_iter().map(|(warning, _)| warning));
-    for Planned { operation, generation, warnings, .. } in &planned {
-        operation.set_backup(*generation, (!warnings.is_empty()).then(|| warnings.join("; ")));
+    let (mut commands, mut volumes) = (Vec::new(), Vec::new());
+    for Planned { restore, warnings, volumes: replaced } in planned {
+        let restore = Arc::new(Restore { warnings: (!warnings.is_empty()).then(|| warnings.join("; ")), ..restore });
+        for (volume, transfer) in replaced {
+            commands.push(command(start_restore(&present, &volume, transfer.clone(), &restore)));
+            let transfer = Transfer { restore: Some(Arc::clone(&restore)), ..transfer };
+            volumes.push(Volume { phase: Phase::Importing(Box::new(transfer)), ..volume });
+        }
     }
-    let operations = planned.iter().map(|one| Arc::clone(&one.operation)).collect_vec();
-    if request.dry_run {
-        return Ok(BackupOperations {
-            api_version: ApiVersion,
-            operations: operations.iter().map(|one| one.to_plan()).collect(),
-        });
+    let statuses = volumes.iter().filter_map(|volume| RestoreStatus::of(volume, RestoreStep::Reading)).dedup();
+    let operations = statuses.map(|status| Operation::of_restore(status, false));
+    let operations = operations.map(|one| if request.dry_run { one.to_plan() } else { one.to_api() }).collect_vec();
+    let start = async { api.propose(caller, Command::Atomic(commands)).await.map(drop) };
+    match present.has(Feature::Restores) {
+        _ if request.dry_run => {}
+        true => start.await?,
+        false => api.backups.restore_as_import(volumes, start).await?,
     }
-    let response = started(&operations);
-    api.propose(caller, Command::Atomic(commands)).await?;
-    for Planned { operation, reader, remote, replaced, is_privileged, .. } in planned {
-        let (backups, running) = (Arc::clone(&api.backups), Arc::clone(&operation));
-        api.backups.spawn(&operation, async move {
-            let _reader = reader;
-            backups.restore(&running, remote, replaced, is_privileged).await
-        });
-    }
-    Ok(response)
+    Ok(BackupOperations { api_version: ApiVersion, operations })
 }
 
 /// The node that gets the data of an instance. One that its app no longer has needs none where it could run.
@@ -146,7 +144,8 @@ fn node_for<'a>(
     })
 }
 
-/// The repository with the newest backup up to a time: that of the present recovery key, or else that of a former one.
+/// Lists the repository with the newest backup up to a time: that of the present recovery key, or else that of a former one. Returns the id
+/// of that key too.
 async fn open(
     api: &Api,
     state: &ClusterState,
@@ -154,10 +153,10 @@ async fn open(
     node: &Agent,
     source: &BackupSubject,
     at: Option<Time>,
-) -> Result<(Remote, Listing), String> {
+) -> Result<(String, Listing), String> {
     let list = async |with_key: &Vault| {
         let remote = Remote::new(&api.agents, node, with_key.repository_of(source))?;
-        remote.list_if_any(vault).await.map(|listing| (remote, listing))
+        remote.list_if_any(vault).await.map(|listing| (with_key.key.id().to_owned(), listing))
     };
     let has_one = |generations: &[Generation]| generations.iter().any(|generation| restic::is_up_to(*generation, at));
     let record = state.backups.record_of(source).filter(|record| !has_one(&record.generations));
@@ -167,14 +166,14 @@ async fn open(
     let is_found = present.as_ref().is_ok_and(|(_, listing)| listing.newest(at).is_some());
     let former = earlier.filter(|_| !is_found).and_then(|(id, known)| Some((vault.with_former(id)?, known)));
     let Some((former, known)) = former else { return present };
-    let (remote, mut listing) = list(&former).await?;
+    let (key_id, mut listing) = list(&former).await?;
     // A thief of that key could add others.
     listing.backups.retain(|backup| backup.generation.is_some_and(|generation| known.contains(&generation)));
     let unread = present
         .err()
         .map(|why| format!("it was made with a former recovery key; backups with the present key cannot be read: {why}"));
     listing.warning = listing.warning.or(unread);
-    Ok((remote, listing))
+    Ok((key_id, listing))
 }
 
 /// The instances whose backups are read, each with the one that gets the data.
@@ -258,7 +257,7 @@ fn about_backup(
 fn newer_dependencies(state: &ClusterState, source: &BackupSubject, own: Generation, at: Option<Time>) -> Vec<String> {
     let volumes = saved_before(state, source).into_iter().flat_map(|id| state.volumes_of(&VolumeOwner::App(id.clone())));
     let lost = volumes.filter(|volume| !state.agents.get(&volume.agent).is_some_and(Agent::is_up));
-    let subjects = lost.map(|volume| BackupSubject::Instance { owner: volume.owner.clone(), instance: volume.instance });
+    let subjects = lost.map(BackupSubject::of);
     let warning = |subject: BackupSubject| {
         let newest = state.backups.record_of(&subject)?.all().find(|one| restic::is_up_to(**one, at))?;
         (newest.at > own.at).then(|| {

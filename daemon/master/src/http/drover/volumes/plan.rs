@@ -4,6 +4,7 @@ use super::names;
 use crate::http::problem::ProblemResponse;
 use drover_consensus::ProposeError;
 use drover_core::decide::matcher::NoMatchReason;
+use drover_core::decide::transfers;
 use drover_core::decide::volume_moves::{companions, instances_with, room};
 use drover_core::leader::placement_preview::for_move;
 use drover_core::model::cluster::ability::Ability;
@@ -17,7 +18,7 @@ use drover_core::model::volumes::volume::{Volume, VolumeOwner};
 use drover_core::model::volumes::volume_change::{VolumeChange, VolumeConflict};
 use drover_core::model::volumes::volume_transfer::{Phase, Transfer};
 use drover_core::requests::access::{self, Forbidden, Object, Verb};
-use drover_core::state::{ClusterState, Command};
+use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,14 +39,8 @@ pub(super) struct Request<'a> {
 
 impl Request<'_> {
     fn transfer(&self, to: &Agent, is_first: bool) -> Transfer {
-        transfer_to(to, &self.id, self.now, is_first)
+        Transfer { is_first, ..Transfer::new(&self.id, &to.info, self.now) }
     }
-}
-
-fn transfer_to(to: &Agent, uuid: &str, since: Timestamp, is_first: bool) -> Transfer {
-    // Its last part is random. The whole would make the names of directories and units long.
-    let id = uuid.rsplit('-').next().unwrap_or_default().to_owned();
-    Transfer { id, to: to.info.id.clone(), host: to.info.host.clone(), since, is_first }
 }
 
 /// The volume that a text names, if the grant allows to write its owner.
@@ -60,7 +55,7 @@ pub(super) fn export<'a>(state: &'a ClusterState, grant: &Grant, text: &str) -> 
         None => format!("{} was removed", volume.host),
         Some(agent) if !agent.is_up() => format!("{} is not up", volume.host),
         Some(_) if volume.is_new => "no task has started with it yet".to_owned(),
-        Some(_) if matches!(volume.phase, Phase::Importing(_)) => format!("it {}", volume.phase),
+        Some(_) if volume.phase.is_being_replaced() && !volume.phase.allows_tasks() => format!("it {}", volume.phase),
         Some(_) => return Ok(volume),
     };
     Err(ProblemResponse::conflict(format!("{volume} cannot be exported")).because(why))
@@ -192,44 +187,22 @@ pub(in crate::http::drover) fn node_for_restore<'a>(
     })
 }
 
-/// The import with which a restore replaces or creates the volume in a slot. Those with the same `id`, a new UUID, are switched together.
-/// `volume_id` is another one, for a volume that does not exist.
-pub(in crate::http::drover) fn start_restore(
+/// The volume with this name that a restore replaces or creates, and its `transfer`. `volume_id` is a new UUID, for a volume that does not exist.
+pub(in crate::http::drover) fn to_restore(
     state: &ClusterState,
-    (owner, instance, name): (&VolumeOwner, u32, &str),
-    to: &Agent,
-    (id, volume_id, now): (&str, String, Timestamp),
-) -> Result<(Volume, Transfer, VolumeChange), ProblemResponse> {
+    owner: &VolumeOwner,
+    instance: u32,
+    name: &str,
+    transfer: Transfer,
+    volume_id: String,
+) -> Result<(Volume, Transfer), ProblemResponse> {
     let known = state.volume_of(owner, instance, name);
-    let transfer = transfer_to(to, id, now, known.is_none());
     let volume = known.cloned().unwrap_or_else(|| {
-        let new = unplaced(state, VolumeId::new(volume_id), (owner.clone(), name, instance), now);
+        let new = unplaced(state, VolumeId::new(volume_id), (owner.clone(), name, instance), transfer.since);
         Volume { agent: transfer.to.clone(), host: transfer.host.clone(), ..new }
     });
-    let change = import_change(&volume, &transfer);
-    check(state, &change).map(|()| (volume, transfer, change))
-}
-
-pub(super) fn import_change(volume: &Volume, transfer: &Transfer) -> VolumeChange {
-    match transfer.is_first {
-        true => VolumeChange::StartFirstImport { volume: volume.clone(), transfer: transfer.clone() },
-        false => VolumeChange::StartImport { volume: volume.id.clone(), transfer: transfer.clone() },
-    }
-}
-
-/// The command that ends an import. If it `discards`, it also deletes the copy that it supersedes. One command does both, so that copy
-/// cannot be adopted in between, and stays the volume if the import fails.
-pub(super) fn end_import(state: &ClusterState, old: &Volume, transfer: &Transfer, discards: bool, at: Timestamp) -> Command {
-    let command = |change| Command::ChangeVolumes { change: Box::new(change), at };
-    let switch = command(VolumeChange::Switch { transfer: transfer.id.clone() });
-    let leaves_copy = || {
-        let mut after = state.clone();
-        after.apply(&switch).result.is_ok() && after.copies.superseded.contains_key(&old.id)
-    };
-    match discards && leaves_copy() {
-        true => Command::Atomic(vec![switch, command(VolumeChange::DeleteVolume { volume: old.id.clone(), is_forced: true })]),
-        false => switch,
-    }
+    let transfer = Transfer { is_first: known.is_none(), ..transfer };
+    check(state, &transfers::start_import(&volume, transfer.clone())).map(|()| (volume, transfer))
 }
 
 /// The `size` in the definition of the owner; `None` if that does not name the volume.

@@ -5,6 +5,7 @@ use super::view;
 use crate::http::drover::apply::plan_on;
 use crate::http::drover::tests::{NOW, cluster};
 use crate::http::problem::ProblemResponse;
+use drover_core::decide::transfers;
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::{AgentInfo, Cordon, unreserved};
 use drover_core::model::cluster::principal::Grant;
@@ -34,7 +35,7 @@ fn state() -> ClusterState {
     for (volume, node) in [("/shop/db:data", "n1"), ("/shop/db:log", "n1"), ("/queue:log:0", "n2"), ("/queue:log:1", "n4")] {
         let (volume, transfer) =
             plan::start_import(&state, &request(&state, &Grant::Admin, volume, Some(node)), false).unwrap();
-        apply(&mut state, plan::import_change(&volume, &transfer));
+        apply(&mut state, transfers::start_import(&volume, transfer.clone()));
         apply(&mut state, VolumeChange::Switch { transfer: transfer.id });
     }
     let cordon = Some(Box::new(Cordon { since: NOW, drain: None }));
@@ -167,8 +168,8 @@ fn an_import_discards_only_the_copy_that_it_supersedes() {
     ] {
         let request = Request { id: id.to_owned(), ..request(&state, &Grant::Admin, text, Some("n2")) };
         let (old, transfer) = plan::start_import(&state, &request, true).unwrap();
-        apply(&mut state, plan::import_change(&old, &transfer));
-        let end = plan::end_import(&state, &old, &transfer, discards, NOW);
+        apply(&mut state, transfers::start_import(&old, transfer.clone()));
+        let end = transfers::end_import(&state, &transfer.id, discards, NOW);
         if is_aborted {
             apply(&mut state, VolumeChange::Abort { transfer: transfer.id, why: String::new() });
         }
@@ -217,7 +218,7 @@ fn all_that_moves_must_fit_together() {
         if apps.len() == 2 {
             let import = request(&state, &Grant::Admin, "/shop/index:data", Some("n1"));
             let (volume, transfer) = plan::start_import(&state, &import, false).unwrap();
-            apply(&mut state, plan::import_change(&volume, &transfer));
+            apply(&mut state, transfers::start_import(&volume, transfer.clone()));
             apply(&mut state, VolumeChange::Switch { transfer: transfer.id });
         }
         for command in plan_on(&state, json!({"apps": apps}).to_string().as_bytes(), NOW).unwrap().commands {

@@ -5,7 +5,7 @@ use crate::http::listing::{Listed, contains};
 use crate::views::way_out_of;
 use drover_api::drover::{self as api, VolumeState, VolumeTransfer};
 use drover_core::model::volumes::volume::{Volume, VolumeOwner};
-use drover_core::model::volumes::volume_transfer::{Phase, Transfer};
+use drover_core::model::volumes::volume_transfer::{Phase, Source, Transfer};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::cmp::Ordering;
@@ -18,6 +18,7 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
     let transfer = |transfer: &Transfer| {
         let step = match volume.phase {
             Phase::Importing(_) => "receiving",
+            Phase::Copying(_) if volume.phase.is_being_replaced() => "receiving",
             Phase::Finishing(_) if tasks.is_empty() => "finishing",
             Phase::Finishing(_) => "stopping",
             _ => "copying",
@@ -25,7 +26,19 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
         let progress = api.volume_transfers.progress_of(&transfer.copy_of(&volume.id));
         let progress = progress.filter(|_| step != "stopping").unwrap_or_default();
         let (to, since) = (transfer.host.clone(), transfer.since.into());
-        VolumeTransfer { to, step: step.to_owned(), since, bytes: progress.bytes, total_bytes: progress.bytes_total }
+        let source = match volume.phase.source() {
+            Some(Source::Backup(_)) => "backup",
+            Some(Source::Archive) => "archive",
+            Some(Source::Node) | None => "node",
+        };
+        VolumeTransfer {
+            to,
+            source: source.to_owned(),
+            step: step.to_owned(),
+            since,
+            bytes: progress.bytes,
+            total_bytes: progress.bytes_total,
+        }
     };
     let (app, job, instances) = match &volume.owner {
         VolumeOwner::App(id) => (Some(id.to_string()), None, state.apps.get(id).map_or(0, |record| record.app.instances)),
@@ -61,7 +74,7 @@ pub(super) fn state_of(state: &ClusterState, volume: &Volume) -> VolumeState {
         _ if state.discarded.contains_key(&volume.id) => VolumeState::Deleting,
         _ if state.copies.found.contains_key(&volume.id) => VolumeState::Found,
         _ if state.copies.superseded.contains_key(&volume.id) => VolumeState::Superseded,
-        (Phase::Importing(_), _) => VolumeState::Importing,
+        (phase, _) if phase.is_being_replaced() => VolumeState::Importing,
         (Phase::Copying(_) | Phase::Finishing(_), _) => VolumeState::Moving,
         (_, None) => VolumeState::Lost,
         (_, Some(agent)) if !agent.tasks_count_as_running() => VolumeState::Unreachable,
