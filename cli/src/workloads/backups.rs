@@ -75,7 +75,7 @@ Examples:
   drover backups restore /shop/db --into /staging/db
   drover backups restore --all                 after `drover cluster init --restore` and the joins
 
-The instances are stopped meanwhile. Their former data stays as superseded copies, until you delete it.")]
+Running instances are only stopped for the switch, when all data has arrived. Their former data stays as superseded copies, until you delete it.")]
     Restore(RestoreArgs),
     /// End the backups, checks, restores and deletions in progress
     #[command(after_help = "\
@@ -83,7 +83,7 @@ Examples:
   drover backups cancel /shop/db
   drover backups cancel             all that is in progress
 
-An instance whose restore is cancelled keeps its volumes. A backup starts again at its next slot, or after an hour.")]
+A restore is cancelled for all its instances, which keep their volumes. A backup starts again at its next slot, or after an hour.")]
     Cancel {
         /// An app, `APP:INSTANCE`, a job, or `@masters` [default: all]
         name: Option<String>,
