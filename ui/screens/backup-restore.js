@@ -49,10 +49,10 @@ export function Restore({ set: { name, app, job, node: home, isNodeLost, generat
     <div class="field"><label for="into">Into</label><input type="text" autocomplete="off" spellcheck=${false} placeholder=${app ?? job} aria-describedby="into-note" ...${control("into")} />
       <p id="into-note">another app or job, for a copy</p></div>
     ${problem ? html`<${ErrorMessage} problem=${problem} />` : html`<p role="status">${planned && backup
-      ? html`The backup of <b>${exactly(backup.at)}</b> (${bytes(backup.bytes)}) goes to <b>${node ?? "the best node"}</b>, and replaces the volumes of <b>${planned.name}</b>. Its tasks stop until the data is complete.`
+      ? html`The backup of <b>${exactly(backup.at)}</b> (${bytes(backup.bytes)}) goes to <b>${node ?? "the best node"}</b>, and replaces the volumes of <b>${planned.name}</b>. Its tasks are stopped and started again when the data is complete.`
       : "Searching for the backup."}</p>`}
     ${planned?.message && html`<p><${State} mark="warn">${planned.message}<//></p>`}
     ${isNodeLost && !into && html`<p><${State} mark="warn">Make sure that ${home ?? "its former node"} is off.<//> If it is only cut off, the old instance still runs there.</p>`}
-    <p class="dim">${backup && html`The backup is <${Ago} at=${backup.at} plain /> old. `}The present data stays as a superseded copy, which you can adopt again. If the restore fails, the tasks start with the present data.</p>
+    <p class="dim">${backup && html`The backup is <${Ago} at=${backup.at} plain /> old. `}The present data stays as a superseded copy, which you can adopt again. If the restore fails, the tasks keep the present data.</p>
   <//>`;
 }
