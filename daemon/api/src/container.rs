@@ -1,6 +1,7 @@
 //! The parts of a container that Marathon and Chronos write in the same way.
 
 use crate::read::{Dialect, JsonField};
+use crate::schema::parts::{Member, boolean, list, object, text, unsupported, word, words};
 use crate::secret::Assignment;
 use crate::validation::ValidationErrors;
 use drover_core::model::tasks::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter};
@@ -9,6 +10,28 @@ use serde::Serialize;
 
 /// The error of a volume that is not a path of the node or of the sandbox.
 pub(crate) const HOST_VOLUMES_ONLY: &str = "is not supported: use drover's `volumes`, or a path of the node in `hostPath`";
+
+/// The members of a schema that describe the image and how it runs.
+pub(crate) fn image_members() -> [Member; 4] {
+    let parameter = object([("key", text(), "The option, without dashes."), ("value", word(), "Its value.")]);
+    [
+        ("image", text(), "Longer form of the image of the app or job."),
+        ("forcePullImage", boolean(), "Whether to ask the registry before each start."),
+        ("network", words("HOST BRIDGE USER NONE"), "Older spelling of network. USER is the cluster network."),
+        ("parameters", list(parameter), "Some options of docker run, such as shm-size."),
+    ]
+}
+
+/// The member `volumes` of a schema. An entry may also have the members `more`; those in `other_kinds` must be blank.
+pub(crate) fn volumes_member(more: Vec<Member>, other_kinds: &[&str]) -> Member {
+    let members = [
+        ("containerPath", text(), "The path in the container."),
+        ("hostPath", text(), "A path of the node, or a relative one in the task's directory."),
+        ("mode", words("RO RW"), "Read-only or writable. An app must set it; for a job the default is RW."),
+    ];
+    let volume = object(members.into_iter().chain(more));
+    ("volumes", list(unsupported(volume, other_kinds)), "Paths of the node in the container.")
+}
 
 /// Whether a volume with this `mode` is writable.
 pub(crate) fn is_writable(mode: &str) -> Result<bool, &'static str> {

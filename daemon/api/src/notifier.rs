@@ -1,10 +1,13 @@
 //! Reads and shows notifiers, and the members with which apps and jobs name them. Only drover's own API writes them.
 
+use crate::field::Read::Own;
+use crate::field::{self, Field};
 use crate::members::Search;
 use crate::read::{Dialect, JsonField, Reading};
+use crate::schema::parts::{self, boolean, duration, list, object, text, word, words};
 use crate::secret::Secret;
 use crate::template::SECONDS_MAX;
-use crate::template::secrets::{RefView, ValueView, read_object};
+use crate::template::secrets::{self, RefView, ValueView, read_object};
 use crate::validation::ValidationErrors;
 use drover_core::model::cluster::notifier::{
     Channel, Format, Mail, NAMED_MAX, NOTIFIERS_MAX, Notifier, Notify, Setting, Tls, is_domain, is_mail_address,
@@ -13,7 +16,7 @@ use drover_core::model::ids::{GroupId, JobName, NotifierName};
 use drover_core::model::time::{Millis, Timestamp};
 use itertools::Itertools;
 use serde::Serialize;
-use serde_json::{Number, Value};
+use serde_json::{Number, Value, json};
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
@@ -146,6 +149,29 @@ pub fn read_applied(documents: &[Value]) -> (Vec<Notifier>, ValidationErrors) {
     (notifiers, errors)
 }
 
+#[rustfmt::skip]
+pub(crate) fn schema() -> Value {
+    let mail = object([
+        ("server", text(), "The SMTP server: HOST or HOST:PORT. Default port: 587, 465 or 25, by tls."),
+        ("tls", words("starttls tls none"), "How the connection is encrypted. Default: starttls, which the server must offer."),
+        ("from", setting_schema(), "The address of the sender."),
+        ("to", json!({ "anyOf": [text(), secrets::schema(), list(setting_schema())] }), "The addresses of the recipients."),
+        ("user", setting_schema(), "The account at the server."),
+        ("password", setting_schema(), "Its password."),
+        ("owners", list(text()), "The domains in which the owners of jobs get mail through this server; * means all. Default: none."),
+    ]);
+    let notifier = object([
+        ("name", word(), "Letters, digits, '_', '.' and '-'. Apps and jobs have it in notify."),
+        ("webhook", setting_schema(), "The URL to which the leader posts messages."),
+        ("format", words("json slack ntfy"), "The body for the webhook. Default: json."),
+        ("mail", parts::required(mail, &["server", "from", "to"]), "In place of webhook: the leader sends mail."),
+        ("job", word(), "In place of webhook: this job gets a run with the notices in its environment."),
+        ("nodes", boolean(), "Whether it gets the problems of nodes, such as a loss or a full disk."),
+        ("covers", list(text()), "Paths: it gets the problems of all apps and jobs there. / includes the nodes and the cluster."),
+    ]);
+    parts::required(notifier, &["name"])
+}
+
 /// Reads one notifier, which is an object.
 pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Notifier> {
     let name = required(at, "name", errors).and_then(|name| read_name(&name, errors));
@@ -171,15 +197,38 @@ pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     Some(Notifier { name: name?, channel, nodes, covers, owner: None, changed_at: Timestamp(0) })
 }
 
+#[rustfmt::skip]
+const NOTIFY: Field<Notify> = ("notify", || list(word()), "The notifiers that get a notice of its failures and recoveries.",
+    Own(|at, notify, errors| {
+        let names = at.list_up_to(NAMED_MAX, errors).unwrap_or_default();
+        notify.notifiers = names.iter().filter_map(|name| read_name(name, errors)).collect();
+    }));
+
+/// The fields of an app about notifications.
+#[rustfmt::skip]
+pub(crate) const APP_FIELDS: &[Field<Notify>] = &[
+    NOTIFY,
+    ("notifyAfter", duration, "How long the app must be down for a notice, and up again for the next. Default: 1 min.", Own(read_after)),
+];
+
+/// The fields of a job about notifications.
+#[rustfmt::skip]
+pub(crate) const JOB_FIELDS: &[Field<Notify>] = &[
+    NOTIFY,
+    ("notifyAfter", duration, "How late a run must be for a notice. Default: 5 min.", Own(read_after)),
+    ("ping", setting_schema, "The URL of a watchdog, which is called when a run starts, succeeds or fails. Only administrators set it.",
+        Own(|at, notify, errors| notify.ping = read_url(at, errors))),
+];
+
 /// Reads the members of an app or a job, after the scope of its secrets has been set. The other APIs do not have them.
 pub(crate) fn read_notify(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Notify {
-    let names = at.get_own("notify").and_then(|list| list.list_up_to(NAMED_MAX, errors)).unwrap_or_default();
-    let ping = if at.is_job() { at.get_own("ping") } else { None };
-    Notify {
-        notifiers: names.iter().filter_map(|name| read_name(name, errors)).collect(),
-        after: at.get_own("notifyAfter").and_then(|after| after.scaled(errors, 1000.0, 1.0..=SECONDS_MAX)).map(Millis),
-        ping: ping.and_then(|url| read_url(&url, errors)),
-    }
+    let mut notify = Notify::default();
+    field::read(if at.is_job() { JOB_FIELDS } else { APP_FIELDS }, at, &mut notify, errors);
+    notify
+}
+
+fn read_after(at: &JsonField<'_>, notify: &mut Notify, errors: &mut ValidationErrors) {
+    notify.after = at.scaled(errors, 1000.0, 1.0..=SECONDS_MAX).map(Millis);
 }
 
 fn read_mail(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mail> {
@@ -246,6 +295,10 @@ fn read_url(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Setting
         })
     };
     read_setting(at, is_url, "must be a URL that starts with https:// or http://", errors)
+}
+
+fn setting_schema() -> Value {
+    json!({ "anyOf": [text(), secrets::schema()] })
 }
 
 /// Reads a text or `{secret: NAME}`. No error repeats the text.

@@ -15,10 +15,6 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-/// A row of a table of fields: the name, the schema, the description, and the function that reads the value into a definition. That is
-/// only called if the document has the member, so a partial update is a reading into the existing definition.
-pub(crate) type Field<Read> = (&'static str, fn() -> Value, &'static str, Read);
-
 /// Replaces a field, unless its member is missing or invalid.
 pub(crate) fn set<T>(field: &mut T, new: Option<T>) {
     if let Some(new) = new {

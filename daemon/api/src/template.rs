@@ -18,7 +18,10 @@ pub(crate) mod system;
 mod tests;
 pub(crate) mod volumes;
 
+use crate::field::Read::{Any, Joint};
+use crate::field::{self, Field};
 use crate::read::{JsonField, SecretScope, set};
+use crate::schema::parts::{Member, duration, list, map, object, required, text, word, words};
 use crate::validation::ValidationErrors;
 use drover_core::model::apps::app::Constraint;
 use drover_core::model::ids::GroupId;
@@ -30,6 +33,7 @@ use drover_core::model::tasks::task::Program;
 use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::model::time::Millis;
 use drover_core::model::volumes::volume::VolumeRequest;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Longest time span, in seconds: a century.
@@ -50,6 +54,32 @@ pub(crate) struct SharedMembers {
     pub(crate) kill_grace: Option<Millis>,
     pub(crate) volumes: Option<Vec<VolumeRequest>>,
     pub(crate) properties: Option<BTreeMap<String, String>>,
+}
+
+/// The fields of both apps and jobs, besides those in [`options`].
+#[rustfmt::skip]
+const FIELDS: &[Field<SharedMembers>] = &[
+    ("cmd", text, "A command line for /bin/sh -c.", Joint),
+    ("args", || list(word()), "In place of cmd: a program with its arguments, or the arguments of the image's entry point.", Joint),
+    ("user", text, "The account on the node, or in the image. Default: a dynamic user, or the user of the image.", Joint),
+    ("env", env_schema, "Environment variables. A value may be { secret = \"/shop/password\" }, or a template with secrets.", Joint),
+    ("fetch", || list(downloads::schema()), "Files that are downloaded into each task's directory before it starts. Archives are unpacked.", Joint),
+    ("uris", || list(text()), "Older form of fetch: only the addresses.", Joint),
+    ("image", text, "An OCI image to run in: [REGISTRY/]NAME[:TAG][@DIGEST].", Joint),
+    ("system", text, "In place of a program: the store path of a NixOS system, which each task boots.", Joint),
+    ("network", || words("cluster host bridge none"), "Default: cluster with image or system, otherwise host. What exists in host stays there.", Joint),
+    ("reachableFrom", || list(text()), "Groups, apps and jobs that reach it on the cluster network, besides its top-level group. / means all.", Joint),
+    ("volumes", || list(volumes::schema()), "Directories that outlive tasks: one for each instance, on the node where it first runs.", Joint),
+    ("taskKillGracePeriodSeconds", duration, "The time between SIGTERM and SIGKILL. Default: 10 s.", Joint),
+    ("constraints", || list(constraints::schema()), "Rules about nodes: [hostname or an attribute, an operator, perhaps a value].",
+        Any(|at, shared, errors| shared.constraints = constraints::read(at, errors))),
+    ("unit", || map(word()), "Properties of the systemd unit, by name.",
+        Any(|at, shared, errors| shared.properties = at.texts(errors))),
+];
+
+/// The members of the schemas of both apps and jobs.
+pub(crate) fn members() -> impl Iterator<Item = Member> {
+    field::members(options::RESOURCES).chain(field::members(options::FIELDS)).chain(field::members(FIELDS))
 }
 
 /// Reads `container` in the form of Marathon or Chronos, with the `image` beside it.
@@ -99,19 +129,20 @@ impl SharedMembers {
         let user = spelled(at, "user", "runAsUser", errors).and_then(|user| user.text(errors)).filter(|user| !user.is_empty());
         options::read(at, reserved, options, errors);
         set(&mut options.downloads, downloads::read(at, errors));
-        let members = Self {
+        let mut members = Self {
             program,
             arguments,
             user: user.map(str::to_owned),
             container,
             env,
-            constraints: at.get("constraints").and_then(|list| constraints::read(&list, errors)),
+            constraints: None,
             kill_grace: kill_grace
                 .filter(|value| is_configurable(value, SECONDS_MAX, "kill_grace", errors))
                 .and_then(|value| read_seconds(&value, errors)),
             volumes: volumes::read(at, errors),
-            properties: at.get("unit").and_then(|unit| unit.texts(errors)),
+            properties: None,
         };
+        field::read(FIELDS, at, &mut members, errors);
         options.group = options::read_group(at, errors);
         members
     }
@@ -160,6 +191,10 @@ fn read_environment(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option
     Some((plain, secret))
 }
 
+fn env_schema() -> Value {
+    map(json!({ "anyOf": [word(), secrets::schema(), secrets::template_schema()] }))
+}
+
 /// Reads `{NAME: VALUE}`, where a value may be `{secret: NAME}` or `{template: TEXT}`.
 pub(crate) fn read_env(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Environment> {
     let (mut plain, mut secret) = Environment::default();
@@ -174,6 +209,10 @@ pub(crate) fn read_env(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Opt
         errors.push(&format!("{}/{}", at.path, error.property), error.why);
     }
     Some((plain, secret))
+}
+
+pub(crate) fn variables_schema() -> Value {
+    list(required(object([("name", word(), "Its name."), ("value", word(), "Its value.")]), &["name"]))
 }
 
 /// Reads Chronos' `[{name, value}]`.

@@ -1,15 +1,32 @@
 //! The `container` of a job, in requests and in responses.
 
 use super::error::ValidationErrors;
-use crate::container::{HOST_VOLUMES_ONLY, ParameterView, VolumeView, is_writable, read_parameter, read_reference};
+use crate::container::{
+    HOST_VOLUMES_ONLY, ParameterView, VolumeView, image_members, is_writable, read_parameter, read_reference, volumes_member,
+};
 use crate::read::JsonField;
+use crate::schema::parts::{list, object, text, unsupported, words};
 use crate::template::network::{CLUSTER_NETWORK, NetworkMode};
-use crate::template::secrets::RefView;
+use crate::template::secrets::{RefView, pull_config_member};
 use drover_core::model::tasks::container::{ContainerOptions, HostVolume, Network};
 use drover_core::model::tasks::image::{Container, ContainerKind, ImageSource};
 use drover_core::model::tasks::task_options::TaskOptions;
 use itertools::Itertools;
 use serde::Serialize;
+use serde_json::Value;
+
+pub(super) fn schema() -> Value {
+    let name = |member| (member, text(), "Every name means the cluster network.");
+    let info = unsupported(object([name("name"), ("protocol", words("IPv4"), "The only one.")]), &["labels", "portMappings"]);
+    let members = [
+        ("type", words("DOCKER MESOS docker mesos"), "Both run in the same way."),
+        name("networkName"),
+        ("networkInfos", list(info), "Chronos' spelling of the cluster network."),
+        volumes_member(Vec::new(), &["external"]),
+        pull_config_member(),
+    ];
+    object(image_members().into_iter().chain(members))
+}
 
 /// Reads a container, without its network.
 pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors: &mut ValidationErrors) -> Option<Container> {

@@ -1,7 +1,10 @@
 //! The policies of a job: how they are read, checked against each other, and shown. Chronos' API only sets `async` and
 //! `dataProcessingJobType`. It ignores the others in requests, as earlier releases did, and an update keeps them.
 
-use crate::read::JsonField;
+use crate::field::Read::{Any, Joint, Own};
+use crate::field::{self, Field};
+use crate::read::{JsonField, set};
+use crate::schema::parts::{self, boolean, map, whole};
 use crate::units::period;
 use crate::validation::ValidationErrors;
 use drover_core::model::apps::app::Constraint;
@@ -13,7 +16,7 @@ use drover_core::model::jobs::job_policies::{
 use drover_core::model::time::Millis;
 use itertools::Itertools;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// The words of each choice, the default first. `None` is `concurrent`.
@@ -88,6 +91,35 @@ pub fn run_on(job: &Job) -> Option<&'static str> {
     word_of(&RUN_ON, &job.policies.run_on)
 }
 
+#[rustfmt::skip]
+pub(crate) const FIELDS: &[Field<Policies>] = &[
+    ("overlap", || choice_schema(&OVERLAP), "What a start does while a run is active. allow is concurrent. Default: wait.", Joint),
+    ("async", boolean, "Whether an attempt whose process has succeeded waits for PUT /scheduler/task/$MESOS_TASK_ID.",
+        Any(|at, policies, errors| policies.is_async = read_flag(at, errors))),
+    ("dataProcessingJobType", boolean, "Whether its tasks may report how many elements they have processed.",
+        Any(|at, policies, errors| policies.counts_elements = read_flag(at, errors))),
+    ("startDeadline", parts::period, "A slot whose run has not been launched this long after it was due is skipped.",
+        Own(|at, policies, errors| policies.start_deadline = read_start_deadline(at, errors))),
+    ("retryDelayMax", parts::period, "With retryBackoff: the longest delay before a retry. Default: 1 h.",
+        Own(|at, policies, errors| policies.retry_delay_max = at.period(errors))),
+    ("spread", parts::period, "Starts are delayed by a fixed part of this time, which depends on the name.",
+        Own(|at, policies, errors| policies.spread = read_spread(at, errors))),
+    ("retryBackoff", || json!({ "type": "number", "minimum": 1, "maximum": 10 }), "Each retry waits this many times longer than the one before. Default: 1.",
+        Own(|at, policies, errors| policies.retry_backoff_milli = read_backoff(at, errors))),
+    ("missed", || choice_schema(&MISSED), "Which of the slots that are more than epsilon late get a run. Default: latest.",
+        Own(|at, policies, errors| set(&mut policies.missed, choice(at, &MISSED, errors)))),
+    ("missedMax", whole, "With missed = all: how many of the newest missed slots get a run. Default: 100; at most 1000.",
+        Own(|at, policies, errors| policies.missed_max = at.whole(errors, 1..=MISSED_MAX))),
+    ("disableAfter", whole, "The job is disabled after this many failed runs in a row.",
+        Own(|at, policies, errors| policies.disable_after = at.whole(errors, 1..=COUNT_MAX))),
+    ("pools", || map(whole()), "Names of pools in the job's group, each with the most runs that its jobs may have active.",
+        Own(|at, policies, errors| policies.pools = pools(at, errors))),
+    ("everyNode", boolean, "Whether each start makes one run for each node that fits the constraints.",
+        Own(|at, policies, errors| set(&mut policies.every_node, at.boolean(errors)))),
+    ("runOn", || choice_schema(&RUN_ON), "With parents: whether all must succeed, one must fail, or all must end. Default: success.",
+        Own(|at, policies, errors| set(&mut policies.run_on, choice(at, &RUN_ON, errors)))),
+];
+
 /// Reads the policies, except further schedules. Sets `concurrent` if `overlap` says so.
 pub(super) fn read(at: &JsonField<'_>, concurrent: &mut bool, errors: &mut ValidationErrors) -> Policies {
     let overlap = at.get_own("overlap").and_then(|at| choice(&at, &OVERLAP, errors));
@@ -95,34 +127,9 @@ pub(super) fn read(at: &JsonField<'_>, concurrent: &mut bool, errors: &mut Valid
         errors.push("/overlap", "contradicts `concurrent`, which means \"allow\": remove one of them");
     }
     *concurrent |= overlap == Some(None);
-    // Earlier releases accepted every blank value of these.
-    let [is_async, counts_elements] = ["async", "dataProcessingJobType"]
-        .map(|name| at.get(name).filter(|at| !at.is_blank()).and_then(|at| at.boolean(errors)).unwrap_or(false));
-    let [start_deadline, retry_delay_max, spread] =
-        ["startDeadline", "retryDelayMax", "spread"].map(|name| at.get_own(name)?.period(errors));
-    if start_deadline.is_some_and(|deadline| deadline < LATENESS_MIN) {
-        errors.push("/startDeadline", "must be at least 1s, or no run could start in time; leave it out for no deadline");
-    }
-    if spread > Some(SPREAD_MAX) {
-        errors.push("/spread", format!("must be at most {} days", SPREAD_MAX.0 / 86_400_000));
-    }
-    let backoff = at.get_own("retryBackoff").and_then(|at| at.scaled(errors, 1000.0, 1.0..=10.0));
-    Policies {
-        missed: at.get_own("missed").and_then(|at| choice(&at, &MISSED, errors)).unwrap_or_default(),
-        missed_max: at.get_own("missedMax").and_then(|at| at.whole(errors, 1..=MISSED_MAX)),
-        start_deadline,
-        overlap: overlap.flatten().unwrap_or_default(),
-        retry_backoff_milli: backoff.map(|milli| milli as u32).filter(|milli| *milli > 1000),
-        retry_delay_max,
-        disable_after: at.get_own("disableAfter").and_then(|at| at.whole(errors, 1..=COUNT_MAX)),
-        pools: at.get_own("pools").map(|at| pools(&at, errors)).unwrap_or_default(),
-        spread: spread.filter(|spread| spread.0 > 0),
-        more_schedules: Vec::new(),
-        every_node: at.get_own("everyNode").and_then(|at| at.boolean(errors)).unwrap_or(false),
-        run_on: at.get_own("runOn").and_then(|at| choice(&at, &RUN_ON, errors)).unwrap_or_default(),
-        is_async,
-        counts_elements,
-    }
+    let mut policies = Policies { overlap: overlap.flatten().unwrap_or_default(), ..Policies::default() };
+    field::read(FIELDS, at, &mut policies, errors);
+    policies
 }
 
 /// What the policies of a job must fit. It is known even if the job has other errors.
@@ -192,6 +199,31 @@ pub(super) fn kept(before: &Policies, job: &Job, document: &Value) -> Policies {
     kept
 }
 
+/// Earlier releases accepted every blank value of Chronos' flags.
+fn read_flag(at: &JsonField<'_>, errors: &mut ValidationErrors) -> bool {
+    !at.is_blank() && at.boolean(errors) == Some(true)
+}
+
+fn read_start_deadline(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Millis> {
+    let deadline = at.period(errors)?;
+    if deadline < LATENESS_MIN {
+        at.error(errors, "must be at least 1s, or no run could start in time; leave it out for no deadline");
+    }
+    Some(deadline)
+}
+
+fn read_spread(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Millis> {
+    let spread = at.period(errors)?;
+    if spread > SPREAD_MAX {
+        at.error(errors, format!("must be at most {} days", SPREAD_MAX.0 / 86_400_000));
+    }
+    (spread.0 > 0).then_some(spread)
+}
+
+fn read_backoff(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u32> {
+    at.scaled(errors, 1000.0, 1.0..=10.0).map(|milli| milli as u32).filter(|milli| *milli > 1000)
+}
+
 fn pools(at: &JsonField<'_>, errors: &mut ValidationErrors) -> BTreeMap<String, u32> {
     let entries = at.entries(errors).unwrap_or_default();
     if !errors.check_count(&at.path, entries.len(), POOLS_MAX) {
@@ -204,6 +236,10 @@ fn pools(at: &JsonField<'_>, errors: &mut ValidationErrors) -> BTreeMap<String, 
         Some((name.to_owned(), limit.whole(errors, 1..=COUNT_MAX)?))
     };
     entries.into_iter().filter_map(pool).collect()
+}
+
+fn choice_schema<T>(all: &[(&str, T)]) -> Value {
+    parts::words(&all.iter().map(|(word, _)| word).join(" "))
 }
 
 fn choice<T: Copy>(at: &JsonField<'_>, all: &[(&str, T)], errors: &mut ValidationErrors) -> Option<T> {

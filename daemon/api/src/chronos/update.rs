@@ -14,7 +14,7 @@ use serde_json::Value;
 
 /// Completes a job that was `read` from a `document` in Chronos' API with what clients of Chronos do not know. The group, the
 /// notifications, `backup` and the time to stop stay as they are in `before`, and so do the GPUs, the volumes and the options in
-/// `template::options::FIELDS` unless the document has those members.
+/// the tables of `template::options` unless the document has those members.
 /// A job stays on the cluster network, unless its container names another one.
 /// The policies stay, except those that the new trigger or `concurrent` contradict.
 /// Secrets stay, except that of a variable which gets a plain value, and that of an image which is removed.

@@ -1,6 +1,9 @@
 //! The member `backup` of an app or a job, an extension of drover.
 
-use crate::read::JsonField;
+use crate::field::Read::Any;
+use crate::field::{self, Field};
+use crate::read::{JsonField, set};
+use crate::schema::parts::{self, boolean, text, whole};
 use crate::units;
 use crate::validation::ValidationErrors;
 use drover_core::model::jobs::schedule::{self, Schedule};
@@ -8,7 +11,7 @@ use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volumes::backup::{BackupPolicy, Keep};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::ops::RangeInclusive;
 
 const COMMAND_BYTES_MAX: usize = 16 << 10;
@@ -68,6 +71,38 @@ impl<'a> BackupView<'a> {
     }
 }
 
+/// The description of the member `backup`.
+pub(crate) const DESCRIPTION: &str =
+    "How its volumes are backed up, or false. Default: daily, once the cluster has a destination.";
+
+#[rustfmt::skip]
+const FIELDS: &[Field<BackupPolicy>] = &[
+    ("cmd", text, "In place of a snapshot: a command line in the instance that prints a tar archive of the volume.",
+        Any(|at, policy, errors| policy.command = read_command(at, errors))),
+    ("schedule", text, "A cron line, or OnCalendar= with a calendar event of systemd. Default: @daily.",
+        Any(|at, policy, errors| policy.schedule = calendar(at, errors))),
+    ("keep", || field::schema(KEEP), "Which backups stay besides the newest.",
+        Any(|at, policy, errors| read_keep(at, &mut policy.keep, errors))),
+    ("maxFreeze", parts::duration, "How long a snapshot may freeze the tasks. Default: 5 s.",
+        Any(|at, policy, errors| policy.max_freeze = duration(at, FREEZES, "from 1ms to 10min", errors))),
+    ("check", parts::duration, "The time between two trial restores; 0 for none. Default: 30d.",
+        Any(|at, policy, errors| policy.check = read_check(at, errors))),
+];
+
+#[rustfmt::skip]
+const KEEP: &[Field<Keep>] = &[
+    ("within", parts::duration, "All backups of this time are kept. Default: 1d.",
+        Any(|at, keep, errors| set(&mut keep.within, duration(at, UP_TO_TEN_YEARS, "such as \"2d\"", errors)))),
+    ("daily", whole, "The last backup of each of this many days is kept. Default: 14.",
+        Any(|at, keep, errors| set(&mut keep.daily, at.whole(errors, 0..=KEPT_MAX)))),
+    ("monthly", whole, "The last backup of each of this many months is kept. Default: 6.",
+        Any(|at, keep, errors| set(&mut keep.monthly, at.whole(errors, 0..=KEPT_MAX)))),
+];
+
+pub(crate) fn schema() -> Value {
+    json!({ "anyOf": [boolean(), field::schema(FIELDS)] })
+}
+
 pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> BackupPolicy {
     if !at.value.is_object() {
         if !at.value.is_boolean() {
@@ -77,26 +112,9 @@ pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> BackupP
     }
     // In Marathon's API too: a misspelt member would go unnoticed until a backup is needed.
     at.reject_unknown();
-    let command = at.get("cmd").and_then(|value| {
-        let line = value.text(errors)?;
-        if line.trim().is_empty() || line.len() > COMMAND_BYTES_MAX || line.contains('\0') {
-            value.error(errors, format!("must be a command line of at most {COMMAND_BYTES_MAX} bytes"));
-        }
-        Some(line.to_owned())
-    });
-    BackupPolicy {
-        is_off: false,
-        schedule: at.get("schedule").and_then(|value| calendar(&value, errors)),
-        keep: at.get("keep").filter(|keep| keep.is_object(errors)).map(|keep| read_keep(&keep, errors)).unwrap_or_default(),
-        max_freeze: at.get("maxFreeze").and_then(|value| duration(&value, FREEZES, "from 1ms to 10min", errors)),
-        command,
-        check: at.get("check").and_then(|value| {
-            // A number is in seconds, although that beside it in `keep` is in days.
-            let lengths =
-                if value.as_number() == Some(0.0) || value.value.is_string() { UP_TO_TEN_YEARS } else { AN_HOUR_TO_TEN_YEARS };
-            duration(&value, lengths, "such as \"7d\", or 0 for none", errors)
-        }),
-    }
+    let mut policy = BackupPolicy::default();
+    field::read(FIELDS, at, &mut policy, errors);
+    policy
 }
 
 /// Checks the policy of the complete app or job at `path` against its volumes.
@@ -132,16 +150,25 @@ pub(crate) fn doubts(backup: &Value) -> impl Iterator<Item = String> {
     })
 }
 
-fn read_keep(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Keep {
-    at.reject_unknown();
-    let default = Keep::default();
-    let within = at.get("within").and_then(|value| duration(&value, UP_TO_TEN_YEARS, "such as \"2d\"", errors));
-    let [daily, monthly] = ["daily", "monthly"].map(|name| at.get(name).and_then(|value| value.whole(errors, 0..=KEPT_MAX)));
-    Keep {
-        within: within.unwrap_or(default.within),
-        daily: daily.unwrap_or(default.daily),
-        monthly: monthly.unwrap_or(default.monthly),
+fn read_command(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<String> {
+    let line = at.text(errors)?;
+    if line.trim().is_empty() || line.len() > COMMAND_BYTES_MAX || line.contains('\0') {
+        at.error(errors, format!("must be a command line of at most {COMMAND_BYTES_MAX} bytes"));
     }
+    Some(line.to_owned())
+}
+
+fn read_keep(at: &JsonField<'_>, keep: &mut Keep, errors: &mut ValidationErrors) {
+    if at.is_object(errors) {
+        at.reject_unknown();
+        field::read(KEEP, at, keep, errors);
+    }
+}
+
+fn read_check(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Millis> {
+    // A number is in seconds, although that beside it in `keep` is in days.
+    let lengths = if at.as_number() == Some(0.0) || at.value.is_string() { UP_TO_TEN_YEARS } else { AN_HOUR_TO_TEN_YEARS };
+    duration(at, lengths, "such as \"7d\", or 0 for none", errors)
 }
 
 fn calendar(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Schedule> {
@@ -171,7 +198,6 @@ mod tests {
     use super::*;
     use crate::read::{Dialect, Reading};
     use drover_core::model::volumes::volume::VolumeRequest;
-    use serde_json::json;
 
     /// What the API shows, or the errors.
     fn shown(backup: &Value, volumes: usize) -> Result<Value, String> {

@@ -1,13 +1,20 @@
 //! Reads `constraints`: `[[field, operator, value?], …]`. In drover's own API a job has the operators of both Marathon and Chronos.
 
 use crate::read::JsonField;
+use crate::schema::parts::{word, words};
 use crate::validation::ValidationErrors;
 use drover_core::model::apps::app::{Constraint, Operator};
 use drover_core::model::tasks::constraint;
 use itertools::Itertools;
+use serde_json::{Value, json};
 
 /// Most constraints of an app or job. Each may be a regular expression, which takes milliseconds to compile.
 const CONSTRAINTS_MAX: usize = 100;
+
+pub(super) fn schema() -> Value {
+    let operator = words("UNIQUE CLUSTER GROUP_BY MAX_PER LIKE UNLIKE IS EQUALS");
+    json!({ "type": "array", "prefixItems": [word(), operator, word()], "minItems": 2, "maxItems": 3 })
+}
 
 pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Vec<Constraint>> {
     let items = at.list_up_to(CONSTRAINTS_MAX, errors)?;

@@ -1,12 +1,16 @@
 //! Reads and shows the downloads of apps and jobs: `fetch`, and the older `uris`.
 
-use crate::read::JsonField;
+use crate::field::Read::{Any, Joint};
+use crate::field::{self, Field};
+use crate::read::{JsonField, set};
+use crate::schema::parts::{boolean, required, text};
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
 use drover_core::model::tasks::download::{DOWNLOADS_MAX, Download, DownloadPart};
 use drover_core::model::tasks::task_options::TaskOptions;
 use itertools::Itertools;
 use serde::Serialize;
+use serde_json::Value;
 
 /// A download as it is returned.
 #[derive(Debug, Clone, Serialize)]
@@ -43,6 +47,26 @@ impl<'a> DownloadView<'a> {
     pub(crate) fn of_job(download: &'a Download) -> Self {
         Self { dest_path: None, output_file: download.path.as_deref(), ..Self::of_app(download) }
     }
+}
+
+#[rustfmt::skip]
+const FIELDS: &[Field<Download>] = &[
+    ("uri", text, "An http or https address. Without an image also a file of the node: file:///PATH.", Joint),
+    ("sha256", text, "The hash that the file must have, as sha256sum prints it.", Joint),
+    ("destPath", text, "Its path in the task's directory. Default: the last part of the address.", Joint),
+    ("outputFile", text, "Older spelling of destPath.", Joint),
+    ("output_file", text, "Chronos' spelling of destPath.", Joint),
+    ("extract", boolean, "Whether a file whose name ends like that of an archive is unpacked. Default: true.",
+        Any(|at, download, errors| set(&mut download.is_extracted, at.boolean(errors)))),
+    ("executable", boolean, "Whether the file gets the mode 0755. Then it is not unpacked.",
+        Any(|at, download, errors| set(&mut download.is_executable, at.boolean(errors)))),
+    ("cache", boolean, "Whether the node keeps it for later tasks of this app or job, without asking the server again.",
+        Any(|at, download, errors| set(&mut download.is_cached, at.boolean(errors)))),
+];
+
+/// The schema of an entry of `fetch`.
+pub(super) fn schema() -> Value {
+    required(field::schema(FIELDS), &["uri"])
 }
 
 /// `at` is the app or job. `None`: it has neither member.
@@ -120,20 +144,17 @@ fn read_object(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Down
     if let Some(second) = paths.next() {
         JsonField::either(path.clone(), Some(second.clone()), second.name(), errors);
     }
-    let [extract, executable, cache] = ["extract", "executable", "cache"].map(|name| at.get(name)?.boolean(errors));
-    let [path_text, hash] = [&path, &sha256].map(|member| member.as_ref()?.text(errors));
-    let Some(uri) = uri else {
-        at.error(errors, "must have a uri");
-        return None;
-    };
-    let download = Download {
+    let [address, path_text, hash] = [&uri, &path, &sha256].map(|member| member.as_ref()?.text(errors));
+    let mut download = Download {
         path: path_text.map(str::to_owned),
-        is_extracted: extract.unwrap_or(true),
-        is_executable: executable.unwrap_or(false),
-        is_cached: cache.unwrap_or(false),
         sha256: hash.map(str::to_ascii_lowercase),
-        ..Download::new(uri.text(errors)?)
+        ..Download::new(address.unwrap_or_default())
     };
+    field::read(FIELDS, at, &mut download, errors);
+    if uri.is_none() {
+        at.error(errors, "must have a uri");
+    }
+    let uri = uri.filter(|_| address.is_some())?;
     for (part, why) in download.check() {
         let member = match part {
             DownloadPart::Uri => Some(&uri),

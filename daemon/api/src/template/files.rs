@@ -1,8 +1,11 @@
 //! Reads and shows `files` of a definition. [`crate::files`] has their contents.
 
 use super::secrets::{FILE_MODE, read_ref, read_template};
+use crate::field::Read::{Any, Joint};
+use crate::field::{self, Field};
 use crate::files::{FILES_MAX, MODE_DEFAULT, check_sum, decode, hash_of, mode_of};
-use crate::read::JsonField;
+use crate::read::{JsonField, set};
+use crate::schema::parts::{boolean, required, text, word};
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
 use drover_core::model::cluster::permissions::is_within;
@@ -14,6 +17,7 @@ use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::node::unit::check_file_path;
 use itertools::Itertools;
 use serde::Serialize;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Longest name of a file or directory in Linux, in bytes.
@@ -63,6 +67,28 @@ impl<'a> FileView<'a> {
             writable: is_writable.then_some(true),
         }
     }
+}
+
+#[rustfmt::skip]
+const FIELDS: &[Field<TaskFile>] = &[
+    ("path", text, "Where the task sees the file. Without an image, a relative path is in the task's directory.", Joint),
+    ("text", word, "The content, as it is.", Joint),
+    ("source", text, "In place of text: a file or directory, relative to this definition. The client reads it.", Joint),
+    ("secret", text, "In place of text: the name of a secret.", Joint),
+    ("template", text, "In place of text: a text with the values of secrets, as ${secret.NAME}.", Joint),
+    ("base64", text, "In place of text: a binary content.", Joint),
+    ("sha256", text, "In place of text: the hash of a content that this app or job already has, as the API shows it.", Joint),
+    ("mode", || json!({ "type": ["string", "integer"] }), "Permissions in octal. Default: \"0644\", with secrets \"0400\".",
+        Any(|at, file, errors| set(&mut file.mode, mode_of(at.value).map_err(|why| at.error(errors, why)).ok()))),
+    ("owner", text, "With system: USER or USER:GROUP in it. Default: root.",
+        Any(|at, file, errors| file.owner = read_owner(at, errors))),
+    ("writable", boolean, "With an image: it is copied into the volume that contains its path, until a task changes that volume.",
+        Any(|at, file, errors| set(&mut file.is_writable, at.boolean(errors)))),
+];
+
+/// The schema of one file.
+pub(super) fn schema() -> Value {
+    required(field::schema(FIELDS), &["path"])
 }
 
 /// Reads the list. The result is sorted by path, so that the order in a definition changes nothing.
@@ -141,16 +167,15 @@ fn read_file(at: &JsonField<'_>, sum: &mut usize, errors: &mut ValidationErrors)
         }
     };
     let content = content.unwrap_or_else(|| FileContent::Stored(hash_of(b"")));
-    let mode = at.get("mode").and_then(|mode| mode_of(mode.value).map_err(|why| mode.error(errors, why)).ok());
-    let mode = mode.unwrap_or(if matches!(content, FileContent::Stored(_)) { MODE_DEFAULT } else { FILE_MODE });
-    let owner = at.get("owner").and_then(|owner| read_owner(&owner, errors));
-    let is_writable = at.get("writable").and_then(|value| value.boolean(errors)).unwrap_or(false);
+    let mode = if matches!(content, FileContent::Stored(_)) { MODE_DEFAULT } else { FILE_MODE };
+    let mut file = TaskFile { path: String::new(), content, mode, owner: None, is_writable: false };
+    field::read(FIELDS, at, &mut file, errors);
     let Some(path) = at.get("path") else {
         at.error(errors, "must have a path, where the task sees the file");
         return None;
     };
-    let path = normalised(path.text(errors)?).map_err(|why| path.error(errors, why)).ok()?;
-    Some(TaskFile { path, content, mode, owner, is_writable })
+    file.path = normalised(path.text(errors)?).map_err(|why| path.error(errors, why)).ok()?;
+    Some(file)
 }
 
 fn read_owner(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<String> {

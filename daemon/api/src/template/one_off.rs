@@ -2,6 +2,7 @@
 
 use super::program;
 use crate::read::{Dialect, JsonField, Reading};
+use crate::schema::parts::{duration, list, object, text, word};
 use crate::units::period;
 use crate::validation::ValidationErrors;
 use drover_core::model::apps::one_off::{OneOffCommand, TIMEOUT_DEFAULT};
@@ -21,6 +22,14 @@ pub(crate) struct View {
     args: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     timeout: Option<String>,
+}
+
+pub(crate) fn schema() -> serde_json::Value {
+    object([
+        ("cmd", text(), "A command line for /bin/sh -c."),
+        ("args", list(word()), "In place of cmd: a program with its arguments, or the arguments of the image's entry point."),
+        ("timeout", duration(), "It fails if it runs longer. Default: 1h."),
+    ])
 }
 
 /// `None` for an error, and for an empty object.

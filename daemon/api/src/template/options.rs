@@ -1,12 +1,15 @@
-//! The table of the fields that apps and jobs share, and their view. A row gives the reader, the schema, and the partial updates of
+//! The tables of the fields that apps and jobs share, and their view. A row gives the reader, the schema, and the partial updates of
 //! Marathon's and Chronos' API. A field whose name or meaning depends on other members or on the API is read in [`crate::template`].
 
 use super::files::{self, FileView};
-use super::resources::{DeviceView, read_cpus, read_devices, read_gpus, read_limits_or_blank, read_mebibytes, read_mem};
+use super::resources::{self, DeviceView, read_cpus, read_devices, read_gpus, read_limits_or_blank, read_mebibytes, read_mem};
 use super::volumes::RequestView;
 use crate::drover::resource_limits::ResourceLimits;
-use crate::read::{Field, JsonField, set};
-use crate::schema::parts::{self, boolean, list};
+use crate::field::Read::Any;
+use crate::field::{self, Field};
+use crate::read::{JsonField, set};
+use crate::schema::parts::{boolean, cpus, list, size, whole};
+
 use crate::validation::ValidationErrors;
 use drover_core::model::apps::app::App;
 use drover_core::model::cluster::network::Scope;
@@ -17,35 +20,35 @@ use drover_core::model::tasks::template::Template;
 use itertools::Itertools;
 use serde::Serialize;
 
-type Read = fn(&JsonField<'_>, &mut Scalars, &mut TaskOptions, &mut ValidationErrors);
-
+/// What a task reserves.
 #[rustfmt::skip]
-pub(crate) const FIELDS: &[Field<Read>] = &[
-    ("cpus", || parts::amount("^\\s*[0-9.]+m?\\s*$"), "CPUs for placement, and the share of CPU time under load: 0.5 or \"500m\". Default: 0.1; in /v2, 1.",
-        |at, reserved, _, errors| set(&mut reserved.cpus_milli, read_cpus(at, errors))),
-    ("mem", parts::size, "Memory that is reserved, and its limit without resourceLimits: \"512M\", \"2G\", or a number of MiB. Default: 128 MiB.",
-        |at, reserved, _, errors| set(&mut reserved.mem_bytes, read_mem(at, errors))),
-    ("disk", parts::size, "Disk space for placement: \"10G\", or a number of MiB.",
-        |at, reserved, _, errors| set(&mut reserved.disk_bytes, read_mebibytes(at, errors))),
-    ("enforceDisk", boolean, "Whether disk also limits what a task writes outside its volumes, on nodes with project quotas.",
-        |at, _, options, errors| set(&mut options.is_disk_enforced, at.boolean(errors))),
-    ("resourceLimits", parts::resource_limits, "What a task may use above cpus and mem, while its node has it.",
-        |at, _, options, errors| set(&mut options.limits, read_limits_or_blank(at, errors))),
-    ("gpus", parts::whole, "The number of GPUs that each task has to itself.",
-        |at, reserved, _, errors| set(&mut reserved.gpus, read_gpus(at, errors))),
-    ("devices", || list(parts::device()), "Devices of the node, by the names in its [agent.devices].",
-        |at, _, options, errors| set(&mut options.devices, read_devices(at, errors))),
-    ("files", || list(parts::task_file()), "Files that each task gets. A change of their content is a new version.",
-        |at, _, options, errors| set(&mut options.files, files::read(at, errors))),
+pub(super) const RESOURCES: &[Field<Scalars>] = &[
+    ("cpus", cpus, "CPUs for placement, and the share of CPU time under load: 0.5 or \"500m\". Default: 0.1; in /v2, 1.",
+        Any(|at, reserved, errors| set(&mut reserved.cpus_milli, read_cpus(at, errors)))),
+    ("mem", size, "Memory that is reserved, and its limit without resourceLimits: \"512M\", \"2G\", or a number of MiB. Default: 128 MiB.",
+        Any(|at, reserved, errors| set(&mut reserved.mem_bytes, read_mem(at, errors)))),
+    ("disk", size, "Disk space for placement: \"10G\", or a number of MiB.",
+        Any(|at, reserved, errors| set(&mut reserved.disk_bytes, read_mebibytes(at, errors)))),
+    ("gpus", whole, "The number of GPUs that each task has to itself.",
+        Any(|at, reserved, errors| set(&mut reserved.gpus, read_gpus(at, errors)))),
 ];
 
-/// Replaces the [`FIELDS`] that the app or job `at` has.
+#[rustfmt::skip]
+pub(super) const FIELDS: &[Field<TaskOptions>] = &[
+    ("enforceDisk", boolean, "Whether disk also limits what a task writes outside its volumes, on nodes with project quotas.",
+        Any(|at, options, errors| set(&mut options.is_disk_enforced, at.boolean(errors)))),
+    ("resourceLimits", resources::limits_schema, "What a task may use above cpus and mem, while its node has it.",
+        Any(|at, options, errors| set(&mut options.limits, read_limits_or_blank(at, errors)))),
+    ("devices", || list(resources::device_schema()), "Devices of the node, by the names in its [agent.devices].",
+        Any(|at, options, errors| set(&mut options.devices, read_devices(at, errors)))),
+    ("files", || list(files::schema()), "Files that each task gets. A change of their content is a new version.",
+        Any(|at, options, errors| set(&mut options.files, files::read(at, errors)))),
+];
+
+/// Replaces the [`RESOURCES`] and [`FIELDS`] that the app or job `at` has.
 pub(crate) fn read(at: &JsonField<'_>, reserved: &mut Scalars, options: &mut TaskOptions, errors: &mut ValidationErrors) {
-    for (name, _, _, read) in FIELDS {
-        if let Some(member) = at.get(name) {
-            read(&member, reserved, options, errors);
-        }
-    }
+    field::read(RESOURCES, at, reserved, errors);
+    field::read(FIELDS, at, options, errors);
 }
 
 /// Checks the fields of the complete app or job at `path` against each other.

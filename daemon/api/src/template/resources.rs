@@ -1,12 +1,16 @@
 //! Reads and shows what a task may use: CPUs, memory, disk, `resourceLimits`, `gpus` and `devices`.
 
+use crate::field::Read::Any;
+use crate::field::{self, Field};
 use crate::read::JsonField;
+use crate::schema::parts::{cpus, object, required, size, text, whole, words};
 use crate::validation::ValidationErrors;
 use drover_core::model::tasks::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS};
 use drover_core::model::tasks::resource_limits::{ResourceLimits, UNLIMITED};
 use drover_core::model::tasks::resources::Scalars;
 use itertools::Itertools;
 use serde::Serialize;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Most CPUs of a task.
@@ -79,25 +83,49 @@ pub(super) fn read_limits_or_blank(at: &JsonField<'_>, errors: &mut ValidationEr
     if is_unused { Some(ResourceLimits::default()) } else { read_limits(at, errors) }
 }
 
+#[rustfmt::skip]
+const LIMITS: &[Field<ResourceLimits>] = &[
+    ("cpus", || or_unlimited(cpus()), "The most CPUs: at least cpus. Default: unlimited.",
+        Any(|at, limits, errors| limits.cpus_milli = read_limit(at, 1000.0, CPUS_MAX, "a number", errors))),
+    ("mem", || or_unlimited(size()), "The memory at which the task is killed: at least mem. Default: mem.",
+        Any(|at, limits, errors| {
+            let kind = if at.is_own() { "a number of MiB, a size such as \"2G\"" } else { "a number of MB" };
+            limits.mem_bytes = read_limit(at, MEBIBYTE.into(), MEBIBYTES_MAX, kind, errors);
+        })),
+];
+
+pub(super) fn limits_schema() -> Value {
+    field::schema(LIMITS)
+}
+
 pub(crate) fn read_limits(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<ResourceLimits> {
     if !at.is_object(errors) {
         return None;
     }
     at.reject_unknown();
-    let mut read = |name, unit, max, kind: &str| {
-        let limit = at.get(name)?;
-        if limit.value == "unlimited" {
-            return Some(UNLIMITED);
-        }
-        if limit.as_number().is_none() {
-            limit.error(errors, format!("must be {kind}, or \"unlimited\""));
-            return None;
-        }
-        limit.scaled(errors, unit, 0.0..=max)
-    };
-    let size = if at.is_own() { "a number of MiB, a size such as \"2G\"" } else { "a number of MB" };
-    let cpus_milli = read("cpus", 1000.0, CPUS_MAX, "a number");
-    Some(ResourceLimits { cpus_milli, mem_bytes: read("mem", MEBIBYTE.into(), MEBIBYTES_MAX, size) })
+    let mut limits = ResourceLimits::default();
+    field::read(LIMITS, at, &mut limits, errors);
+    Some(limits)
+}
+
+fn or_unlimited(amount: Value) -> Value {
+    json!({ "anyOf": [words("unlimited"), amount] })
+}
+
+fn read_limit(at: &JsonField<'_>, unit: f64, max: f64, kind: &str, errors: &mut ValidationErrors) -> Option<u64> {
+    if at.value == "unlimited" {
+        return Some(UNLIMITED);
+    }
+    if at.as_number().is_none() {
+        at.error(errors, format!("must be {kind}, or \"unlimited\""));
+        return None;
+    }
+    at.scaled(errors, unit, 0.0..=max)
+}
+
+pub(super) fn device_schema() -> Value {
+    let counted = object([("name", text(), "The name of the device."), ("count", whole(), "How many of them. Default: 1.")]);
+    json!({ "anyOf": [text(), required(counted, &["name"])] })
 }
 
 pub(super) fn read_devices(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<BTreeMap<String, u32>> {

@@ -3,12 +3,14 @@
 //! A name is a key of Marathon's `secrets`, if the app has that key. Otherwise it is a path, which may be relative to the group.
 
 use crate::read::{JsonField, SecretScope};
+use crate::schema::parts::{Member, map, object, required, text};
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
 use drover_core::model::cluster::secret::SecretRef;
 use drover_core::model::ids::{GroupId, SecretName};
 use drover_core::model::tasks::secret_template::{Part, SecretTemplate, SecretVariable, TEMPLATE_BYTES_MAX, parts};
 use serde::Serialize;
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The permissions of a file with a secret, unless the definition sets others.
@@ -53,6 +55,15 @@ pub(crate) fn read_ref(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Opt
     Some(SecretRef { name: name.map_err(|bad| at.error(errors, bad.0)).ok()?, version: 0 })
 }
 
+/// The member of a schema that names a secret.
+pub(crate) fn secret_member() -> Member {
+    ("secret", text(), "The path of a secret; it may be relative to the group.")
+}
+
+pub(crate) fn schema() -> Value {
+    required(object([secret_member()]), &["secret"])
+}
+
 /// Reads `{secret: NAME}`.
 pub(crate) fn read_object(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<SecretRef> {
     let Some(secret) = at.get("secret") else {
@@ -61,6 +72,13 @@ pub(crate) fn read_object(at: &JsonField<'_>, errors: &mut ValidationErrors) -> 
     };
     reject_others(at, "secret", errors);
     read_ref(&secret, errors)
+}
+
+pub(super) fn template_schema() -> Value {
+    required(
+        object([("template", text(), "A text with ${secret.NAME}, or percent-encoded with ${secret.NAME|url}.")]),
+        &["template"],
+    )
 }
 
 /// Reads `{secret: NAME}` or `{template: TEXT}`.
@@ -98,6 +116,10 @@ pub(crate) fn read_template(at: &JsonField<'_>, errors: &mut ValidationErrors) -
     Some(SecretTemplate { text: text.to_owned(), secrets })
 }
 
+pub(crate) fn pull_config_member() -> Member {
+    ("pullConfig", schema(), "A secret with credentials for the registry, in the form of Docker's config.json.")
+}
+
 /// Reads the secret with the credentials for the registry, from the `container` of an app or a job.
 pub(crate) fn read_pull_config(container: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<SecretRef> {
     let config = match container.is_job() {
@@ -105,6 +127,10 @@ pub(crate) fn read_pull_config(container: &JsonField<'_>, errors: &mut Validatio
         false => container.get("docker").and_then(|docker| docker.get("pullConfig")),
     };
     read_object(&config.filter(|config| !config.is_blank())?, errors)
+}
+
+pub(crate) fn aliases_schema() -> Value {
+    map(object([("source", text(), "The path of the secret.")]))
 }
 
 /// Reads Marathon's `secrets`: `{NAME: {source: PATH}}`. A name that is the path itself says nothing, and is left out.

@@ -1,7 +1,10 @@
 //! Reads, checks and shows the `volumes` of an app or a job. Whether the owner that `of` names exists is checked by
 //! `drover_core::requests::definition_change`, which knows the other definitions.
 
-use crate::read::JsonField;
+use crate::field::Read::{Any, Joint};
+use crate::field::{self, Field};
+use crate::read::{Dialect, JsonField, set};
+use crate::schema::parts::{boolean, object, required, size, text, word};
 use crate::units;
 use crate::validation::ValidationErrors;
 use drover_core::model::apps::sidecar::Mount;
@@ -56,6 +59,24 @@ impl<'a> RequestView<'a> {
     }
 }
 
+#[rustfmt::skip]
+const FIELDS: &[Field<VolumeRequest>] = &[
+    ("name", text, "Its name among the volumes of the app or job. Another name is another volume.", Joint),
+    ("path", text, "Where the task sees it. Without an image, a relative path is in the task's directory.", Joint),
+    ("readOnly", boolean, "Whether the task may only read it. Then it can run beside the task that writes it.", Joint),
+    ("size", size, "Its limit, which also counts as disk for placement: \"10G\", or a number of MiB. Default: none.", Joint),
+    ("of", word, "The app or job of the same group whose volume is mounted. The task runs on that node.", Joint),
+    ("shared", boolean, "Whether all instances, and the apps and jobs that set this too, write one volume together.",
+        Any(|at, request, errors| set(&mut request.is_shared, at.boolean(errors)))),
+    ("subPath", text, "With an image: the file or directory in the volume that is mounted. Default: the whole volume.",
+        Any(|at, request, errors| request.sub_path = read_sub_path(at, errors))),
+];
+
+/// The schema of one volume.
+pub(super) fn schema() -> Value {
+    required(field::schema(FIELDS), &["name", "path"])
+}
+
 /// Whether a document in the API of Marathon or Chronos has drover's `volumes`. Neither has such a member, so anything else of that
 /// name is ignored there, like every unknown member.
 pub(crate) fn is_given(document: &Value) -> bool {
@@ -103,26 +124,30 @@ pub(crate) fn check_job(
         return;
     }
     let user = VolumeOwner::Job { name: name.clone(), group: group.cloned() };
-    check(&user, requests, container, (&|index| format!("/volumes/{index}"), ""), errors);
+    check(&user, requests, container, "", errors);
 }
 
-/// Checks the volumes of a complete definition together. `item_path` returns the path of an entry of `volumes`; errors of
-/// Marathon's persistent volumes have the path `persistent`.
+/// Checks the volumes of the complete app or job at `path` together.
 pub(crate) fn check(
     user: &VolumeOwner,
     requests: &[VolumeRequest],
     container: Option<&Container>,
-    (item_path, persistent): (&dyn Fn(usize) -> String, &str),
+    path: &str,
     errors: &mut ValidationErrors,
 ) {
+    let (dialect, persistent) = match user {
+        VolumeOwner::App(_) => (Dialect::Marathon, format!("{path}/container/volumes")),
+        VolumeOwner::Job { .. } => (Dialect::Chronos, String::new()),
+    };
+    let list = format!("{path}/volumes");
     if requests.len() > REQUESTS_MAX {
-        return errors.push(persistent, format!("must have at most {REQUESTS_MAX} volumes, together with `volumes`"));
+        return errors.push(&persistent, format!("must have at most {REQUESTS_MAX} volumes, together with `volumes`"));
     }
     let of_node = || container.into_iter().flat_map(|container| &container.options.volumes);
     for (index, request @ VolumeRequest { name, path, of, .. }) in requests.iter().enumerate() {
         let mut error = |member: &str, why: String| match request.is_persistent {
-            true => errors.push(persistent, format!("the {member} of the persistent volume {name} {why}")),
-            false => errors.push(&format!("{}/{member}", item_path(index)), why),
+            true => errors.push(&persistent, format!("the {member} of the persistent volume {name} {why}")),
+            false => errors.push(&format!("{}/{member}", dialect.item_path(&list, index)), why),
         };
         let earlier = || requests[..index].iter();
         let owners = of.as_deref().map(|of| user.neighbours(of));
@@ -165,6 +190,15 @@ pub(crate) fn check(
     }
 }
 
+pub(crate) fn mount_schema() -> Value {
+    let mount = object([
+        ("name", text(), "The name of the volume or directory."),
+        ("path", text(), "Where the program sees it. A relative path is in the program's directory."),
+        ("readOnly", boolean(), "Whether the program may only read it."),
+    ]);
+    required(mount, &["name", "path"])
+}
+
 /// Reads what volumes and scratch directories have in common. `None`: it is not an object.
 pub(crate) fn read_mount(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mount> {
     if !at.is_object(errors) {
@@ -190,10 +224,11 @@ fn read_request(at: &JsonField<'_>, errors: &mut ValidationErrors) -> VolumeRequ
         size.error(errors, "must be left out with `of`: the owner of a volume sets its size");
     }
     let (size, of) = (size.and_then(|size| read_size(&size, errors)), of.and_then(|of| of.word(errors)));
-    let is_shared = at.get("shared").and_then(|value| value.boolean(errors)).unwrap_or(false);
-    let sub_path = at.get("subPath").and_then(|part| {
-        let path = super::files::normalised(part.text(errors)?.trim_matches('/'));
-        path.map_err(|why| part.error(errors, why)).ok()
-    });
-    VolumeRequest { name, path, size, of, is_read_only, is_shared, sub_path, ..VolumeRequest::default() }
+    let mut request = VolumeRequest { name, path, size, of, is_read_only, ..VolumeRequest::default() };
+    field::read(FIELDS, at, &mut request, errors);
+    request
+}
+
+fn read_sub_path(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<String> {
+    super::files::normalised(at.text(errors)?.trim_matches('/')).map_err(|why| at.error(errors, why)).ok()
 }

@@ -3,7 +3,10 @@
 use super::error::ValidationErrors;
 use super::fields::keyword;
 use super::{Decimal, Time};
-use crate::read::JsonField;
+use crate::field::Read::{Any, Joint};
+use crate::field::{self, Field};
+use crate::read::{JsonField, set};
+use crate::schema::parts::{boolean, duration, list, object, text, whole, words};
 use drover_core::model::apps::app::{App, PortDefinition};
 use drover_core::model::ids::{AppId, TaskId};
 use drover_core::model::tasks::container::Network;
@@ -16,6 +19,7 @@ use drover_core::model::time::Millis;
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use serde::Serialize;
+use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// Most health checks of one app.
@@ -44,6 +48,54 @@ enum Kind {
     Https,
     Tcp,
     Command,
+}
+
+#[rustfmt::skip]
+const HEALTH: &[Field<HealthCheck>] = &[
+    ("protocol", || words(&PROTOCOLS.map(|(name, ..)| name).join(" ")), "MESOS_ connects to loopback. Default: HTTP.", Joint),
+    ("path", text, "The path of the request. Status codes from 200 to 399 pass.", Joint),
+    ("port", whole, "A port number, in place of portIndex.", Joint),
+    ("portIndex", whole, "The index of one of the app's ports. Default: 0.", Joint),
+    ("command", || object([("value", text(), "A command line. Exit status 0 passes.")]), "For the protocol COMMAND.", Joint),
+    ("ignoreHttp1xx", boolean, "Whether status codes from 100 to 199 are ignored.", Joint),
+    ("ipProtocol", || words("IPv4 IPv6"), "Only for MESOS_. Default: IPv4.", Joint),
+    ("intervalSeconds", duration, "The time from the end of one check to the start of the next. Default: 1 min.", Joint),
+    ("gracePeriodSeconds", duration, "How long failures are ignored after the start, until the first success. Default: 5 min.",
+        Any(|at, check, errors| set(&mut check.grace, read_seconds(at, 0.0, errors)))),
+    ("timeoutSeconds", duration, "A check that takes longer fails. Default: 20 s.",
+        Any(|at, check, errors| set(&mut check.timeout, read_seconds(at, 0.1, errors)))),
+    ("delaySeconds", duration, "The time before the first check; only for MESOS_ and COMMAND. Default: 0; in /v2, 15 s.",
+        Any(|at, check, errors| set(&mut check.delay, read_seconds(at, 0.0, errors)))),
+    ("maxConsecutiveFailures", whole, "How many failures in a row are tolerated. Default: 3.",
+        Any(|at, check, errors| set(&mut check.max_failures, at.whole(errors, 0..=1_000_000)))),
+];
+
+#[rustfmt::skip]
+const READINESS: &[Field<ReadinessCheck>] = &[
+    ("protocol", || words("HTTP HTTPS"), "Default: HTTP.",
+        Any(|at, check, errors| check.request.is_tls = is_https(at, errors))),
+    ("name", text, "Its name in results.",
+        Any(|at, check, errors| set(&mut check.name, read_name(at, errors)))),
+    ("portName", text, "The name of one of the app's ports. Default: http-api.",
+        Any(|at, check, errors| set(&mut check.port_name, read_name(at, errors)))),
+    ("intervalSeconds", duration, "The time between requests. Default: 30 s.",
+        Any(|at, check, errors| set(&mut check.interval, read_seconds(at, 1.0, errors)))),
+    ("timeoutSeconds", duration, "A request that takes longer fails. Default: 10 s.",
+        Any(|at, check, errors| set(&mut check.timeout, read_seconds(at, 0.1, errors)))),
+    ("httpStatusCodesForReady", || list(whole()), "The status codes that pass. Default: 200.",
+        Any(|at, check, errors| check.ready_codes = read_codes(at, errors))),
+    ("path", text, "The path of the request.",
+        Any(|at, check, errors| check.request.path = Some(path_or_root(read_path(at, errors))))),
+    ("preserveLastResponse", boolean, "Whether the API shows the last response.",
+        Any(|at, check, errors| set(&mut check.preserves_response, at.boolean(errors)))),
+];
+
+pub(super) fn health_schema() -> Value {
+    field::schema(HEALTH)
+}
+
+pub(super) fn readiness_schema() -> Value {
+    field::schema(READINESS)
 }
 
 /// Reads `healthChecks`.
@@ -87,23 +139,34 @@ fn health_check(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HealthChec
     let endpoint = Endpoint { port: read_port(at, errors), address: read_address(at, is_run_by_marathon, errors) };
     let probe = match kind {
         Kind::Http | Kind::Https => Probe::Http {
-            request: HttpRequest { is_tls: kind == Kind::Https, path: read_path(at, errors), endpoint },
+            request: HttpRequest {
+                is_tls: kind == Kind::Https,
+                path: at.get("path").and_then(|path| read_path(&path, errors)),
+                endpoint,
+            },
             ignores_1xx: at.get("ignoreHttp1xx").and_then(|value| value.boolean(errors)).unwrap_or(false),
         },
         Kind::Tcp => Probe::Tcp(endpoint),
         Kind::Command => Probe::Command(read_command(at, errors)),
     };
-    // Mesos repeats such a check without a pause.
-    let no_pause = at.get("intervalSeconds").filter(|value| !is_run_by_marathon && value.as_number() == Some(0.0));
-    if let Some(value) = &no_pause {
-        value.tolerate(errors, "is less than the shortest interval, which is 1 second");
-    }
-    let mut seconds = |key: &'static str, least: f64, default: u64| read_seconds(at, key, least, default, errors);
-    let grace = seconds("gracePeriodSeconds", 0.0, 300);
-    let interval = if no_pause.is_some() { Millis::from_secs(1) } else { seconds("intervalSeconds", 1.0, 60) };
-    let (timeout, delay) = (seconds("timeoutSeconds", 0.1, 20), seconds("delaySeconds", 0.0, 15));
-    let max_failures = at.get("maxConsecutiveFailures").and_then(|value| value.whole(errors, 0..=1_000_000)).unwrap_or(3);
-    HealthCheck { probe, grace, interval, timeout, max_failures, delay }
+    let interval = at.get("intervalSeconds").and_then(|value| {
+        // Mesos repeats such a check without a pause.
+        if !is_run_by_marathon && value.as_number() == Some(0.0) {
+            value.tolerate(errors, "is less than the shortest interval, which is 1 second");
+            return Some(Millis::from_secs(1));
+        }
+        read_seconds(&value, 1.0, errors)
+    });
+    let mut check = HealthCheck { grace: Millis::from_secs(300), max_failures: 3, ..with_default_times(probe) };
+    set(&mut check.interval, interval);
+    field::read(HEALTH, at, &mut check, errors);
+    check
+}
+
+/// A check with Marathon's default times, which tolerates no failure.
+pub(super) fn with_default_times(probe: Probe) -> HealthCheck {
+    let [interval, timeout, delay] = [60, 20, 15].map(Millis::from_secs);
+    HealthCheck { probe, grace: Millis(0), interval, timeout, max_failures: 0, delay }
 }
 
 /// Reads `readinessChecks`, which may have at most one item.
@@ -120,62 +183,54 @@ fn readiness_check(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     if !at.is_object(errors) {
         return None;
     }
-    let text = |key: &'static str, default: &str, errors: &mut ValidationErrors| match at.get(key) {
-        None => default.to_owned(),
-        Some(value) => {
-            let text = value.text(errors).unwrap_or(default);
-            if text.is_empty() {
-                value.error(errors, "must not be empty");
-            }
-            text.to_owned()
-        }
+    let endpoint = Endpoint { port: PortRef::Index(0), address: AddressKind::Node };
+    let mut check = ReadinessCheck {
+        name: "readinessCheck".to_owned(),
+        request: HttpRequest { is_tls: false, path: Some(path_or_root(None)), endpoint },
+        port_name: "http-api".to_owned(),
+        interval: Millis::from_secs(30),
+        timeout: Millis::from_secs(10),
+        ready_codes: [200].into(),
+        preserves_response: false,
     };
-    let protocol = at.get("protocol").and_then(|value| keyword(&value, &["HTTP", "HTTPS"], errors)).unwrap_or("HTTP");
-    if !["HTTP", "HTTPS"].contains(&protocol) {
-        errors.push(&format!("{}/protocol", at.path), "must be HTTP or HTTPS");
-    }
-    let (name, port_name) = (text("name", "readinessCheck", errors), text("portName", "http-api", errors));
-    let interval = read_seconds(at, "intervalSeconds", 1.0, 30, errors);
-    let timeout = read_seconds(at, "timeoutSeconds", 0.1, 10, errors);
-    if timeout >= interval {
+    field::read(READINESS, at, &mut check, errors);
+    if check.timeout >= check.interval {
         errors.push(&format!("{}/timeoutSeconds", at.path), "must be less than 'intervalSeconds'");
     }
-    let ready_codes = match at.get("httpStatusCodesForReady") {
-        None => std::iter::once(200).collect::<BTreeSet<_>>(),
-        Some(codes) => {
-            let items = codes.list(errors).unwrap_or_default();
-            if items.is_empty() {
-                codes.error(errors, "must have at least one status code");
-            }
-            let code = |item: &JsonField<'_>| item.whole(errors, 100..=999).and_then(|code| u16::try_from(code).ok());
-            items.iter().filter_map(code).collect::<BTreeSet<_>>()
-        }
-    };
-    Some(ReadinessCheck {
-        name,
-        request: HttpRequest {
-            is_tls: protocol == "HTTPS",
-            // The path is returned as it is requested, so an empty one becomes `/`.
-            path: Some(read_path(at, errors).filter(|path| !path.is_empty()).unwrap_or_else(|| "/".to_owned())),
-            endpoint: Endpoint { port: PortRef::Index(0), address: AddressKind::Node },
-        },
-        port_name,
-        interval,
-        timeout,
-        ready_codes,
-        preserves_response: at.get("preserveLastResponse").and_then(|value| value.boolean(errors)).unwrap_or(false),
-    })
+    Some(check)
 }
 
-pub(super) fn read_seconds(
-    at: &JsonField<'_>,
-    key: &'static str,
-    least: f64,
-    default: u64,
-    errors: &mut ValidationErrors,
-) -> Millis {
-    let given = at.get(key).and_then(|value| value.scaled(errors, 1000.0, least..=SECONDS_MAX));
-    given.map_or(Millis::from_secs(default), Millis)
+fn is_https(at: &JsonField<'_>, errors: &mut ValidationErrors) -> bool {
+    let protocol = keyword(at, &["HTTP", "HTTPS"], errors).unwrap_or("HTTP");
+    if !["HTTP", "HTTPS"].contains(&protocol) {
+        at.error(errors, "must be HTTP or HTTPS");
+    }
+    protocol == "HTTPS"
+}
+
+fn read_name(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<String> {
+    let name = at.text(errors)?;
+    if name.is_empty() {
+        at.error(errors, "must not be empty");
+    }
+    Some(name.to_owned())
+}
+
+fn read_codes(at: &JsonField<'_>, errors: &mut ValidationErrors) -> BTreeSet<u16> {
+    let items = at.list(errors).unwrap_or_default();
+    if items.is_empty() {
+        at.error(errors, "must have at least one status code");
+    }
+    items.iter().filter_map(|item| u16::try_from(item.whole(errors, 100..=999)?).ok()).collect()
+}
+
+/// The path is returned as it is requested, so a missing or empty one becomes `/`.
+pub(super) fn path_or_root(path: Option<String>) -> String {
+    path.filter(|path| !path.is_empty()).unwrap_or_else(|| "/".to_owned())
+}
+
+pub(super) fn read_seconds(at: &JsonField<'_>, least: f64, errors: &mut ValidationErrors) -> Option<Millis> {
+    at.scaled(errors, 1000.0, least..=SECONDS_MAX).map(Millis)
 }
 
 pub(super) fn read_port(at: &JsonField<'_>, errors: &mut ValidationErrors) -> PortRef {
@@ -214,8 +269,7 @@ fn read_address(at: &JsonField<'_>, is_run_by_marathon: bool, errors: &mut Valid
     }
 }
 
-pub(super) fn read_path(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<String> {
-    let path = at.get("path")?;
+pub(super) fn read_path(path: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<String> {
     let text = path.text(errors)?;
     if text.contains('#') {
         path.tolerate(errors, "has a fragment, which no request contains: remove it, or write '#' as %23");

@@ -3,12 +3,13 @@
 use super::error::ValidationErrors;
 use super::external;
 use super::fields::keyword;
-use super::network::MappingView;
-use super::persistent::PersistentView;
+use super::network::{MappingView, mappings_schema};
+use super::persistent::{self, PersistentView};
 use super::secrets::{self, SecretVolumeView};
-use crate::container::{ParameterView, VolumeView, is_writable, read_parameter, read_reference};
+use crate::container::{ParameterView, VolumeView, image_members, is_writable, read_parameter, read_reference, volumes_member};
 use crate::read::JsonField;
-use crate::template::secrets::RefView;
+use crate::schema::parts::{Member, boolean, object, unsupported, words};
+use crate::template::secrets::{RefView, pull_config_member, secret_member};
 use drover_core::model::apps::app::App;
 use drover_core::model::tasks::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network};
 use drover_core::model::tasks::image::{Container, ContainerKind, ImageSource};
@@ -16,13 +17,40 @@ use drover_core::model::tasks::task::TaskSpec;
 use drover_core::node::unit::check_paths_of_node;
 use itertools::Itertools;
 use serde::Serialize;
+use serde_json::Value;
 
 /// Members that are only accepted if they are blank, with the reason.
-pub(crate) const UNSUPPORTED: [(&str, &str); 3] = [
+const UNSUPPORTED: [(&str, &str); 3] = [
     ("appc", "is not supported: use an OCI image in `docker`"),
     ("credential", "is not supported: use a secret in `docker.pullConfig`, or [agent.images] of the nodes"),
     ("linuxInfo", "is not supported: use `docker.parameters`, such as shm-size and cap-add, or `docker.privileged`"),
 ];
+
+/// The schema of an app's container.
+pub(super) fn schema() -> Value {
+    let docker =
+        image_members().into_iter().chain([("portMappings", mappings_schema(), "Older form of container.portMappings.")]);
+    let mappings = ("portMappings", mappings_schema(), "The ports of an app on the cluster network or on a bridge.");
+    schema_with(docker, vec![mappings, volumes_member(vec![secret_member(), persistent::member()], &["external"])])
+}
+
+/// The schema of the container of an entry of `init` or `sidecars`, which is in the network of its app.
+pub(super) fn sidecar_schema() -> Value {
+    let docker = image_members().into_iter().filter(|(name, ..)| *name != "network");
+    schema_with(docker, vec![volumes_member(Vec::new(), &["external", "persistent", "secret"])])
+}
+
+/// Adds the members that both containers have.
+fn schema_with(docker: impl Iterator<Item = Member>, mut members: Vec<Member>) -> Value {
+    let never = UNSUPPORTED.map(|(name, _)| name);
+    let privileged = ("privileged", boolean(), "Whether root in the container is root of the node.");
+    let docker = unsupported(object(docker.chain([privileged, pull_config_member()])), &never);
+    members.extend([
+        ("type", words("DOCKER MESOS"), "Both run in the same way."),
+        ("docker", docker, "The image and how it runs."),
+    ]);
+    unsupported(unsupported(object(members), &never), &["pullConfig"])
+}
 
 /// Reads a container, without its network. `None`: it has no image, so the app runs on the node itself.
 pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors: &mut ValidationErrors) -> Option<Container> {

@@ -1,11 +1,19 @@
-//! What an app with `everyNode` cannot have.
+//! Reads `everyNode`, and rejects what such an app cannot have.
 
 use super::error::ValidationErrors;
 use crate::read::{Dialect, JsonField};
 use drover_core::model::apps::app::{App, Operator, UpgradeStrategy};
 
 /// A new version replaces a tenth of the instances together, and at least one.
-pub(super) const UPGRADE_DEFAULT: UpgradeStrategy = UpgradeStrategy { min_health_milli: 900, max_over_milli: 0 };
+const UPGRADE_DEFAULT: UpgradeStrategy = UpgradeStrategy { min_health_milli: 900, max_over_milli: 0 };
+
+pub(super) fn read(at: &JsonField<'_>, app: &mut App, errors: &mut ValidationErrors) {
+    let Some(every_node) = at.boolean(errors) else { return };
+    if every_node && !app.every_node {
+        app.upgrade = UPGRADE_DEFAULT;
+    }
+    app.every_node = every_node;
+}
 
 /// Rejects `instances`. Clients of Marathon's API may send back the number that they have read.
 pub(super) fn check_instances(

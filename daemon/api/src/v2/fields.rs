@@ -2,11 +2,13 @@
 
 use super::error::ValidationErrors;
 use crate::read::JsonField;
+use crate::schema::parts::{Member, duration, map, object, text, whole, word, words};
 use crate::template::read_seconds;
 use drover_core::model::apps::app::{KillSelection, PortDefinition, UnreachableStrategy, UpgradeStrategy};
 use drover_core::model::ids::Role;
 use drover_core::model::time::Millis;
 use itertools::Itertools;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Members for custom executors, which apps do not have. They are accepted if they are blank.
@@ -94,6 +96,16 @@ pub(super) fn port_number(at: &JsonField<'_>, errors: &mut ValidationErrors) -> 
     at.whole(errors, 0..=u32::from(u16::MAX)).and_then(|number| u16::try_from(number).ok())
 }
 
+/// The members of a schema that [`port_definition`] reads.
+pub(super) fn port_members(number: &'static str) -> [Member; 4] {
+    [
+        (number, whole(), "The service port, on which edges serve it. Default: drover assigns one."),
+        ("protocol", words("tcp udp udp,tcp tcp,udp"), "Default: tcp."),
+        ("name", text(), "If it is http, $PORT_HTTP contains the port."),
+        ("labels", map(word()), "Labels of the port."),
+    ]
+}
+
 /// Reads a port, or what a port mapping has in common with it. `number` is the member with the service port.
 pub(super) fn port_definition(
     at: &JsonField<'_>,
@@ -137,6 +149,14 @@ pub(super) fn kill_selection(at: &JsonField<'_>, errors: &mut ValidationErrors) 
     }
 }
 
+pub(super) fn upgrade_schema() -> Value {
+    let share = || json!({ "type": "number", "minimum": 0, "maximum": 1 });
+    object([
+        ("minimumHealthCapacity", share(), "The share of instances that must stay up. Default: 1."),
+        ("maximumOverCapacity", share(), "The share of additional instances. Default: 1."),
+    ])
+}
+
 pub(super) fn upgrade(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<UpgradeStrategy> {
     if !at.is_object(errors) {
         return None;
@@ -149,6 +169,14 @@ pub(super) fn upgrade(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Opti
     let min_health_milli = capacity("minimumHealthCapacity", errors);
     let max_over_milli = capacity("maximumOverCapacity", errors);
     Some(UpgradeStrategy { min_health_milli: min_health_milli?, max_over_milli: max_over_milli? })
+}
+
+pub(super) fn unreachable_schema() -> Value {
+    let times = object([
+        ("inactiveAfterSeconds", duration(), "When they are replaced. Default: 0."),
+        ("expungeAfterSeconds", duration(), "When they are expunged. Default: 0."),
+    ]);
+    json!({ "anyOf": [words("disabled"), times] })
 }
 
 pub(super) fn unreachable(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<UnreachableStrategy> {

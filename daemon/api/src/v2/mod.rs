@@ -8,19 +8,19 @@
 pub mod error;
 
 mod checks;
-pub(crate) mod container;
+mod container;
 pub mod definition;
 mod every_node;
 mod external;
 pub(crate) mod fields;
 mod network;
 mod own_defaults;
-pub(crate) mod persistent;
+mod persistent;
 mod rollout;
 pub(crate) mod route_options;
 mod routes;
 mod secrets;
-mod sidecars;
+pub(crate) mod sidecars;
 mod status_check;
 
 pub mod app;

@@ -4,6 +4,7 @@
 use super::error::ValidationErrors;
 use super::fields;
 use crate::read::{Dialect, JsonField};
+use crate::schema::parts::{list, object, text, unsupported, whole, words};
 use crate::template::network::{self, CLUSTER_NETWORK, NEEDS_IMAGE, NetworkMode};
 use drover_core::model::apps::app::{App, PortDefinition, Program};
 use drover_core::model::cluster::network::{ClusterNetwork, Scope};
@@ -12,6 +13,7 @@ use drover_core::model::tasks::container::{Network, PORT_MAPPINGS_MAX, PortMappi
 use drover_core::model::tasks::health::{AddressKind, Endpoint, HealthCheck, PortRef, Probe};
 use itertools::Itertools;
 use serde::Serialize;
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// A mapping that has neither of its ports gets this number plus its index. Marathon chooses a random one.
@@ -297,6 +299,18 @@ fn adds_nothing(definitions: &[PortDefinition], ports: &[PortDefinition]) -> boo
     definitions.len() <= ports.len().max(1) && definitions.iter().zip(ports.iter().chain([&default])).all(adds_nothing_to)
 }
 
+pub(super) fn network_schema() -> Value {
+    let network = object([
+        (
+            "mode",
+            words("host container container/bridge"),
+            "The network of the node, the cluster network (the default), or a bridge.",
+        ),
+        ("name", text(), "With the mode container. Every name means the cluster network."),
+    ]);
+    unsupported(network, &["labels"])
+}
+
 /// `None` also for an empty list, which clients send in place of none.
 fn read_networks(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<NetworkMode> {
     let networks = at.list(errors)?;
@@ -339,6 +353,14 @@ fn read_docker_network(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Opt
     }
 }
 
+pub(super) fn ip_address_schema() -> Value {
+    let ports = list(object(fields::port_members("number")));
+    let discovery = object([("ports", ports, "Ports of each instance. number is the one on which it listens.")]);
+    let address =
+        object([("networkName", text(), "Every name means the cluster network."), ("discovery", discovery, "Its ports.")]);
+    unsupported(address, &["groups", "labels"])
+}
+
 /// Reads `ipAddress` of Marathon up to 1.4. Returns the ports that it announces, which are not published.
 fn read_ip_address(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mapped> {
     at.is_object(errors);
@@ -355,6 +377,15 @@ fn read_ip_address(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     }
     fields::check_ports_are_unique(&list, &mapped.ports, errors);
     Some(Mapped { unpublished: (0..items.len()).collect(), ..mapped })
+}
+
+pub(super) fn mappings_schema() -> Value {
+    let mapping = [
+        ("containerPort", whole(), "The port in the container. Default: the same as on the node."),
+        ("hostPort", whole(), "The port on the node; 0 means any. Default: on a bridge 0, on the cluster network none."),
+        ("networkNames", list(text()), "At most one. Every name means the cluster network."),
+    ];
+    list(object(fields::port_members("servicePort").into_iter().chain(mapping)))
 }
 
 /// A mapping with errors is replaced by the default, so that the positions of the others stay correct.

@@ -5,18 +5,32 @@
 
 use super::error::ValidationErrors;
 use crate::read::JsonField;
+use crate::schema::parts::{Member, ignored, object, size, unsupported, words};
 use crate::template::volumes::{check_name, read_size};
 use drover_core::model::apps::app::App;
 use drover_core::model::tasks::image::SANDBOX;
 use drover_core::model::volumes::volume::VolumeRequest;
 use itertools::Itertools;
 use serde::Serialize;
+use serde_json::Value;
 
 /// Members of `persistent` that are only accepted if they are blank.
-pub(crate) const UNSUPPORTED: [&str; 3] = ["maxSize", "profileName", "constraints"];
+const UNSUPPORTED: [&str; 3] = ["maxSize", "profileName", "constraints"];
+
+/// Members of `residency` without effect.
+const IGNORED: [&str; 1] = ["relaunchEscalationTimeoutSeconds"];
 
 /// The only behaviour that drover has: an instance waits for the node with its volumes.
 const WAIT_FOREVER: &str = "WAIT_FOREVER";
+
+/// The member `persistent` in the schema of an entry of `container.volumes`.
+pub(super) fn member() -> Member {
+    let options =
+        object([("type", words("root"), "The kind of disk. drover has only this one."), ("size", size(), "Its limit in MiB.")]);
+    let description =
+        "Marathon's spelling of a volume. containerPath is its name, which another entry can have as its hostPath.";
+    ("persistent", unsupported(options, &UNSUPPORTED), description)
+}
 
 /// Reads the persistent volumes of the app `at`. `None`: it has no `container`. The reader of the container reports entries that
 /// are not objects.
@@ -54,12 +68,16 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     Some(requests)
 }
 
+pub(super) fn residency_schema() -> Value {
+    ignored(object([("taskLostBehavior", words(WAIT_FOREVER), "An instance waits for the node with its volumes.")]), &IGNORED)
+}
+
 /// Checks `residency`, which changes nothing. Returns whether the app has one.
 pub(super) fn read_residency(at: &JsonField<'_>, errors: &mut ValidationErrors) -> bool {
     let Some(residency) = at.get("residency").filter(|value| !value.is_blank() && value.is_object(errors)) else {
         return false;
     };
-    residency.ignore(&["relaunchEscalationTimeoutSeconds"]);
+    residency.ignore(&IGNORED);
     if let Some(behavior) = residency.get("taskLostBehavior").filter(|behavior| !behavior.is_keyword(WAIT_FOREVER)) {
         behavior.error(errors, "must be WAIT_FOREVER: drover never replaces a volume with an empty one");
     }

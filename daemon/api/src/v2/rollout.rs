@@ -1,11 +1,15 @@
 //! The member `rollout` of an app, an extension of drover.
 
 use super::error::ValidationErrors;
-use crate::read::JsonField;
+use crate::field::Read::Any;
+use crate::field::{self, Field};
+use crate::read::{JsonField, set};
+use crate::schema::parts::{boolean, duration, whole};
 use crate::units::period;
 use drover_core::model::apps::app::App;
 use drover_core::model::apps::rollout::{BasisPoints, RolloutPolicy};
 use serde::Serialize;
+use serde_json::{Value, json};
 
 /// Most canaries of an app.
 const CANARIES_MAX: u32 = 1000;
@@ -33,17 +37,30 @@ impl RolloutView {
     }
 }
 
+#[rustfmt::skip]
+const FIELDS: &[Field<RolloutPolicy>] = &[
+    ("deadline", duration, "The rollout fails if no further new instance comes up for this time.",
+        Any(|at, policy, errors| policy.deadline = at.timeout(errors))),
+    ("canary", whole, "How many instances of a new version run in addition to the old ones until they are promoted.",
+        Any(|at, policy, errors| set(&mut policy.canary, at.whole(errors, 0..=CANARIES_MAX)))),
+    ("promote", duration, "Canaries are promoted when they have been up for this time. Default: by drover apps promote.",
+        Any(|at, policy, errors| policy.promote = at.timeout(errors))),
+    ("rollback", boolean, "Whether a failed rollout restores the last healthy version.",
+        Any(|at, policy, errors| set(&mut policy.rollback, at.boolean(errors)))),
+    ("maxErrors", || json!({ "type": "string", "pattern": "^[0-9.]+ *%$" }), "The rollout fails if a larger share of the canaries' requests at the edges gets a 5xx or no response, such as 5%.",
+        Any(|at, policy, errors| policy.max_errors = share(at, errors))),
+];
+
+pub(super) fn schema() -> Value {
+    field::schema(FIELDS)
+}
+
 pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<RolloutPolicy> {
     if !at.is_object(errors) {
         return None;
     }
-    let policy = RolloutPolicy {
-        deadline: at.get("deadline").and_then(|value| value.timeout(errors)),
-        canary: at.get("canary").and_then(|value| value.whole(errors, 0..=CANARIES_MAX)).unwrap_or(0),
-        promote: at.get("promote").and_then(|value| value.timeout(errors)),
-        rollback: at.get("rollback").and_then(|value| value.boolean(errors)).unwrap_or(false),
-        max_errors: at.get("maxErrors").and_then(|value| share(&value, errors)),
-    };
+    let mut policy = RolloutPolicy::default();
+    field::read(FIELDS, at, &mut policy, errors);
     let lacks_canary = at.get("canary").is_none_or(|value| value.as_number() == Some(0.0));
     for (member, is_set) in [("promote", policy.promote.is_some()), ("maxErrors", policy.max_errors.is_some())] {
         if is_set && lacks_canary {

@@ -1,13 +1,17 @@
 //! The options of a route, in requests and in responses. No error quotes a password's hash or the value of a header.
 
 use super::error::ValidationErrors;
-use crate::read::JsonField;
+use crate::field::Field;
+use crate::field::Read::Any;
+use crate::read::{JsonField, set};
+use crate::schema::parts::{boolean, list, map, object, required, text};
 use crate::secret::Secret;
 use drover_core::decide::services::labels::is_hash;
 use drover_core::model::apps::route::{self, PATH_BYTES_MAX};
 use drover_core::model::apps::route_options::{BasicAuth, HEADERS_BYTES_MAX, Redirect, RouteOptions};
 use itertools::Itertools;
 use serde::Serialize;
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Most users, redirects, and headers of one direction in a route.
@@ -23,19 +27,29 @@ const BCRYPT_COSTS: [&str; 3] = ["04", "05", "06"];
 /// With other values of these headers, the edge and its peer would disagree about where a message ends.
 const FRAMING_HEADERS: [&str; 4] = ["connection", "content-length", "transfer-encoding", "upgrade"];
 
-/// Reads them from the members of a route.
-pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> RouteOptions {
-    let [request_headers, response_headers] =
-        ["requestHeaders", "responseHeaders"].map(|name| at.get(name).and_then(|at| headers(&at, errors)).unwrap_or_default());
-    let redirects = at.get("redirects").and_then(|list| list.list_up_to(ITEMS_MAX, errors)).unwrap_or_default();
-    RouteOptions {
-        basic_auth: at.get("basicAuth").and_then(|at| basic_auth(&at, errors)),
-        redirects: redirects.iter().filter_map(|at| redirect(at, errors)).collect(),
-        strip_prefix: at.get("stripPrefix").and_then(|at| prefix(&at, errors)),
-        request_headers,
-        response_headers,
-        compress: at.get("compress").and_then(|at| at.boolean(errors)).unwrap_or_default(),
-    }
+/// They are members of the route itself.
+#[rustfmt::skip]
+pub(super) const FIELDS: &[Field<RouteOptions>] = &[
+    ("requestHeaders", || map(text()), "Headers that replace those of the client. An empty value removes one.",
+        Any(|at, options, errors| set(&mut options.request_headers, headers(at, errors)))),
+    ("responseHeaders", || map(text()), "Headers that replace those of the app. An empty value removes one.",
+        Any(|at, options, errors| set(&mut options.response_headers, headers(at, errors)))),
+    ("redirects", || list(redirect_schema()), "Paths that the edge redirects. The first match wins.",
+        Any(|at, options, errors| set(&mut options.redirects, redirects(at, errors)))),
+    ("basicAuth", basic_auth_schema, "Clients need the password of a user.",
+        Any(|at, options, errors| options.basic_auth = basic_auth(at, errors))),
+    ("stripPrefix", text, "A prefix such as /api, which is removed from paths before the app receives them.",
+        Any(|at, options, errors| options.strip_prefix = prefix(at, errors))),
+    ("compress", boolean, "Whether the edge compresses text with gzip.",
+        Any(|at, options, errors| set(&mut options.compress, at.boolean(errors)))),
+];
+
+fn basic_auth_schema() -> Value {
+    let auth = object([
+        ("users", list(text()), "NAME:HASH, as htpasswd -nB NAME prints it."),
+        ("realm", text(), "What the client is asked a password for. Default: Restricted."),
+    ]);
+    required(auth, &["users"])
 }
 
 fn basic_auth(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<BasicAuth> {
@@ -76,6 +90,19 @@ fn user_error(user: &str, earlier: &[String]) -> Option<String> {
         _ => "has no whole hash of bcrypt, or of `openssl passwd -6` (in a Compose file, each $ is written $$)",
     };
     Some(why.to_owned())
+}
+
+fn redirect_schema() -> Value {
+    let redirect = object([
+        ("from", text(), "A whole path. A final * matches any rest."),
+        ("to", text(), "A URL or a path. A final * stands for that rest, with the query."),
+        ("permanent", boolean(), "Whether the status is 308 instead of 307."),
+    ]);
+    required(redirect, &["from", "to"])
+}
+
+fn redirects(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Vec<Redirect>> {
+    Some(at.list_up_to(ITEMS_MAX, errors)?.iter().filter_map(|item| redirect(item, errors)).collect())
 }
 
 fn redirect(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Redirect> {

@@ -2,13 +2,39 @@
 
 use super::error::ValidationErrors;
 use super::route_options::{self, RouteOptionsView};
-use crate::read::JsonField;
+use crate::field::Read::{Any, Joint};
+use crate::field::{self, Field};
+use crate::read::{JsonField, set};
+use crate::schema::parts::{boolean, object, required, text, whole};
 use drover_core::decide::services::route_errors;
 use drover_core::model::apps::app::App;
 use drover_core::model::apps::route::{self, ROUTES_MAX, Route, RoutePort};
 use serde::Serialize;
+use serde_json::{Value, json};
 
 type Check = fn(&str) -> Result<String, (String, &'static str)>;
+
+/// The order matters: `redirect` replaces the default that `https` sets.
+#[rustfmt::skip]
+const FIELDS: &[Field<Route>] = &[
+    ("host", text, "A host name, such as shop.example.org, or a wildcard for one label: *.example.org.",
+        Any(|at, route, errors| route.host = read_text(at, route::host, errors))),
+    ("path", text, "It includes the paths below it. Default: /.",
+        Any(|at, route, errors| route.path = read_text(at, route::path, errors))),
+    ("https", boolean, "Whether the host name gets a certificate. Default: true.",
+        Any(|at, route, errors| if let Some(https) = at.boolean(errors) { (route.https, route.redirect) = (https, https) })),
+    ("redirect", boolean, "Whether HTTP is redirected to HTTPS. Default: as https.",
+        Any(|at, route, errors| set(&mut route.redirect, at.boolean(errors)))),
+    ("shared", boolean, "Whether apps of other top-level groups may use other paths of the host name.",
+        Any(|at, route, errors| set(&mut route.shared, at.boolean(errors)))),
+    ("port", || json!({ "type": ["integer", "string"] }), "The port on which the program listens, or the name of a declared one. Default: the first.", Joint),
+    ("portIndex", whole, "In place of port: the index of a declared port.", Joint),
+];
+
+/// The schema of one route.
+pub(super) fn schema() -> Value {
+    required(object(field::members(FIELDS).chain(field::members(route_options::FIELDS))), &["host"])
+}
 
 /// Reads the list. A route with errors is kept, so that the errors of the others have their positions.
 pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Vec<Route>> {
@@ -20,26 +46,18 @@ fn read_route(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Route {
     if at.is_object(errors) && at.get("host").is_none() {
         errors.push(&format!("{}/host", at.path), "must be given: a host name such as web.example.org");
     }
-    // The position takes the place of an invalid text, so that two such routes do not count as the same.
-    let mut text = |name: &'static str, check: Check| {
-        let field = at.get(name)?;
-        let checked = field.text(errors).map(check);
-        let valid = checked.and_then(|text| text.map_err(|(why, remedy)| field.error(errors, format!("{why}: {remedy}"))).ok());
-        valid.or(Some(field.path))
-    };
-    let (host, path) = (text("host", route::host), text("path", route::path));
-    let [https, redirect, shared] = ["https", "redirect", "shared"].map(|name| at.get(name)?.boolean(errors));
-    let default = Route::new(host.unwrap_or_else(|| at.path.clone()));
-    let https = https.unwrap_or(default.https);
-    Route {
-        host: default.host,
-        path: path.unwrap_or(default.path),
-        port: read_port(at, errors),
-        https,
-        redirect: redirect.unwrap_or(https),
-        shared: shared.unwrap_or(default.shared),
-        options: route_options::read(at, errors),
-    }
+    let mut route = Route::new(at.path.clone());
+    field::read(FIELDS, at, &mut route, errors);
+    route.port = read_port(at, errors);
+    field::read(route_options::FIELDS, at, &mut route.options, errors);
+    route
+}
+
+/// The position takes the place of an invalid text, so that two such routes do not count as the same.
+fn read_text(at: &JsonField<'_>, check: Check, errors: &mut ValidationErrors) -> String {
+    let checked = at.text(errors).map(check);
+    let valid = checked.and_then(|text| text.map_err(|(why, remedy)| at.error(errors, format!("{why}: {remedy}"))).ok());
+    valid.unwrap_or_else(|| at.path.clone())
 }
 
 fn read_port(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<RoutePort> {

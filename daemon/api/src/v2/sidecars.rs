@@ -4,7 +4,10 @@ use super::container::{self, ContainerView};
 use super::error::ValidationErrors;
 use super::{Decimal, secrets};
 use crate::drover::resource_limits::ResourceLimits;
+use crate::field::Read::{Any, Joint};
+use crate::field::{self, Field};
 use crate::read::{Dialect, JsonField, set};
+use crate::schema::parts::{boolean, cpus, duration, list, object, required, size, text};
 use crate::secret::Secret;
 use crate::template::downloads::{self, DownloadView};
 use crate::template::resources::{self, MEBIBYTES_MAX};
@@ -25,6 +28,7 @@ use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::node::unit::{check_file_path, check_volume_path};
 use itertools::Itertools;
 use serde::Serialize;
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -35,14 +39,55 @@ const MEM_BYTES_DEFAULT: u64 = 64 << 20;
 /// Longest name, in bytes.
 const NAME_BYTES_MAX: usize = 63;
 
-/// Replaces those that the app `at` has. Items with errors are kept, so that the errors of the others have their positions.
-pub(super) fn read(at: &JsonField<'_>, options: &mut TaskOptions, errors: &mut ValidationErrors) {
-    for (name, is_init, list) in [("init", true, &mut options.init), ("sidecars", false, &mut options.sidecars)] {
-        let items = at.get(name).and_then(|list| list.list_up_to(ENTRIES_MAX, errors));
-        set(list, items.map(|items| items.iter().map(|item| read_sidecar(item, is_init, errors)).collect()));
-    }
-    set(&mut options.scratch, at.get("scratch").and_then(|list| read_mounts(&list, errors)));
-}
+/// The fields of the app.
+#[rustfmt::skip]
+pub(crate) const FIELDS: &[Field<TaskOptions>] = &[
+    ("init", || list(entry_schema(INIT)), "Programs that run to success before each instance starts, one after the other.",
+        Any(|at, options, errors| set(&mut options.init, read_entries(at, true, errors)))),
+    ("sidecars", || list(entry_schema(SIDECAR)), "Programs that run beside that of each instance, in its network. They start before it, and stop after it.",
+        Any(|at, options, errors| set(&mut options.sidecars, read_entries(at, false, errors)))),
+    ("scratch", || list(volumes::mount_schema()), "Directories that are empty at the start of an instance, and that its init and its sidecars can mount too.",
+        Any(|at, options, errors| set(&mut options.scratch, read_mounts(at, errors)))),
+];
+
+/// The members that an entry of `init` or of `sidecars` has with the same meaning as an app.
+const AS_IN_APP: [&str; 7] = ["cmd", "args", "env", "fetch", "uris", "resourceLimits", "unit"];
+
+/// The other fields of such an entry.
+#[rustfmt::skip]
+const ENTRY: &[Field<Sidecar>] = &[
+    ("name", text, "Lower-case letters, digits and '-'. Logs, units and messages have it.", Joint),
+    ("image", text, "Its own image. Default: that of the app. Empty: it runs on the node, even if the app has an image.", Joint),
+    ("container", container::sidecar_schema, "The options of its own image.", Joint),
+    ("user", text, "The account on the node, or in the image. Default: that of the app, unless it has another image.",
+        Any(|at, one, errors| one.user = at.text(errors).filter(|user| !user.is_empty()).map(str::to_owned))),
+    ("cpus", cpus, "The CPUs that it adds to the instance. Default: 0.1; an init uses those of the app.",
+        Any(|at, one, errors| set(&mut one.cpus_milli, resources::read_cpus(at, errors).filter(|milli| *milli > 0)))),
+    ("mem", size, "The memory that it adds to the instance, and its limit. Default: 64 MiB; an init uses that of the app.",
+        Any(|at, one, errors| set(&mut one.mem_bytes, at.scaled(errors, f64::from(1 << 20), 0.0..=MEBIBYTES_MAX).filter(|bytes| *bytes > 0)))),
+    ("inheritEnv", boolean, "Whether it also gets the env of the app. Default: true.",
+        Any(|at, one, errors| one.omits_app_env = at.boolean(errors) == Some(false))),
+    ("volumes", || list(volumes::mount_schema()), "The volumes of the app that it mounts. Default: all, at the same paths.",
+        Any(|at, one, errors| one.volumes = read_mounts(at, errors))),
+    ("scratch", || list(volumes::mount_schema()), "The scratch directories that it mounts, besides the one in $DROVER_SCRATCH.",
+        Any(|at, one, errors| set(&mut one.scratch, read_mounts(at, errors)))),
+    ("taskKillGracePeriodSeconds", duration, "The time between SIGTERM and SIGKILL. Default: that of the app.",
+        Any(|at, one, errors| one.kill_grace = template::read_seconds(at, errors))),
+];
+
+/// The fields that only an entry of `init` has.
+#[rustfmt::skip]
+const INIT: &[Field<Sidecar>] = &[
+    ("timeout", duration, "It fails if it runs longer. Default: 1h.",
+        Any(|at, one, errors| one.timeout = at.timeout(errors))),
+];
+
+/// The fields that only an entry of `sidecars` has.
+#[rustfmt::skip]
+const SIDECAR: &[Field<Sidecar>] = &[
+    ("mayFinish", boolean, "Whether the instance continues when it has exited with success.",
+        Any(|at, one, errors| set(&mut one.may_finish, at.boolean(errors)))),
+];
 
 /// Checks them against the rest of the complete app at `path`.
 pub(super) fn check(app: &App, path: &str, errors: &mut ValidationErrors) {
@@ -194,6 +239,16 @@ fn check_sysctls(options: &ContainerOptions, path: &str, errors: &mut Validation
     }
 }
 
+fn entry_schema(own: &[Field<Sidecar>]) -> Value {
+    let as_in_app = template::members().filter(|(name, ..)| AS_IN_APP.contains(name));
+    required(object(as_in_app.chain(field::members(ENTRY)).chain(field::members(own))), &["name"])
+}
+
+/// Items with errors are kept, so that the errors of the others have their positions.
+fn read_entries(at: &JsonField<'_>, is_init: bool, errors: &mut ValidationErrors) -> Option<Vec<Sidecar>> {
+    Some(at.list_up_to(ENTRIES_MAX, errors)?.iter().map(|item| read_sidecar(item, is_init, errors)).collect())
+}
+
 fn read_sidecar(at: &JsonField<'_>, is_init: bool, errors: &mut ValidationErrors) -> Sidecar {
     // Any program, so that there is no second error.
     let placeholder = || Program::Shell("true".to_owned());
@@ -221,32 +276,24 @@ fn read_sidecar(at: &JsonField<'_>, is_init: bool, errors: &mut ValidationErrors
         (None, _) => None,
     };
     let (env, secret_env) = at.get("env").and_then(|env| template::read_env(&env, errors)).unwrap_or_default();
-    let cpus_milli = at.get("cpus").and_then(|cpus| resources::read_cpus(&cpus, errors));
-    let mem_bytes = at.get("mem").and_then(|mem| mem.scaled(errors, f64::from(1 << 20), 0.0..=MEBIBYTES_MAX));
-    let or_default =
-        |amount: Option<u64>, default| amount.filter(|amount| *amount > 0).unwrap_or(if is_init { 0 } else { default });
-    let flag = |name, errors: &mut ValidationErrors| at.get(name)?.boolean(errors);
-    Sidecar {
-        user: at.get("user").and_then(|user| user.text(errors)).filter(|user| !user.is_empty()).map(str::to_owned),
+    let (cpus_milli, mem_bytes) = if is_init { (0, 0) } else { (CPUS_MILLI_DEFAULT, MEM_BYTES_DEFAULT) };
+    let mut one = Sidecar {
         host_volumes: if container.is_none() { container::paths_of_node(at) } else { Vec::new() },
         container,
         is_on_node,
         pull_secret: given.and_then(|container| read_pull_config(&container, errors)),
-        cpus_milli: or_default(cpus_milli, CPUS_MILLI_DEFAULT),
-        mem_bytes: or_default(mem_bytes, MEM_BYTES_DEFAULT),
+        cpus_milli,
+        mem_bytes,
         limits: at.get("resourceLimits").and_then(|limits| resources::read_limits(&limits, errors)).unwrap_or_default(),
         env,
         secret_env,
-        omits_app_env: flag("inheritEnv", errors) == Some(false),
-        volumes: at.get("volumes").and_then(|list| read_mounts(&list, errors)),
-        scratch: at.get("scratch").and_then(|list| read_mounts(&list, errors)).unwrap_or_default(),
         downloads: downloads::read(at, errors).unwrap_or_default(),
         properties: at.get("unit").and_then(|unit| unit.texts(errors)).unwrap_or_default(),
-        kill_grace: at.get("taskKillGracePeriodSeconds").and_then(|value| template::read_seconds(&value, errors)),
-        timeout: if is_init { at.get("timeout").and_then(|value| value.timeout(errors)) } else { None },
-        may_finish: !is_init && flag("mayFinish", errors) == Some(true),
         ..Sidecar::new(name, program)
-    }
+    };
+    field::read(ENTRY, at, &mut one, errors);
+    field::read(if is_init { INIT } else { SIDECAR }, at, &mut one, errors);
+    one
 }
 
 fn read_mounts(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Vec<Mount>> {

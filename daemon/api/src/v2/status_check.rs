@@ -1,12 +1,32 @@
 //! Marathon's `check`: a probe whose result a task shows, and which decides nothing.
 
 use super::Decimal;
-use super::checks::{read_line, read_path, read_port, read_seconds};
+use super::checks::{path_or_root, read_line, read_path, read_port, read_seconds, with_default_times};
 use super::error::ValidationErrors;
-use crate::read::JsonField;
+use crate::field::Read::{Any, Joint};
+use crate::field::{self, Field};
+use crate::read::{JsonField, set};
+use crate::schema::parts::{Member, duration, object, text, whole, words};
 use drover_core::model::tasks::health::{AddressKind, CheckStatus, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
-use drover_core::model::time::Millis;
+
 use serde_json::{Value, json};
+
+#[rustfmt::skip]
+const FIELDS: &[Field<HealthCheck>] = &[
+    ("http", http_schema, "The result is a status code.", Joint),
+    ("tcp", || object(endpoint_members()), "The result is whether a connection succeeds.", Joint),
+    ("exec", exec_schema, "The result is an exit status.", Joint),
+    ("intervalSeconds", duration, "The time from the end of one probe to the start of the next. Default: 1 min.",
+        Any(|at, check, errors| set(&mut check.interval, read_seconds(at, 1.0, errors)))),
+    ("timeoutSeconds", duration, "A probe that takes longer has an empty result. Default: 20 s.",
+        Any(|at, check, errors| set(&mut check.timeout, read_seconds(at, 0.1, errors)))),
+    ("delaySeconds", duration, "The time before the first probe. Default: 15 s.",
+        Any(|at, check, errors| set(&mut check.delay, read_seconds(at, 0.0, errors)))),
+];
+
+pub(super) fn schema() -> Value {
+    field::schema(FIELDS)
+}
 
 /// `None`: it is empty, which removes it, or has errors.
 pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Box<HealthCheck>> {
@@ -26,10 +46,11 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     if probes.len() != 1 {
         at.error(errors, "must have exactly one of http, tcp and exec");
     }
-    let interval = read_seconds(at, "intervalSeconds", 1.0, 60, errors);
-    let timeout = read_seconds(at, "timeoutSeconds", 0.1, 20, errors);
-    let delay = read_seconds(at, "delaySeconds", 0.0, 15, errors);
-    Some(Box::new(HealthCheck { probe: probes.pop()?, grace: Millis(0), interval, timeout, max_failures: 0, delay }))
+    // Without a probe the result cannot be used, but the other members are still validated.
+    let has_probe = !probes.is_empty();
+    let mut check = with_default_times(probes.pop().unwrap_or(Probe::Command(String::new())));
+    field::read(FIELDS, at, &mut check, errors);
+    has_probe.then(|| Box::new(check))
 }
 
 /// The check as it is returned.
@@ -66,8 +87,20 @@ pub(super) fn result(status: CheckStatus) -> Value {
     }
 }
 
+fn endpoint_members() -> [Member; 2] {
+    [
+        ("port", whole(), "A port number, in place of portIndex."),
+        ("portIndex", whole(), "The index of one of the app's ports. Default: 0."),
+    ]
+}
+
 fn read_endpoint(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Endpoint {
     Endpoint { port: read_port(at, errors), address: AddressKind::Loopback }
+}
+
+fn http_schema() -> Value {
+    let request = [("path", text(), "The path of the request."), ("scheme", words("HTTP HTTPS"), "Default: HTTP.")];
+    object(endpoint_members().into_iter().chain(request))
 }
 
 fn read_http(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Probe {
@@ -75,11 +108,15 @@ fn read_http(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Probe {
     if !["HTTP", "HTTPS"].contains(&scheme) {
         errors.push(&format!("{}/scheme", at.path), "must be HTTP or HTTPS");
     }
-    let path = Some(read_path(at, errors).filter(|path| !path.is_empty()).unwrap_or_else(|| "/".to_owned()));
+    let path = Some(path_or_root(at.get("path").and_then(|path| read_path(&path, errors))));
     Probe::Http {
         request: HttpRequest { is_tls: scheme == "HTTPS", path, endpoint: read_endpoint(at, errors) },
         ignores_1xx: false,
     }
+}
+
+fn exec_schema() -> Value {
+    object([("command", object([("shell", text(), "A command line for /bin/sh -c.")]), "The command.")])
 }
 
 fn read_exec(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Probe {
