@@ -11,12 +11,12 @@
 //! ```
 
 use anyhow::{Context, ensure};
-use drover_agent::{SimulationTotals, simulate};
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::{AgentInfo, TASKS_MAX, unreserved};
 use drover_core::model::cluster::network::NodeNetwork;
 use drover_core::model::ids::AgentId;
 use drover_core::model::tasks::resources::{Ports, Scalars};
+use drover_load::{SimulationTotals, simulate};
 use drover_pki::{Authority, Credentials, Role, directory};
 use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv4Addr};

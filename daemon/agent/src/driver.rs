@@ -99,6 +99,26 @@ impl DriverInput {
     }
 }
 
+/// The files that outlive the agent's process, each with what an earlier process has left in it.
+pub(crate) struct Persisted {
+    pub(crate) ledger: LedgerFile,
+    pub(crate) recorded: Ledger,
+    pub(crate) last_contact: LastContact,
+    pub(crate) last_contact_at: Option<Duration>,
+}
+
+/// The node on which the driver runs tasks, with what it provides for them.
+pub(crate) struct Node {
+    pub(crate) facts: NodeFacts,
+    pub(crate) address: watch::Receiver<IpAddr>,
+    pub(crate) permissions: watch::Receiver<Permissions>,
+    /// `None` on a node without Nix.
+    pub(crate) store: Option<Store>,
+    /// `None` on a node that runs no images.
+    pub(crate) images: Option<Images>,
+    pub(crate) network: Network,
+}
+
 pub(crate) struct Driver {
     state: AgentState,
     ledger: LedgerFile,
@@ -142,14 +162,14 @@ pub(crate) struct Driver {
 
 impl Driver {
     pub(crate) fn new(
-        (ledger, recorded): (LedgerFile, Ledger),
-        (last_contact, last_contact_at): (LastContact, Option<Duration>),
-        (facts, store, images, network): (NodeFacts, Option<Store>, Option<Images>, Network),
+        persisted: Persisted,
+        node: Node,
         session: SessionHandles,
-        (address, permissions): (watch::Receiver<IpAddr>, watch::Receiver<Permissions>),
         ready: watch::Sender<bool>,
         config: &AgentConfig,
     ) -> Self {
+        let Persisted { ledger, recorded, last_contact, last_contact_at } = persisted;
+        let Node { facts, address, permissions, store, images, network } = node;
         let info = session.hello.borrow().info.clone();
         let prober = Prober::new(facts.clone(), address.clone());
         let volumes = Volumes::new(&facts, &recorded, prober.freezes.clone());
@@ -628,12 +648,7 @@ impl Driver {
             }
         }
         self.executors.confirm();
-        // Sent with the next Hello. A new generation alone does not cause one.
-        let generation = self.state.ledger().generation;
-        self.session.hello.send_if_modified(|hello| {
-            hello.generation = generation;
-            false
-        });
+        self.session.set_generation(self.state.ledger().generation);
         if self.state.has_reconciled() && !*self.ready.borrow() {
             self.ready.send_replace(true);
         }
@@ -741,7 +756,7 @@ mod tests {
     fn driver(directory: &Path) -> (Driver, mpsc::Sender<FromLeader>, mpsc::Receiver<AgentMessage>) {
         let info = info();
         let (ledger, _) = LedgerFile::open(directory, &info.id).unwrap();
-        let last_contact = LastContact::open(directory, &info.boot_id, since_boot()).unwrap();
+        let (last_contact, last_contact_at) = LastContact::open(directory, &info.boot_id, since_boot()).unwrap();
         let (to_driver, from_leader) = mpsc::channel(2);
         let (to_leader, sent) = mpsc::channel(2);
         let session = SessionHandles {
@@ -757,15 +772,10 @@ mod tests {
         let address = watch::channel(IpAddr::from([127, 0, 0, 1])).1;
         let config = AgentConfig::new("a", directory.to_owned(), Vec::new());
         let ready = watch::channel(false).0;
-        let driver = Driver::new(
-            (ledger, recorded),
-            last_contact,
-            (prober::facts(), None, None, Network::default()),
-            session,
-            (address, watch::channel(Permissions::default()).1),
-            ready,
-            &config,
-        );
+        let permissions = watch::channel(Permissions::default()).1;
+        let node =
+            Node { facts: prober::facts(), address, permissions, store: None, images: None, network: Network::default() };
+        let driver = Driver::new(Persisted { ledger, recorded, last_contact, last_contact_at }, node, session, ready, &config);
         (driver, to_driver, sent)
     }
 

@@ -67,7 +67,6 @@ mod prober;
 mod services;
 mod services_file;
 mod session;
-mod simulated;
 mod streams;
 
 pub use asked_topics::Asker;
@@ -76,8 +75,7 @@ pub use certificates::certificates_directory;
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides, host_name};
 pub use drover_core::model::tasks::sandbox::Manager;
 pub use inspect::logs::{to_line, to_query};
-pub use listeners::api_listener::{API_SOCKET, MESOS_SOCKET};
-pub use listeners::executor_listener::EXECUTOR_SOCKET;
+pub use listeners::Sockets;
 pub use machine::ports::listening_tcp_ports;
 pub use machine::upgrade::UpgradeConfig;
 pub use metrics::AGENT as METRICS;
@@ -91,11 +89,15 @@ pub use prepare::volumes::{STARTED_SUFFIX, TreeEntry, VOLUME_SUFFIXES, VolumeOrd
 pub use prober::check_tasks;
 pub use services::{Discovery, SERVICES_CONFIRMED};
 pub use services_file::{ServicesReader, names_directory};
+// For `./bench agents`, whose simulated agents have real sessions.
 #[doc(hidden)]
-pub use simulated::{SimulationTotals, simulate};
+pub use {
+    services::{Follower, FromSession, Update},
+    session::{FromLeader, SessionHandles, start_without_node},
+};
 
 use anyhow::Context;
-use driver::Driver;
+use driver::{Driver, Node, Persisted};
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::AgentInfo;
 use drover_core::model::cluster::permissions::Permissions;
@@ -120,8 +122,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs an agent until `shutdown`, and sets `ready` after the first reconciliation with systemd. Tasks keep running
 /// when the agent stops, and the leader is informed of that. `discovery` is the edge or DNS server on this node, if
-/// there is one. The sockets are those with the names [`API_SOCKET`], [`MESOS_SOCKET`] and [`EXECUTOR_SOCKET`] that
-/// systemd has kept since the agent last ran. A new value of `permissions` replaces those of `config`.
+/// there is one. A new value of `permissions` replaces those of `config`.
 ///
 /// # Errors
 /// The node has no agent identity, its ledger cannot be read or written, or the kernel does not report the boot id.
@@ -129,24 +130,24 @@ pub async fn run(
     config: AgentConfig,
     permissions: watch::Receiver<Permissions>,
     discovery: Option<Discovery>,
-    [api_socket, mesos_socket, executor_socket]: [Option<std::net::TcpListener>; 3],
+    sockets: Sockets,
     ready: watch::Sender<bool>,
     shutdown: CancellationToken,
 ) -> anyhow::Result<()> {
     let credentials = Credentials::load(&config.data_dir, Role::Agent).context("this node is not an agent of a cluster")?;
     credentials.complete_renewal();
     let id = AgentId::new(credentials.identity.id.clone());
-    let ledger = LedgerFile::open(&config.data_dir.join("agent"), &id)?;
+    let (ledger, recorded) = LedgerFile::open(&config.data_dir.join("agent"), &id)?;
     let metrics_socket = listeners::metrics_listener::open(&config.metrics_listen).await?;
-    let api_socket = listeners::api_listener::open(ForwardedApi::Masters, config.api_listen, api_socket).await?;
+    let api_socket = listeners::api_listener::open(ForwardedApi::Masters, config.api_listen, sockets.api).await?;
     let mesos_listen = config.mesos_listen.map_or(ApiListen::Off, ApiListen::At);
-    let mesos_socket = listeners::api_listener::open(ForwardedApi::MesosAgent, mesos_listen, mesos_socket).await?;
+    let mesos_socket = listeners::api_listener::open(ForwardedApi::MesosAgent, mesos_listen, sockets.mesos).await?;
     let api = match (&api_socket, config.api_listen) {
         (Some(socket), _) => Some(socket.local_addr()?),
         (None, ApiListen::AtMaster(address)) => Some(address),
         (None, _) => None,
     };
-    let executor_socket = listeners::executor_listener::open(executor_socket).await;
+    let executor_socket = listeners::executor_listener::open(sockets.executors).await;
     let executor_api = executor_socket.as_ref().and_then(|socket| socket.local_addr().ok());
     let is_edge = discovery.as_ref().is_some_and(|discovery| discovery.applied.is_some());
     let other_metrics = discovery.as_ref().map_or(&[][..], |discovery| discovery.metrics);
@@ -196,7 +197,7 @@ pub async fn run(
         id,
         host: config.name.clone(),
         boot_id: machine::facts::boot_id().context("cannot read the boot id of the kernel")?,
-        used_ports: machine::ports::PortWatch::first_report(&resources, &ledger.1),
+        used_ports: machine::ports::PortWatch::first_report(&resources, &recorded),
         resources,
         attributes: config.attributes.clone(),
         systemd,
@@ -224,17 +225,16 @@ pub async fn run(
     let mesos_state = drover_mesos::operator::state_of_agent(&info);
     // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
     let span = info_span!("agent", agent_id = %info.id);
-    let known = ledger.1.tasks.len();
+    let known = recorded.tasks.len();
     info!(agent_id = %info.id, host = info.host, address = %*address.borrow(), systemd, enforces = ?info.enforces, known, "agent started");
     metrics::TASKS_MAX.set([], i64::from(config.limits.tasks));
     if let Some(listener) = metrics_socket {
         tokio::spawn(listeners::metrics_listener::run(listener, other_metrics, stop_helpers.clone()));
     }
-    let last_contact = LastContact::open(&runtime_dir, &info.boot_id, last_contact::since_boot())
+    let (last_contact, last_contact_at) = LastContact::open(&runtime_dir, &info.boot_id, last_contact::since_boot())
         .context("cannot save the time of last contact with a master")?;
-    let (masters, line_bytes_max) = (config.masters.clone(), config.limits.message);
-    let node = (info, Some(drover_core::node::unit::volumes_directory(&facts.data_dir).into()));
-    let session = session::start(credentials, masters, learned, node, services, line_bytes_max, stop_helpers.clone());
+    let volumes = drover_core::node::unit::volumes_directory(&facts.data_dir).into();
+    let session = session::start(&config, credentials, learned, info, Some(volumes), services, stop_helpers.clone());
     let service_copy =
         service_copy.map(|copy| tokio::spawn(copy.run(session.to_leader.clone(), session.leader_address.clone())));
     certificates::start(&config.data_dir, of_edge, session.streams.clone(), stop_helpers.clone());
@@ -244,8 +244,9 @@ pub async fn run(
     }
     let closures = prepare::closures::Closures { leaders: session.streams.clone(), are_trusted: config.trusts_closures };
     let store = store.map(|store| store.with_closures(closures));
-    let mut driver =
-        Driver::new(ledger, last_contact, (facts, store, images, network), session, (address, permissions), ready, &config);
+    let persisted = Persisted { ledger, recorded, last_contact, last_contact_at };
+    let node = Node { facts, address, permissions, store, images, network };
+    let mut driver = Driver::new(persisted, node, session, ready, &config);
     if let Some(listener) = executor_socket {
         let (to_driver, requests) = mpsc::channel(64);
         driver.serve_executors(requests);

@@ -60,12 +60,13 @@ impl fmt::Debug for Discovery {
 
 /// The copy, as the session sees it.
 #[derive(Debug)]
-pub(crate) struct Follower {
-    pub(crate) updates: mpsc::Sender<FromSession>,
+pub struct Follower {
+    /// Gets the updates of the leader.
+    pub updates: mpsc::Sender<FromSession>,
     /// Whether it needs updates although the node has no subnet.
-    pub(crate) is_needed: bool,
+    pub is_needed: bool,
     /// What the node's programs have asked for. `None`: they cannot ask, so the node needs all services.
-    pub(crate) topics: Option<watch::Receiver<BTreeSet<Topic>>>,
+    pub topics: Option<watch::Receiver<BTreeSet<Topic>>>,
 }
 
 impl Follower {
@@ -98,7 +99,8 @@ impl Follower {
 
 /// What the session passes on from the leader.
 #[derive(Debug)]
-pub(crate) enum FromSession {
+pub enum FromSession {
+    /// The services have changed.
     Update(Update),
     /// A new session starts from this inventory.
     List(oneshot::Sender<Inventory>),
@@ -106,13 +108,14 @@ pub(crate) enum FromSession {
 
 /// An update of the leader.
 #[derive(Debug)]
-pub(crate) struct Update {
+pub struct Update {
     pub(crate) revision: u64,
     /// Whether the changes start from an empty set. Otherwise they change the current services.
-    pub(crate) is_full: bool,
-    pub(crate) changes: Vec<ServiceChange>,
+    pub is_full: bool,
+    /// In the order in which they apply.
+    pub changes: Vec<ServiceChange>,
     /// Whether the next update belongs to this one.
-    pub(crate) has_more: bool,
+    pub has_more: bool,
     /// Dropped when the update is published and written.
     pub(crate) _stored: Option<oneshot::Sender<()>>,
 }

@@ -54,8 +54,7 @@ impl Running {
             let managed_certificates = Some(drover_agent::certificates_directory(&agent.data_dir));
             let edge = config.edge.map(|edge| EdgeConfig { managed_certificates, ..edge });
             let applied = start_edge(edge, current.clone(), shutdown, &mut roles);
-            let names = [drover_agent::API_SOCKET, drover_agent::MESOS_SOCKET, drover_agent::EXECUTOR_SOCKET];
-            let kept = names.map(|name| sockets.remove(name));
+            let kept = drover_agent::Sockets::take(|name| sockets.remove(name));
             match config.dns {
                 Some(dns) => start_dns(dns, sockets, current, &agent.data_dir),
                 None => _ = sockets.keep_only_at(None),

@@ -37,7 +37,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 /// The name under which systemd keeps the listening socket while the agent restarts.
-pub const EXECUTOR_SOCKET: &str = "executors";
+pub(super) const EXECUTOR_SOCKET: &str = "executors";
 
 /// Where the API is. Only programs on this machine reach it.
 const ADDRESS: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 7073);

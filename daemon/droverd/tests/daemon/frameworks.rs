@@ -2,9 +2,9 @@
 
 use crate::support::protobuf::{Message, field, number};
 use crate::support::{Master, Reply, eventually, request, soon};
-use drover_agent::simulate;
 use drover_core::model::cluster::agent::unreserved;
 use drover_core::model::tasks::resources::{Ports, Scalars};
+use drover_load::simulate;
 use drover_pki::{Credentials, Role, directory};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -6,12 +6,12 @@ mod notifiers;
 mod rotation;
 
 use crate::support::{Master, Reply, eventually};
-use drover_agent::{SimulationTotals, simulate};
 use drover_api::agent::{CONTENTS_PATH, split_contents};
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::{AgentInfo, unreserved};
 use drover_core::model::ids::AgentId;
 use drover_core::model::tasks::resources::{Ports, Scalars};
+use drover_load::{SimulationTotals, simulate};
 use drover_pki::sealing::{self, SealingKey};
 use drover_pki::tls::Expect;
 use drover_pki::{Credentials, Role, backup};

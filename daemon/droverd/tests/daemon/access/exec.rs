@@ -1,12 +1,12 @@
 //! Who gets a stream into a task, and what is recorded of it. The agent is simulated, so no command runs.
 
 use crate::support::{Master, eventually, soon};
-use drover_agent::{SimulationTotals, simulate};
 use drover_api::exec::{Frame, Open};
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::{AgentInfo, unreserved};
 use drover_core::model::ids::AgentId;
 use drover_core::model::tasks::resources::{Ports, Scalars};
+use drover_load::{SimulationTotals, simulate};
 use drover_pki::{Credentials, Role};
 use drover_transport::join::{JoinOptions, join};
 use serde_json::{Value, json};

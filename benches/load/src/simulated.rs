@@ -1,25 +1,21 @@
-//! An agent without a node, for the benchmarks. Its session with the leader is a real one. Its tasks are entries in a table,
+//! An agent without a node. Its session with the leader is a real one. Its tasks are entries in a table,
 //! which run as soon as they are assigned and terminate as soon as they are killed. The command `true` exits when the leader has
 //! acknowledged its start, so it has two statuses in two messages, like a real program.
 
-use crate::clock::{now, sleep_until};
-use crate::config::Limits;
-use crate::last_contact::since_boot;
-use crate::masters::LearnedMasters;
-use crate::services::{Follower, FromSession};
-use crate::session::{self, FromLeader};
+use drover_agent::{Follower, FromLeader, FromSession, start_without_node};
 use drover_api::agent::{AgentMessage, AssignedTask, CgroupUsage, MasterMessage, UsageReport};
 use drover_core::decide::services::{InstanceState, Inventory, Services, Topic, dns_name};
 use drover_core::model::cluster::agent::AgentInfo;
 use drover_core::model::ids::TaskId;
 use drover_core::model::tasks::health::Health;
 use drover_core::model::tasks::task::{Exit, Program, Reason, TaskState, TaskStatus, Usage};
+use drover_core::model::time::Timestamp;
 use drover_pki::Credentials;
-use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::SystemTime;
 use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 /// Statuses in one message, as with any agent.
@@ -57,21 +53,13 @@ pub async fn simulate(
     totals: &SimulationTotals,
     shutdown: CancellationToken,
 ) {
-    let learned = LearnedMasters::open(credentials.dir().parent().expect("credentials are in <data dir>/agent/pki"));
+    let data_dir = credentials.dir().ancestors().nth(2).expect("credentials are in <data dir>/agent/pki").to_owned();
     let (updates, mut services) = mpsc::channel(64);
     let (asked, topics) = watch::channel(BTreeSet::new());
     let (mut copy, mut is_informed, mut apps, mut resolved) = (Services::default(), false, BTreeSet::new(), 0);
     let mut tasks = Tasks::new(info.id.as_str());
-    let line_bytes_max = Limits::default().message;
-    let mut session = session::start(
-        credentials,
-        Vec::new(),
-        learned,
-        (info, None),
-        has_dns.then_some(Follower { updates, is_needed: true, topics: Some(topics) }),
-        line_bytes_max,
-        shutdown.clone(),
-    );
+    let follower = has_dns.then_some(Follower { updates, is_needed: true, topics: Some(topics) });
+    let mut session = start_without_node(&data_dir, credentials, info, follower, shutdown.clone());
     let mut outbox = VecDeque::new();
     let mut report_every = None;
     let mut report_at = None;
@@ -85,7 +73,7 @@ pub async fn simulate(
                 Some(FromLeader::Connected { usage_every }) => {
                     totals.connected.fetch_add(1, Ordering::Relaxed);
                     report_every = usage_every.map(|every| every.to_duration());
-                    report_at = report_every.map(|_| since_boot());
+                    report_at = report_every.map(|_| Instant::now());
                     // Statuses sent before may be lost.
                     outbox.clear();
                     statuses = tasks.all_statuses();
@@ -102,13 +90,10 @@ pub async fn simulate(
                         asked.send_if_modified(|topics| topics.insert(Topic::app(&dns_name(app))));
                     }
                     statuses = tasks.assign(full, assigned, &removed);
-                    session.hello.send_if_modified(|hello| {
-                        hello.generation = generation;
-                        false
-                    });
+                    session.set_generation(generation);
                 }
                 Some(FromLeader::Message(MasterMessage::Acknowledge { statuses: acknowledged })) => {
-                    statuses = acknowledged.iter().filter_map(|(id, _)| tasks.exit(id)).collect_vec();
+                    statuses = acknowledged.iter().filter_map(|(id, _)| tasks.exit(id)).collect();
                 }
                 Some(FromLeader::Message(_)) => {}
             },
@@ -130,8 +115,8 @@ pub async fn simulate(
             Ok(permit) = session.to_leader.reserve(), if !outbox.is_empty() => {
                 permit.send(outbox.pop_front().expect("the outbox is not empty"));
             }
-            () = sleep_until(report_at) => {
-                report_at = report_every.map(|every: Duration| since_boot() + every);
+            () = sleep_until(report_at.unwrap_or_else(Instant::now)), if report_at.is_some() => {
+                report_at = report_every.map(|every| Instant::now() + every);
                 outbox.extend(tasks.report().map(AgentMessage::Usage));
             }
         }
@@ -140,6 +125,10 @@ pub async fn simulate(
         let messages = statuses.chunks(STATUSES_PER_MESSAGE).map(|part| AgentMessage::Statuses { statuses: part.to_vec() });
         outbox.extend(messages);
     }
+}
+
+fn now() -> Timestamp {
+    Timestamp(SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as i64))
 }
 
 /// The tasks of an agent.
@@ -178,7 +167,7 @@ impl Tasks {
     /// Returns the status of every task, for a leader that has just admitted this agent.
     fn all_statuses(&mut self) -> Vec<TaskStatus> {
         self.tasks.values_mut().for_each(|task| task.is_reported = false);
-        self.tasks.values().map(|task| task.status.clone()).collect_vec()
+        self.tasks.values().map(|task| task.status.clone()).collect()
     }
 
     /// Applies an assignment and returns the resulting statuses.
@@ -211,7 +200,7 @@ impl Tasks {
                 state,
                 reason,
                 message: kill.unwrap_or_default(),
-                at: now().time,
+                at: now(),
                 exit: state.is_terminal().then_some(Exit::Signal(SIGTERM)),
                 invocation,
                 usage: None,
@@ -235,7 +224,7 @@ impl Tasks {
         task.status = TaskStatus {
             seq: task.status.seq + 1,
             state: TaskState::Finished,
-            at: now().time,
+            at: now(),
             exit: Some(Exit::Code(0)),
             usage: Some(Usage { cpu_nanos: Some(1_000_000), memory_peak_bytes: task.usage.mem_bytes, ..Usage::default() }),
             ..task.status.clone()
@@ -251,7 +240,7 @@ impl Tasks {
 
     /// Returns the usage of the tasks for which it has changed since the last report, if any.
     fn report(&mut self) -> Option<UsageReport> {
-        let ids: Vec<TaskId> = self.tasks.keys().cloned().collect_vec();
+        let ids: Vec<TaskId> = self.tasks.keys().cloned().collect();
         let mut tasks = Vec::new();
         for id in ids {
             let usage = (self.random_below(TASKS_PER_CHANGE) == 0).then(|| self.random_usage());
@@ -276,14 +265,18 @@ impl Tasks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::prober::spec;
-    use drover_core::model::tasks::task::TaskSpec;
+    use drover_core::model::ids::AppId;
+    use drover_core::model::tasks::task::{TaskSpec, Workload};
+
+    fn spec(command: &str) -> TaskSpec {
+        TaskSpec::new(Workload::App { app: AppId::parse("/a").unwrap(), version: Timestamp(0) }, Program::Shell(command.into()))
+    }
 
     #[test]
     fn tasks_run_when_assigned_and_terminate_when_killed() {
         let task = |id: &str, kill: Option<&str>| AssignedTask {
             id: TaskId::new(id),
-            spec: spec().into(),
+            spec: spec("sleep").into(),
             kill: kill.map(str::to_owned),
             committed_seq: 4,
             backoff: None,
@@ -312,7 +305,7 @@ mod tests {
     fn only_the_command_true_exits_and_only_once() {
         let task = |command: &str| AssignedTask {
             id: TaskId::new(command),
-            spec: TaskSpec { program: Program::Shell(command.into()), ..spec() }.into(),
+            spec: spec(command).into(),
             kill: None,
             committed_seq: 0,
             backoff: None,
