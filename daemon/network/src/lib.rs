@@ -1,4 +1,4 @@
-//! A node's part of the cluster network (docs/operating/network.md). This crate knows nothing else of drover.
+//! A node's part of the cluster network (docs/operating/network.md). Of the rest of drover, this crate only knows how a subnet is laid out.
 //!
 //! ```text
 //!  task ──veth──┐ ┌───────── the router, a network namespace ─────────┐
@@ -34,8 +34,7 @@ pub use error::Error;
 pub use firewall::inspect_bridge;
 pub use guard::keep_guard;
 pub use plan::{
-    DIRECTORY, NODE_LINK, Peer, Plan, Protocol, PublishedPort, ROUTER_NAMESPACE, Subnet, TASK_NAMESPACES, TUNNEL_LINK, Task,
-    Transport,
+    DIRECTORY, NODE_LINK, Peer, Plan, Protocol, PublishedPort, ROUTER_NAMESPACE, TASK_NAMESPACES, TUNNEL_LINK, Task, Transport,
 };
 pub use programs::{PROGRAMS, find_program};
 pub use service::{remove, serve};

@@ -1,14 +1,18 @@
 //! The desired state of a node's network. Root reads it, so all text in it is checked before it becomes part of a command or a rule.
 
 use crate::error::{Error, cannot};
+use drover_core::model::cluster::network::Subnet;
 use drover_files::Durability;
-use ipnet::Ipv4Net;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
 use std::path::Path;
+
+/// The prefixes of the subnets in a plan. A subnet needs addresses for its router and its node, and must not be the default route.
+const PREFIXES: RangeInclusive<u8> = 1..=30;
 
 /// The directory of the service. It must outlive the service.
 pub const DIRECTORY: &str = "/run/drover-network";
@@ -124,11 +128,6 @@ pub enum Protocol {
     Udp,
 }
 
-/// A block of IPv4 addresses.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct Subnet(pub(crate) Ipv4Net);
-
 impl Plan {
     /// Replaces the file `path` with this plan.
     ///
@@ -161,10 +160,13 @@ impl Plan {
     /// What is wrong with the node's own part. What other nodes report must not make a plan invalid: see [`Self::usable_peers`].
     fn errors(&self) -> Vec<String> {
         let mut errors = Vec::new();
-        if !self.range.0.contains(&self.subnet.0) {
+        let unusable =
+            [self.range, self.subnet].into_iter().chain(self.app_range).filter(|block| !PREFIXES.contains(&block.prefix()));
+        errors.extend(unusable.map(|block| format!("{block} has a prefix that no subnet can have")));
+        if !self.range.includes(self.subnet) {
             errors.push(format!("the subnet {} is not in the range {}", self.subnet, self.range));
         }
-        if let Some(apps) = self.app_range.filter(|apps| !self.range.0.contains(&apps.0) || self.subnet.overlaps(apps.0)) {
+        if let Some(apps) = self.app_range.filter(|apps| !self.range.includes(*apps) || self.subnet.overlaps(*apps)) {
             errors.push(format!("apps cannot have the addresses {apps}"));
         }
         let (mut addresses, mut ports) = (BTreeSet::new(), BTreeSet::new());
@@ -172,7 +174,7 @@ impl Plan {
             if !is_name(name, b"_.-+@") {
                 errors.push(format!("{name:?} is no name of a task"));
             }
-            if !(self.subnet.host(3)..self.subnet.refusing()).contains(&task.address) || !addresses.insert(task.address) {
+            if self.subnet.task_index(task.address).is_none() || !addresses.insert(task.address) {
                 errors.push(format!("{name:?} cannot have the address {}", task.address));
             }
             let taken = task.ports.iter().filter(|port| !ports.insert((port.protocol, port.host_port)));
@@ -186,57 +188,12 @@ impl Plan {
     /// The peers whose subnets are in the range and beside the node's, and whose addresses are not.
     pub(crate) fn usable_peers(&self) -> impl Iterator<Item = (&Subnet, &Peer)> {
         self.peers.iter().filter(|(subnet, peer)| {
-            let is_inside = matches!(peer.endpoint, SocketAddr::V4(endpoint) if self.range.0.contains(endpoint.ip()));
-            self.range.0.contains(&subnet.0) && !self.subnet.overlaps(subnet.0) && !is_inside
+            let is_inside = matches!(peer.endpoint, SocketAddr::V4(endpoint) if self.range.contains(*endpoint.ip()));
+            PREFIXES.contains(&subnet.prefix())
+                && self.range.includes(**subnet)
+                && !self.subnet.overlaps(**subnet)
+                && !is_inside
         })
-    }
-}
-
-impl Subnet {
-    /// The block around `address`. `None` unless `prefix` is between 1 and 30.
-    pub fn new(address: Ipv4Addr, prefix: u8) -> Option<Self> {
-        Ipv4Net::new(address, prefix).ok().filter(|_| (1..=30).contains(&prefix)).map(|block| Self(block.trunc()))
-    }
-
-    pub(crate) fn router(self) -> Ipv4Addr {
-        self.host(1)
-    }
-
-    pub(crate) fn node(self) -> Ipv4Addr {
-        self.host(2)
-    }
-
-    pub(crate) fn refusing(self) -> Ipv4Addr {
-        self.0.broadcast()
-    }
-
-    pub(crate) fn overlaps(self, other: Ipv4Net) -> bool {
-        self.0.contains(&other) || other.contains(&self.0)
-    }
-
-    fn host(self, number: u32) -> Ipv4Addr {
-        Ipv4Addr::from_bits(self.0.network().to_bits() + number)
-    }
-}
-
-impl TryFrom<String> for Subnet {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        let block = text.parse::<Ipv4Net>().ok();
-        block.and_then(|block| Self::new(block.addr(), block.prefix_len())).ok_or_else(|| format!("{text:?} is no subnet"))
-    }
-}
-
-impl From<Subnet> for String {
-    fn from(subnet: Subnet) -> Self {
-        subnet.to_string()
-    }
-}
-
-impl std::fmt::Display for Subnet {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0.fmt(f)
     }
 }
 
@@ -258,4 +215,40 @@ pub(crate) fn link_name(address: Ipv4Addr) -> String {
 pub(crate) fn is_name(text: &str, others: &[u8]) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || others.contains(&byte);
     text.len() <= 255 && text.bytes().all(is_allowed) && !["", ".", ".."].contains(&text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan(range: &str, subnet: &str, peers: &[&str]) -> Plan {
+        let peer = Peer { endpoint: ([192, 0, 2, 1], 7072).into(), public_key: None };
+        Plan {
+            range: range.parse().unwrap(),
+            subnet: subnet.parse().unwrap(),
+            transport: Transport::Routes,
+            mtu: None,
+            is_behind_nat: false,
+            peers: peers.iter().map(|subnet| (subnet.parse().unwrap(), peer.clone())).collect(),
+            tasks: BTreeMap::new(),
+            control_groups: BTreeMap::new(),
+            reachable: BTreeMap::new(),
+            app_range: None,
+            apps: Apps::default(),
+        }
+    }
+
+    #[test]
+    fn subnets_are_in_the_range_and_have_addresses_for_a_router_and_a_node() {
+        for (range, subnet, errors) in [
+            ("10.0.0.0/16", "10.0.0.0/30", &[][..]),
+            ("10.0.0.0/16", "10.0.0.0/31", &["10.0.0.0/31 has a prefix that no subnet can have"]),
+            ("0.0.0.0/0", "10.0.0.0/24", &["0.0.0.0/0 has a prefix that no subnet can have"]),
+            ("10.0.0.0/16", "10.0.0.0/15", &["the subnet 10.0.0.0/15 is not in the range 10.0.0.0/16"]),
+        ] {
+            assert_eq!(plan(range, subnet, &[]).errors(), errors);
+        }
+        let plan = plan("10.0.0.0/16", "10.0.0.0/24", &["10.0.0.0/23", "10.0.2.0/24", "10.0.3.0/31", "10.1.0.0/24"]);
+        assert_eq!(plan.usable_peers().map(|(subnet, _)| subnet.to_string()).collect::<Vec<_>>(), ["10.0.2.0/24"]);
+    }
 }

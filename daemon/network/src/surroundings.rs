@@ -1,10 +1,11 @@
 //! The node's own links and routes, and what follows from them: a collision with the range, the MTU, and the routes that drover needs.
 
 use crate::error::Error;
-use crate::plan::{NODE_LINK, Plan, Subnet, Transport, is_name};
+use crate::plan::{NODE_LINK, Plan, Transport, is_name};
 use crate::programs::{ip_where_possible, parse_list, run};
 use crate::rules::NODE_TTL;
 use crate::warnings::Warning;
+use drover_core::model::cluster::network::Subnet;
 use ipnet::Ipv4Net;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -123,16 +124,16 @@ impl Surroundings {
     /// The addresses and routes of others that overlap `range`, and whether each is wider, so that drover's route wins. The length of
     /// a prefix decides only within one table.
     fn overlaps(&self, range: Subnet) -> impl Iterator<Item = (String, bool)> {
-        let is_wider = move |block: Ipv4Net| block.prefix_len() < range.0.prefix_len();
+        let is_wider = move |block: Ipv4Net| block.prefix_len() < range.prefix();
+        let overlaps = move |block: Ipv4Net| range.overlaps(Subnet::around(block.addr(), block.prefix_len()));
         let addresses = self.links.iter().filter(|link| link.ifname != NODE_LINK).flat_map(move |link| {
-            link.blocks().filter(move |block| range.overlaps(*block)).map(move |block| {
-                (format!("the address {block} of {}", link.ifname), is_wider(block) && !range.0.contains(&block.addr()))
+            link.blocks().filter(move |block| overlaps(*block)).map(move |block| {
+                (format!("the address {block} of {}", link.ifname), is_wider(block) && !range.contains(block.addr()))
             })
         });
         let routes = self.routes.iter().filter(|route| route.protocol != ROUTE_PROTOCOL && route.dev != NODE_LINK);
         addresses.chain(routes.filter_map(move |route| {
-            let block =
-                route.destination().filter(|block| block.prefix_len() >= COLLIDING_PREFIX_MIN && range.overlaps(*block))?;
+            let block = route.destination().filter(|block| block.prefix_len() >= COLLIDING_PREFIX_MIN && overlaps(*block))?;
             Some((format!("the route to {}", route.dst), is_wider(block) && route.table.is_empty()))
         }))
     }
@@ -208,8 +209,12 @@ pub(crate) fn update_paths(paths: &mut Paths, plan: &Plan) -> Result<(), Error> 
 /// The routes that the node needs, as arguments of `ip route`, by their destinations.
 pub(crate) fn wanted_routes(plan: &Plan, paths: &Paths, mtu: u16) -> BTreeMap<Ipv4Net, String> {
     let (range, node) = (plan.range, plan.subnet.node());
+    let destination = |block: Subnet| Ipv4Net::new_assert(block.address(), block.prefix());
     let to_router = |block: Subnet| {
-        (block.0, format!("{block} via {} dev {NODE_LINK} onlink src {node} hoplimit {NODE_TTL}", plan.subnet.router()))
+        (
+            destination(block),
+            format!("{block} via {} dev {NODE_LINK} onlink src {node} hoplimit {NODE_TTL}", plan.subnet.router()),
+        )
     };
     if plan.transport != Transport::Routes {
         return [to_router(range)].into();
@@ -218,9 +223,9 @@ pub(crate) fn wanted_routes(plan: &Plan, paths: &Paths, mtu: u16) -> BTreeMap<Ip
         let path = paths.get(&peer.endpoint.ip())?.as_ref().filter(|path| path.dev != "lo" && is_name(&path.dev, b"_.-+@"))?;
         let next = path.gateway.unwrap_or(peer.endpoint.ip());
         let family = if next.is_ipv4() { "inet" } else { "inet6" };
-        Some((subnet.0, format!("{subnet} via {family} {next} dev {} onlink src {node} mtu {mtu}", path.dev)))
+        Some((destination(*subnet), format!("{subnet} via {family} {next} dev {} onlink src {node} mtu {mtu}", path.dev)))
     });
-    [(range.0, format!("blackhole {range}")), to_router(plan.subnet)]
+    [(destination(range), format!("blackhole {range}")), to_router(plan.subnet)]
         .into_iter()
         .chain(plan.app_range.map(to_router))
         .chain(to_peers)

@@ -9,7 +9,7 @@ use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::tasks::container::PortMapping;
 use drover_core::model::tasks::task::TaskSpec;
 use drover_core::node::unit::{container_name, download_unit_name, slice_of};
-use drover_network::{Peer, Plan, Protocol, PublishedPort, Subnet, Task, Transport};
+use drover_network::{Peer, Plan, Protocol, PublishedPort, Task, Transport};
 use drover_systemd::cgroup::group_of_slice;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,20 +31,19 @@ pub(super) fn plan(
     previous: Option<&Plan>,
 ) -> Option<Plan> {
     let (settings, subnet) = services.network.zip(services.subnet)?;
-    let block = |subnet: network::Subnet| Subnet::new(subnet.address(), subnet.prefix());
     let peers = services.nodes.iter().filter(|(id, _)| *id != own).filter_map(|(_, node)| {
         let peer = node.peer.as_ref()?;
         // Only WireGuard passes through a translation of addresses.
         let other = peer.endpoint.filter(|_| settings.transport == network::Transport::Wireguard);
         let port = other.map(|at| at.port()).filter(|port| *port != 0).unwrap_or(settings.port);
         let endpoint = SocketAddr::new(other.map_or(node.address, |at| at.ip()), port);
-        Some((block(peer.subnet)?, Peer { endpoint, public_key: peer.public_key.clone() }))
+        Some((peer.subnet, Peer { endpoint, public_key: peer.public_key.clone() }))
     });
     let mut subnets = services.nodes.values().filter_map(|node| Some(node.peer.as_ref()?.subnet)).chain([subnet]);
     let control_group = |slice: &str| group_of_slice(slice).trim_start_matches('/').to_owned();
     let mut plan = Plan {
-        range: block(settings.range)?,
-        subnet: block(subnet)?,
+        range: settings.range,
+        subnet,
         transport: match settings.transport {
             network::Transport::Wireguard => Transport::Wireguard { port: settings.port },
             network::Transport::Routes => Transport::Routes,
@@ -56,7 +55,7 @@ pub(super) fn plan(
         control_groups: [(control_group(task_slice), BTreeSet::new())].into(),
         reachable: BTreeMap::new(),
         // Until the cluster has reserved it, nodes can have subnets in it.
-        app_range: settings.app_range().filter(|range| !subnets.any(|subnet| subnet.overlaps(*range))).and_then(block),
+        app_range: settings.app_range().filter(|range| !subnets.any(|subnet| subnet.overlaps(*range))),
         apps: BTreeMap::new(),
     };
     let is_known = |task: &TaskId| previous.is_some_and(|plan| plan.tasks.contains_key(&container_name(task)));

@@ -1,6 +1,7 @@
 //! Machines made of namespaces, on a switch of their own. Each has its own `/run`. Nothing is changed in the namespaces of the test itself.
 
-use drover_network::{Plan, Status, Subnet, TASK_NAMESPACES, TUNNEL_LINK, Task, Transport, find_program, refresh};
+use drover_core::model::cluster::network::Subnet;
+use drover_network::{Plan, Status, TASK_NAMESPACES, TUNNEL_LINK, Task, Transport, find_program, refresh};
 use nix::sched::{CloneFlags, setns, unshare};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -127,7 +128,7 @@ impl Node {
     /// A machine with the subnet 10.208.`number`.0/24. Its service runs, and has no plan yet.
     pub(crate) fn new(switch: &Place, number: u8, transport: Transport) -> Self {
         let plan = Plan {
-            range: Subnet::new([10, 208, 0, 0].into(), 12).expect("it is valid"),
+            range: Subnet::around([10, 208, 0, 0].into(), 12),
             subnet: subnet(number),
             transport,
             mtu: None,
@@ -136,7 +137,7 @@ impl Node {
             tasks: BTreeMap::new(),
             control_groups: BTreeMap::new(),
             reachable: BTreeMap::new(),
-            app_range: Subnet::new([10, 223, 128, 0].into(), 17),
+            app_range: Some(Subnet::around([10, 223, 128, 0].into(), 17)),
             apps: BTreeMap::new(),
         };
         let mut node = Self { place: switch.machine(number), plan, service: None, wireguard_go: None };
@@ -180,7 +181,7 @@ impl Node {
 }
 
 pub(crate) fn subnet(number: u8) -> Subnet {
-    Subnet::new([10, 208, number, 0].into(), 24).expect("it is valid")
+    Subnet::around([10, 208, number, 0].into(), 24)
 }
 
 pub(crate) fn task(address: &str, audience: &str) -> Task {

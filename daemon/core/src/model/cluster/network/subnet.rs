@@ -43,6 +43,11 @@ impl Subnet {
         Self::around(address, self.prefix) == self
     }
 
+    /// Whether all addresses of `other` are in it.
+    pub fn includes(self, other: Self) -> bool {
+        self.prefix <= other.prefix && self.contains(other.address)
+    }
+
     /// Whether the two have an address in common.
     pub fn overlaps(self, other: Self) -> bool {
         self.contains(other.address) || other.contains(self.address)
