@@ -15,11 +15,11 @@ drover_telemetry::instruments! {
     AGENT;
 
     // Tasks.
-    TASKS: Gauge<1> = Gauge::new("drover_agent_tasks", &["state"], "Tasks in the ledger by their newest state; assigned: not started yet.");
+    TASKS: Gauge<1> = Gauge::new("drover_agent_tasks", &["state"], "Tasks of this agent by their newest state. The state assigned means that a task has not been started yet.");
     TASKS_MAX: Gauge = Gauge::new("drover_agent_tasks_max", &[], "Most tasks that this node accepts.");
-    GENERATION: Gauge = Gauge::new("drover_agent_assignment_generation", &[], "Generation of the assignment that this agent has.");
+    GENERATION: Gauge = Gauge::new("drover_agent_assignment_generation", &[], "Version number of the list of tasks that this agent has last received from the leader.");
     STARTS: Counter<1> = Counter::new("drover_agent_starts_total", &["outcome"], "Requests to systemd to start a task's unit: made, exists, refused, no-answer.");
-    START: Histogram = Histogram::new("drover_agent_start_seconds", &[], SLOW_BUCKETS, "From the request to start a unit to the end of its start job; successful starts only.");
+    START: Histogram = Histogram::new("drover_agent_start_seconds", &[], SLOW_BUCKETS, "Time from the request to start a unit until systemd has started it. Only successful starts count.");
     STARTING: Gauge = Gauge::new("drover_agent_starts_in_flight", &[], "Starts in progress.");
     STOPS: Counter<1> = Counter::new("drover_agent_stops_total", &["outcome"], "Units stopped or unloaded: done, gone, failed.");
     STATUSES: Counter<1> = Counter::new("drover_agent_task_statuses_total", &["state"], "Status updates created, by the task's state.");
@@ -30,9 +30,9 @@ drover_telemetry::instruments! {
     FETCHING: Gauge = Gauge::new("drover_agent_fetches_in_flight", &[], "Fetches of Nix store paths in progress.");
 
     // The driver.
-    RECONCILE: Histogram = Histogram::new("drover_agent_reconcile_seconds", &[], FAST_BUCKETS, "Reconciling assignment, ledger and units, including the write to the ledger.");
-    INPUTS: Counter<1> = Counter::new("drover_agent_inputs_total", &["kind"], "Events handled by the driver: leader, systemd, operation, health, executor, tick.");
-    LEDGER: Histogram = Histogram::new("drover_agent_ledger_append_seconds", &[], FAST_BUCKETS, "Writing records to the ledger and syncing them.");
+    RECONCILE: Histogram = Histogram::new("drover_agent_reconcile_seconds", &[], FAST_BUCKETS, "Time to compare the assigned tasks with the ledger and the systemd units, including the write to the ledger.");
+    INPUTS: Counter<1> = Counter::new("drover_agent_inputs_total", &["kind"], "Events that the agent's main loop has handled, by source: leader, systemd, operation, health, executor, tick.");
+    LEDGER: Histogram = Histogram::new("drover_agent_ledger_append_seconds", &[], FAST_BUCKETS, "Time to write records to the ledger and sync them.");
     LEDGER_RECORDS: Histogram = Histogram::new("drover_agent_ledger_append_records", &[], SIZE_BUCKETS, "Records in one write to the ledger.");
     LEDGER_BYTES: Gauge = Gauge::new("drover_agent_ledger_bytes", &[], "Size of the ledger.");
 
@@ -42,7 +42,7 @@ drover_telemetry::instruments! {
     BUS_ERRORS: Counter<1> = Counter::new("drover_agent_bus_errors_total", &["call"], "Failed calls to systemd other than starts and stops: observe, account, list, sweep.");
     JOURNAL_QUERIES: Counter<1> = Counter::new("drover_agent_journal_questions_total", &["outcome"], "Queries of the journal for a task's exit status: answered, failed.");
     LOG_STREAMS: Gauge = Gauge::new("drover_agent_log_streams", &[], "Open log streams.");
-    LOG_STREAMS_REFUSED: Counter = Counter::new("drover_agent_log_streams_refused_total", &[], "Log streams that stayed empty because of [agent.limits] log_streams.");
+    LOG_STREAMS_REFUSED: Counter = Counter::new("drover_agent_log_streams_refused_total", &[], "Requests for logs that got no lines, because the limit [agent.limits] log_streams was reached.");
 
     // The session.
     CONNECTED: Gauge = Gauge::new("drover_agent_session_connected", &[], "1 while connected to the leader.");

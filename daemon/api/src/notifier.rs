@@ -198,7 +198,7 @@ pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
 }
 
 #[rustfmt::skip]
-const NOTIFY: Field<Notify> = ("notify", || list(word()), "The notifiers that get a notice of its failures and recoveries.",
+const NOTIFY: Field<Notify> = ("notify", || list(word()), "The notifiers to which drover reports the failures and recoveries of the app or job.",
     Own(|at, notify, errors| {
         let names = at.list_up_to(NAMED_MAX, errors).unwrap_or_default();
         notify.notifiers = names.iter().filter_map(|name| read_name(name, errors)).collect();
@@ -208,14 +208,14 @@ const NOTIFY: Field<Notify> = ("notify", || list(word()), "The notifiers that ge
 #[rustfmt::skip]
 pub(crate) const APP_FIELDS: &[Field<Notify>] = &[
     NOTIFY,
-    ("notifyAfter", duration, "How long the app must be down for a notice, and up again for the next. Default: 1 min.", Own(read_after)),
+    ("notifyAfter", duration, "How long the app must be down before drover reports that, and how long it must be up again before drover reports its recovery. Default: 1 min.", Own(read_after)),
 ];
 
 /// The fields of a job about notifications.
 #[rustfmt::skip]
 pub(crate) const JOB_FIELDS: &[Field<Notify>] = &[
     NOTIFY,
-    ("notifyAfter", duration, "How late a run must be for a notice. Default: 5 min.", Own(read_after)),
+    ("notifyAfter", duration, "How late a run must be before drover reports that to the notifiers. Default: 5 min.", Own(read_after)),
     ("ping", setting_schema, "The URL of a watchdog, which is called when a run starts, succeeds or fails. Only administrators set it.",
         Own(|at, notify, errors| notify.ping = read_url(at, errors))),
 ];

@@ -23,27 +23,27 @@ drover_telemetry::instruments! {
     SEEN: ComputedMetric<1> = ComputedMetric::gauge("drover_master_raft_peer_silence_seconds", &["master"], "Time since the last response of a master; on the leader only.");
     SNAPSHOT_BYTES: ComputedMetric = ComputedMetric::gauge("drover_master_raft_snapshot_bytes", &[], "Size of the newest snapshot.");
     HISTORY_FAILED: ComputedMetric = ComputedMetric::gauge("drover_master_history_failed", &[], "1 while this master cannot use the file of its history.");
-    HISTORY_GAPS: ComputedMetric = ComputedMetric::gauge("drover_master_history_gaps", &[], "Ranges of log entries whose records this master lacks.");
+    HISTORY_GAPS: ComputedMetric = ComputedMetric::gauge("drover_master_history_gaps", &[], "Gaps in this master's history of runs and changes, as the number of ranges of log entries.");
     CLOSURE_BYTES: Gauge = Gauge::new("drover_master_closures_bytes", &[], "Size of the store paths that this master keeps for the nodes.");
 
     // The leader's decisions.
     DECISION: Histogram = Histogram::new("drover_master_leader_decision_seconds", &[], FAST_BUCKETS, "Time of one scheduling decision.");
-    COMMANDS: Counter<2> = Counter::new("drover_master_leader_commands_total", &["command", "outcome"], "Commands proposed by the leader loop: applied or refused.");
+    COMMANDS: Counter<2> = Counter::new("drover_master_leader_commands_total", &["command", "outcome"], "Commands that the scheduler of the leader has proposed, by whether they were applied or refused.");
     MISSED_WAKEUPS: Counter = Counter::new("drover_master_leader_missed_wakeups_total", &[], "Apps and jobs for which only the leader's periodic sweep found work. Each was delayed by a bug.");
     WAITING_REQUESTS: ComputedMetric = ComputedMetric::gauge("drover_master_leader_waiting_requests", &[], "Apps and runs in the launch queue; on the leader only.");
     WAITING_TASKS: ComputedMetric = ComputedMetric::gauge("drover_master_leader_waiting_tasks", &[], "Tasks in the launch queue; on the leader only.");
     WAITING_AGE: ComputedMetric = ComputedMetric::gauge("drover_master_leader_waiting_age_seconds", &[], "Longest time that an app or run has been in the launch queue; on the leader only.");
 
     // HTTP.
-    REQUESTS: Counter<4> = Counter::new("drover_master_http_requests_total", &["dialect", "method", "origin", "status"], "Requests by status class and origin: a client, one on a node, the socket, or another master.");
-    REQUEST: Histogram<1> = Histogram::new("drover_master_http_request_seconds", &["dialect"], FAST_BUCKETS, "Time from the headers of a request to those of its response. Pages accept a delay of up to a second.");
+    REQUESTS: Counter<4> = Counter::new("drover_master_http_requests_total", &["dialect", "method", "origin", "status"], "Requests by the class of their status, and by origin: a client, a client through an agent, the Unix socket, or another master.");
+    REQUEST: Histogram<1> = Histogram::new("drover_master_http_request_seconds", &["dialect"], FAST_BUCKETS, "Time from the headers of a request to the headers of its response. Requests of the web interface may be delayed by up to a second.");
     REQUESTS_IN_FLIGHT: Gauge = Gauge::new("drover_master_http_requests_in_flight", &[], "Requests in progress.");
     CONNECTIONS: Gauge<1> = Gauge::new("drover_master_connections", &["listener"], "Open connections: to the API and to the cluster listener.");
     CONNECTIONS_REFUSED: Counter<2> = Counter::new("drover_master_connections_refused_total", &["listener", "limit"], "Connections rejected because of a limit.");
     CONNECTIONS_ENDED: Counter<1> = Counter::new("drover_master_connections_ended_total", &["reason"], "API connections closed because the client sent no request (idle) or did not read the response (stalled).");
     LIMITS_HIT: Counter<1> = Counter::new("drover_master_limit_refusals_total", &["limit"], "Requests rejected because of a limit of [master.limits].");
     EVENT_SUBSCRIBERS: Gauge = Gauge::new("drover_master_event_subscribers", &[], "Open event streams.");
-    EVENT_RESYNCS: Counter = Counter::new("drover_master_event_resyncs_total", &[], "Requests for events that are not kept any more, or do not exist.");
+    EVENT_RESYNCS: Counter = Counter::new("drover_master_event_resyncs_total", &[], "Requests to resume an event stream at an event that this master no longer keeps, or that never existed.");
     EVENT_STREAMS_ENDED: Counter<1> = Counter::new("drover_master_event_streams_ended_total", &["reason"], "Closed event streams: closed by the client, stalled, complete.");
     LOG_STREAMS: Gauge = Gauge::new("drover_master_log_streams", &[], "Open log streams.");
 
@@ -71,10 +71,10 @@ drover_telemetry::instruments! {
     INSTANCES: ComputedMetric = ComputedMetric::gauge("drover_master_instances_wanted", &[], "Instances that all apps should have.");
     DEPLOYMENTS: ComputedMetric = ComputedMetric::gauge("drover_master_deployments", &[], "Deployments in progress.");
     JOBS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_jobs", &["state"], "Jobs: enabled and disabled.");
-    RUNS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_runs", &["state"], "Runs that are not finished: queued, active, ended (only the last attempt).");
+    RUNS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_runs", &["state"], "Unfinished runs of jobs: queued, active, or ended, which means that the last attempt has terminated but the run is not finished.");
     TASKS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_tasks", &["state"], "Tasks that are not known to have terminated.");
     AGENTS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_agents", &["state"], "Agents: up, unreachable, absent (the daemon was stopped) and down (the machine was shut down).");
-    STATE_BYTES: ComputedMetric<1> = ComputedMetric::gauge("drover_master_state_bytes", &["kind"], "Size of the replicated state as JSON: needed, and old versions of apps, which are deleted when space is needed.");
+    STATE_BYTES: ComputedMetric<1> = ComputedMetric::gauge("drover_master_state_bytes", &["kind"], "Size of the replicated state as JSON, in two kinds: what is needed, and old versions of apps, which are deleted to make space.");
     STATE_BYTES_MAX: ComputedMetric = ComputedMetric::gauge("drover_master_state_limit_bytes", &[], "Size limit of the replicated state ([master.limits] state), if the cluster version has one.");
     TOKENS: ComputedMetric = ComputedMetric::gauge("drover_master_join_tokens", &[], "Join tokens that can still be used.");
     TOTAL_CPUS: ComputedMetric = ComputedMetric::gauge("drover_master_cpus_total_cores", &[], "CPUs of the agents that are up.");
@@ -98,10 +98,10 @@ drover_telemetry::instruments! {
     APP_LAST_FAILURE: ComputedMetric<1> = ComputedMetric::gauge("drover_master_app_last_failure_timestamp_seconds", &["name"], "Time of the last failure of an instance with the current configuration, in seconds since 1970; 0 without one.");
     APP_CPUS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_app_cpu_cores", &["name"], "CPUs that all tasks of the app use, averaged over a minute.");
     APP_MEMORY: ComputedMetric<1> = ComputedMetric::gauge("drover_master_app_memory_bytes", &["name"], "Memory that all tasks of the app use, including the page cache.");
-    VOLUME_USED: ComputedMetric<1> = ComputedMetric::gauge("drover_master_volume_used_bytes", &["name"], "What the volume uses of its node's disk.");
+    VOLUME_USED: ComputedMetric<1> = ComputedMetric::gauge("drover_master_volume_used_bytes", &["name"], "The space that the volume uses on the disk of its node.");
     VOLUME_SIZE: ComputedMetric<1> = ComputedMetric::gauge("drover_master_volume_size_bytes", &["name"], "The size of the volume, if it has one.");
     BACKUP_LAST_SUCCESS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_backup_last_success_timestamp_seconds", &["name"], "The time of the newest backup of the instance, or of @masters; 0 without one. Only with a destination.");
-    BACKUP_SIZE: ComputedMetric<1> = ComputedMetric::gauge("drover_master_backup_size_bytes", &["name"], "The size of that backup, before deduplication and compression.");
+    BACKUP_SIZE: ComputedMetric<1> = ComputedMetric::gauge("drover_master_backup_size_bytes", &["name"], "The size of the newest backup of the instance, or of @masters, before deduplication and compression.");
     PROBLEMS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_problems", &["code"], "The problems in drover status, by their code.");
     LEFT_OUT: ComputedMetric<2> = ComputedMetric::gauge("drover_master_names_left_out", &["kind", "state"], "Jobs, apps, volumes and backups without series because of [master.limits] named_metrics, by state: trouble, other.");
 }

@@ -8,8 +8,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 crate::instruments! {
     /// Metrics of the process and its build.
     PROCESS;
-    BUILD: ComputedMetric<1> = ComputedMetric::gauge("drover_build_info", &["version"], "Always 1; says which drover this is.");
-    CPU: ComputedMetric = ComputedMetric::counter("process_cpu_seconds_total", &[], "CPU time used, by the program and for it, in seconds.");
+    BUILD: ComputedMetric<1> = ComputedMetric::gauge("drover_build_info", &["version"], "Always 1. Its label has the version of drover.");
+    CPU: ComputedMetric = ComputedMetric::counter("process_cpu_seconds_total", &[], "CPU time that the process has used, in user mode and in the kernel, in seconds.");
     RESIDENT: ComputedMetric = ComputedMetric::gauge("process_resident_memory_bytes", &[], "Memory in use, in bytes.");
     VIRTUAL: ComputedMetric = ComputedMetric::gauge("process_virtual_memory_bytes", &[], "Address space in use, in bytes.");
     FDS: ComputedMetric = ComputedMetric::gauge("process_open_fds", &[], "Open file descriptors.");

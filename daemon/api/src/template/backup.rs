@@ -72,8 +72,7 @@ impl<'a> BackupView<'a> {
 }
 
 /// The description of the member `backup`.
-pub(crate) const DESCRIPTION: &str =
-    "How its volumes are backed up, or false. Default: daily, once the cluster has a destination.";
+pub(crate) const DESCRIPTION: &str = "How the volumes of the app or job are backed up. With false, they are not backed up. Default: daily, once the cluster has a destination.";
 
 #[rustfmt::skip]
 const FIELDS: &[Field<BackupPolicy>] = &[

@@ -27,7 +27,11 @@ pub(crate) struct View {
 pub(crate) fn schema() -> serde_json::Value {
     object([
         ("cmd", text(), "A command line for /bin/sh -c."),
-        ("args", list(word()), "In place of cmd: a program with its arguments, or the arguments of the image's entry point."),
+        (
+            "args",
+            list(word()),
+            "A program with its arguments, in place of cmd. With an image, the arguments of the image's entry point.",
+        ),
         ("timeout", duration(), "It fails if it runs longer. Default: 1h."),
     ])
 }

@@ -23,11 +23,11 @@ use serde::Serialize;
 /// What a task reserves.
 #[rustfmt::skip]
 pub(super) const RESOURCES: &[Field<Scalars>] = &[
-    ("cpus", cpus, "CPUs for placement, and the share of CPU time under load: 0.5 or \"500m\". Default: 0.1; in /v2, 1.",
+    ("cpus", cpus, "The CPUs that each task reserves, which is also its share of CPU time on a busy node, such as 0.5 or \"500m\". Default: 0.1; in /v2, 1.",
         Any(|at, reserved, errors| set(&mut reserved.cpus_milli, read_cpus(at, errors)))),
-    ("mem", size, "Memory that is reserved, and its limit without resourceLimits: \"512M\", \"2G\", or a number of MiB. Default: 128 MiB.",
+    ("mem", size, "The memory that each task reserves. It is also the task's limit, unless resourceLimits sets a higher one. Write \"512M\", \"2G\", or a number of MiB. Default: 128 MiB.",
         Any(|at, reserved, errors| set(&mut reserved.mem_bytes, read_mem(at, errors)))),
-    ("disk", size, "Disk space for placement: \"10G\", or a number of MiB.",
+    ("disk", size, "The disk space that each task reserves on its node, such as \"10G\", or a number of MiB.",
         Any(|at, reserved, errors| set(&mut reserved.disk_bytes, read_mebibytes(at, errors)))),
     ("gpus", whole, "The number of GPUs that each task has to itself.",
         Any(|at, reserved, errors| set(&mut reserved.gpus, read_gpus(at, errors)))),
@@ -35,13 +35,13 @@ pub(super) const RESOURCES: &[Field<Scalars>] = &[
 
 #[rustfmt::skip]
 pub(super) const FIELDS: &[Field<TaskOptions>] = &[
-    ("enforceDisk", boolean, "Whether disk also limits what a task writes outside its volumes, on nodes with project quotas.",
+    ("enforceDisk", boolean, "If true, a task cannot write more than the size in disk outside its volumes. The node needs project quotas.",
         Any(|at, options, errors| set(&mut options.is_disk_enforced, at.boolean(errors)))),
-    ("resourceLimits", resources::limits_schema, "What a task may use above cpus and mem, while its node has it.",
+    ("resourceLimits", resources::limits_schema, "How much CPU and memory a task may use beyond its cpus and mem, as long as its node has them free.",
         Any(|at, options, errors| set(&mut options.limits, read_limits_or_blank(at, errors)))),
     ("devices", || list(resources::device_schema()), "Devices of the node, by the names in its [agent.devices].",
         Any(|at, options, errors| set(&mut options.devices, read_devices(at, errors)))),
-    ("files", || list(files::schema()), "Files that each task gets. A change of their content is a new version.",
+    ("files", || list(files::schema()), "Files whose contents are part of the definition, and that each task gets. A change of a content deploys a new version.",
         Any(|at, options, errors| set(&mut options.files, files::read(at, errors)))),
 ];
 

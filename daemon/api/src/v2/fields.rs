@@ -152,8 +152,16 @@ pub(super) fn kill_selection(at: &JsonField<'_>, errors: &mut ValidationErrors) 
 pub(super) fn upgrade_schema() -> Value {
     let share = || json!({ "type": "number", "minimum": 0, "maximum": 1 });
     object([
-        ("minimumHealthCapacity", share(), "The share of instances that must stay up. Default: 1."),
-        ("maximumOverCapacity", share(), "The share of additional instances. Default: 1."),
+        (
+            "minimumHealthCapacity",
+            share(),
+            "How many instances must stay up during a change of version, as a share of the wanted number. Default: 1.",
+        ),
+        (
+            "maximumOverCapacity",
+            share(),
+            "How many instances may run in addition to the wanted number during a change of version, as a share of that number. Default: 1.",
+        ),
     ])
 }
 
@@ -173,8 +181,16 @@ pub(super) fn upgrade(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Opti
 
 pub(super) fn unreachable_schema() -> Value {
     let times = object([
-        ("inactiveAfterSeconds", duration(), "When they are replaced. Default: 0."),
-        ("expungeAfterSeconds", duration(), "When they are expunged. Default: 0."),
+        (
+            "inactiveAfterSeconds",
+            duration(),
+            "The time after which drover starts a replacement for an instance on an unreachable node. Default: 0.",
+        ),
+        (
+            "expungeAfterSeconds",
+            duration(),
+            "The time after which drover no longer counts on the return of an instance on an unreachable node. Default: 0.",
+        ),
     ]);
     json!({ "anyOf": [words("disabled"), times] })
 }

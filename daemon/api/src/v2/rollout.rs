@@ -47,7 +47,7 @@ const FIELDS: &[Field<RolloutPolicy>] = &[
         Any(|at, policy, errors| policy.promote = at.timeout(errors))),
     ("rollback", boolean, "Whether a failed rollout restores the last healthy version.",
         Any(|at, policy, errors| set(&mut policy.rollback, at.boolean(errors)))),
-    ("maxErrors", || json!({ "type": "string", "pattern": "^[0-9.]+ *%$" }), "The rollout fails if a larger share of the canaries' requests at the edges gets a 5xx or no response, such as 5%.",
+    ("maxErrors", || json!({ "type": "string", "pattern": "^[0-9.]+ *%$" }), "A share such as 5%. The rollout fails if more than this share of the requests that the proxies send to canaries get a 5xx status or no response.",
         Any(|at, policy, errors| policy.max_errors = share(at, errors))),
 ];
 

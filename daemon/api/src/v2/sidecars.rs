@@ -42,11 +42,11 @@ const NAME_BYTES_MAX: usize = 63;
 /// The fields of the app.
 #[rustfmt::skip]
 pub(crate) const FIELDS: &[Field<TaskOptions>] = &[
-    ("init", || list(entry_schema(INIT)), "Programs that run to success before each instance starts, one after the other.",
+    ("init", || list(entry_schema(INIT)), "Programs that run one after the other before the main program of each instance, and that must all succeed.",
         Any(|at, options, errors| set(&mut options.init, read_entries(at, true, errors)))),
-    ("sidecars", || list(entry_schema(SIDECAR)), "Programs that run beside that of each instance, in its network. They start before it, and stop after it.",
+    ("sidecars", || list(entry_schema(SIDECAR)), "Programs that run beside the main program of each instance, in the same network. They start before the main program, and stop after it.",
         Any(|at, options, errors| set(&mut options.sidecars, read_entries(at, false, errors)))),
-    ("scratch", || list(volumes::mount_schema()), "Directories that are empty at the start of an instance, and that its init and its sidecars can mount too.",
+    ("scratch", || list(volumes::mount_schema()), "Temporary directories that are empty at the start of each instance. The instance's init programs and sidecars can mount them too.",
         Any(|at, options, errors| set(&mut options.scratch, read_mounts(at, errors)))),
 ];
 
@@ -56,22 +56,22 @@ const AS_IN_APP: [&str; 7] = ["cmd", "args", "env", "fetch", "uris", "resourceLi
 /// The other fields of such an entry.
 #[rustfmt::skip]
 const ENTRY: &[Field<Sidecar>] = &[
-    ("name", text, "Lower-case letters, digits and '-'. Logs, units and messages have it.", Joint),
-    ("image", text, "Its own image. Default: that of the app. Empty: it runs on the node, even if the app has an image.", Joint),
-    ("container", container::sidecar_schema, "The options of its own image.", Joint),
-    ("user", text, "The account on the node, or in the image. Default: that of the app, unless it has another image.",
+    ("name", text, "The name of this program in logs, units and messages, made of lower-case letters, digits and '-'.", Joint),
+    ("image", text, "The image in which this program runs. With an empty text it runs directly on the node, even if the app has an image. Default: the image of the app.", Joint),
+    ("container", container::sidecar_schema, "Options for the container of this program's own image.", Joint),
+    ("user", text, "The user account that runs the program: an account of the node, or with an image an account in the image. Default: that of the app, unless it has another image.",
         Any(|at, one, errors| one.user = at.text(errors).filter(|user| !user.is_empty()).map(str::to_owned))),
-    ("cpus", cpus, "The CPUs that it adds to the instance. Default: 0.1; an init uses those of the app.",
+    ("cpus", cpus, "The CPUs that this program adds to the reservation of the instance. Default: 0.1; an init uses those of the app.",
         Any(|at, one, errors| set(&mut one.cpus_milli, resources::read_cpus(at, errors).filter(|milli| *milli > 0)))),
-    ("mem", size, "The memory that it adds to the instance, and its limit. Default: 64 MiB; an init uses that of the app.",
+    ("mem", size, "The memory that this program adds to the reservation of the instance. It is also the program's limit. Default: 64 MiB; an init uses that of the app.",
         Any(|at, one, errors| set(&mut one.mem_bytes, at.scaled(errors, f64::from(1 << 20), 0.0..=MEBIBYTES_MAX).filter(|bytes| *bytes > 0)))),
-    ("inheritEnv", boolean, "Whether it also gets the env of the app. Default: true.",
+    ("inheritEnv", boolean, "Whether this program also gets the variables in the app's env. Default: true.",
         Any(|at, one, errors| one.omits_app_env = at.boolean(errors) == Some(false))),
-    ("volumes", || list(volumes::mount_schema()), "The volumes of the app that it mounts. Default: all, at the same paths.",
+    ("volumes", || list(volumes::mount_schema()), "The volumes of the app that this program mounts. Default: all, at the same paths.",
         Any(|at, one, errors| one.volumes = read_mounts(at, errors))),
-    ("scratch", || list(volumes::mount_schema()), "The scratch directories that it mounts, besides the one in $DROVER_SCRATCH.",
+    ("scratch", || list(volumes::mount_schema()), "The app's scratch directories that this program mounts, besides the directory in $DROVER_SCRATCH.",
         Any(|at, one, errors| set(&mut one.scratch, read_mounts(at, errors)))),
-    ("taskKillGracePeriodSeconds", duration, "The time between SIGTERM and SIGKILL. Default: that of the app.",
+    ("taskKillGracePeriodSeconds", duration, "When a task is stopped, the time that it gets between SIGTERM and SIGKILL. Default: that of the app.",
         Any(|at, one, errors| one.kill_grace = template::read_seconds(at, errors))),
 ];
 
@@ -85,7 +85,7 @@ const INIT: &[Field<Sidecar>] = &[
 /// The fields that only an entry of `sidecars` has.
 #[rustfmt::skip]
 const SIDECAR: &[Field<Sidecar>] = &[
-    ("mayFinish", boolean, "Whether the instance continues when it has exited with success.",
+    ("mayFinish", boolean, "If true, the instance keeps running when this sidecar exits with success.",
         Any(|at, one, errors| set(&mut one.may_finish, at.boolean(errors)))),
 ];
 

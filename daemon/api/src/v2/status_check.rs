@@ -89,8 +89,12 @@ pub(super) fn result(status: CheckStatus) -> Value {
 
 fn endpoint_members() -> [Member; 2] {
     [
-        ("port", whole(), "A port number, in place of portIndex."),
-        ("portIndex", whole(), "The index of one of the app's ports. Default: 0."),
+        ("port", whole(), "The number of the port to which the check connects, in place of portIndex."),
+        (
+            "portIndex",
+            whole(),
+            "The port to which the check connects, as its position among the app's ports, counted from 0. Default: 0.",
+        ),
     ]
 }
 
