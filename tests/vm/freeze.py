@@ -377,7 +377,7 @@ def main(commit: str) -> int:
     if status != 0:
         shutil.rmtree(target, ignore_errors=True)
         return status
-    record = ["cargo", "test", "--profile", "lab", "--workspace", "--test", "released", "--", "responses"]
+    record = ["cargo", "test", "--profile", "lab", "--workspace", "--test", "daemon", "--", "responses"]
     return subprocess.run(record, cwd=host.REPO, env=dict(os.environ, DROVER_RECORD=str(releases.directory(commit) / "droverd"))).returncode
 
 

@@ -21,7 +21,8 @@ export const nameIn = (path) => `${path.at(-1)?.includes(":") ? "/" : ""}${path.
 export const isActive = ({ step }) => step === "waiting" || step === "running";
 
 /** `restoring on n2: 1 of 2 GiB`. Only a backup that is read has a known size. @param {Api["BackupOperation"]} operation */
-export function progressOf({ kind, step, node, backup, bytes: done = 0 }) {
+export function progressOf({ kind, step, node, backup, bytes: done = 0, isStoppingTasks }) {
+  if (isStoppingTasks) return "stopping its tasks for the switch";
   if (step !== "running") return `${kind} ${step === "waiting" ? "waits" : step}`;
   const amount = kind === "deletion" ? "" : backup && kind !== "backup" ? `: ${bytesOf(Math.min(done, backup.bytes), backup.bytes)}` : done ? `: ${bytes(done)}` : "";
   return `${{ backup: "backing up", check: "checking", restore: "restoring", deletion: "deleting" }[kind] ?? kind}${node ? ` on ${node}` : ""}${amount}`;

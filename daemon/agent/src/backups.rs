@@ -18,12 +18,14 @@ use crate::prepare::transfers::{Running, TransferJob, TransferWork, Transfers, f
 use archives::Archives;
 use drover_api::agent::{BackupOrder, BackupSource, BackupTarget, NodeBackup, TransferProgress, TransferReport};
 use drover_api::exec::{Frame, Open};
+use drover_api::restic::Repository;
 use drover_api::restic::errors::{Fault, unread_snapshots};
 use drover_api::restic::{MARK, MASTERS_FILE, MASTERS_REPOSITORY, RETIRED, tag_of_change, tags_of_mark};
 use drover_core::model::ids::VolumeId;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volumes::backup::Generation;
 use drover_core::node::unit::Ledger;
+use drover_core::node::unit::VolumeRecord;
 use drover_systemd::Systemd;
 use itertools::Itertools;
 use restic::Restic;
@@ -31,7 +33,7 @@ use restores::Restores;
 use std::convert::Infallible;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -58,6 +60,15 @@ struct Step<'a> {
     moment: OnceLock<Instant>,
 }
 
+/// The order to read an archive into a new directory.
+struct RestoreOrder {
+    repository: Repository,
+    snapshot: String,
+    file: String,
+    record: Box<VolumeRecord>,
+    is_privileged: bool,
+}
+
 /// Starts an order, whose streams have this name. `command`: the unit for a [`BackupSource::Command`].
 pub(crate) fn start(
     transfers: &Transfers,
@@ -68,6 +79,11 @@ pub(crate) fn start(
     ledger: &Ledger,
     systemd: Option<Systemd>,
 ) {
+    if let BackupOrder::Read { snapshot, file, target: BackupTarget::Volume { record, is_privileged } } = backup.order {
+        restores.expect(&record.id);
+        let order = RestoreOrder { repository: backup.repository, snapshot, file, record, is_privileged };
+        return transfers.serve(name, Vec::new(), ledger, systemd, move |running| order.serve(running, restores));
+    }
     let volumes = match &backup.order {
         BackupOrder::Save { source: BackupSource::Volumes { volumes, .. }, .. } => {
             volumes.iter().map(|(id, _)| id.clone()).collect_vec()
@@ -76,12 +92,7 @@ pub(crate) fn start(
     };
     transfers.serve(name, volumes, ledger, systemd, move |running| async move {
         let mut fault = Fault::Other;
-        let Err(reason) = match &backup.order {
-            BackupOrder::Read { target: BackupTarget::Volume { record, .. }, .. } => {
-                serve_restore(&running, &restores, &record.id, backup.clone()).await
-            }
-            _ => serve(&running, &backup, command, &mut fault).await,
-        };
+        let Err(reason) = serve(&running, &backup, command, &mut fault).await;
         TransferReport::Failed { reason, fault: Some(fault) }
     });
 }
@@ -113,37 +124,40 @@ async fn serve(
     }
 }
 
-/// Starts a restore, unless an earlier order has, and sends its reports.
-async fn serve_restore(
-    running: &Running,
-    restores: &Restores,
-    directory: &VolumeId,
-    backup: NodeBackup,
-) -> Result<Infallible, String> {
-    // The leader gets no bytes. It only accepts their stream while it still wants the restore.
-    let (leader, of_leader) = UnixStream::pair().map_err(|error| format!("a socket cannot be created: {error}"))?;
-    let _connection = running.connect(of_leader).await?;
-    drop(leader);
-    let work = |running: Running| async move {
-        let result = async {
-            let BackupOrder::Read { snapshot, file, target } = &backup.order else { return Err("it is no restore".to_owned()) };
-            let step = Step {
-                running: &running,
-                restic: Restic::new(&running, &backup.repository, false).await?,
-                moment: OnceLock::new(),
-            };
-            let mut no_leader = tokio::io::sink();
-            tokio::select! {
-                result = step.read(snapshot, file, target, &mut no_leader) => result.map(|()| step.progress().0),
-                never = step.report_progress() => match never {},
-            }
+impl RestoreOrder {
+    /// Starts the restore, unless an earlier order has, and sends its reports.
+    async fn serve(self, running: Running, restores: Restores) -> TransferReport {
+        // The leader gets no bytes, but expects their stream.
+        let _connection = match async { running.connect(socket_pair()?.0).await }.await {
+            Ok(connection) => connection,
+            Err(reason) => return TransferReport::Interrupted { reason },
         };
-        result.await.map_or_else(
-            |reason| TransferReport::Failed { reason, fault: Some(Fault::Other) },
-            |progress| TransferReport::Done { progress },
-        )
-    };
-    Ok(restores.follow(directory, running, work).await)
+        restores
+            .follow(
+                &self.record.id.clone(),
+                &running,
+                |running| async move { self.read(&running).await.unwrap_or_else(failed) },
+            )
+            .await;
+        failed("its directory is being deleted".to_owned())
+    }
+
+    /// Returns the last report of the unit, unless restic fails first. If an earlier attempt has finished the directory, that is immediately.
+    async fn read(self, running: &Running) -> Result<TransferReport, String> {
+        let step = Step { running, restic: Restic::new(running, &self.repository, false).await?, moment: OnceLock::new() };
+        let (directory, work) =
+            (running.directory_of(&self.record.id)?, TransferWork::Restore { is_privileged: self.is_privileged });
+        let job = TransferJob { directory, work, writers: Vec::new(), record: Some(self.record) };
+        let (mut own, of_unit) = socket_pair()?;
+        tokio::select! {
+            Err(reason) = step.dump(&self.snapshot, &self.file, &mut own) => Err(reason),
+            last = step.last_report_of(&job, of_unit) => Ok(match last {
+                TransferReport::Done { .. } => TransferReport::Done { progress: step.progress().0 },
+                other => other,
+            }),
+            never = step.report_progress() => match never {},
+        }
+    }
 }
 
 impl Step<'_> {
@@ -282,38 +296,32 @@ impl Step<'_> {
         Ok(())
     }
 
-    async fn read(
-        &self,
-        snapshot: &str,
-        file: &str,
-        target: &BackupTarget,
-        leader: &mut (impl AsyncWrite + Unpin),
-    ) -> Result<(), String> {
+    async fn read(&self, snapshot: &str, file: &str, target: &BackupTarget, leader: &mut UnixStream) -> Result<(), String> {
+        let BackupTarget::Scratch { beside, is_privileged } = target else { return self.dump(snapshot, file, leader).await };
+        let work = TransferWork::Check { is_privileged: *is_privileged };
+        let job = TransferJob { directory: self.running.directory_of(beside)?, work, writers: Vec::new(), record: None };
+        let (mut own, of_unit) = socket_pair()?;
+        tokio::try_join!(self.dump(snapshot, file, &mut own), self.run_transfer(&job, of_unit)).map(drop)
+    }
+
+    /// Writes a file of a snapshot.
+    async fn dump(&self, snapshot: &str, file: &str, to: &mut UnixStream) -> Result<(), String> {
         // Without a lock it works with any credentials, and after a node has died with the lock of a prune.
         let arguments = ["dump", "--no-lock", "--", snapshot, &format!("/{file}")];
-        let (volume, work, record) = match target {
-            BackupTarget::Leader => {
-                return self.restic.read(&arguments, STREAM_TIMEOUT, |from| self.copy(from, leader)).await.map(drop);
-            }
-            BackupTarget::Scratch { beside, is_privileged } => {
-                (beside, TransferWork::Check { is_privileged: *is_privileged }, None)
-            }
-            BackupTarget::Volume { record, is_privileged } => {
-                (&record.id, TransferWork::Restore { is_privileged: *is_privileged }, Some(record.clone()))
-            }
-        };
-        let job = TransferJob { directory: self.running.directory_of(volume)?, work, writers: Vec::new(), record };
-        let (mut own, of_unit) = socket_pair()?;
-        let dump = async {
-            self.restic.read(&arguments, STREAM_TIMEOUT, |from| self.copy(from, &mut own)).await?;
-            // Only now, so that the reason of a failure is restic's, and not that the archive is cut off.
-            own.shutdown().await.ok();
-            Ok(())
-        };
-        tokio::try_join!(dump, self.run_transfer(&job, of_unit)).map(drop)
+        self.restic.read(&arguments, STREAM_TIMEOUT, |from| self.copy(from, to)).await?;
+        // Only now, so that the reason of a failure is restic's, and not that the archive is cut off.
+        to.shutdown().await.ok();
+        Ok(())
     }
 
     async fn run_transfer(&self, job: &TransferJob, bytes: std::os::unix::net::UnixStream) -> Result<(), String> {
+        match self.last_report_of(job, bytes).await {
+            TransferReport::Done { .. } => Ok(()),
+            last => Err(reason_of(last)),
+        }
+    }
+
+    async fn last_report_of(&self, job: &TransferJob, bytes: std::os::unix::net::UnixStream) -> TransferReport {
         let mut steps_of_unit = 0;
         let last = self.running.run_job(job, bytes, |report| match report {
             TransferReport::Running { steps, .. } => {
@@ -328,14 +336,11 @@ impl Step<'_> {
             }
             _ => false,
         });
-        match last.await {
-            TransferReport::Done { .. } => Ok(()),
-            last => Err(reason_of(last)),
-        }
+        last.await
     }
 
     /// A receiver that has stopped reports why, and one that has the end of an archive needs no more. So the rest is dropped.
-    async fn copy(&self, mut from: UnixStream, to: &mut (impl AsyncWrite + Unpin)) -> Result<(), String> {
+    async fn copy(&self, mut from: UnixStream, to: &mut UnixStream) -> Result<(), String> {
         let mut piece = vec![0; PIECE_BYTES];
         loop {
             match from.read(&mut piece).await.map_err(|error| format!("the output of restic cannot be read: {error}"))? {
@@ -361,6 +366,10 @@ impl Step<'_> {
         let (bytes, steps) = self.restic.progress.bytes_and_steps();
         (TransferProgress { bytes, ..TransferProgress::default() }, steps)
     }
+}
+
+fn failed(reason: String) -> TransferReport {
+    TransferReport::Failed { reason, fault: Some(Fault::Other) }
 }
 
 fn reason_of(report: TransferReport) -> String {

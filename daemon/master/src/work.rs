@@ -4,9 +4,9 @@
 pub(crate) mod acme;
 pub(crate) mod backups;
 pub(crate) mod delivery;
-pub(crate) mod leading;
 pub(crate) mod node_upgrades;
 mod problem_notices;
+pub(crate) mod proposals;
 pub(crate) mod rotation;
 pub(crate) mod runner;
 pub(crate) mod volume_transfers;

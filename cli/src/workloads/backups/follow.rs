@@ -30,7 +30,9 @@ pub(super) async fn wait(
                     (operation.step, operation.message) = ("failed".to_owned(), Some(why.to_owned()));
                 }
             }
-            if operation.step == "running" {
+            if operation.is_stopping_tasks {
+                line.report("stopping", || "the data has arrived; stopping the tasks for the switch".to_owned());
+            } else if operation.step == "running" {
                 line.report("running", || progress(operation));
             } else if let Some(what) = operation.message.as_ref().filter(|_| operation.step == "waiting" && only.is_some()) {
                 line.report("waiting", || what.clone());

@@ -163,6 +163,9 @@ pub struct BackupOperation {
     /// Why the destination holds it up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
+    /// Whether a restore has all its data, and waits for its tasks to stop.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stopping_tasks: bool,
 }
 
 /// The operations that a request has started. `GET /backups` has their progress.

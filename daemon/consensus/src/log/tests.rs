@@ -1,4 +1,4 @@
-//! Tests of the log store. openraft's own suite is in `state_machine_tests.rs`.
+//! Tests of the log store. openraft's own suite is in `state_machine/tests.rs`.
 
 use drover_core::model::ids::TaskId;
 use drover_core::model::time::Timestamp;

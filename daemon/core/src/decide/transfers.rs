@@ -1,5 +1,6 @@
 //! How an import or a restore starts, and what the leader does next for each [transfer](crate::model::volumes::volume_transfer).
 
+use crate::model::apps::one_off::OneOffKind;
 use crate::model::cluster::feature::Feature;
 use crate::model::ids::VolumeId;
 use crate::model::tasks::task::Task;
@@ -30,22 +31,36 @@ pub fn start_import(volume: &Volume, transfer: Transfer) -> VolumeChange {
     }
 }
 
-/// The change that starts a restore. Tasks that run with the volume continue until the switch. If none runs, none may start: it would only
-/// write data that is about to be replaced.
+/// The change that starts a restore. Tasks that run with the volume continue until the switch. But a migration is killed immediately, because
+/// its success would count for the restored data.
 pub fn start_restore(state: &ClusterState, volume: &Volume, transfer: Transfer, restore: &Arc<Restore>) -> VolumeChange {
     if !state.has(Feature::Restores) {
         return start_import(volume, transfer);
     }
     let transfer = Transfer { restore: Some(Arc::clone(restore)), ..transfer };
-    match state.is_available(volume) && state.tasks_of_volume(&volume.id).any(Task::is_active) {
+    match state.is_available(volume) && state.tasks_of_volume(&volume.id).any(Task::is_active) && !has_migration(state, volume)
+    {
         true => VolumeChange::StartRestore { volume: volume.id.clone(), transfer },
         false => start_import(volume, transfer),
     }
 }
 
-/// What a transfer needs now. `has_request`: whether a request on this leader writes a directory, as that of an import does.
-pub fn need(state: &ClusterState, id: &str, has_request: &dyn Fn(&VolumeId) -> bool) -> Option<Need> {
-    if let Some(why) = state.volumes_in_transfer(id).find_map(|volume| obstacle(state, volume, has_request)) {
+/// Whether a move that has copied most of its data may stop its tasks. A migration that is killed leaves half of its work, and is not
+/// started again.
+pub fn may_stop_tasks(state: &ClusterState, id: &str) -> bool {
+    !state.volumes_in_transfer(id).any(|volume| has_migration(state, volume))
+}
+
+/// Whether no task can change the volumes of a move any more, so that its last pass can start.
+pub fn have_tasks_stopped(state: &ClusterState, id: &str) -> bool {
+    let is_stopped =
+        |volume: &Volume| matches!(volume.phase, Phase::Finishing(_)) && state.last_user_of(volume, false).is_none();
+    state.volumes_in_transfer(id).next().is_some() && state.volumes_in_transfer(id).all(is_stopped)
+}
+
+/// What a transfer needs now. `is_being_written`: whether this leader has a node write a directory. For an import, only its request does.
+pub fn need(state: &ClusterState, id: &str, is_being_written: &dyn Fn(&VolumeId) -> bool) -> Option<Need> {
+    if let Some(why) = state.volumes_in_transfer(id).find_map(|volume| obstacle(state, volume, is_being_written)) {
         return Some(Need::End(Box::new(VolumeChange::Abort { transfer: id.to_owned(), why })));
     }
     let phase = &state.volumes_in_transfer(id).next()?.phase;
@@ -74,15 +89,20 @@ pub fn end_import(state: &ClusterState, id: &str, discards: bool, at: Timestamp)
     if deletions.is_empty() { switch } else { Command::Atomic([switch].into_iter().chain(deletions).collect()) }
 }
 
+fn has_migration(state: &ClusterState, volume: &Volume) -> bool {
+    state.tasks_of_volume(&volume.id).any(|task| task.spec.options.one_off == Some(OneOffKind::BeforeDeploy))
+}
+
 /// Why the transfer of a volume must be aborted. An agent that only restarts is waited for.
-fn obstacle(state: &ClusterState, volume: &Volume, has_request: &dyn Fn(&VolumeId) -> bool) -> Option<String> {
+fn obstacle(state: &ClusterState, volume: &Volume, is_being_written: &dyn Fn(&VolumeId) -> bool) -> Option<String> {
     let (transfer, source) = (volume.phase.transfer()?, volume.phase.source()?);
-    let old_node = (source == Source::Node).then_some((&volume.agent, &volume.host));
+    // If the tasks of a restore still run on a node that is lost, only an operator can know that they do not run on.
+    let old_node = (source == Source::Node || volume.phase.allows_tasks()).then_some((&volume.agent, &volume.host));
     let lost =
         old_node.into_iter().chain([(&transfer.to, &transfer.host)]).find_map(|(agent, host)| match state.agents.get(agent) {
             None => Some(format!("{host} was removed")),
             Some(agent) => (!agent.tasks_count_as_running()).then(|| format!("{host} became unreachable")),
         });
-    let is_abandoned = source == Source::Archive && !has_request(&transfer.copy_of(&volume.id));
+    let is_abandoned = source == Source::Archive && !is_being_written(&transfer.copy_of(&volume.id));
     lost.or_else(|| is_abandoned.then(|| "the upload was interrupted, or the leader has changed".to_owned()))
 }

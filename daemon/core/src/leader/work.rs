@@ -57,18 +57,24 @@ pub struct Observations<'a> {
     pub running: &'a BTreeSet<Work>,
     /// The backups, checks and deletions that have not finished, the oldest first.
     pub queue: &'a [Request],
-    /// Whether the request of a client writes a directory.
-    pub has_request: &'a dyn Fn(&VolumeId) -> bool,
-    /// Finding what is due takes time for each volume and each certificate, so not every decision does it.
-    pub sweep: Option<Sweep<'a>>,
+    /// Whether this leader has a node write a directory.
+    pub is_being_written: &'a dyn Fn(&VolumeId) -> bool,
+    /// Finding the backups that are due takes time for each volume, so not every decision does it.
+    pub for_backups: Option<ForBackups<'a>>,
+    /// The same holds for the certificates.
+    pub for_certificates: Option<ForCertificates<'a>>,
 }
 
-/// What the search for due backups and certificates needs.
-pub struct Sweep<'a> {
+/// What the search for due backups needs.
+pub struct ForBackups<'a> {
     /// Whether an agent has a session.
     pub is_connected: &'a dyn Fn(&AgentId) -> bool,
     /// The number of the authority on the leader's disk.
     pub authority: u32,
+}
+
+/// What the decisions about certificates need.
+pub struct ForCertificates<'a> {
     /// Whether the leader has the key of the secrets, if there is one.
     pub has_secret_key: bool,
     /// The leader's settings for certificates.
@@ -84,7 +90,7 @@ pub struct Sweep<'a> {
 pub struct Wanted {
     /// What is to run, whether it runs already or not.
     pub work: BTreeSet<Work>,
-    /// The next decision follows their results.
+    /// Those that need no work. If one is lost, a later decision has it again.
     pub commands: Vec<Command>,
     /// What the other requests of the queue wait for, each with its id.
     pub waits: Vec<(String, Wait)>,
@@ -97,7 +103,7 @@ pub fn wanted(state: &ClusterState, seen: &Observations<'_>, now: Timestamp, new
     let mut wanted = Wanted { work: seen.running.iter().filter(runs_to_its_end).cloned().collect(), ..Wanted::default() };
     wanted.add_transfers(state, seen, now);
     wanted.add_backups(state, seen, now, new_id);
-    if let Some(sweep) = seen.sweep.as_ref().filter(|_| !state.backups.is_rehearsal) {
+    if let Some(sweep) = seen.for_certificates.as_ref().filter(|_| !state.backups.is_rehearsal) {
         wanted.add_certificates(state, sweep, now);
     }
     let destination = state.backups.destination.as_ref().filter(|_| !state.backups.is_rehearsal);
@@ -117,7 +123,7 @@ pub fn wanted(state: &ClusterState, seen: &Observations<'_>, now: Timestamp, new
 impl Wanted {
     fn add_transfers(&mut self, state: &ClusterState, seen: &Observations<'_>, now: Timestamp) {
         for id in state.transfers() {
-            match transfers::need(state, id, seen.has_request) {
+            match transfers::need(state, id, seen.is_being_written) {
                 Some(Need::Copy) => _ = self.work.insert(Work::Move(id.clone())),
                 Some(Need::ReadBackups) => _ = self.work.insert(Work::Restore(id.clone())),
                 Some(Need::End(change)) => self.commands.push(Command::ChangeVolumes { change, at: now }),
@@ -145,14 +151,14 @@ impl Wanted {
                 None => _ = self.work.insert(Work::Backups(request.clone())),
             }
         }
-        let Some(sweep) = &seen.sweep else { return };
+        let Some(sweep) = &seen.for_backups else { return };
         let due = turns.due(sweep.is_connected, sweep.authority, now).into_iter();
         self.work.extend(
             due.map(|(kind, subject)| Work::Backups(Request { id: new_id(), kind, subject, follows_instances: false })),
         );
     }
 
-    fn add_certificates(&mut self, state: &ClusterState, sweep: &Sweep<'_>, now: Timestamp) {
+    fn add_certificates(&mut self, state: &ClusterState, sweep: &ForCertificates<'_>, now: Timestamp) {
         if sweep.acme.is_none() && state.certificates.hosts.is_empty() {
             return;
         }

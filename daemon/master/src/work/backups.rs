@@ -12,13 +12,14 @@ mod readers;
 pub(crate) mod remote;
 pub(crate) mod removal;
 pub(crate) mod restore;
+mod restore_as_import;
 mod steps;
 pub(crate) mod vault;
 
 use crate::agents::Agents;
 use crate::clock;
 use crate::secret_keys::SecretKeys;
-use crate::work::leading::propose_until_decided;
+use crate::work::proposals::propose_until_decided;
 use crate::work::volume_transfers::VolumeTransfers;
 use drover_api::drover::Time;
 use drover_consensus::Consensus;
@@ -65,7 +66,7 @@ pub(crate) struct Backups {
     /// The oldest first.
     operations: Mutex<Vec<Arc<Operation>>>,
     /// Wakes the runner.
-    pub(crate) has_request: Notify,
+    pub(crate) queue_changed: Notify,
     pub(crate) readers: Readers,
     pub(crate) reach: watch::Sender<Reach>,
     /// Held while a destination is tested and set, or keys are replaced. With the key of the last attempt that has failed, which may have made a repository.
@@ -91,7 +92,7 @@ impl Backups {
         credentials: Credentials,
         data_dir: PathBuf,
     ) -> Self {
-        let (operations, has_request, readers, reach, setting_up) = Default::default();
+        let (operations, queue_changed, readers, reach, setting_up) = Default::default();
         Self {
             consensus,
             agents,
@@ -101,7 +102,7 @@ impl Backups {
             credentials,
             data_dir,
             operations,
-            has_request,
+            queue_changed,
             readers,
             reach,
             setting_up,
@@ -132,14 +133,30 @@ impl Backups {
         self.lock().iter().filter(|one| one.is_queued()).map(|one| one.request.clone()).collect_vec()
     }
 
-    /// Queues a backup or a check, unless the same one waits already.
-    pub(crate) fn request(&self, kind: Kind, subject: BackupSubject, follows_instances: bool) -> Arc<Operation> {
-        let request = Request { id: clock::new_id(), kind, subject, follows_instances };
+    /// Queues backups or checks in this order, except those that wait already. With `is_all`, that of the masters follows the others.
+    pub(crate) fn request(&self, kind: Kind, subjects: Vec<BackupSubject>, is_all: bool) -> Vec<Arc<Operation>> {
+        let request = |subject: BackupSubject| {
+            let follows_instances = is_all && subject == BackupSubject::Masters;
+            Arc::new(Operation::new(Request { id: clock::new_id(), kind, subject, follows_instances }))
+        };
+        let (requested, (_, state)) = (subjects.into_iter().map(request).collect_vec(), self.consensus.copy());
         let queued = self.lock().iter().filter(|one| one.is_queued()).cloned().collect_vec();
-        let find = |request: &Request| queued.iter().find(|one| one.request.id == request.id);
-        let queue = queued.iter().map(|one| &one.request).collect_vec();
-        let same = same_in(&self.consensus.copy().1, &queue, &request, |other| find(other).is_some_and(|one| one.is_waiting()));
-        same.and_then(find).cloned().unwrap_or_else(|| self.add(Operation::new(request)))
+        let waiting: HashMap<&String, &Arc<Operation>> =
+            queued.iter().filter(|one| one.is_waiting()).map(|one| (&one.request.id, one)).collect();
+        let (mut queue, mut added, mut operations) =
+            (queued.iter().map(|one| &one.request).collect_vec(), Vec::new(), Vec::new());
+        for new in &requested {
+            match same_in(&state, &queue, &new.request, |other| waiting.contains_key(&other.id)) {
+                Some(same) => operations.push(Arc::clone(waiting[&same.id])),
+                None => {
+                    queue.push(&new.request);
+                    added.push(Arc::clone(new));
+                    operations.push(Arc::clone(new));
+                }
+            }
+        }
+        self.add_all(added);
+        operations
     }
 
     /// Queues the deletion of the backups of one second, or of all.
@@ -149,9 +166,9 @@ impl Backups {
 
     /// Tells the requests with these ids what they wait for.
     pub(crate) fn show_waits(&self, waits: Vec<(String, Wait)>) {
-        let waits: HashMap<String, Wait> = waits.into_iter().collect();
-        for operation in self.lock().iter().filter(|_| !waits.is_empty()) {
-            waits.get(&operation.request.id).iter().for_each(|wait| operation.wait_for(wait));
+        let mut waits: HashMap<String, Wait> = waits.into_iter().collect();
+        for operation in self.lock().iter() {
+            waits.remove(&operation.request.id).into_iter().for_each(|wait| operation.wait_for(wait));
         }
     }
 
@@ -216,20 +233,25 @@ impl Backups {
         }
     }
 
-    /// Lists an operation.
     fn add(&self, operation: Operation) -> Arc<Operation> {
-        let (operation, mut operations) = (Arc::new(operation), self.lock());
+        let operation = Arc::new(operation);
+        self.add_all([Arc::clone(&operation)]);
+        operation
+    }
+
+    /// Lists operations.
+    fn add_all(&self, added: impl IntoIterator<Item = Arc<Operation>>) {
+        let mut operations = self.lock();
         operations.retain(|other| !(other.is_in_state && other.is_finished()));
         let surplus = operations.iter().filter(|other| other.is_finished()).count().saturating_sub(FINISHED_MAX);
         operations.extract_if(.., |other| other.is_finished()).take(surplus).for_each(drop);
-        operations.push(Arc::clone(&operation));
+        operations.extend(added);
         drop(operations);
         // Otherwise it would start whenever this master leads again.
         if !self.consensus.leadership().borrow().is_me {
             self.end_term();
         }
-        self.has_request.notify_one();
-        operation
+        self.queue_changed.notify_one();
     }
 
     async fn adopt(&self, file: &Path, access: &[u8]) -> Result<(), String> {

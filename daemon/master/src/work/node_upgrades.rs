@@ -4,7 +4,7 @@
 use crate::agents::Agents;
 use crate::agents::query::NoReply;
 use crate::clock;
-use crate::command_log::CommandLog;
+use crate::work::proposals::propose_once;
 use drover_api::agent::{NodeQuery, NodeReply};
 use drover_consensus::{Consensus, Member, MemberRole};
 use drover_core::leader::upgrades::{self, Observations, Voter};
@@ -90,16 +90,9 @@ impl NodeUpgrades {
         }
         let decision = upgrades::decide(&state, &Observations { voters: self.voters(), reports, leading_for }, clock::now());
         *self.lock() = (upgrade.revision, decision.waits);
-        if decision.commands.is_empty() {
-            return;
-        }
-        let logs: Vec<CommandLog> = decision.commands.iter().map(|command| CommandLog::new(command, &state)).collect_vec();
         drop(state);
-        for (log, result) in logs.iter().zip(self.consensus.propose_all(decision.commands).await) {
-            match result {
-                Ok(index) => log.log_applied(index),
-                Err(error) => log.log_failed(&error),
-            }
+        if !decision.commands.is_empty() {
+            propose_once(&self.consensus, decision.commands).await;
         }
     }
 

@@ -9,7 +9,7 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::views;
 use crate::views::problem_list::{Kind, Notified, Problems, Row};
-use crate::work::leading::propose_until_decided;
+use crate::work::proposals::propose_until_decided;
 use drover_api::drover::{SubjectKind, Warning};
 use drover_core::model::cluster::notice::{Cause, Notice, PROBLEMS_MAX, Subject};
 use drover_core::model::cluster::notifier::{DOWN_AFTER_DEFAULT, LATE_AFTER_DEFAULT};

@@ -12,7 +12,7 @@ use crate::clock;
 use crate::node_certificates::{Shown, command, present_authority};
 use crate::secret_keys::{RESTORE_KEY, SecretKeys, seal};
 use crate::work::backups::Backups;
-use crate::work::leading::propose_until_decided;
+use crate::work::proposals::propose_until_decided;
 use drover_consensus::Consensus;
 use drover_core::decide::backups::replaces_recovery_key;
 use drover_core::model::cluster::rotation::{KeyChange, Successor};

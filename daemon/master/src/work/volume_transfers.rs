@@ -4,12 +4,11 @@
 use crate::agents::Agents;
 use crate::agents::transfers::{Place, TransferError};
 use crate::clock;
-use crate::work::leading::propose_until_decided;
+use crate::work::proposals::propose_until_decided;
 use drover_api::agent::TransferProgress;
 use drover_consensus::Consensus;
-use drover_core::decide::transfers::end_import;
+use drover_core::decide::transfers::{end_import, have_tasks_stopped, may_stop_tasks};
 use drover_core::decide::volume_moves::{is_worth_another_pass, prefetches};
-use drover_core::model::apps::one_off::OneOffKind;
 use drover_core::model::event::EventKind;
 use drover_core::model::frameworks::framework::Launch;
 use drover_core::model::ids::{TaskId, VolumeId};
@@ -204,22 +203,11 @@ impl VolumeTransfers {
             }
             // An app may have been deployed meanwhile.
             self.prefetch(&volumes, transfer, &mut fetched).await?;
-            // A migration that is killed leaves half of its work, and is not started again.
-            let has_migration = |state: &ClusterState| {
-                let mut tasks = volumes.iter().flat_map(|volume| state.tasks_of_volume(&volume.id));
-                tasks.any(|task| task.spec.options.one_off == Some(OneOffKind::BeforeDeploy))
-            };
-            self.wait_for(|state| (!has_migration(state)).then_some(())).await;
+            self.wait_for(|state| may_stop_tasks(state, id).then_some(())).await;
             // It is also rejected if an earlier attempt was applied.
             self.propose(VolumeChange::StopTasks { transfer: id.to_owned() }).await;
         }
-        let is_stopped = |state: &ClusterState, id: &VolumeId| {
-            state.volumes.get(id).is_some_and(|volume| {
-                let is_finishing = matches!(&volume.phase, Phase::Finishing(current) if current.id == transfer.id);
-                is_finishing && state.last_user_of(volume, false).is_none()
-            })
-        };
-        self.wait_for(|state| volumes.iter().all(|volume| is_stopped(state, &volume.id)).then_some(())).await;
+        self.wait_for(|state| have_tasks_stopped(state, id).then_some(())).await;
         self.pass(&mut pass, true).await.map(|_| ())
     }
 

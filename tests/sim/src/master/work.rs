@@ -8,9 +8,8 @@ use crate::world::{World, note};
 use crate::{Mutant, keys};
 use drover_core::decide::backup_queue::Request;
 use drover_core::decide::backups::{Kind, expired, has_present_keys, node_of};
-use drover_core::leader::certificate_orders::Hosts;
-use drover_core::leader::edges::Edges;
-use drover_core::leader::work::{Observations, Sweep, Work, wanted};
+use drover_core::decide::transfers::{have_tasks_stopped, may_stop_tasks};
+use drover_core::leader::work::{ForBackups, Observations, Work, wanted};
 use drover_core::model::cluster::rotation::KeyChange;
 use drover_core::model::ids::{AgentId, SecretKeyId};
 use drover_core::model::time::{Millis, Timestamp};
@@ -89,14 +88,17 @@ impl World {
             return;
         }
         let (state, mut runner) = (proc.state.clone(), std::mem::take(&mut proc.runner));
-        let (connected, edges, hosts) = (self.connected_agents(number), Edges::default(), Hosts::default());
+        let connected = self.connected_agents(number);
         let is_connected = |agent: &AgentId| connected.contains(agent);
-        let authority = state.rotation.number();
-        let sweep =
-            Sweep { is_connected: &is_connected, authority, has_secret_key: true, acme: None, edges: &edges, hosts: &hosts };
+        let for_backups = is_sweep.then_some(ForBackups { is_connected: &is_connected, authority: state.rotation.number() });
         let running = runner.tasks.keys().cloned().collect();
-        let seen =
-            Observations { running: &running, queue: &runner.queue, has_request: &|_| false, sweep: is_sweep.then_some(sweep) };
+        let seen = Observations {
+            running: &running,
+            queue: &runner.queue,
+            is_being_written: &|_| false,
+            for_backups,
+            for_certificates: None,
+        };
         let decision = wanted(&state, &seen, time, &mut || {
             self.ids += 1;
             format!("b{}", self.ids)
@@ -150,9 +152,10 @@ impl World {
     fn step(&mut self, work: &Work, task: Task, state: &ClusterState, connected: &BTreeSet<AgentId>, at: Timestamp) -> Next {
         let age = self.now - task.started_at;
         let change = match work {
+            Work::Move(id) if have_tasks_stopped(state, id) => Some(VolumeChange::Switch { transfer: id.clone() }),
             Work::Move(id) => {
-                let steps = [VolumeChange::StopTasks { transfer: id.clone() }, VolumeChange::Switch { transfer: id.clone() }];
-                steps.into_iter().find(|step| age >= COPY && state.check_volume_change(step).is_ok())
+                let stop = VolumeChange::StopTasks { transfer: id.clone() };
+                (age >= COPY && may_stop_tasks(state, id) && state.check_volume_change(&stop).is_ok()).then_some(stop)
             }
             Work::Restore(id) => self.read_backups(state, id, connected),
             Work::DeleteDirectory(id) => {

@@ -59,10 +59,11 @@ fn queue(text: &str) -> Vec<Request> {
 
 /// The subjects whose work starts, and what the other requests wait for.
 fn decide(state: &ClusterState, requests: &str, is_sweep: bool) -> (String, String) {
-    let (queue, edges, hosts) = (queue(requests), Edges::default(), Hosts::default());
+    let queue = queue(requests);
     let running = queue.iter().filter(|request| request.id.ends_with('*')).cloned().map(Work::Backups).collect();
-    let sweep = Sweep { is_connected: &|_| true, authority: 0, has_secret_key: true, acme: None, edges: &edges, hosts: &hosts };
-    let seen = Observations { running: &running, queue: &queue, has_request: &|_| false, sweep: is_sweep.then_some(sweep) };
+    let for_backups = is_sweep.then_some(ForBackups { is_connected: &|_| true, authority: 0 });
+    let seen =
+        Observations { running: &running, queue: &queue, is_being_written: &|_| false, for_backups, for_certificates: None };
     let Wanted { work, waits, .. } = wanted(state, &seen, NOW, &mut || "new".to_owned());
     assert!(running.is_subset(&work), "what has started runs to its end");
     let started =

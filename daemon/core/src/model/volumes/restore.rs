@@ -7,7 +7,7 @@ use crate::model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Most finished restores of instances that the state keeps.
+/// Most finished restores of instances that the state keeps, unless the last restore alone has more.
 pub(crate) const FINISHED_RESTORES_MAX: usize = 1000;
 
 /// The backup that the volumes of one instance get.

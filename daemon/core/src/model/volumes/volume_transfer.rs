@@ -101,7 +101,12 @@ impl Phase {
         self.source().is_some_and(|source| source != Source::Node)
     }
 
-    /// Whether a task that mounts the volume may be launched.
+    /// Whether a task that mounts the volume may be launched. During a restore it would only write, or migrate, data that is about to be replaced.
+    pub fn allows_launches(&self) -> bool {
+        self.allows_tasks() && !self.is_being_replaced()
+    }
+
+    /// Whether the tasks that mount the volume may keep running.
     pub fn allows_tasks(&self) -> bool {
         !matches!(self, Self::Finishing(_) | Self::Importing(_))
     }

@@ -272,10 +272,11 @@ fn a_restore_stops_running_tasks_only_for_the_switch_and_lets_no_others_start() 
     check("launch v a, restore v a 1, !switch 1", "v@a copying, runs");
     check("launch v a, restore v a 1, stop 1, !stop 1, !switch 1", "v@a finishing, killed");
     check("launch v a, restore v a 1, stop 1, exit, !launch v a, switch 1, launch v--1 a", "v--1@a ready, ~v@a, runs");
+    check("launch v a, restore v a 1, exit, !launch v a", "v@a copying");
     check("launch v a, restore v b 1, abort 1", "v@a aborted, -v--1@b, runs");
     check("restore v a 1, !launch v a, !switch 1, stop 1, switch 1", "v--1@a ready, ~v@a");
     check("launch v a, lose a, restore v b 1", "v@a importing, killed");
-    check("launch v a, restore v b 1, lose a, stop 1, switch 1", "v--1@b ready, ~v@a, killed");
+    check("launch v a, restore v b 1, stop 1, lose a, switch 1", "v--1@b ready, ~v@a, killed");
 }
 
 #[test]
@@ -305,7 +306,7 @@ fn a_restore_is_an_import_until_the_version_is_raised() {
 
 #[test]
 fn any_leader_knows_what_a_transfer_needs() {
-    for (steps, has_request, expected) in [
+    for (steps, is_being_written, expected) in [
         ("move v b 1", false, "copy"),
         ("move v b 1, stop 1", false, "copy"),
         ("move v b 1, lose a", false, "transfer 1 is aborted: a became unreachable"),
@@ -315,13 +316,14 @@ fn any_leader_knows_what_a_transfer_needs() {
         ("import v b 1", false, "transfer 1 is aborted: the upload was interrupted, or the leader has changed"),
         ("restore v b 1, lose a", false, "read"),
         ("launch v a, restore v a 1", false, "read"),
+        ("launch v a, restore v b 1, lose a", false, "transfer 1 is aborted: a became unreachable"),
         ("launch v a, restore v a 1, stop 1", false, ""),
         ("launch v a, restore v a 1, stop 1, exit", false, "transfer 1 is complete"),
         ("restore v b 1, stop 1, lose b", false, "transfer 1 is aborted: b became unreachable"),
     ] {
         let mut state = cluster();
         steps.split(", ").for_each(|step| assert!(apply(&mut state, step)));
-        let need = match transfers::need(&state, "1", &|_| has_request) {
+        let need = match transfers::need(&state, "1", &|_| is_being_written) {
             Some(Need::Copy) => "copy".to_owned(),
             Some(Need::ReadBackups) => "read".to_owned(),
             Some(Need::End(change)) => change.to_string(),

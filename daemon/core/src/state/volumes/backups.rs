@@ -73,7 +73,7 @@ impl ClusterState {
             RestoreStatus::of(volume, if is_read { RestoreStep::Stopping } else { RestoreStep::Reading })
         };
         let in_progress = self.transfers().flat_map(|id| self.volumes_in_transfer(id)).filter_map(status);
-        self.backups.finished_restores.iter().cloned().chain(in_progress.sorted_by_key(RestoreStatus::id).dedup())
+        self.backups.finished_restores.iter().cloned().chain(in_progress.sorted_by_cached_key(RestoreStatus::id).dedup())
     }
 
     /// The subjects whose repositories are needed by restores in progress.
@@ -86,8 +86,10 @@ impl ClusterState {
     pub(super) fn record_end_of_restore(&mut self, status: Option<RestoreStatus>) {
         let Some(status) = status.filter(|status| !self.backups.finished_restores.contains(status)) else { return };
         let finished = Arc::make_mut(&mut self.backups.finished_restores);
+        // The client of this restore needs the results of all its instances.
+        let of_others = finished.iter().take_while(|other| other.transfer != status.transfer).count();
         finished.push(status);
-        finished.drain(..finished.len().saturating_sub(FINISHED_RESTORES_MAX));
+        finished.drain(..finished.len().saturating_sub(FINISHED_RESTORES_MAX).min(of_others));
     }
 
     pub(in crate::state) fn change_backups(&mut self, change: &BackupChange, events: &mut EventSink) -> Result<(), Rejection> {

@@ -200,7 +200,7 @@ impl ClusterState {
 
     /// An empty volume waits for the listings of all nodes. One with data does not wait for a node that is lost, or cannot list.
     fn wait_for_copies(&self, slot: (&VolumeOwner, u32, &str), volume: Option<&Volume>) -> Option<VolumeWait> {
-        if volume.is_some_and(|volume| volume.phase.is_being_replaced() && !volume.phase.allows_tasks()) {
+        if volume.is_some_and(|volume| volume.phase.is_being_replaced()) {
             return None;
         }
         let unlisted = |all: bool| {
@@ -244,7 +244,7 @@ impl ClusterState {
             return Some(VolumeWait::Missing { name: request.name.clone(), of: of.clone() });
         }
         let Some(volume) = volume else { return (self.volumes.len() >= VOLUMES_MAX).then_some(VolumeWait::Limit) };
-        if !volume.phase.allows_tasks() {
+        if !volume.phase.allows_launches() {
             return Some(VolumeWait::Busy { volume: volume.to_string(), phase: volume.phase.to_string() });
         }
         if !request.may_write() {

@@ -47,10 +47,7 @@ pub(super) fn start(api: &Api, caller: &Caller, kind: Kind, body: &[u8]) -> Resu
     }
     // An app has more dependencies than each of these.
     subjects.sort_by_cached_key(|subject| (subject.owner().is_none(), saved_before(&state, subject).len()));
-    let follows_instances = |subject: &BackupSubject| name.is_none() && *subject == BackupSubject::Masters;
-    let operations =
-        subjects.iter().map(|subject| api.backups.request(kind, subject.clone(), follows_instances(subject))).collect_vec();
-    Ok(started(&operations))
+    Ok(started(&api.backups.request(kind, subjects, name.is_none())))
 }
 
 /// Ends what is in progress.

@@ -6,7 +6,7 @@ use super::diagnosis::diagnose;
 use super::lego;
 use crate::config::MasterConfig;
 use crate::secret_keys::{self, RESTORE_KEY, SecretKeys};
-use crate::work::leading::propose_until_decided;
+use crate::work::proposals::propose_until_decided;
 use crate::{clock, metrics};
 use drover_consensus::Consensus;
 use drover_core::leader::certificate_orders::{HostIndex, Hosts, Planner, Work, advised_at};

@@ -45,7 +45,9 @@ struct Status {
     /// One for each stream.
     streams: Vec<watch::Receiver<TransferProgress>>,
     message: Option<String>,
-    awaited: Option<String>,
+    awaited: Option<Wait>,
+    /// Of a restore: whether all its data has arrived.
+    is_stopping: bool,
     result: Option<Result<(), String>>,
 }
 
@@ -74,9 +76,7 @@ impl Operation {
         let mut status = Status { node: Some(host), backup: Some(generation), message: warnings, ..Status::default() };
         match step {
             RestoreStep::Reading => {}
-            RestoreStep::Stopping => {
-                (status.bytes, status.awaited) = (generation.bytes, Some("waits for its tasks to stop".to_owned()))
-            }
+            RestoreStep::Stopping => (status.bytes, status.is_stopping) = (generation.bytes, true),
             RestoreStep::Switched => (status.bytes, status.result) = (generation.bytes, Some(Ok(()))),
             RestoreStep::Aborted(why) => status.result = Some(Err(why)),
         }
@@ -110,8 +110,8 @@ impl Operation {
         self.status.subscribe().wait_for(|status| status.result.is_some()).await.expect("this has the sender");
     }
 
-    pub(super) fn wait_for(&self, what: &Wait) {
-        self.status.send_modify(|status| status.awaited = Some(format!("waits for {what}")));
+    pub(super) fn wait_for(&self, what: Wait) {
+        self.status.send_modify(|status| status.awaited = Some(what));
     }
 
     pub(crate) fn start_on(&self, node: &str) {
@@ -152,12 +152,11 @@ impl Operation {
 
     pub(crate) fn to_api(&self) -> BackupOperation {
         let status = self.status.borrow();
+        let awaited = status.awaited.as_ref().map(|what| format!("waits for {what}"));
         let (step, message) = match &status.result {
             Some(Ok(())) => ("succeeded", status.message.clone()),
             Some(Err(why)) => ("failed", Some(why.clone())),
-            None => {
-                (if status.node.is_some() { "running" } else { "waiting" }, status.awaited.clone().or(status.message.clone()))
-            }
+            None => (if status.node.is_some() { "running" } else { "waiting" }, awaited.or(status.message.clone())),
         };
         BackupOperation {
             id: self.request.id.clone(),
@@ -169,6 +168,7 @@ impl Operation {
             bytes: status.bytes + status.streams.iter().map(|stream| stream.borrow().bytes).sum::<u64>(),
             message,
             obstacle: self.obstacle(),
+            is_stopping_tasks: status.is_stopping,
         }
     }
 }

@@ -20,11 +20,11 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// The restore of one instance, while this leader follows it.
-struct Reading {
-    operation: Arc<Operation>,
-    restore: Arc<Restore>,
-    transfer: Transfer,
-    volumes: Vec<Volume>,
+pub(super) struct Reading {
+    pub(super) operation: Arc<Operation>,
+    pub(super) restore: Arc<Restore>,
+    pub(super) transfer: Transfer,
+    pub(super) volumes: Vec<Volume>,
     /// For each of the volumes.
     progress: Vec<watch::Sender<TransferProgress>>,
 }
@@ -34,6 +34,8 @@ impl Backups {
     pub(crate) async fn restore(&self, transfer: String) {
         let volumes = self.consensus.copy().1.volumes_in_transfer(&transfer).cloned().collect_vec();
         let readings = self.readings(volumes, true);
+        self.add_all(readings.iter().map(|one| Arc::clone(&one.operation)));
+        // Then they are no longer listed, and the state says how far the restore is.
         let _unless_finished = readings.iter().map(|one| one.operation.fail_on_drop()).collect_vec();
         let change = match self.read_all(&readings).await {
             Ok(()) => VolumeChange::StopTasks { transfer },
@@ -42,40 +44,12 @@ impl Backups {
         self.transfers.conclude(change).await;
     }
 
-    /// Carries out a restore that the state can only record as an import, in a cluster whose version has not been raised. It ends with
-    /// this leader. `volumes` have the phases that a newer version would record, and `start` proposes the import.
-    pub(crate) async fn restore_as_import<E>(
-        self: &Arc<Self>,
-        volumes: Vec<Volume>,
-        start: impl Future<Output = Result<(), E>>,
-    ) -> Result<(), E> {
-        // The runner aborts an import whose directories nothing writes.
-        let readings = self.readings(volumes, false);
-        let (backups, readers) =
-            (Arc::clone(self), readings.iter().map(|one| self.readers.add(&one.restore.source)).collect_vec());
-        let (has_started, started) = tokio::sync::oneshot::channel();
-        tokio::spawn(async move {
-            let (Some(first), _readers) = (readings.first(), readers) else { return };
-            let import = async {
-                started.await.map_err(|_| "it has not started".to_owned())?;
-                let imported =
-                    backups.transfers.import(&first.volumes[0].id, &first.transfer, false, backups.read_all(&readings));
-                imported.await.map_err(|error| error.to_string())
-            };
-            tokio::select! {
-                result = import => readings.iter().for_each(|one| one.operation.finish(result.clone())),
-                () = first.operation.finished() => {}
-            }
-        });
-        start.await.map(|()| _ = has_started.send(()))
-    }
-
-    /// Lists an operation for each instance of these volumes.
-    fn readings(&self, volumes: Vec<Volume>, is_in_state: bool) -> Vec<Reading> {
+    /// One for each instance of these volumes.
+    pub(super) fn readings(&self, volumes: Vec<Volume>, is_in_state: bool) -> Vec<Reading> {
         let reading = |volumes: Vec<Volume>| {
             let status = RestoreStatus::of(volumes.first()?, RestoreStep::Reading)?;
             let transfer = volumes.first()?.phase.transfer()?.clone();
-            let (restore, operation) = (transfer.restore.clone()?, self.add(Operation::of_restore(status, is_in_state)));
+            let (restore, operation) = (transfer.restore.clone()?, Arc::new(Operation::of_restore(status, is_in_state)));
             let progress = volumes.iter().map(|volume| self.transfers.track(transfer.copy_of(&volume.id))).collect_vec();
             progress.iter().for_each(|progress| operation.count(progress));
             Some(Reading { operation, restore, transfer, volumes, progress })
@@ -84,7 +58,7 @@ impl Backups {
         sorted.into_iter().filter_map(|(_, volumes)| reading(volumes.collect_vec())).collect_vec()
     }
 
-    async fn read_all(&self, readings: &[Reading]) -> Result<(), TransferError> {
+    pub(super) async fn read_all(&self, readings: &[Reading]) -> Result<(), TransferError> {
         let read = |reading| async move {
             self.read(reading).await.map_err(|error| match readings {
                 [_] => error,

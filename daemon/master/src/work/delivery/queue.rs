@@ -9,7 +9,7 @@ use crate::clock;
 use crate::config::MasterConfig;
 use crate::metrics;
 use crate::secret_keys::SecretKeys;
-use crate::work::leading::propose_until_decided;
+use crate::work::proposals::propose_until_decided;
 use drover_api::drover::DeliveryAttempt;
 use drover_consensus::Consensus;
 use drover_core::decide::outbox::{self, Batch, Recipient};
