@@ -1,6 +1,6 @@
 //! JSON Schemas (2020-12) of definitions in files and in drover's own API, for editors and for the OpenAPI document. They describe
-//! names and types; the reader checks the rest. The members come from the readers' own [tables](crate::field). A test compares the
-//! result with the members that the readers ask for.
+//! names and types; the reader checks the rest. The members come from the readers' own tables, which `field.rs` describes. A test
+//! compares the result with the members that the readers ask for.
 
 pub(crate) mod parts;
 
