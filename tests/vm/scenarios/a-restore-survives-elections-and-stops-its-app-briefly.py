@@ -25,6 +25,7 @@ n1.succeed(f"drover backups init rest:http://{server.name}:8000/shop --save-key 
 volumes = [{"name": "data", "path": "data"}]
 program = {"cmd": "cd data && exec python3 -m http.server $PORT0", "volumes": volumes, "backup": {"maxFreeze": "2min", "check": 0}}
 deploy(web_app("/files", 1, **program, requirePorts=True, portDefinitions=[{"port": PORT}], constraints=[["hostname", "IS", node.name]]))
+wait_running("/files", 1)
 
 
 def limit_destination(rate):
@@ -115,7 +116,9 @@ with subtest("the next leader knows the result"):
     wait_whole()
 
 with subtest("no instance gets its backup before all have theirs, through a restart of the agent and a rotation"):
+    change("/files", {"backup": False})
     deploy(web_app("/pair", 2, **program, constraints=[["hostname", "IS", node.name]]))
+    wait_running("/pair", 2)
     node.succeed(f"head -c 200M /dev/urandom > {place_of('/pair:data:1')[1]}/large")
     for text in ("saved", "later"):
         mark("/pair:data:0", text)
@@ -126,7 +129,10 @@ with subtest("no instance gets its backup before all have theirs, through a rest
     limit_destination("3M")
     start_restore("/pair")
     wait_read(10 << 20)
-    n1.succeed("drover cluster rotate --recovery-key --save-key /root/second.key --yes")
+    key = ask("GET", "/drover/v1/backups")["destination"]["keyId"]
+    # The command waits for new backups, and that of the pair waits for the restore.
+    n1.succeed("systemd-run --collect drover cluster rotate --recovery-key --save-key /root/second.key --yes")
+    eventually("the recovery key is new", lambda: ask("GET", "/drover/v1/backups")["destination"]["keyId"] != key)
     node.succeed("systemctl restart droverd-agent")
     wait_whole()
     assert (ids(running("/pair")), mark_of("/pair:data:0")) == (tasks, "later")
