@@ -176,7 +176,10 @@ pub(crate) async fn apply_documents(
     let mut wait = wait.clone();
     let mut body = request_of(documents, request.options.force, &request.owner);
     let plan = plan_if_needed(context, documents, request, &mut body).await?;
-    if request.asks && !plan.to_confirm.is_empty() {
+    let asks = request.asks && !plan.to_confirm.is_empty();
+    // The cluster can change while a user decides, nodes pull, volumes are filled, or there is no leader.
+    let mut has_waited = asks || !plan.pulls.is_empty() || !plan.new_volumes.is_empty();
+    if asks {
         context.confirm(&plan.to_confirm.join(".\n"), false)?;
     }
     for pull in plan.pulls {
@@ -185,6 +188,9 @@ pub(crate) async fn apply_documents(
     project_volumes::fill(context, documents, &plan.new_volumes).await?;
     request.attempt.as_ref().map_or(Ok(()), Attempt::begin)?;
     let (watch, applied) = loop {
+        if std::mem::replace(&mut has_waited, true) && needs_guard(documents, request) {
+            plan_if_needed(context, documents, request, &mut body).await?;
+        }
         body.waited_ms = request.attempt.as_ref().and_then(Attempt::waited_ms);
         let watch = Watch::open(context, &wait).await;
         let failure = match send(context, routes::Apply::at(), documents, &body).await {
@@ -241,6 +247,11 @@ pub(crate) async fn apply_documents(
     Ok(exit)
 }
 
+/// Whether a plan must show that the apply changes nothing that is protected, or that belongs to another copy of its file.
+fn needs_guard(documents: &Documents, request: &Request) -> bool {
+    documents.project.is_some() || documents.varying.is_some() || !request.owner.protected(documents).is_empty()
+}
+
 /// The one plan of an apply. It guards a Compose project, files with variables, and what skipped files may define. It also names what the
 /// user has to confirm, and the images to pull first. It is empty if none of these applies.
 async fn plan_if_needed(
@@ -250,7 +261,7 @@ async fn plan_if_needed(
     body: &mut ApplyRequest,
 ) -> Result<Plan, Failure> {
     let protected = request.owner.protected(documents);
-    let is_guard = documents.project.is_some() || documents.varying.is_some() || !protected.is_empty();
+    let is_guard = needs_guard(documents, request);
     let may_pull =
         documents.apps.values().any(has_image_and_volumes) && !request.attempt.as_ref().is_some_and(Attempt::is_at_boot);
     if !is_guard && !request.asks && !may_pull {

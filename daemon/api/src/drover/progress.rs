@@ -1,6 +1,7 @@
 //! Whether an app runs as it is defined. Clients wait for this after a change.
 
 use super::{RolloutStatus, Time};
+use drover_core::decide::deployment_steps::is_fully_up;
 use drover_core::decide::settling::{Settling, is_current};
 use drover_core::model::apps::instance::Instance;
 use drover_core::model::tasks::task::{Task, TaskState};
@@ -93,7 +94,9 @@ impl DeployProgress {
             rollout_status: RolloutStatus::of(record),
             ..Self::default()
         };
-        facts.judged(app.every_node && state.deployments_of(&app.id).next().is_none())
+        let judged = facts.judged(app.every_node && state.deployments_of(&app.id).next().is_none());
+        // As for the scheduler, an unreachable instance that has been replaced does not count.
+        Self { is_deployed: judged.is_deployed || (judged.wanted > 0 && is_fully_up(state, &app.id, now)), ..judged }
     }
 
     /// Derives the three verdicts from the other fields. `is_on_its_nodes`: the app has `everyNode` and no deployment.
@@ -104,8 +107,8 @@ impl DeployProgress {
         let (current_up, wanted) = (count(|one| one.is_current && one.is_up), self.wanted as usize);
         Self {
             is_deployed: (is_on_its_nodes && (wanted == 0 || current_up > 0)) || (current_up == wanted && all == wanted),
-            // Canaries may run in addition.
-            is_scaled: (current.max(all - current)..=up).contains(&wanted),
+            // Canaries may run in addition, so the instances of each version are counted by themselves.
+            is_scaled: up >= wanted && current <= wanted && all - current <= wanted,
             is_active: (wanted > 0 || self.finished > 0) && up >= wanted,
             ..self
         }

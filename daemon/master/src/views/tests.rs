@@ -970,3 +970,17 @@ fn an_app_that_runs_and_could_not_start_again_has_a_warning() {
         assert!(cluster.warnings().iter().any(|warning| warning.message == "/web could not start again"), "it is tied to n1");
     }
 }
+
+#[test]
+fn an_app_is_deployed_when_its_unreachable_instance_has_been_replaced() {
+    let mut cluster = Cluster::new(&["n1", "n2"]);
+    let kept = UnreachableStrategy::After { inactive: Millis::from_secs(60), expunge: Millis::from_secs(600) };
+    cluster.put("/web", |app| (app.instances, app.unreachable) = (2, kept));
+    cluster.run(10);
+    cluster.cut.insert(AgentId::new("n1"));
+    for (seconds, expected) in [(30, (2, false)), (60, (3, true))] {
+        cluster.run(seconds);
+        let progress = drover_api::drover::DeployProgress::of(&cluster.state, &cluster.state.apps["/web"], cluster.now.time);
+        assert_eq!((progress.instances.len(), progress.is_deployed), expected);
+    }
+}
