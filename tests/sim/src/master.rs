@@ -12,13 +12,15 @@ mod work;
 use crate::client::Client;
 use crate::plan::Ms;
 use crate::raft::{CallId, Confirmation, OnSynced, PersistentState, Raft, SETTINGS, Snapshot};
+use drover_core::decide::backup_queue::Request;
 use drover_core::decide::outbox::Batch;
 use drover_core::leader::frameworks::FrameworkCall;
 use drover_core::leader::session::{Session, SessionInput};
+use drover_core::leader::work::Work;
 use drover_core::leader::{Decision, LaunchQueue, Scheduler};
 use drover_core::model::frameworks::framework::Launch;
 use drover_core::model::ids::{AgentId, FrameworkId};
-use drover_core::model::time::Millis;
+use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{ClusterState, Rejection, STATE_VERSION};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -90,9 +92,25 @@ pub(crate) struct Proc {
     reads: Vec<Read>,
     /// When it continues with the outbox, and the message that arrives then.
     sending: (Ms, Option<Batch>),
-    runner: work::Runner,
+    runner: Runner,
     version_raises: Vec<VersionRaise>,
     wake_at: Option<Ms>,
+}
+
+/// The long work in the memory of a leader. It lasts for one term.
+#[derive(Debug, Default)]
+struct Runner {
+    term: u64,
+    decide_at: Ms,
+    tasks: BTreeMap<Work, Task>,
+    queue: Vec<Request>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Task {
+    started_at: Ms,
+    /// The time of the backup that it has made.
+    saved: Option<Timestamp>,
 }
 
 /// The subscriptions of frameworks, by the numbers of their streams.
@@ -230,7 +248,7 @@ impl Proc {
             proposals: BTreeMap::new(),
             reads: Vec::new(),
             sending: (0, None),
-            runner: work::Runner::default(),
+            runner: Runner::default(),
             version_raises: Vec::new(),
             wake_at: None,
         }

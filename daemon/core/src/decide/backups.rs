@@ -7,7 +7,7 @@ use crate::model::time::{Millis, Timestamp, clock_was_set_back};
 use crate::model::volumes::backup::{
     BackupFailure, BackupPolicy, BackupRecord, BackupSubject, CHECK_DEFAULT, Generation, Keep,
 };
-use crate::model::volumes::volume::VolumeOwner;
+use crate::model::volumes::volume::{Volume, VolumeOwner};
 use crate::state::ClusterState;
 use itertools::Itertools;
 use jiff::tz::TimeZone;
@@ -137,7 +137,7 @@ pub fn waits_for_dependency(
 ) -> bool {
     let due_at = due_at(state, subject, now);
     let volumes = saved_before(state, subject).into_iter().flat_map(|id| state.volumes_of(&VolumeOwner::App(id.clone())));
-    let others = volumes.map(BackupSubject::of);
+    let others = volumes.map(Volume::backup_subject);
     others.dedup().any(|other| {
         let saved_at = state.backups.record_of(&other).and_then(|record| record.saved_at);
         saved_at < due_at.min(Some(now)) && next_work(state, &other, now) == Some(Kind::Backup) && can_start(&other)

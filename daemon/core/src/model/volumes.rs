@@ -1,9 +1,11 @@
 //! The data of apps: volumes, their copies, their transfers and their backups.
 
 pub mod backup;
+mod backup_subject;
 pub mod restore;
 pub mod volume;
 pub mod volume_change;
 pub mod volume_copy;
+mod volume_owner;
 pub mod volume_transfer;
 pub(crate) mod volume_use;

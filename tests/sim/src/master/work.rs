@@ -1,7 +1,7 @@
 //! The runner of a simulated leader. drover decides which work is wanted; the tasks, the nodes' part and the destination are models. It only
 //! runs in clusters with a destination of backups. In the others, clients make the steps of moves.
 
-use super::Proposer;
+use super::{Proposer, Runner, Task};
 use crate::agent::agent_id;
 use crate::plan::Ms;
 use crate::world::{World, note};
@@ -16,7 +16,7 @@ use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volumes::backup::{BackupChange, BackupFailure, BackupRecord, BackupSubject, Generation, Keep};
 use drover_core::model::volumes::volume_change::VolumeChange;
 use drover_core::state::{ClusterState, Command};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The pause between two decisions.
@@ -32,22 +32,6 @@ const CONTACT: Duration = Duration::from_secs(5);
 
 /// Only the newest backup stays, so that each backup prunes.
 const KEEP: Keep = Keep { within: Millis(0), daily: 0, monthly: 0 };
-
-/// What a leader has in memory. It lasts for one term.
-#[derive(Debug, Default)]
-pub(super) struct Runner {
-    term: u64,
-    decide_at: Ms,
-    tasks: BTreeMap<Work, Task>,
-    queue: Vec<Request>,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct Task {
-    started_at: Ms,
-    /// The time of the backup that it has made.
-    saved: Option<Timestamp>,
-}
 
 /// What a task does next.
 enum Next {

@@ -147,9 +147,9 @@ fn each_invariant_about_volumes_detects_its_mutant() {
         (Mutant::DeletesOrphans, 13, "data is only deleted on request"),
         (Mutant::RemakesVolumes, 4, "no empty volume stands in for one with data"),
         (Mutant::SharesVolumes, 9, "a volume has one writer"),
-        (Mutant::SwitchesUnread, 0, "a restore switches only to whole data"),
-        (Mutant::DropsReplaced, 0, "no copy is lost"),
-        (Mutant::ForgetsFormerBackups, 0, "a rotation loses no backup"),
+        (Mutant::SwitchesUnread, 4, "a restore switches only to whole data"),
+        (Mutant::DropsReplaced, 4, "no copy is lost"),
+        (Mutant::ForgetsFormerBackups, 5, "a rotation loses no backup"),
     ] {
         let is_detected = |plan: &Plan| {
             let failure = run(plan, Options { mutant: Some(mutant), ..Options::default() }).failure;

@@ -12,13 +12,11 @@ use crate::model::sparse::unset;
 use crate::model::table::Table;
 use crate::model::time::{Millis, Timestamp};
 use crate::model::volumes::restore::RestoreStatus;
-use crate::model::volumes::volume::{Volume, VolumeOwner};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
 
-/// How requests name the backups of the masters. No app or job has this name.
-pub const MASTERS: &str = "@masters";
+pub use super::backup_subject::{BackupSubject, Generation, MASTERS};
 
 /// Default of [`BackupPolicy::max_freeze`].
 pub const MAX_FREEZE_DEFAULT: Millis = Millis::from_secs(5);
@@ -104,20 +102,6 @@ pub struct Destination {
     pub since: Timestamp,
 }
 
-/// What has a repository of its own, and is saved at one moment.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum BackupSubject {
-    /// The state, the history and the keys.
-    Masters,
-    /// The volumes of an instance.
-    Instance {
-        /// Its app or job.
-        owner: VolumeOwner,
-        /// Its number.
-        instance: u32,
-    },
-}
-
 /// The backups of one subject.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupRecord {
@@ -150,15 +134,6 @@ pub struct BackupRecord {
     /// For the masters: the [last change](Backups::changed_at) in their last backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saved_up_to: Option<Timestamp>,
-}
-
-/// One backup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Generation {
-    /// The moment whose data it has.
-    pub at: Timestamp,
-    /// The size of its archives.
-    pub bytes: u64,
 }
 
 /// Consecutive failures.
@@ -194,43 +169,6 @@ impl BackupChange {
             Self::Pause { .. } => Feature::PromptBackups,
             Self::Record { record, .. } if record.paused_until.or(record.saved_up_to).is_some() => Feature::PromptBackups,
             Self::SetDestination { .. } | Self::Record { .. } | Self::Rehearse => Feature::Backups,
-        }
-    }
-}
-
-impl BackupSubject {
-    /// The instance that has a volume.
-    pub fn of(volume: &Volume) -> Self {
-        Self::Instance { owner: volume.owner.clone(), instance: volume.instance }
-    }
-
-    /// Differs for all subjects. The names of repositories follow from it, so it must not change.
-    pub fn key(&self) -> String {
-        match self {
-            Self::Instance { owner: owner @ VolumeOwner::Job { name, .. }, .. } => format!("{name}:{}", owner.group()),
-            _ => self.to_string(),
-        }
-    }
-
-    /// Whether users mean it by a text: its name, or its app with or without the first slash.
-    pub fn is_named(&self, text: &str) -> bool {
-        let matches = |name: &str| name == text || name.strip_prefix('/') == Some(text);
-        matches(&self.to_string()) || self.owner().is_some_and(|owner| matches(owner.as_str()))
-    }
-
-    /// Its app or job.
-    pub fn owner(&self) -> Option<&VolumeOwner> {
-        if let Self::Instance { owner, .. } = self { Some(owner) } else { None }
-    }
-}
-
-/// As users write it.
-impl fmt::Display for BackupSubject {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Masters => f.write_str(MASTERS),
-            Self::Instance { owner: VolumeOwner::App(app), instance } => write!(f, "{app}:{instance}"),
-            Self::Instance { owner, .. } => owner.fmt(f),
         }
     }
 }

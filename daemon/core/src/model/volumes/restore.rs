@@ -1,8 +1,7 @@
 //! A restore is a [transfer](super::volume_transfer) whose source is a backup. The state has all that a leader needs to continue it, and
 //! keeps its result for the client that waits.
 
-use super::backup::{BackupSubject, Generation};
-use super::volume::Volume;
+use super::backup_subject::{BackupSubject, Generation};
 use crate::model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -69,21 +68,6 @@ pub enum RestoreStep {
 }
 
 impl RestoreStatus {
-    /// The status of the restore that replaces a volume, if there is one.
-    pub fn of(volume: &Volume, step: RestoreStep) -> Option<Self> {
-        let transfer = volume.phase.transfer()?;
-        let restore = transfer.restore.as_ref()?;
-        Some(Self {
-            transfer: transfer.id.clone(),
-            target: BackupSubject::of(volume),
-            host: transfer.host.clone(),
-            since: transfer.since,
-            generation: restore.generation,
-            warnings: restore.warnings.clone(),
-            step,
-        })
-    }
-
     /// Differs for all restores of instances.
     pub fn id(&self) -> String {
         let number = if let BackupSubject::Instance { instance, .. } = self.target { instance } else { 0 };

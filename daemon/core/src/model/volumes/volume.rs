@@ -7,11 +7,15 @@
 //! A *shared* volume is that of instance 0 for all instances of its app. All tasks that mount it as shared may write it together, and the
 //! first of them creates it.
 
-use crate::model::ids::{AgentId, AppId, GroupId, JobName, VolumeId};
+use super::backup_subject::BackupSubject;
+use super::restore::{RestoreStatus, RestoreStep};
+use crate::model::ids::{AgentId, VolumeId};
 use crate::model::time::Timestamp;
 use crate::model::volumes::volume_transfer::Phase;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+pub use super::volume_owner::VolumeOwner;
 
 /// The variable with the number of an instance that has volumes of its own.
 pub const INSTANCE_VARIABLE: &str = "DROVER_INSTANCE";
@@ -63,21 +67,6 @@ pub struct BoundVolume {
     /// Whether no task can have written it yet. Only then may the agent make its directory; otherwise a missing one fails the start.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_new: bool,
-}
-
-/// The app or job that a volume belongs to. It need not exist any more.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum VolumeOwner {
-    /// An app.
-    App(AppId),
-    /// A job. Whoever may write one group chooses the names of its jobs, so the name alone must give no access to data.
-    Job {
-        /// Its name.
-        name: JobName,
-        /// Its group; never the root.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        group: Option<GroupId>,
-    },
 }
 
 /// A volume in the replicated state.
@@ -147,45 +136,25 @@ impl VolumeRequest {
     }
 }
 
-impl VolumeOwner {
-    /// The id of the app, or the name of the job.
-    pub fn as_str(&self) -> &str {
-        match self {
-            Self::App(id) => id.as_str(),
-            Self::Job { name, .. } => name.as_str(),
-        }
+impl Volume {
+    /// Its instance, whose volumes are backed up together.
+    pub fn backup_subject(&self) -> BackupSubject {
+        BackupSubject::Instance { owner: self.owner.clone(), instance: self.instance }
     }
 
-    /// Its group.
-    pub fn group(&self) -> GroupId {
-        match self {
-            Self::App(id) => id.group(),
-            Self::Job { group, .. } => group.clone().unwrap_or_else(GroupId::root),
-        }
-    }
-
-    /// What `of` can mean in its definition: an app and a job, both of its own group. So `of` reaches no other group, whatever is
-    /// defined later. Empty for a name outside the group.
-    pub fn neighbours(&self, of: &str) -> Vec<Self> {
-        let group = self.group();
-        let app = AppId::resolve(of, &group).ok().filter(|app| app.group() == group).map(Self::App);
-        let group = Some(group).filter(|group| *group != GroupId::root());
-        let job = JobName::parse(of).ok().map(|name| Self::Job { name, group });
-        app.into_iter().chain(job).collect()
-    }
-
-    /// How users write one of its volumes: `/shop/db:data:0`, `backup:dumps`.
-    pub fn reference(&self, name: &str, instance: u32) -> String {
-        match self {
-            Self::App(id) => format!("{id}:{name}:{instance}"),
-            Self::Job { name: job, .. } => format!("{job}:{name}"),
-        }
-    }
-}
-
-impl fmt::Display for VolumeOwner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
+    /// The status of the restore that replaces it, if there is one.
+    pub fn restore_status(&self, step: RestoreStep) -> Option<RestoreStatus> {
+        let transfer = self.phase.transfer()?;
+        let restore = transfer.restore.as_ref()?;
+        Some(RestoreStatus {
+            transfer: transfer.id.clone(),
+            target: self.backup_subject(),
+            host: transfer.host.clone(),
+            since: transfer.since,
+            generation: restore.generation,
+            warnings: restore.warnings.clone(),
+            step,
+        })
     }
 }
 

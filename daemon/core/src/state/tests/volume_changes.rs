@@ -298,9 +298,8 @@ fn the_state_has_the_result_of_a_restore() {
 fn a_restore_is_an_import_until_the_version_is_raised() {
     let mut state = cluster();
     assert!(apply(&mut state, "launch v a"));
-    let of_new_version = command(&state, "restore v a 1");
+    assert_eq!(command(&state, "restore v a 1").since(), 14);
     state.version = ClusterVersion(13);
-    assert!(state.clone().apply(&of_new_version).result.is_err());
     assert_eq!(command(&state, "restore v a 1"), command(&state, "import v a 1"));
 }
 

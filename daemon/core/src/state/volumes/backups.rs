@@ -70,7 +70,7 @@ impl ClusterState {
     pub fn restores(&self) -> impl Iterator<Item = RestoreStatus> {
         let status = |volume: &Volume| {
             let is_read = matches!(volume.phase, Phase::Finishing(_));
-            RestoreStatus::of(volume, if is_read { RestoreStep::Stopping } else { RestoreStep::Reading })
+            volume.restore_status(if is_read { RestoreStep::Stopping } else { RestoreStep::Reading })
         };
         let in_progress = self.transfers().flat_map(|id| self.volumes_in_transfer(id)).filter_map(status);
         self.backups.finished_restores.iter().cloned().chain(in_progress.sorted_by_cached_key(RestoreStatus::id).dedup())
@@ -165,7 +165,7 @@ impl ClusterState {
 
     /// The last backup has what this volume replaces, so the next one must not wait for its slot.
     pub(in crate::state) fn note_replacement(&mut self, volume: &Volume, at: Timestamp) {
-        if let Some(record) = self.backups.records.get_mut(&BackupSubject::of(volume).key()) {
+        if let Some(record) = self.backups.records.get_mut(&volume.backup_subject().key()) {
             record.replaced_at = Some(at);
         }
     }

@@ -7,7 +7,7 @@ use crate::model::cluster::feature::Feature;
 use crate::model::event::EventKind;
 use crate::model::ids::{AgentId, TaskId, VolumeId};
 use crate::model::tasks::task::{KillRequest, Task, Workload};
-use crate::model::volumes::restore::{RestoreStatus, RestoreStep};
+use crate::model::volumes::restore::RestoreStep;
 use crate::model::volumes::volume::{VOLUMES_MAX, Volume};
 use crate::model::volumes::volume_change::{VolumeChange, VolumeConflict, VolumeEvent};
 use crate::model::volumes::volume_transfer::{Phase, Source, Transfer};
@@ -306,7 +306,7 @@ impl ClusterState {
             Some(Source::Node) | None => VolumeEvent::Moved,
         };
         report(&new, event, events);
-        self.record_end_of_restore(RestoreStatus::of(&old, RestoreStep::Switched));
+        self.record_end_of_restore(old.restore_status(RestoreStep::Switched));
         if is_imported {
             self.supersede_found(|copy| copy.slot() == new.slot());
             self.note_replacement(&new, events.at);
@@ -338,7 +338,7 @@ impl ClusterState {
             Some(Source::Archive) => "import on",
             Some(Source::Node) | None => "move to",
         };
-        self.record_end_of_restore(RestoreStatus::of(volume, RestoreStep::Aborted(why.to_owned())));
+        self.record_end_of_restore(volume.restore_status(RestoreStep::Aborted(why.to_owned())));
         self.set_phase(id, Phase::Aborted(format!("the {what} {} was aborted: {why}", copy.host)), events);
         self.discard(copy);
         if is_first {

@@ -10,7 +10,6 @@ use crate::model::frameworks::framework::Launch;
 use crate::model::ids::{AgentId, AppId, VolumeId};
 use crate::model::tasks::task::Task;
 use crate::model::time::Timestamp;
-use crate::model::volumes::backup::BackupSubject;
 use crate::model::volumes::volume::{BoundVolume, VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
 use crate::model::volumes::volume_transfer::Phase;
 use crate::state::{ClusterState, Rejection};
@@ -181,7 +180,7 @@ impl ClusterState {
 
     /// `None` also for a volume that no definition names: a restore would only replace the others of its instance.
     fn restorable(&self, volume: &Volume) -> Option<Box<Restorable>> {
-        let subject = BackupSubject::of(volume);
+        let subject = volume.backup_subject();
         let last_at = self.backups.record_of(&subject).and_then(|record| Some(record.newest()?.at));
         let may_exist = last_at.is_some() || (self.backups.destination.is_some() && !self.backup_policy(&subject).is_off);
         // Apps that share volumes only start when all these are back.

@@ -7,8 +7,7 @@ use super::remote::Remote;
 use crate::agents::transfers::TransferError;
 use crate::work::volume_transfers::{Interruptions, place_of_copy};
 use drover_api::agent::{BackupOrder, BackupTarget, TransferProgress};
-use drover_core::model::volumes::backup::BackupSubject;
-use drover_core::model::volumes::restore::{Archive, Restore, RestoreStatus, RestoreStep};
+use drover_core::model::volumes::restore::{Archive, Restore, RestoreStep};
 use drover_core::model::volumes::volume::Volume;
 use drover_core::model::volumes::volume_change::VolumeChange;
 use drover_core::model::volumes::volume_transfer::Transfer;
@@ -47,14 +46,14 @@ impl Backups {
     /// One for each instance of these volumes.
     pub(super) fn readings(&self, volumes: Vec<Volume>, is_in_state: bool) -> Vec<Reading> {
         let reading = |volumes: Vec<Volume>| {
-            let status = RestoreStatus::of(volumes.first()?, RestoreStep::Reading)?;
+            let status = volumes.first()?.restore_status(RestoreStep::Reading)?;
             let transfer = volumes.first()?.phase.transfer()?.clone();
             let (restore, operation) = (transfer.restore.clone()?, Arc::new(Operation::of_restore(status, is_in_state)));
             let progress = volumes.iter().map(|volume| self.transfers.track(transfer.copy_of(&volume.id))).collect_vec();
             progress.iter().for_each(|progress| operation.count(progress));
             Some(Reading { operation, restore, transfer, volumes, progress })
         };
-        let sorted = volumes.into_iter().sorted_by_key(BackupSubject::of).chunk_by(BackupSubject::of);
+        let sorted = volumes.into_iter().sorted_by_key(Volume::backup_subject).chunk_by(Volume::backup_subject);
         sorted.into_iter().filter_map(|(_, volumes)| reading(volumes.collect_vec())).collect_vec()
     }
 

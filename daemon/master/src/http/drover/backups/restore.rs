@@ -19,7 +19,7 @@ use drover_core::model::apps::one_off::OneOffKind;
 use drover_core::model::cluster::agent::Agent;
 use drover_core::model::cluster::feature::Feature;
 use drover_core::model::volumes::backup::{BackupSubject, Generation};
-use drover_core::model::volumes::restore::{Archive, Restore, RestoreStatus, RestoreStep};
+use drover_core::model::volumes::restore::{Archive, Restore, RestoreStep};
 use drover_core::model::volumes::volume::{Volume, VolumeOwner};
 use drover_core::model::volumes::volume_transfer::{Phase, Transfer};
 use drover_core::state::{ClusterState, Command};
@@ -118,7 +118,7 @@ pub(in crate::http::drover) async fn start(
             volumes.push(Volume { phase: Phase::Importing(Box::new(transfer)), ..volume });
         }
     }
-    let statuses = volumes.iter().filter_map(|volume| RestoreStatus::of(volume, RestoreStep::Reading)).dedup();
+    let statuses = volumes.iter().filter_map(|volume| volume.restore_status(RestoreStep::Reading)).dedup();
     let operations = statuses.map(|status| Operation::of_restore(status, false));
     let operations = operations.map(|one| if request.dry_run { one.to_plan() } else { one.to_api() }).collect_vec();
     let start = async { api.propose(caller, Command::Atomic(commands)).await.map(drop) };
@@ -257,7 +257,7 @@ fn about_backup(
 fn newer_dependencies(state: &ClusterState, source: &BackupSubject, own: Generation, at: Option<Time>) -> Vec<String> {
     let volumes = saved_before(state, source).into_iter().flat_map(|id| state.volumes_of(&VolumeOwner::App(id.clone())));
     let lost = volumes.filter(|volume| !state.agents.get(&volume.agent).is_some_and(Agent::is_up));
-    let subjects = lost.map(BackupSubject::of);
+    let subjects = lost.map(Volume::backup_subject);
     let warning = |subject: BackupSubject| {
         let newest = state.backups.record_of(&subject)?.all().find(|one| restic::is_up_to(**one, at))?;
         (newest.at > own.at).then(|| {
