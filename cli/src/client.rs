@@ -2,6 +2,7 @@
 
 pub(crate) mod calls;
 mod failures;
+mod old_masters;
 mod releases;
 mod request;
 mod streams;

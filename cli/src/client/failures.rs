@@ -163,7 +163,7 @@ pub(super) fn failure_of(status: StatusCode, headers: &HeaderMap, body: &[u8], p
     // A reached limit has the status of a missing permission, but no token helps.
     let exit_of_limit = if exit == Exit::NotPermitted { Exit::Failed } else { exit };
     if is_problem && let Ok(mut problem) = serde_json::from_slice::<Problem>(body) {
-        problem.reason = problem.reason.or_else(|| earlier_releases::reason_of(&problem.error));
+        problem.reason = problem.reason.or_else(|| earlier_releases::reason_of(&problem));
         return Failure::from((if problem.code == code::LIMIT { exit_of_limit } else { exit }, problem));
     }
     let value: Value = serde_json::from_slice(body).unwrap_or(Value::Null);

@@ -3,12 +3,9 @@
 //!
 //! Masters name their version in a header of each response. Only if that is missing or too low, the client asks for the status, once.
 
-use super::Client;
 use super::failures::own_code;
-use super::request::{JSON, RequestTemplate};
 use crate::exit::{Exit, Failure};
 use drover_api::drover::{MasterRole, SUPPORTS_HEADER, Status};
-use drover_api::routes::{Call, ShowStatus};
 use hyper::HeaderMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::OnceCell;
@@ -21,11 +18,11 @@ const PREVIOUS_VERSION: u32 = 13;
 #[derive(Debug, Default)]
 pub(super) struct Releases {
     /// Whether the command must not run with a leader that is too old.
-    is_strict: bool,
+    pub(super) is_strict: bool,
     /// Whether a response may have come from a master that is too old.
-    is_in_doubt: AtomicBool,
+    pub(super) is_in_doubt: AtomicBool,
     /// The failure, if the leader is too old.
-    verdict: OnceCell<Option<Failure>>,
+    pub(super) verdict: OnceCell<Option<Failure>>,
 }
 
 impl Releases {
@@ -41,53 +38,9 @@ impl Releases {
     }
 }
 
-impl Client {
-    /// Lets requests fail as soon as the leader turns out to be too old.
-    pub(crate) fn reject_old_masters(&mut self) {
-        self.releases.is_strict = true;
-    }
-
-    /// Adds what to upgrade, if the leader is too old and that may be the cause of a failure.
-    pub(crate) async fn explain_old_masters(&self, mut failure: Failure) -> Failure {
-        let may_be_caused = matches!(failure.exit, Exit::Failed | Exit::Usage | Exit::NotFound);
-        if may_be_caused
-            && failure.code.as_deref() != Some(own_code::OLD_MASTERS)
-            && let Some(old) = self.old_masters().await
-        {
-            failure.because.extend(old.because.iter().cloned());
-            failure.remedy = failure.remedy.or_else(|| old.remedy.clone());
-        }
-        failure
-    }
-
-    /// The failure that names the old masters, if the leader is older than the previous release. Without a leader that is unknown, and
-    /// the requests themselves fail.
-    pub(crate) async fn old_masters(&self) -> Option<&Failure> {
-        if !self.releases.is_in_doubt.load(Ordering::Relaxed) {
-            return None;
-        }
-        let read = async || {
-            let target = ShowStatus::at();
-            let (master, response) =
-                self.send_to_masters(&RequestTemplate::new(ShowStatus::ID, target.as_str(), JSON, None)).await?;
-            let status = serde_json::from_slice(&self.read_body(&master, response.into_body()).await?);
-            // Something else than drover responds, which the command reports by itself.
-            Ok::<_, Failure>(status.ok().and_then(|status| judge(&status, self.stale)))
-        };
-        self.releases.verdict.get_or_try_init(read).await.ok()?.as_ref()
-    }
-
-    /// Fails if the command must not run with these masters.
-    pub(super) async fn check_release(&self) -> Result<(), Failure> {
-        match self.releases.is_strict {
-            true => self.old_masters().await.cloned().map_or(Ok(()), Err),
-            false => Ok(()),
-        }
-    }
-}
-
-/// `is_stale`: the status may be that of a follower, which does not know what the other masters support.
-fn judge(status: &Status, is_stale: bool) -> Option<Failure> {
+/// The failure, if the leader is too old. `is_stale`: the status may be that of a follower, which does not know what the other masters
+/// support.
+pub(super) fn judge(status: &Status, is_stale: bool) -> Option<Failure> {
     let old = || status.masters.iter().filter(|master| master.knows.map_or(!is_stale, |knows| knows < PREVIOUS_VERSION));
     let leader = old().find(|master| master.role == MasterRole::Leader).filter(|_| status.version < PREVIOUS_VERSION)?;
     let release = leader.release.as_deref().unwrap_or("an earlier release");

@@ -93,11 +93,13 @@ fn an_import_that_meets_a_handover_is_repeated_if_it_had_no_effect() {
     let same = || one("n1", json!({}));
     let problem = |status, code, because| Answer::problem(status, json!({"error": "no", "code": code, "because": because}));
     let (no_leader, unknown) = (|| problem(503, "D1001", "none leads"), || problem(504, "D1012", "it does not lead"));
-    let aborted = problem(409, "D1007", "the upload was interrupted, or the leader has changed");
+    let aborted = Answer::problem(409, json!({"error": "no", "code": "D1007", "reason": "leader-changed"}));
+    let aborted_by_0_2_0 = problem(409, "D1007", "the upload was interrupted, or the leader has changed");
     for (source, checks, uploads, shown, code, sent) in [
         ("-", vec![same(), no_leader(), same()], vec![same()], vec![], 0, 1),
         (path, vec![same()], vec![unknown(), same()], vec![no_leader(), one("n1", moving("receiving")), same()], 0, 2),
         (path, vec![same()], vec![aborted, same()], vec![same()], 0, 2),
+        (path, vec![same()], vec![aborted_by_0_2_0, same()], vec![same()], 0, 2),
         (path, vec![same()], vec![no_leader(), same()], vec![problem(404, "D1004", "it was the first")], 0, 2),
         (path, vec![same()], vec![unknown()], vec![same()], 69, 3),
         (

@@ -255,6 +255,8 @@ pub enum ProblemReason {
     Removed,
     /// `D1006`: the leader cannot resolve the address of a new master yet.
     Unresolved,
+    /// `D1007`: a new leader has aborted the import, so the archive can be sent again.
+    LeaderChanged,
     /// A reason of a later version.
     #[serde(other)]
     Other,

@@ -4,7 +4,7 @@
 //! Two crates that cannot import this one have such a fallback too: `RolloutFailure::is_consequence` in `core`, and `rejection` in
 //! `transport::join`.
 
-use crate::drover::{Event, EventType, ProblemReason, RolloutStatus, code};
+use crate::drover::{Event, EventType, Problem, ProblemReason, RolloutStatus, code};
 use crate::restic::errors::Fault;
 use drover_core::model::apps::rollout::NOT_UPDATED;
 
@@ -13,9 +13,12 @@ pub fn code_of(message: &str) -> Option<&'static str> {
     message.contains("[master.limits]").then_some(code::LIMIT)
 }
 
-/// The reason of a [`Problem`](crate::drover::Problem) with this error.
-pub fn reason_of(error: &str) -> Option<ProblemReason> {
-    is_removal(error).then_some(ProblemReason::Removed)
+/// [`Problem::reason`].
+pub fn reason_of(problem: &Problem) -> Option<ProblemReason> {
+    match problem.because.as_deref() {
+        Some("the upload was interrupted, or the leader has changed") => Some(ProblemReason::LeaderChanged),
+        _ => is_removal(&problem.error).then_some(ProblemReason::Removed),
+    }
 }
 
 /// Whether the rejection of an agent, or the status of a daemon, says that the node was removed.

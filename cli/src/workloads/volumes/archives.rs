@@ -9,7 +9,7 @@ use crate::retry::{AttemptError, HANDOVER_TIMEOUT, retry};
 use crate::text;
 use crate::warning::warn;
 use bytes::Bytes;
-use drover_api::drover::{ARCHIVE_START_BYTES, CONSISTENCY_HEADER, Volume};
+use drover_api::drover::{ARCHIVE_START_BYTES, CONSISTENCY_HEADER, ProblemReason, Volume};
 use drover_api::routes;
 use futures_util::stream;
 use http_body_util::{BodyExt, StreamBody};
@@ -31,9 +31,6 @@ const STANDARD: &str = "-";
 
 /// How often an archive is sent at most.
 const UPLOADS_MAX: u32 = 3;
-
-/// The end of the reason with which a new leader aborts an import. The former leader reports that as a conflict.
-const LEADER_CHANGED: &str = "the leader has changed";
 
 /// Bytes of an archive that are read at a time.
 const PIECE_BYTES: usize = 256 << 10;
@@ -182,9 +179,7 @@ pub(crate) async fn upload(context: &CommandContext, args: ImportArgs) -> Result
             }
         };
         let failure = match reply {
-            Err(failure) if failure.is_transient() || failure.because.iter().any(|why| why.ends_with(LEADER_CHANGED)) => {
-                failure
-            }
+            Err(failure) if failure.is_transient() || failure.reason == Some(ProblemReason::LeaderChanged) => failure,
             reply => break (reply?, read),
         };
         uploads_left -= 1;

@@ -82,6 +82,18 @@ async fn definitions_that_are_applied_together_may_be_longer_than_another_body()
 }
 
 #[tokio::test]
+async fn a_reached_limit_has_its_code_in_every_format() {
+    let master = Master::start("apps = 1\njobs = 1").await;
+    let app = |name| ("POST /v2/apps", json!({"id": name, "cmd": "true"}));
+    let job = |name| ("POST /v1/scheduler/iso8601", json!({"name": name, "command": "true", "schedule": "@daily"}));
+    for ((request, body), is_rejected) in [(app("a"), false), (app("b"), true), (job("a"), false), (job("b"), true)] {
+        let reply = master.send(request, body).await;
+        assert_eq!((reply.status == 403, reply.head.contains("drover-code: D1010")), (is_rejected, is_rejected), "{request}");
+        assert!(reply.head.contains("drover-supports: "), "{}", reply.head);
+    }
+}
+
+#[tokio::test]
 async fn an_invalid_apply_is_counted_first_and_gets_a_short_response() {
     let master = Master::start("apps = 5000\njobs = 5000").await;
     for (kind, count, status, message) in [

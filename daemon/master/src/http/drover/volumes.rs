@@ -197,7 +197,12 @@ pub(super) async fn import(
     match transfers.import(&volume.id, &transfer, discards, receive).await {
         Ok(()) => show(api, to.volume.as_str()),
         Err(ImportError::Transfer(error)) => Err(failure(not_imported, &error)),
-        Err(ImportError::Aborted(why)) => Err(ProblemResponse::conflict(not_imported).because(why).remedy("drover events")),
+        Err(ImportError::Aborted(why)) => {
+            let aborted = ProblemResponse::conflict(not_imported).because(why).remedy("drover events");
+            // A new leader aborts the uploads that the former one receives.
+            let is_leader = api.consensus.leadership().borrow().is_me;
+            Err(if is_leader { aborted } else { aborted.reason(api::ProblemReason::LeaderChanged) })
+        }
     }
 }
 
