@@ -7,7 +7,7 @@ use crate::names::exact_node;
 use crate::screen::{Color, Style};
 use crate::text;
 use crate::workloads::volumes::{self, moves, view};
-use drover_api::drover::{CordonState, DrainPreview, DrainRequest, MoveRequest, Node, NodeState, Volume};
+use drover_api::drover::{CordonState, DrainPreview, DrainRequest, MoveRequest, Node, NodeState, Volume, VolumeState};
 use drover_api::routes;
 use serde_json::json;
 use std::time::Duration;
@@ -56,6 +56,14 @@ pub(crate) async fn run(context: &CommandContext, args: DrainArgs) -> Result<Exi
         let mut preview = context.client.read(routes::PreviewDrain::at(&node.id).with_all("with", others)).await?;
         let mut there = volumes::of(context, "node", &node.id).await?;
         there.retain(|volume| !volume.state.is_copy());
+        // Its end would stop the instance, which then cannot start on the cordoned node.
+        if let Some(Volume { reference, .. }) =
+            there.iter().find(|volume| args.move_volumes && volume.state == VolumeState::Importing)
+        {
+            let failure =
+                Failure::new(Exit::Failed, format!("{reference} is being restored or imported, so it cannot be moved"));
+            return Err(failure.remedy("the same command, when that has finished: drover volumes list"));
+        }
         // These move with their volumes, or else the drain does not start.
         let is_owner = |app: &str| there.iter().any(|volume| volume.app.as_deref() == Some(app) && !volume.is_orphaned);
         preview.apps.iter_mut().filter(|app| args.move_volumes && is_owner(&app.app)).for_each(|app| app.immovable = 0);

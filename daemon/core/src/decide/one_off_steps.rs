@@ -54,11 +54,13 @@ pub(crate) fn decide(state: &ClusterState, record: &AppRecord, clock: Clock<'_>)
     decided
 }
 
-/// A dependency of an app that should have instances, and has none that is up.
+/// A dependency of an app that should have instances, and has none that is up. One that is being restored counts too: the switch
+/// would undo a migration of its data.
 pub fn dependency_down<'a>(state: &'a ClusterState, app: &App, clock: Clock<'_>) -> Option<&'a AppId> {
     let is_down = |other: &&AppRecord| {
         let settling = Settling::of(state, &other.app);
-        other.wanted() > 0 && !state.instances_of_app(&other.app.id).any(|instance| settling.is_up(instance, clock))
+        let is_up = state.instances_of_app(&other.app.id).any(|instance| settling.is_up(instance, clock));
+        (other.wanted() > 0 && !is_up) || state.restored_volume_of(&other.app.id).is_some()
     };
     let others = state.dependencies_of(app).flat_map(|path| state.apps.get(path).into_iter().chain(state.apps_below(path)));
     others.filter(|other| other.app.id != app.id).find(is_down).map(|other| &other.app.id)

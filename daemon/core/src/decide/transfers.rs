@@ -1,6 +1,5 @@
 //! How an import or a restore starts, and what the leader does next for each [transfer](crate::model::volumes::volume_transfer).
 
-use crate::model::apps::one_off::OneOffKind;
 use crate::model::cluster::feature::Feature;
 use crate::model::ids::VolumeId;
 use crate::model::tasks::task::Task;
@@ -31,15 +30,13 @@ pub fn start_import(volume: &Volume, transfer: Transfer) -> VolumeChange {
     }
 }
 
-/// The change that starts a restore. Tasks that run with the volume continue until the switch. But a migration is killed immediately, because
-/// its success would count for the restored data.
+/// The change that starts a restore. Tasks that run with the volume continue until the switch.
 pub fn start_restore(state: &ClusterState, volume: &Volume, transfer: Transfer, restore: &Arc<Restore>) -> VolumeChange {
     if !state.has(Feature::Restores) {
         return start_import(volume, transfer);
     }
     let transfer = Transfer { restore: Some(Arc::clone(restore)), ..transfer };
-    match state.is_available(volume) && state.tasks_of_volume(&volume.id).any(Task::is_active) && !has_migration(state, volume)
-    {
+    match state.is_available(volume) && state.tasks_of_volume(&volume.id).any(Task::is_active) {
         true => VolumeChange::StartRestore { volume: volume.id.clone(), transfer },
         false => start_import(volume, transfer),
     }
@@ -48,7 +45,7 @@ pub fn start_restore(state: &ClusterState, volume: &Volume, transfer: Transfer, 
 /// Whether a move that has copied most of its data may stop its tasks. A migration that is killed leaves half of its work, and is not
 /// started again.
 pub fn may_stop_tasks(state: &ClusterState, id: &str) -> bool {
-    !state.volumes_in_transfer(id).any(|volume| has_migration(state, volume))
+    !state.volumes_in_transfer(id).flat_map(|volume| state.tasks_of_volume(&volume.id)).any(Task::is_migration)
 }
 
 /// Whether no task can change the volumes of a move any more, so that its last pass can start.
@@ -87,10 +84,6 @@ pub fn end_import(state: &ClusterState, id: &str, discards: bool, at: Timestamp)
     let deletions: Vec<Command> =
         copies.map(|old| command(VolumeChange::DeleteVolume { volume: old.id.clone(), is_forced: true })).collect();
     if deletions.is_empty() { switch } else { Command::Atomic([switch].into_iter().chain(deletions).collect()) }
-}
-
-fn has_migration(state: &ClusterState, volume: &Volume) -> bool {
-    state.tasks_of_volume(&volume.id).any(|task| task.spec.options.one_off == Some(OneOffKind::BeforeDeploy))
 }
 
 /// Why the transfer of a volume must be aborted. An agent that only restarts is waited for.

@@ -155,6 +155,9 @@ impl<'a> ClosestMatch<'a> {
                 if matches!(free.as_str(), "0" | "0 B") { when } else { format!("{when} With {free} it would start now.") }
             }
             _ if matches!(self.reason, NoMatchReason::Quota { .. }) => "Starts as soon as the quotas allow it.".to_owned(),
+            _ if matches!(self.reason, NoMatchReason::Volume(VolumeWait::Busy { .. })) => {
+                "Starts as soon as its volume is ready.".to_owned()
+            }
             _ => "Starts as soon as a node takes it.".to_owned(),
         }
     }

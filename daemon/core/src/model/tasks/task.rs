@@ -588,6 +588,11 @@ pub struct Task {
 }
 
 impl Task {
+    /// Whether it runs the `beforeDeploy` of an app.
+    pub fn is_migration(&self) -> bool {
+        self.spec.options.one_off == Some(crate::model::apps::one_off::OneOffKind::BeforeDeploy)
+    }
+
     /// Whether its node has reported that it fetches its store paths, pulls its image or waits for another task. The message says which.
     pub fn is_fetching(&self) -> bool {
         self.state == TaskState::Staging && !self.message.is_empty()

@@ -280,6 +280,32 @@ fn a_restore_stops_running_tasks_only_for_the_switch_and_lets_no_others_start() 
 }
 
 #[test]
+fn a_restore_kills_a_migration_immediately() {
+    let mut state = check("launch v a", "v@a ready, runs");
+    let mut migration = state.tasks[&TaskId::new("db.1")].clone();
+    migration.id = TaskId::new("db.2");
+    Arc::make_mut(&mut migration.spec).options.one_off = Some(crate::model::apps::one_off::OneOffKind::BeforeDeploy);
+    state.tasks.insert(migration.id.clone(), migration);
+    state.rebuild_indexes();
+    assert!(apply(&mut state, "restore v a 1"));
+    assert_eq!(state.tasks.values().map(|task| task.kill.is_some()).collect::<Vec<_>>(), [false, true]);
+}
+
+#[test]
+fn no_migration_runs_against_a_dependency_that_is_being_restored() {
+    let mut state = cluster();
+    // Otherwise it is down, because no instance runs.
+    state.apps.get_mut(&app_id("/db")).unwrap().app.instances = 0;
+    let web = App { dependencies: ["/db".to_owned()].into(), ..App::new(app_id("/web"), Program::Shell("true".into())) };
+    for (step, expected) in
+        [("move v b 1", None), ("abort 1", None), ("restore v a 2", Some(&app_id("/db"))), ("abort 2", None)]
+    {
+        assert!(apply(&mut state, step));
+        assert_eq!(crate::decide::one_off_steps::dependency_down(&state, &web, NOW.into()), expected, "{step}");
+    }
+}
+
+#[test]
 fn the_state_has_the_result_of_a_restore() {
     for (steps, expected) in [
         ("restore v a 1", &[RestoreStep::Reading][..]),

@@ -3,7 +3,7 @@
 use crate::model::cluster::feature::Feature;
 use crate::model::cluster::notice::Outbox;
 use crate::model::event::{Event, EventKind};
-use crate::model::ids::JobName;
+use crate::model::ids::{AppId, JobName};
 use crate::model::jobs::job::StopReason;
 use crate::model::jobs::repair::RepairChange;
 use crate::model::sparse::Unset;
@@ -12,7 +12,7 @@ use crate::model::time::{Millis, Timestamp};
 use crate::model::volumes::backup::{BackupChange, BackupPolicy, BackupRecord, BackupSubject, Destination};
 use crate::model::volumes::restore::{FINISHED_RESTORES_MAX, RestoreStatus, RestoreStep};
 use crate::model::volumes::volume::{Volume, VolumeOwner};
-use crate::model::volumes::volume_transfer::Phase;
+use crate::model::volumes::volume_transfer::{Phase, Source};
 use crate::state::{ClusterState, Command, EventSink, Rejection};
 use itertools::Itertools;
 use std::sync::Arc;
@@ -74,6 +74,11 @@ impl ClusterState {
         };
         let in_progress = self.transfers().flat_map(|id| self.volumes_in_transfer(id)).filter_map(status);
         self.backups.finished_restores.iter().cloned().chain(in_progress.sorted_by_cached_key(RestoreStatus::id).dedup())
+    }
+
+    /// A volume of an app that a restore is about to replace.
+    pub fn restored_volume_of(&self, app: &AppId) -> Option<&Volume> {
+        self.volumes_of(&VolumeOwner::App(app.clone())).find(|volume| matches!(volume.phase.source(), Some(Source::Backup(_))))
     }
 
     /// The subjects whose repositories are needed by restores in progress.

@@ -141,6 +141,8 @@ impl ClusterState {
             }
             VolumeChange::StartRestore { volume, transfer } => {
                 self.set_phase(volume, Phase::Copying(Box::new(transfer.clone())), events);
+                // Its success would count for the restored data.
+                self.kill_some_users(volume, Task::is_migration, "its volume is being restored", events);
             }
             VolumeChange::StartFirstImport { volume, transfer } => {
                 self.insert_volume(volume.clone());
@@ -279,7 +281,12 @@ impl ClusterState {
     }
 
     fn kill_users(&mut self, volume: &VolumeId, why: &str, events: &mut EventSink) {
-        let users = self.tasks_of_volume(volume).flat_map(|task| self.runs_in(task).chain([task]));
+        self.kill_some_users(volume, |_| true, why, events);
+    }
+
+    fn kill_some_users(&mut self, volume: &VolumeId, is_meant: fn(&Task) -> bool, why: &str, events: &mut EventSink) {
+        let users =
+            self.tasks_of_volume(volume).filter(|task| is_meant(task)).flat_map(|task| self.runs_in(task).chain([task]));
         let users = users.filter(|task| task.kill.is_none());
         let users: Vec<(TaskId, Workload)> = users.map(|task| (task.id.clone(), task.spec.workload.clone())).collect_vec();
         for (task, workload) in users {

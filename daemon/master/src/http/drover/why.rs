@@ -80,6 +80,12 @@ pub(crate) fn of_app(
     let held = state.deployments_of(id).find(|deployment| deployment.waiting_apps().contains(id));
     let summary = if let Some(deployment) = held {
         format!("deployment {} has not reached this app yet: other apps must be up first", deployment.id)
+    } else if let Some(volume) = state.restored_volume_of(id) {
+        format!(
+            "the volume {volume} {}. Its instances start again when all data has arrived; until then no task starts with it, and changes \
+             wait. `drover backups cancel {id}` ends the restore.",
+            volume.phase
+        )
     } else if let Some(unreachable) = unreachable_volume(state, state.tasks_of_app(id)) {
         unreachable
     } else if let Some(left_out) = left_out(state, app).filter(|_| up == 0 || state.deployments_of(id).next().is_none()) {
@@ -199,8 +205,12 @@ fn one_off_wait(state: &ClusterState, queue: &LaunchQueue, record: &AppRecord, n
     }
     match ExplainedLaunch::find(state, queue, LaunchKey::OneOff(record.app.id.clone(), task.clone()), now) {
         Some(launch) => Some(format!("{task} waits for a node: {}", launch.explanation())),
-        None => drover_core::decide::one_off_steps::dependency_down(state, &record.app, now.into())
-            .map(|app| format!("it waits for {app} to be up")),
+        None => drover_core::decide::one_off_steps::dependency_down(state, &record.app, now.into()).map(|app| {
+            match state.restored_volume_of(app) {
+                Some(_) => format!("it waits until {app} is restored"),
+                None => format!("it waits for {app} to be up"),
+            }
+        }),
     }
 }
 

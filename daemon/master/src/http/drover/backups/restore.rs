@@ -88,6 +88,12 @@ pub(in crate::http::drover) async fn start(
         );
         warnings.extend(newer_dependencies(&state, &source, generation, request.at));
         warnings.extend(about_target(&state, (owner, *instance), &plan));
+        let host = &node.info.host;
+        warnings.extend(
+            node.cordon
+                .is_some()
+                .then(|| format!("{host} is cordoned, so it stays down after the restore, until `drover nodes resume {host}`")),
+        );
         let (archives_of_backup, is_privileged) = (archives, !backup.is_of_command);
         let (mut archives, mut replaced) = (BTreeMap::new(), Vec::new());
         for (name, from) in plan.volumes {
