@@ -647,6 +647,9 @@ fn a_run_that_is_waited_for_gives_its_exit_code() {
     assert_eq!(outcome.out, "× etl@5  exit 3 after 38s on n4: it says why\n");
     assert_eq!(server.asked_of("POST /drover/v1/jobs/etl/run")[0].body, json!({"arguments": ["--day", "21"]}));
     run(&server, &["jobs", "run", "etl", "-o", "name"]).expect(0, &[]);
+    let runs = [etl_run(json!({"state": "done", "result": "failed"}))];
+    let recorded = json!({"apiVersion": "drover/v1", "job": "etl", "createdAt": V1, "runs": runs, "skipped": []});
+    server.on("GET /drover/v1/jobs/etl/history", [ok(recorded)]);
     let history = run(&server, &["jobs", "history", "etl"]);
     assert!(history.out.contains("× etl@5  Sun 2026-11-22 10:00:00 UTC"), "{history:?}");
 }
@@ -776,7 +779,9 @@ fn the_first_screen_and_one_thing() {
     let printed: Value = serde_json::from_str(&run(&server, &["-o", "json"]).out).unwrap();
     assert_eq!(printed, status);
 
-    server.on("GET /v2/apps/web", [shown(app("/web", 1, V1, &[]))]);
+    let mut web = app("/web", 1, V1, &[]);
+    web["state"] = json!("waiting");
+    show(&server, &web);
     server.on("GET /drover/v1/logs?app=/web&lines=10", [Answer::stream(NDJSON, &[&line(1, "last words")], End::Orderly)]);
     let outcome = run(&server, &["status", "/web"]);
     outcome.expect(3, &[]);

@@ -135,8 +135,11 @@ pub(crate) async fn run(context: &CommandContext, command: VolumesCommand) -> Re
 
 /// The volumes of an `app`, a `job` or a `node`, without directories that are being deleted.
 pub(crate) async fn of(context: &CommandContext, kind: &str, name: &str) -> Result<Vec<Volume>, Failure> {
-    let listed = context.client.read(routes::ListVolumes::at().with("copies", true).with(kind, name)).await?;
-    Ok(listed.volumes.into_iter().filter(|volume| volume.state != VolumeState::Deleting).collect())
+    // An upgrade drains nodes, also with masters that are too old to have volumes.
+    let Some(reply) = context.client.find(routes::ListVolumes::at().with("copies", true).with(kind, name)).await? else {
+        return Ok(Vec::new());
+    };
+    Ok(reply.decode()?.volumes.into_iter().filter(|volume| volume.state != VolumeState::Deleting).collect())
 }
 
 async fn list(context: &CommandContext, search: Option<String>, node: Option<String>) -> Result<(), Failure> {

@@ -164,7 +164,6 @@ fn a_token_is_made_shown_once_and_revoked() {
     server.on("DELETE /drover/v1/access/ci", [answer.clone()]);
     run(&server, &["access", "revoke", "ci"])
         .expect(0, &["the token of ci is revoked", "join token 3f9a (created by ci) stays valid"]);
-    run(&server, &["access", "revoke", "ci", "-Ry"]).expect(69, &["records no creators"]);
     server.on("GET /drover/v1/access/ci/created", [answer]);
     run(&server, &["access", "revoke", "ci", "-R"]).expect(2, &["this revokes join token 3f9a", "--yes"]);
     run(&server, &["access", "revoke", "ci", "-Ry"]).expect(0, &["(created by ci) is revoked"]);

@@ -19,6 +19,7 @@ fn events_are_selected_by_app_time_and_number() {
     });
     server.on("GET /drover/v1/events?follow=0", [Answer::stream(SSE, &[&frames.concat()], End::Orderly)]);
     server.on("GET /v2/apps/web", [shown(app("/web", 1, V1, &[]))]);
+    server.on("GET /drover/v1/changes", [ok(json!({"apiVersion": "drover/v1", "changes": []}))]);
     server.on("GET /v2/apps", [ok(json!({"apps": [app("/web", 1, V1, &[])]}))]);
     for (options, expect) in [
         (&["--app", "web"][..], "(1)(2)"),
@@ -84,6 +85,7 @@ fn a_deployment_is_selected_by_its_apps_and_not_by_the_words_of_its_failure() {
     let server = Server::start();
     server.on("GET /drover/v1/events?follow=0", [Answer::stream(SSE, &[&frames.concat()], End::Orderly)]);
     server.on("GET /v2/apps/web", [shown(app("/web", 1, V1, &[]))]);
+    server.on("GET /drover/v1/changes", [ok(json!({"apiVersion": "drover/v1", "changes": []}))]);
     assert_eq!(indexes(&run(&server, &["events", "--app", "/web"]).out), "(1)(2)(3)(6)");
 }
 

@@ -56,5 +56,6 @@ fn a_pull_is_waited_for_on_each_node() {
     let outcome = run(&server, &["images", "pull", "web:1"]);
     outcome.expect(1, &["no success on 1 of 2 nodes", "n2: no room"]);
     assert!(outcome.out.contains("web:1 is 5d") && !outcome.out.contains("n2"), "{outcome:?}");
+    server.on("GET /drover/v1/nodes/a1/images/operations/o", [pull(false, Value::Null)]);
     run(&server, &["images", "pull", "web:1", "--node", "n1", "--timeout", "10ms"]).expect(124, &["it continues"]);
 }

@@ -154,6 +154,7 @@ fn the_removal_of_a_node_only_warns_of_data_that_is_needed() {
         let node = json!({"id": "n1", "name": "n1", "state": node_state, "resources": {}, "used": {}, "tasks": 0, "systemd": 252, "bootId": "b"});
         server.on("GET /drover/v1/nodes", [ok(json!({"apiVersion": "drover/v1", "nodes": [node]}))]);
         server.on("GET /drover/v1/volumes", [ok(json!({"apiVersion": "drover/v1", "volumes": [volume("n1", there)]}))]);
+        server.on("GET /drover/v1/nodes/n1/drain", [ok(json!({"apiVersion": "drover/v1", "node": "n1", "apps": []}))]);
         let outcome = run(&server, &["nodes", "remove", "n1"]);
         outcome.expect(2, &[expected]);
         assert_eq!(outcome.err.contains("warning"), is_warning, "{}", outcome.err);

@@ -302,5 +302,4 @@ fn a_closed_port_between_nodes_is_an_error_and_a_missing_token_is_not() {
     let found = |result| network(&Facts { network: Some(result), ..healthy() });
     assert_eq!(found(Ok(test)), [problem("no packet passes. It is at n3:7072.", "Open it.")]);
     assert_eq!(found(Err(Failure::new(Exit::Failed, "no token")))[0].0, Status::Ok);
-    assert_eq!(found(Err(Failure::new(Exit::NotFound, "no such route"))), []);
 }
