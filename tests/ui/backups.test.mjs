@@ -84,7 +84,7 @@ test("a restore names the backup and the node of its dry run", async (test) => {
   });
   page.find("button", "Restore").dispatch("click");
   const dialog = await until(() => page.find("dialog"));
-  await until(() => /\(1 MiB\) goes to n2, and replaces the volumes of \/shop\/db:0\. Its tasks stop/.test(dialog.textContent) && dialog.find("option", "n2"));
+  await until(() => /\(1 MiB\) goes to n2, and replaces the volumes of \/shop\/db:0\. Its tasks are stopped/.test(dialog.textContent) && dialog.find("option", "n2"));
   assert.match(dialog.textContent, /Make sure that n1 is off/);
   dialog.find("button", "Stop and restore").dispatch("click");
   await until(() => !page.find("dialog"));
