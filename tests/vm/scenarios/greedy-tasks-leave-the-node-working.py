@@ -110,6 +110,11 @@ with subtest("files that earlier tasks have left in /dev/shm take no reservation
     eventually("it has the memory", lambda: "has it" in app_journal("/small"))
     assert "reserved" not in n1.execute("drover doctor")[1]
 
+with subtest("the modest app is the same process"):
+    unchanged(invocations(wait_running("/modest", 1)), invocations([modest]))
+    eventually("it answers", visit)
+
+# This is last, because under such a limit the kernel may kill the modest app too.
 with subtest("under a limit of the operator that is too low, the doctor and the reason of a kill say so"):
     limit = number(f"{ALL_TASKS}/memory.stat", "shmem ") + (120 << 20)
     n1.succeed(f"systemctl set-property drover.slice MemoryMax={limit}")
@@ -119,7 +124,3 @@ with subtest("under a limit of the operator that is too low, the doctor and the 
     assert "the node has less than its tasks have reserved" in failure["message"], failure
     n1.succeed("rm /dev/shm/left")
     eventually("the finding is gone", lambda: "reserved" not in n1.execute("drover doctor")[1])
-
-with subtest("the modest app is the same process"):
-    unchanged(invocations(wait_running("/modest", 1)), invocations([modest]))
-    eventually("it answers", visit)
