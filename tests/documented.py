@@ -56,6 +56,7 @@ class Manual(unittest.TestCase):
         self.assertEqual([key for key in keys if f"{key}: " not in errors or f"{key}: unknown key" in errors], [])
 
     def test_the_overview_of_the_client_has_exactly_its_commands(self) -> None:
-        rows = re.findall(r"^\| (`.*?) \|(.*?)\|", (ROOT / "docs/reference/client.md").read_text(), re.MULTILINE)
+        overview = (ROOT / "docs/reference/client.md").read_text().split("\n## Commands\n")[1].split("\n## ")[0]
+        rows = re.findall(r"^\| (`.*?) \|(.*?)\|", overview, re.MULTILINE)
         listed = {name: set(re.findall(r"`(\S+)`", below)) for names, below in rows for name in re.findall(r"`(\S+)`", names)}
         self.assertEqual(listed, {name: commands(name) for name in commands()})

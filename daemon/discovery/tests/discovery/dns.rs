@@ -147,7 +147,7 @@ fn sockets_that_systemd_has_opened_are_taken() {
     let address = free_address();
     let (packets, streams) = (UdpSocket::bind(address).unwrap(), TcpListener::bind(address).unwrap());
     // As systemd does it: from descriptor 3 on, for the process of this number.
-    let script = r#"exec 3<&0 4<&1 0</dev/null 1>&2; export LISTEN_PID=$$ LISTEN_FDS=2; exec "$0" --exact sockets_that_systemd_has_opened_are_taken"#;
+    let script = r#"exec 3<&0 4<&1 0</dev/null 1>&2; export LISTEN_PID=$$ LISTEN_FDS=2; exec "$0" --exact dns::sockets_that_systemd_has_opened_are_taken"#;
     let mut command = Command::new("sh");
     command.args(["-c", script]).arg(std::env::current_exe().unwrap());
     let mut child = command.stdin(OwnedFd::from(packets)).stdout(OwnedFd::from(streams)).spawn().unwrap();
