@@ -125,7 +125,7 @@ let
   withoutOption =
     path: known: options:
     let
-      fields = import ./fields.nix;
+      fields = import ./apps/fields.nix;
       optionsOf = type: if type.name == "submodule" then type.getSubOptions [ ] else lib.mergeAttrsList (map optionsOf (lib.attrValues type.nestedTypes));
       below = if lib.isOption options then optionsOf options.type else options;
       check = name: schema: if !below ? ${name} || below.${name}.internal or false then [ "${path}.${name}" ] else withoutOption "${path}.${name}" (fields.of schema) below.${name};
@@ -135,7 +135,7 @@ in
 {
   module-fields =
     let
-      fields = import ./fields.nix;
+      fields = import ./apps/fields.nix;
       options = (machine { }).options.services.drover;
       missing =
         withoutOption "apps" fields.app options.apps

@@ -210,7 +210,7 @@ class NixFiles(unittest.TestCase):
 
     def test_a_changed_source_is_a_changed_definition(self):
         def source_of(file):
-            render = f'import {ROOT}/nixos-module/render.nix {{ jobs = {{ }}; apps.web.files = [ {{ path = "a"; source = {file}; }} ]; }}'
+            render = f'import {ROOT}/nixos-module/apps/render.nix {{ jobs = {{ }}; apps.web.files = [ {{ path = "a"; source = {file}; }} ]; }}'
             return json.loads(nix("--eval", "--strict", "--json", "--expr", f"({render}).spec"))["apps"][0]["files"][0]["source"]
 
         with tempfile.TemporaryDirectory() as folder:
@@ -235,7 +235,7 @@ class NixFiles(unittest.TestCase):
             systemctl.write_text('#!/bin/sh\n[ -n "$FLAKY" ]')
             drover.chmod(0o755)
             systemctl.chmod(0o755)
-            command = ["bash", ROOT / "nixos-module/set-secrets.sh", drover, "60", "text", "/shop/key", file, "generated", "/db", "32"]
+            command = ["bash", ROOT / "nixos-module/apps/set-secrets.sh", drover, "60", "text", "/shop/key", file, "generated", "/db", "32"]
             both = {"LISTED": "/db /shop/key"}
             for what, content, cluster, code, expected in (
                 ("the file is missing", None, both, 1, []),
@@ -279,7 +279,7 @@ class NixFiles(unittest.TestCase):
         ):
             with self.subTest(backups=backups, master=master):
                 cfg = nix_value({"backups": unset | backups, "master": {"enable": True, "clusterInit": True} | master})
-                said = json.loads(nix("--eval", "--strict", "--json", "--expr", f"import {ROOT}/nixos-module/backup-faults.nix {cfg}"))
+                said = json.loads(nix("--eval", "--strict", "--json", "--expr", f"import {ROOT}/nixos-module/daemons/backup-faults.nix {cfg}"))
                 self.assertEqual((len(said["faults"]), len(said["warnings"])), (len(faults), len(warnings)), said)
                 for message, start in zip(said["faults"] + said["warnings"], faults + warnings):
                     self.assertRegex(message, f"^services.drover.backups.{start}")
@@ -346,7 +346,7 @@ class NixFiles(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             file, out, options, drover = (Path(folder, name) for name in ("apps.json", "out", "options", "drover"))
             file.write_text("{}")
-            render = f'(import {ROOT}/nixos-module/render.nix {{ apps."shop/web" = {{ }}; jobs.etl = {{ }}; }}).options'
+            render = f'(import {ROOT}/nixos-module/apps/render.nix {{ apps."shop/web" = {{ }}; jobs.etl = {{ }}; }}).options'
             by_definition = json.loads(nix("--eval", "--strict", "--json", "--expr", render))
             options.write_text("".join(f"{definition}\t{option}\n" for definition, option in by_definition.items()))
             environment = {**os.environ, "file": file, "out": out, "optionsPath": options, "drover": drover}
@@ -363,7 +363,7 @@ class NixFiles(unittest.TestCase):
                     if program:
                         drover.write_text(f"#!/bin/sh\n{program}\n")
                         drover.chmod(0o755)
-                    done = subprocess.run(["bash", "-eu", ROOT / "nixos-module/check-apps.sh"], env=environment, capture_output=True, text=True)
+                    done = subprocess.run(["bash", "-eu", ROOT / "nixos-module/apps/check-apps.sh"], env=environment, capture_output=True, text=True)
                     self.assertEqual((done.returncode, done.stderr, out.exists()), (code, said, code == 0))
 
     def test_unit_properties_match_those_of_the_masters(self):
@@ -371,7 +371,7 @@ class NixFiles(unittest.TestCase):
         known = re.findall(r'(?:entry|newer)\(\s*"(\w+)"', table)
         refused = re.findall(r'\(\s*"([\w*]+)",\s*"', table[table.index("const REFUSED") :].split("\n];")[0])
         read = json.loads(nix("--eval", "--strict", "--json", "--expr", f"""
-            let properties = import {ROOT}/nixos-module/unit-properties.nix; in {{
+            let properties = import {ROOT}/nixos-module/apps/unit-properties.nix; in {{
               known = builtins.attrNames properties.known;
               refused = builtins.filter (name: properties.whyNot name != null) {nix_list(refused)};
             }}"""))
@@ -440,14 +440,14 @@ def validate(definitions) -> str:
 
 def whys(function: str, schedules: list[str]) -> list[str | None]:
     """What schedule.nix says about each schedule; `None` if it is valid."""
-    expression = f"map (import {ROOT}/nixos-module/schedule.nix).{function} {nix_list(schedules)}"
+    expression = f"map (import {ROOT}/nixos-module/apps/schedule.nix).{function} {nix_list(schedules)}"
     return json.loads(nix("--eval", "--strict", "--json", "--expr", expression))
 
 
 def rendered(declared: dict) -> dict:
     """The definitions and the errors that render.nix makes of these arguments."""
     arguments = nix_value({"apps": {}, "jobs": {}, **declared})
-    return json.loads(nix("--eval", "--strict", "--json", "--expr", f"import {ROOT}/nixos-module/render.nix {arguments}"))
+    return json.loads(nix("--eval", "--strict", "--json", "--expr", f"import {ROOT}/nixos-module/apps/render.nix {arguments}"))
 
 
 def sample(schema: dict):

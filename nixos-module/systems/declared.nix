@@ -6,7 +6,7 @@ let
     head
     ;
 
-  idOf = import ../id.nix;
+  idOf = import ../apps/id.nix;
   idOfApp = apps: name: idOf apps.${name}.definition.id or apps.${name}.id or name;
 
   hasSystem = task: task.nixos or null != null || task.system or null != null || task.definition.system or null != null;

@@ -139,7 +139,7 @@ in
       let
         schedules = lib.concatMap timers.schedulesOf (timersOf name job);
         inherit ((configOf name job).time) timeZone;
-        takesZone = job.timeZone == null && job.scheduleTimeZone == null && lib.all (import ../schedule.nix).takesZone schedules;
+        takesZone = job.timeZone == null && job.scheduleTimeZone == null && lib.all (import ../apps/schedule.nix).takesZone schedules;
       in
       withSystem "jobs" name
       // lib.optionalAttrs (schedules != [ ]) ({ schedule = schedules; } // lib.optionalAttrs takesZone { inherit timeZone; });

@@ -1,7 +1,7 @@
 # The declarations of a machine in several generations. `render.nix` converts them to `declared.json`. `tests/test_nix.py` compares it, and the
 # lab applies it. Nodes of the lab have no Nix, so all programs are commands.
 let
-  render = import ../../nixos-module/render.nix;
+  render = import ../../nixos-module/apps/render.nix;
 
   web = {
     id = "shop/web";

@@ -1,6 +1,6 @@
 # Invalid declarations, each with the beginning of its error message or its warning.
 let
-  render = import ../../nixos-module/render.nix;
+  render = import ../../nixos-module/apps/render.nix;
 
   rendered =
     declared:

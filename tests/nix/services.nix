@@ -67,12 +67,12 @@ in
 builtins.mapAttrs (
   _: case:
   let
-    service = import ../../nixos-module/render-service.nix {
+    service = import ../../nixos-module/apps/render-service.nix {
       option = "web";
       app = { process = { inherit argv; }; systemd = systemd { }; } // case.app or { };
       unit = case.unit or { serviceConfig = usual; };
     };
-    rendered = import ../../nixos-module/render.nix { apps.web = service.app; jobs = { }; };
+    rendered = import ../../nixos-module/apps/render.nix { apps.web = service.app; jobs = { }; };
   in
   {
     definition = builtins.head rendered.spec.apps;

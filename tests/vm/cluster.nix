@@ -106,7 +106,7 @@ rec {
           ) configurations;
           unknown = lib.subtractLists (lib.catAttrs "name" files) (lib.attrNames values);
           pulled = lib.filter (image: lib.isString image && !lib.hasPrefix "/" image) (
-            lib.concatMap (cfg: lib.subtractLists (lib.attrNames cfg.images) ((import ../../nixos-module/images.nix).declaredBy cfg)) configurations
+            lib.concatMap (cfg: lib.subtractLists (lib.attrNames cfg.images) ((import ../../nixos-module/apps/images.nix).declaredBy cfg)) configurations
           );
           systems = lib.concatMap (
             node: (import ../../nixos-module/systems/declared.nix).grantsOf { inherit (node.services.drover) apps; }

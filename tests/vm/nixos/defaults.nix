@@ -1,4 +1,4 @@
-# The defaults of the options of services.drover that `nixos-module/machine.nix` reads, for the lab, which has no module system. The flake's
+# The defaults of the options of services.drover that `nixos-module/daemons/machine.nix` reads, for the lab, which has no module system. The flake's
 # check `module-lab` compares them with the real ones. `config` is the merged configuration of the machine.
 {
   name,
@@ -29,7 +29,7 @@ in
     path = [ ];
     resolveNames = config.services.resolved.enable or false;
     systems = (import ../../../nixos-module/systems/declared.nix).grantsOf cfg;
-    images.enable = (import ../../../nixos-module/images.nix).declaredBy cfg != [ ] || cfg.agent.systems or systems != [ ];
+    images.enable = (import ../../../nixos-module/apps/images.nix).declaredBy cfg != [ ] || cfg.agent.systems or systems != [ ];
     images.bridge.enable = true;
     network.enable = true;
     network.openFirewall = true;

@@ -1,4 +1,4 @@
-# The files of a NixOS-shaped node of the lab (`lab/nixos.py`). It does for `nixos-module/machine.nix` what NixOS does: it merges the modules of
+# The files of a NixOS-shaped node of the lab (`lab/nixos.py`). It does for `nixos-module/daemons/machine.nix` what NixOS does: it merges the modules of
 # a machine, and writes units, the firewall and the configuration. It needs only `builtins`, so modules must be plain values: no `lib`, no
 # `config`. A later module replaces the values of an earlier one.
 {
@@ -45,14 +45,14 @@ let
   cfg = merge (import ./defaults.nix { inherit name config pkgs; }) config.services.drover;
 
   globalEnvironment.TZDIR = "/etc/zoneinfo";
-  units = import ../../../nixos-module/units.nix;
-  machine = import ../../../nixos-module/machine.nix {
+  units = import ../../../nixos-module/daemons/units.nix;
+  machine = import ../../../nixos-module/daemons/machine.nix {
     inherit cfg pkgs globalEnvironment;
     configFile = storePath "drover.toml" configText;
     appsFile = storePath "drover-apps.json" appsText;
     secretsScript = storePath "set-secrets.sh" secretsText;
   };
-  secretsText = builtins.readFile ../../../nixos-module/set-secrets.sh;
+  secretsText = builtins.readFile ../../../nixos-module/apps/set-secrets.sh;
   pathOf = packages: concatStringsSep ":" (map (package: "${package}/bin") packages);
   packagesOf = map (name: pkgs.${name});
 
@@ -86,9 +86,9 @@ let
         environment = task.env or { } // { PATH = pathOf (task.path or [ ] ++ packagesOf units.defaultPackages); };
       }
     else
-      (import ../../../nixos-module/render-service.nix { option = name; app = task; }).app;
+      (import ../../../nixos-module/apps/render-service.nix { option = name; app = task; }).app;
   scriptFile = _: task: only (task ? script) (file (storePath "unit-script" (scriptOf task)) (scriptOf task));
-  rendered = import ../../../nixos-module/render.nix {
+  rendered = import ../../../nixos-module/apps/render.nix {
     inherit (cfg) notifiers secrets;
     apps = mapAttrs plain cfg.apps;
     jobs = mapAttrs (name: job: plain name job // { startAt = toList job.startAt or [ ]; }) cfg.jobs;

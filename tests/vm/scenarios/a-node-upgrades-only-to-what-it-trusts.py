@@ -43,7 +43,7 @@ master.succeed(
 master.wait_for_open_port(8080)
 own, public = master.succeed("cat /root/own.pub"), master.succeed("cat /root/public.pub")
 write_file(node, "/etc/nix/nix.conf", f"substituters = http://{master.name}:8080\ntrusted-public-keys = {public}\n")
-write_file(node, "/root/switch-closure.sh", (host.REPO / "nixos-module/switch-closure.sh").read_text())
+write_file(node, "/root/switch-closure.sh", (host.REPO / "nixos-module/daemons/switch-closure.sh").read_text())
 write_file(node, "/etc/systemd/system/own.service", "[Service]\nType=oneshot\nExecStart=/bin/cat /etc/updates\n")
 node.succeed("systemctl daemon-reload && systemctl restart nix-daemon.service && touch /var/lib/switches")
 node.succeed("mkdir /run/booted-system && ln -s /bin/true /run/booted-system/kernel")

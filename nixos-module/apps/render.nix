@@ -49,7 +49,7 @@ let
   fields = import ./fields.nix;
   properties = import ./unit-properties.nix;
   schedules = import ./schedule.nix;
-  systems = import ./systems/declared.nix;
+  systems = import ../systems/declared.nix;
   idOf = import ./id.nix;
 
   common = {

@@ -69,7 +69,7 @@ let
   resources = import ./resources.nix tools;
   sidecars = import ./sidecars.nix (tools // { inherit common; });
   policies = import ./policies.nix { inherit lib mkMember; };
-  systems = import ./systems {
+  systems = import ../systems {
     inherit
       config
       lib
@@ -77,7 +77,7 @@ let
       mkMember
       ;
   };
-  inherit (import ./systems/declared.nix) defaultVolumes hasSystem;
+  inherit (import ../systems/declared.nix) defaultVolumes hasSystem;
   notifications = import ./notifiers.nix {
     inherit lib mkMember withUnit;
     inherit (data) secretReference;
@@ -683,6 +683,8 @@ let
     );
 in
 {
+  imports = [ ./apply.nix ];
+
   options.services.drover = {
     inherit (data) secrets;
     inherit (notifications) notifiers;

@@ -9,7 +9,7 @@ let
     readFile
     ;
 
-  inherit ((fromJSON (readFile ../daemon/api/openapi.json)).components) schemas;
+  inherit ((fromJSON (readFile ../../daemon/api/openapi.json)).components) schemas;
 
   # Name -> schema, for an object, the items of a list, or the last alternative. Deprecated fields have no effect.
   of =

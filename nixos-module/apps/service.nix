@@ -8,7 +8,7 @@
 }:
 let
   inherit (utils) systemdUtils;
-  defaultPackages = map (name: (pkgs // { systemd = config.systemd.package; }).${name}) (import ./units.nix).defaultPackages;
+  defaultPackages = map (name: (pkgs // { systemd = config.systemd.package; }).${name}) (import ../daemons/units.nix).defaultPackages;
 
   service =
     (systemdUtils.unitOptions.serviceOptions {

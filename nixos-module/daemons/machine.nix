@@ -483,7 +483,7 @@ in
     "droverd-check-.service.d/10-path.conf"
     "droverd-exec-.service.d/10-path.conf"
   ]) (_: taskDefaults)
-  // forEach (optionals cfg.agent.enable [ "drover-.service.d/10-order.conf" ]) (path: builtins.readFile (../units + "/${path}"));
+  // forEach (optionals cfg.agent.enable [ "drover-.service.d/10-order.conf" ]) (path: builtins.readFile (../../units + "/${path}"));
 
   # A switch fails if any unit is failed at its end, and that of a crashed task is until the agent has its result. So while a switch runs,
   # which is the parent of this script, systemd unloads such units immediately. The agent then has the result from a signal or the journal.

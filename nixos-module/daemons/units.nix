@@ -12,7 +12,7 @@ let
     split
     ;
 
-  read = name: import ./unit-file.nix (../units + "/${name}");
+  read = name: import ./unit-file.nix (../../units + "/${name}");
   words = value: filter (word: isString word && word != "") (split " " value);
 
   # These use the options of NixOS, so that other modules can add to them.

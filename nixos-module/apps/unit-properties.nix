@@ -15,7 +15,7 @@ let
     substring
     ;
 
-  source = builtins.readFile ../daemon/core/src/model/tasks/sandbox/table.rs;
+  source = builtins.readFile ../../daemon/core/src/model/tasks/sandbox/table.rs;
 
   # The text of a Rust constant that is a list.
   constant =
