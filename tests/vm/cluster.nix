@@ -1,18 +1,6 @@
 # Builds NixOS VM tests of drover clusters, for `lib.testCluster` of the flake and for the tests in this directory.
 { lib }:
-rec {
-  # The beginning of every test script: lists of the masters and agents, and the functions of `story.py`. `toJSON` quotes the strings,
-  # because a JSON string is also a Python string.
-  prelude = masters: agents: ''
-    masters = [${lib.concatStringsSep ", " masters}]
-    agents = [${lib.concatStringsSep ", " agents}]
-    MASTER_SETTINGS = ${builtins.toJSON (builtins.readFile ./node/master.toml)}
-    AGENT_SETTINGS = ${builtins.toJSON (builtins.readFile ./node/agent.toml)}
-    DECLARED = ${builtins.toJSON (builtins.readFile ../nix/declared.json)}
-    FRAMEWORK = ${builtins.toJSON (builtins.readFile ../../examples/framework.py)}
-    ${builtins.readFile ./story.py}
-  '';
-
+{
   # A test whose `nodes` declare a complete cluster. Its script can also use `start_cluster()` and `switch()`.
   declared =
     {
@@ -82,9 +70,11 @@ rec {
                   agent = cfg.agent.join.tokenFile or null;
                 };
               in
-              lib.mapAttrsToList (role: file: "(${variable name}, ${builtins.toJSON role}, ${builtins.toJSON file})") (
-                lib.filterAttrs (_: file: cfg.enable && file != null) files
-              )
+              lib.mapAttrsToList (role: file: {
+                machine = variable name;
+                name = role;
+                inherit file;
+              }) (lib.filterAttrs (_: file: cfg.enable && file != null) files)
             ) nodes
           );
           # The value of services.drover in each configuration that a machine can have.
@@ -127,34 +117,15 @@ rec {
         else if unknown != [ ] then
           throw "`secrets` has ${toString unknown}, which no machine that applies its apps declares with services.drover.secrets.NAME.file"
         else
-          lib.warnIf (pulled != [ ]) "the machines of a test reach no registry; give `images` an archive for ${toString (lib.unique pulled)}" prelude (which (drover: drover.master.enable)) (which (drover: drover.agent.enable))
-          + ''
-
-            def start_cluster():
-                """Starts all machines. One creates the cluster, the others join it, and edges are admitted. Returns when all have joined, and the apps with a
-                system are deployed, which can take minutes."""
-                start_all()
-                write_secrets(${builtins.toJSON values}, [${
-                  lib.concatMapStringsSep ", " (one: "(${one.machine}, ${builtins.toJSON one.name}, ${builtins.toJSON one.file})") (lib.unique files)
-                }])
-                give_secrets(${lib.head founders}, [${lib.concatStringsSep ", " identities}])
-                wait_whole()
-                for edge in ask("GET", "/drover/v1/edges").get("waiting", {}):
-                    ask("POST", f"/drover/v1/edges/{edge}/admit")
-                for app in ${builtins.toJSON systems}:
-                    eventually(f"{app} is deployed", lambda: not ask("GET", f"/v2/apps{app}")["app"]["deployments"], timeout=900)
-
-
-            def switch(machine, to="", code=0):
-                """Switches to a specialisation, or to the main configuration, like `nixos-rebuild switch`. It must exit with this code.
-                Returns its output."""
-                system = f"/run/booted-system/specialisation/{to}" if to else "/run/booted-system"
-                status, text = machine.execute(f"{system}/bin/switch-to-configuration test 2>&1")
-                assert status == code, f"exit {status}, not {code}\n{text}"
-                return text
-
-
-          ''
+          lib.warnIf (pulled != [ ]) "the machines of a test reach no registry; give `images` an archive for ${toString (lib.unique pulled)}" (
+            (import ./prelude.nix).ofDeclared {
+              masters = which (drover: drover.master.enable);
+              agents = which (drover: drover.agent.enable);
+              founder = lib.head founders;
+              files = lib.unique files;
+              inherit identities systems values;
+            }
+          )
           + (if lib.isFunction test.testScript then test.testScript machines else test.testScript);
     };
 }

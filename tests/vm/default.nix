@@ -10,7 +10,7 @@
   runTest,
 }:
 let
-  inherit (import ./cluster.nix { inherit lib; }) declared prelude;
+  inherit (import ./cluster.nix { inherit lib; }) declared;
 
   # "# nodes: masters=3 agents=3 vm=false" -> { masters = "3"; agents = "3"; vm = "false"; }
   headerOf =
@@ -89,7 +89,7 @@ let
       # The time limit of the scenario, and the time to boot its machines.
       globalTimeout = lib.toInt ((headerOf file).timeout or "300") + 600;
 
-      testScript = prelude shape.masters shape.agents + builtins.readFile file;
+      testScript = (import ./prelude.nix).ofScenario shape.masters shape.agents + builtins.readFile file;
     };
 
   filesOf =
