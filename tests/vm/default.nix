@@ -99,27 +99,10 @@ let
         lib.attrNames (builtins.readDir directory)
       )
     );
-  # Scenarios that run only in the lab. They need a test build, which can play the next release, an earlier release, Debian
-  # packages, modules of the lab's kernel, or `make_edges()`. On NixOS only machines that are configured as edges have HAProxy;
-  # `nixos-edge.nix` tests them. `lab/scenarios.py` has the same rule.
-  needsLab =
-    file:
-    (headerOf file).bare or "false" == "true"
-    || (headerOf file).emulated or "false" == "true"
-    || (headerOf file).nix or "false" == "true"
-    || (headerOf file).images or "false" == "true"
-    || (headerOf file).cron or "false" == "true"
-    || (headerOf file).mail or "false" == "true"
-    || (headerOf file).exporter or "false" == "true"
-    || (headerOf file).restic or "false" == "true"
-    || (headerOf file).xfs or "false" == "true"
-    || (headerOf file).systemd or "" == "nixos"
-    || lib.hasInfix "run_version(" (builtins.readFile file)
-    || lib.hasInfix "install_release(" (builtins.readFile file)
-    || lib.hasInfix "install_toil(" (builtins.readFile file)
-    || lib.hasInfix "lab-modules" (builtins.readFile file)
-    || lib.hasInfix "make_edges(" (builtins.readFile file);
-  scenarios = lib.filter (file: !needsLab file) (filesOf ./scenarios ".*\\.py");
+  # The scenarios that need nothing of the lab. `scripts.py` writes this list, and `tests/lint` fails if it is outdated.
+  scenarios = map (name: ./scenarios + "/${name}.py") (
+    lib.splitString "\n" (lib.fileContents ./exported.txt)
+  );
   nixosTest = file: runTest (declared (lib.toFunction (import file) { inherit pkgs; }));
   named =
     suffix: make: file:

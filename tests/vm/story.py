@@ -812,39 +812,6 @@ def admit_edges(machines) -> None:
             leader().succeed(f"drover proxy admit {machine.name}")
 
 
-def make_edges(machines, admit: bool = True):
-    """Makes these agents edges: HAProxy on them forwards requests to the apps."""
-    if admit:
-        admit_edges(machines)
-    for machine in machines:
-        machine.succeed("cp /etc/drover/drover.toml /run/no-edge.toml && printf '\\n[edge]\\n' >> /etc/drover/drover.toml")
-        machine.succeed("systemctl restart droverd-agent.service")
-    for machine in machines:
-        machine.wait_for_open_port(80, timeout=SOON)
-
-
-def unmake_edges(machines):
-    for machine in machines:
-        machine.succeed("cat /run/no-edge.toml > /etc/drover/drover.toml && systemctl restart droverd-agent.service")
-    for machine in machines:
-        machine.wait_for_closed_port(80, timeout=SOON)
-
-
-# Two versions of drover.
-
-
-def run_version(machine, role, newer):
-    """Selects which release droverd plays on a machine, the next one or its own, and restarts it."""
-    override = f"/etc/systemd/system/droverd-{role}.service.d/newer.conf"
-    if newer:
-        write_file(machine, override, "[Service]\nEnvironment=DROVER_PLAYS_NEXT_RELEASE=yes\n")
-    else:
-        machine.succeed(f"rm -f {override}")
-    machine.succeed("systemctl daemon-reload")
-    # The scenario checks whether it starts: a master must sometimes refuse.
-    machine.execute(f"systemctl restart droverd-{role}")
-
-
 # Network failures in one direction.
 
 
@@ -869,6 +836,15 @@ def heal():
 
 STATE = "/var/lib/droverd"
 VOLUMES = f"{STATE}/volumes"
+
+
+def allow_mapped_volumes(megabytes):
+    """Lets the agents have id-mapped mounts of volumes. Call it before they start. The root of a virtual machine has them anyway, but that
+    of a container in the lab is an overlay, so it gets a disk of this size."""
+    for agent in agents:
+        give_disk = getattr(agent, "give_disk", None)
+        if give_disk:
+            give_disk(VOLUMES, megabytes)
 
 
 def on_small_disk(machine, role, megabytes=48):
@@ -1038,13 +1014,6 @@ def push_postgres(start):
     push("postgres", "postgres")
 
 
-def push_debian(name):
-    """Makes an image of Debian with the packages that `LAYERS` in lab/roots.py has under this name."""
-    getattr(masters[0], "copy_layer")(name, "/root/layer.tar")
-    masters[0].succeed(f"cd /root && umoci new --image oci:{name} && umoci raw add-layer --image oci:{name} layer.tar && rm layer.tar")
-    push(name, name)
-
-
 def image_app(app, image, **more):
     """A small app that runs in an image."""
     container = {"type": "DOCKER", "docker": {"image": image}}
@@ -1060,22 +1029,6 @@ def start_registry(master):
     master.wait_for_open_port(5000)
     push("tools", "tools")
     push("web", "web:1")
-
-
-def bring_up_with_images(settings="", megabytes=512):
-    """Starts a cluster whose agents can pull from `REGISTRY` on the first master. `settings` are lines of `[agent.images]`. Each agent has
-    a disk of `megabytes` for its store."""
-    for agent in agents:
-        # The upper layer of an overlay cannot be on the node's root, which is one itself.
-        # Only machines of the lab can do this, and the test driver of NixOS checks the types of the whole script.
-        getattr(agent, "give_disk")(STORE, megabytes)
-    start_all()
-    start_registry(masters[0])
-    registry = f'[agent.images.registries."{REGISTRY}"]\ninsecure = true\ncredentials_file = "/etc/drover/registry"\n'
-    for agent in agents:
-        write_file(agent, "/etc/drover/registry", "shop:secret\n")
-        write_file(agent, "/etc/drover/drover.toml", f"{config_of(agent)}\n[agent.images]\n{settings}\n{registry}")
-    bring_up_cluster()
 
 
 # The cluster network.

@@ -26,7 +26,8 @@ systemd           (optional) `252` or `257`: the scenario runs only on this vers
 nixos             (optional) `true`: where it would run once, that is on NixOS-shaped nodes. Without it they run no scenario with `images`
 long              (optional) `true`: it takes minutes of processor time, and runs only in `./check full` or with `--only`
 
-Only the lab supports `emulated`, `bare`, `nix`, `images`, `cron`, `mail`, `exporter`, `restic`, `xfs` and `systemd=nixos`. Such scenarios are not NixOS VM tests.
+The flake exports a scenario as a NixOS VM test unless it needs the lab: for a key that is not in `PORTABLE_KEYS`, for `systemd=nixos`, or for
+something that `lab_only.py` finds in its text.
 """
 
 import ast
@@ -36,17 +37,20 @@ import traceback
 import unittest
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 
-from . import programs
+from . import lab_only, programs
 from .host import LabError
 from .machine import Machine
 from .roots import CRON_PACKAGES, EXPORTER_PACKAGES, MAIL_PACKAGES, NIXOS, RELEASES
 
 DIRECTORY = Path(__file__).resolve().parents[1] / "scenarios"
 STORY = Path(__file__).resolve().parents[1] / "story.py"
-STORIES = (STORY, STORY.with_name("story_backups.py"), STORY.with_name("story_releases.py"), STORY.with_name("story_shop.py"), STORY.with_name("story_systems.py"))
+STORIES = (STORY, *lab_only.STORIES)
 KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "emulated", "alone", "bare", "nix", "images", "postgres", "cron", "mail", "exporter", "restic", "xfs", "nixos", "long"], bool)
+# The keys that a NixOS VM test fulfils or can ignore.
+PORTABLE_KEYS = ("masters", "agents", "timeout", "systemd", "vm", "alone", "nixos", "long")
 EACH = "each"
 
 
@@ -77,13 +81,16 @@ class Scenario:
             return self.is_vm_test or self.nixos
         return self.systemd in (None, EACH, version)
 
+    @cached_property
+    def needs_of_lab(self) -> list[str]:
+        """What it uses that a NixOS VM test lacks."""
+        keys = [f"{key}=true" for key in KEYS if key not in PORTABLE_KEYS and getattr(self, key)]
+        return keys + [f"systemd={NIXOS}"] * (self.systemd == NIXOS) + lab_only.used_by(self.path.read_text())
+
     @property
     def is_vm_test(self) -> bool:
-        """Whether the flake exports it. `default.nix` has the same rule."""
-        text = self.path.read_text()
-        needs_lab = any(f"{function}(" in text for function in ("run_version", "install_release", "install_toil", "make_edges")) or "lab-modules" in text
-        needs_debian = self.bare or self.nix or self.images or self.cron or self.mail or self.exporter or self.restic or self.xfs
-        return not (self.emulated or needs_debian or self.systemd == NIXOS or needs_lab)
+        """Whether the flake exports it. `scripts.py` writes the names of these scenarios to `exported.txt`, which Nix reads."""
+        return not self.needs_of_lab
 
     @property
     def roles(self) -> tuple[list[str], list[str]]:
@@ -139,9 +146,9 @@ def read(path: Path) -> Scenario:
     if values.get("bare") and values["vm"]:
         raise LabError(f"{path}: bare=true is for containers only: vm=false")
     scenario = Scenario(path, **values)
-    if scenario.is_vm_test and re.search(r"^(MASTER|AGENT)_SETTINGS ", path.read_text(), re.MULTILINE):
+    if re.search(r"^(MASTER|AGENT)_SETTINGS ", path.read_text(), re.MULTILINE) and scenario.is_vm_test:
         raise LabError(f"{path}: on NixOS drover.toml exists already, so other settings have no effect; use without_settings, or write the file")
-    if scenario.nixos and not (scenario.is_vm_test or scenario.images):
+    if scenario.nixos and not (scenario.images or scenario.is_vm_test):
         raise LabError(f"{path}: nixos=true is only for scenarios that the flake exports, and for those with images=true")
     return scenario
 
@@ -155,7 +162,7 @@ def named(name: str) -> Scenario:
 
 
 def prelude(scenario: Scenario) -> str:
-    """The variables that are defined before story.py. `default.nix` defines the same ones."""
+    """The variables that are defined before story.py. `prelude.nix` defines the same ones."""
     masters, agents = scenario.roles
     settings = {role: (STORY.parent / f"node/{role}.toml").read_text() for role in ("master", "agent")}
     declared = (STORY.parents[1] / "nix/declared.json").read_text()

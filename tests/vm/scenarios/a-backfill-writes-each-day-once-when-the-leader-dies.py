@@ -2,9 +2,7 @@
 """A chain of three jobs writes a file for each day. Its backfill stops at a day that fails, a rerun completes that day, and the backfill
 continues although the leader loses its power. Each job has processed each day once, in order, with the data of its parent."""
 
-for agent in agents:
-    # The root of a node is an overlay, which has no id-mapped mounts.
-    agent.give_disk(f"{STATE}/volumes", 16)
+allow_mapped_volumes(megabytes=16)
 bring_up_cluster()
 
 # Five slots have passed, and the next is half a day away.

@@ -152,5 +152,5 @@ with subtest("systemd accepts each kind of value"):
         MemoryDenyWriteExecute=yes SystemCallFilter=~@reboot SystemCallArchitectures=native StandardError=null SyslogIdentifier=me LogLevelMax=info
         LogRateLimitIntervalSec=5s LogRateLimitBurst=100 CPUQuota=150% MemoryHigh=20M TasksMax=100 IOWeight=50 DevicePolicy=closed
         KillSignal=SIGINT SendSIGHUP=yes SuccessExitStatus=75 TimeoutStartSec=30s"""
-    expect({"kinds": (unit(**dict(value.split("=") for value in values.split())), "nice; umask; exit 75", "5 0027")})
+    expect({"kinds": (unit(**dict(value.partition("=")[::2] for value in values.split())), "nice; umask; exit 75", "5 0027")})
     assert end_of("kinds")["result"] == "finished", end_of("kinds")

@@ -2,8 +2,6 @@
 """With the default timeouts, a node that was connected is unreachable long before `agent_timeout`. A pause of 3 s, a crash of an agent
 and a new leader replace nothing."""
 
-import time
-
 PAUSE, AGENT_TIMEOUT = 3, 15
 
 without_settings("agent_timeout", "agent_heartbeat")

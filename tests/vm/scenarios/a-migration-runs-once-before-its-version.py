@@ -2,9 +2,7 @@
 """`beforeDeploy` runs once for each new version, and one that fails replaces nothing. `drover apps run` prints the output of a command
 with the app's definition, and repairs the volume of a stopped app."""
 
-for agent in agents:
-    # The root of a node is an overlay, which has no id-mapped mounts.
-    agent.give_disk(f"{STATE}/volumes", 16)
+allow_mapped_volumes(megabytes=16)
 bring_up_cluster()
 
 

@@ -2,9 +2,7 @@
 """Each instance finds the data of its number after a deployment, scaling, the removal of its app and a power cut. `why` explains what it
 waits for in between. Marathon's persistent volumes are the same thing."""
 
-for agent in agents:
-    # The root of a node is an overlay, which has no id-mapped mounts.
-    agent.give_disk(f"{STATE}/volumes", 64)
+allow_mapped_volumes(megabytes=64)
 bring_up_cluster()
 
 # The lock fails if there is a second writer.

@@ -2,8 +2,6 @@
 """`drover exec` works through a follower, with TLS and through an agent. When the leader is lost, the client fails and the command stops,
 without taking the input that has arrived for all of it."""
 
-import shlex
-
 node = agents[0]
 CA = "/var/lib/droverd/master/pki/ca.pem"
 UNITS = "systemctl list-units --all --plain --no-legend 'droverd-exec-*'"

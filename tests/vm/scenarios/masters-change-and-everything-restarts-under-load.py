@@ -29,10 +29,10 @@ for who, choose in {"a follower": lambda: [each for each in masters if each is n
         machine = choose()
         remove(machine)
         eventually("it logs its removal", lambda machine=machine: "not a member of its cluster any more" in daemon_journal(machine, "master"))
-        status, said = machine.execute("drover cluster recover --yes 2>&1")
-        assert status == 1 and "this master was removed" in said, said
-        status, said = machine.execute("drover node join --token-file /root/deleted --master n1 --role master 2>&1")
-        assert status == 1 and "this master was removed" in said and "is master of" not in said, said
+        code, said = machine.execute("drover cluster recover --yes 2>&1")
+        assert code == 1 and "this master was removed" in said, said
+        code, said = machine.execute("drover node join --token-file /root/deleted --master n1 --role master 2>&1")
+        assert code == 1 and "this master was removed" in said and "is master of" not in said, said
         clerk.wait_for_writes()
         wait_ticking()
 

@@ -2,8 +2,6 @@
 """Three machines are masters and nodes, with the default timeouts. If that of the leader disappears, the agents find the next leader and
 its instance is replaced long before `agent_timeout`. A pause of 3 s, and a master that hangs or crashes, replace nothing."""
 
-import time
-
 PAUSE, AGENT_TIMEOUT = 3, 15
 
 without_settings("agent_timeout", "agent_heartbeat")
