@@ -223,6 +223,8 @@ in
     assert lib.length (lib.filter (lib.hasPrefix "systemd.services.a.droverApps: ") faults) == 5;
     pkgs.writeText "drover-module-dependents" "services start with their apps";
 
+  module-daemons-alone = pkgs.writeText "drover-module-daemons-alone" (evaluated (nixos [ ./daemons ./scenarios/one-machine.nix ]));
+
   module-disabled =
     if evaluated (nixos [ droverModule ]) == evaluated (nixos [ ]) then
       pkgs.writeText "drover-module-disabled" "the same system as without the module"

@@ -145,6 +145,12 @@ in
       }
     ];
 
+    systemd.services = import ./apply-units.nix {
+      inherit cfg pkgs;
+      appsFile = config.system.build.droverApps;
+      secretsScript = ./set-secrets.sh;
+    };
+
     # The agent protects the programs of a task only while the task is on this machine.
     system.extraDependencies = lib.mkIf (!cfg.apply.enable) [ config.system.build.droverPrograms ];
 

@@ -8,8 +8,10 @@
 # | `local-units.nix`         | services of the machine that need apps        |
 # | `upgrade.nix`             | how `drover nodes upgrade` switches it        |
 # | `backups.nix`             | where backups go, and the return from them    |
+# | `resources.nix`           | devices, and limits for downloads             |
 #
 # These files have the options and their assertions. `machine.nix` turns the values into units and rules of the firewall.
+# This module works without `../apps`, which adds to the defaults of `agent.systems` and `agent.images.enable`.
 {
   config,
   lib,
@@ -46,8 +48,6 @@ let
     pkgs = pkgs // {
       systemd = config.systemd.package;
     };
-    appsFile = config.system.build.droverApps;
-    secretsScript = ../apps/set-secrets.sh;
   };
 in
 {
@@ -59,6 +59,7 @@ in
     ./local-units.nix
     ./upgrade.nix
     ./backups.nix
+    ./resources.nix
   ];
 
   options.services.drover = {
@@ -124,7 +125,7 @@ in
       images = {
         enable = lib.mkOption {
           type = types.bool;
-          default = (import ../apps/images.nix).declaredBy cfg != [ ] || cfg.agent.systems != [ ];
+          default = cfg.agent.systems != [ ];
           defaultText = lib.literalMD "true if an app or a job that this machine declares has an image, or if `agent.systems` is not empty";
           description = "Whether to run containers: OCI images, and systems. {option}`services.drover.settings.agent.images` configures the store and the registries.";
         };
@@ -141,7 +142,7 @@ in
 
       systems = lib.mkOption {
         type = types.listOf types.nonEmptyStr;
-        default = (import ../systems/declared.nix).grantsOf cfg;
+        default = [ ];
         defaultText = lib.literalMD "the apps and jobs with `nixos` or `system` that this machine declares";
         example = [ "/git" ];
         description = ''
@@ -373,7 +374,7 @@ in
       {
         assertions = [
           {
-            assertion = cfg.master.enable || cfg.agent.enable || cfg.apply.address != null;
+            assertion = cfg.master.enable || cfg.agent.enable || cfg.apply.address or null != null;
             message = ''
               services.drover.enable is set, but this machine has no role. Set services.drover.master.enable or
               services.drover.agent.enable. To declare apps from a machine outside the cluster, set

@@ -1,4 +1,4 @@
-# What services.drover does to a machine: all that differs on NixOS from the files in `units/`. It is a pure function of plain values and
+# What the daemons need on a machine: all that differs on NixOS from the files in `units/`. It is a pure function of plain values and
 # needs only `builtins`. The module passes the result to the options of NixOS, and the lab builds its NixOS-shaped nodes from it
 # (`tests/vm/nixos/machine.nix`).
 {
@@ -6,10 +6,8 @@
   cfg,
   # Package name -> store path, or a value that converts to it.
   pkgs,
-  # The store paths of drover.toml, of the definitions of apps and jobs, and of `set-secrets.sh`.
+  # The store path of drover.toml.
   configFile,
-  appsFile,
-  secretsScript,
   # systemd.globalEnvironment.
   globalEnvironment,
 }:
@@ -18,15 +16,11 @@ let
     attrNames
     concatMap
     concatStringsSep
-    elemAt
     filter
-    foldl'
-    head
     isList
     listToAttrs
     match
     replaceStrings
-    split
     toJSON
     ;
   inherit (import ./addresses.nix)
@@ -37,11 +31,11 @@ let
     ;
   units = import ./units.nix;
   inherit (units) stateDir;
+  inherit (import ./client-units.nix) appliedFile command preparation sandbox;
   inherit (cfg) settings;
 
   optionals = condition: list: if condition then list else [ ];
   optionalAttrs = condition: attributes: if condition then attributes else { };
-  filterNames = holds: attributes: removeAttrs attributes (filter (name: !holds name) (attrNames attributes));
   forEach =
     names: value:
     listToAttrs (
@@ -52,8 +46,6 @@ let
     );
 
   drover = "${cfg.package}/bin/drover";
-  # A command line of a unit in which systemd expands nothing.
-  command = words: concatStringsSep " " (map (word: replaceStrings [ "%" "$" ] [ "%%" "$$" ] (toJSON word)) words);
   flag =
     name: values:
     concatMap (value: [
@@ -67,36 +59,6 @@ let
 
   # The unit does not name the file that the daemon reads, so a change of the file needs a restart trigger.
   daemon = role: withDroverd "droverd-${role}" // { restartTriggers = [ configFile ]; };
-
-  # The sandbox of the agent, for units that need as little: the network, and writing to StateDirectory=.
-  sandbox = filterNames (
-    key:
-    match "(CapabilityBoundingSet|DevicePolicy|LockPersonality|MemoryDeny|NoNewPrivileges|Private|Protect|ReadOnlyPaths|Restrict|SystemCall|UMask).*" key
-    != null
-  ) (daemon "agent").serviceConfig;
-
-  # A unit that runs until something has happened, and then starts the units `next`, which systemd has skipped until then. With Type=exec
-  # neither a switch nor the boot waits for it, so machines can be deployed in any order.
-  preparation =
-    { next, serviceConfig, ... }@unit:
-    removeAttrs unit [ "next" ]
-    // {
-      documentation = [ "https://github.com/drover/drover/blob/main/docs/guide/nixos.md" ];
-      wantedBy = [ "multi-user.target" ];
-      before = next;
-      onSuccess = next;
-      wants = [ "network-online.target" ];
-      after = [ "network-online.target" ];
-      startLimitIntervalSec = 0;
-      serviceConfig =
-        sandbox
-        // {
-          Type = "exec";
-          Restart = "on-failure";
-          RestartSec = "5s";
-        }
-        // serviceConfig;
-    };
 
   # Identities.
 
@@ -205,7 +167,7 @@ let
     next = [ ];
     unitConfig = { };
     serviceConfig = {
-      inherit (applyUnit.serviceConfig) SupplementaryGroups;
+      SupplementaryGroups = "drover";
       ProtectHome = "read-only";
       PrivateTmp = "no";
       ExecStart = "/bin/sh ${
@@ -222,128 +184,6 @@ let
         )
       }";
     };
-  };
-
-  # Apps and jobs.
-
-  declaresAny = cfg.apps != { } || cfg.jobs != { } || cfg.notifiers != { };
-  awaitsNodes = cfg.apply.enable && declaresAny && cfg.apply.minNodes > 0;
-
-  applyUnit = units.service "droverd-apply" {
-    "/usr/bin/drover" = drover;
-    # If the definitions differ between two generations, so does the unit: a switch or rollback restarts it, and fails if it fails.
-    "/etc/drover/apps.d" = "${appsFile}";
-    # Without a configured host name, systemd inserts the one at run time.
-    "%H" = if cfg.apply.owner == null then "%H" else cfg.apply.owner;
-    " --push" = if cfg.apply.push then " --push" else "";
-    " --record" = " --timeout ${cfg.apply.timeout} --record";
-  };
-  appliedFile = "/var/lib/drover-apply/applied.json";
-  nodesFile = "/var/lib/drover-apply/has-nodes";
-
-  token = optionalAttrs (cfg.apply.tokenFile != null) { LoadCredential = [ "token:${cfg.apply.tokenFile}" ]; };
-  client =
-    optionalAttrs (cfg.apply.address != null) { DROVER_ADDR = cfg.apply.address; }
-    // optionalAttrs (cfg.apply.tokenFile != null) { DROVER_API_TOKEN_FILE = "%d/token"; }
-    // optionalAttrs (cfg.apply.caFile != null) { DROVER_CACERT = "${cfg.apply.caFile}"; };
-
-  apply = applyUnit // {
-    unitConfig =
-      removeAttrs applyUnit.unitConfig [
-        "ConditionDirectoryNotEmpty"
-        "ConditionPathExists"
-      ]
-      # Without any declarations it still runs once, to remove the previous ones.
-      // optionalAttrs (!declaresAny || awaitsNodes) {
-        ConditionPathExists = [ "|${appliedFile}" ] ++ optionals awaitsNodes [ "|${nodesFile}" ];
-      };
-    serviceConfig =
-      applyUnit.serviceConfig
-      // token
-      # The masters reject a definition that names a missing secret.
-      // optionalAttrs hasSecrets {
-        ExecStart = [
-          setSecrets
-          applyUnit.serviceConfig.ExecStart
-        ];
-      };
-    environment = client;
-  };
-
-  hasSecrets = cfg.apply.enable && cfg.secrets != { };
-
-  # With `+` it runs outside the sandbox: the files may be anywhere, and belong to any user.
-  setSecrets =
-    let
-      seconds = {
-        s = 1;
-        min = 60;
-        h = 3600;
-        d = 86400;
-      };
-      timeout = foldl' (sum: part: sum + builtins.fromJSON (head part) * seconds.${elemAt part 1}) 0 (
-        filter isList (split "0*([0-9]+)(s|min|h|d)" cfg.apply.timeout)
-      );
-      wordsOf =
-        name:
-        let
-          secret = cfg.secrets.${name};
-          path = "/${head (match "/*(.*[^/])/*" name)}";
-        in
-        if secret.generate or false then
-          [ "generated" path (toString secret.length or 32) ]
-        else
-          [ (if secret.raw or false then "raw" else "text") path (toString secret.file) ];
-    in
-    "+${pkgs.bash}/bin/bash ${secretsScript} ${drover} ${toString timeout} ${command (concatMap wordsOf (attrNames cfg.secrets))}";
-
-  # The file of a secret can change while no unit does. This unit never stays active, so every switch starts it again.
-  secrets = apply // {
-    description = "Secrets that this machine declares";
-    documentation = [ "https://github.com/drover/drover/blob/main/docs/guide/nixos.md" ];
-    after = apply.after ++ [ "droverd-apply.service" ];
-    unitConfig = removeAttrs apply.unitConfig (optionals (!awaitsNodes) [ "ConditionPathExists" ]);
-    serviceConfig = removeAttrs apply.serviceConfig [ "RemainAfterExit" ] // {
-      ExecStart = setSecrets;
-    };
-  };
-
-  # The masters can lose closures while no definition changes, because their backups lack them. Like `setDestination`, this unit runs at
-  # every switch, and nothing waits for it. It stops trying if the files are invalid or the token is not an administrator's.
-  pushClosures = preparation {
-    description = "Closures of the apps and jobs that this machine declares";
-    next = [ ];
-    unitConfig = { };
-    serviceConfig = token // {
-      inherit (applyUnit.serviceConfig) ProtectHome SupplementaryGroups;
-      ExecStart = "/bin/sh ${
-        command [
-          "-c"
-          ''pause=5; until "$@"; do case $? in 2 | 77) exit 0 ;; esac; sleep $pause; pause=$((pause < 150 ? 2 * pause : 300)); done''
-          "sh"
-          drover
-          "closures"
-          "push"
-          "-f"
-          "${appsFile}"
-        ]
-      }";
-    };
-    environment = client;
-  };
-
-  awaitNodes = preparation {
-    description = "Wait for the nodes of a new drover cluster";
-    next = [ "droverd-apply.service" ];
-    unitConfig.ConditionPathExists = [
-      "!${appliedFile}"
-      "!${nodesFile}"
-    ];
-    serviceConfig = token // {
-      inherit (applyUnit.serviceConfig) StateDirectory StateDirectoryMode SupplementaryGroups;
-      ExecStart = "/bin/sh -c '${drover} cluster wait --nodes ${toString cfg.apply.minNodes} && : >${nodesFile}'";
-    };
-    environment = client;
   };
 
   # Tasks.
@@ -453,14 +293,6 @@ in
     // optionalAttrs (cfg.master.join != null) { droverd-join-master = join "master"; }
     // optionalAttrs (cfg.agent.join != null) { droverd-join-agent = join "agent"; }
     // optionalAttrs (hasDestination && !isRehearsal) { droverd-backups = setDestination; }
-    // optionalAttrs cfg.apply.enable { droverd-apply = apply; }
-    // optionalAttrs (cfg.apply.enable && cfg.apply.push && declaresAny) {
-      droverd-closures = pushClosures // {
-        after = apply.after ++ [ "droverd-apply.service" ];
-      };
-    }
-    // optionalAttrs hasSecrets { droverd-secrets = secrets; }
-    // optionalAttrs awaitsNodes { droverd-await-nodes = awaitNodes; }
     // optionalAttrs resolvesNames { droverd-resolved = resolved; }
     // optionalAttrs cfg.edge.enable { droverd-haproxy = haproxy; };
 

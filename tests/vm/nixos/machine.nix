@@ -49,6 +49,9 @@ let
   machine = import ../../../nixos-module/daemons/machine.nix {
     inherit cfg pkgs globalEnvironment;
     configFile = storePath "drover.toml" configText;
+  };
+  services = machine.services // import ../../../nixos-module/apps/apply-units.nix {
+    inherit cfg pkgs;
     appsFile = storePath "drover-apps.json" appsText;
     secretsScript = storePath "set-secrets.sh" secretsText;
   };
@@ -165,7 +168,7 @@ in
 
   # Path -> text.
   files = listToAttrs (
-    unitFiles "service" machine.services
+    unitFiles "service" services
     ++ unitFiles "socket" machine.sockets
     ++ unitFiles "path" machine.paths
     ++ unitFiles "target" machine.targets
@@ -185,7 +188,7 @@ in
   # Path -> target.
   links = listToAttrs (
     each machine.etc (path: file "/etc/${path}")
-    ++ each machine.services (
+    ++ each services (
       name: unit: concatMap (target: file "/etc/systemd/system/${target}.wants/${name}.service" "../${name}.service") unit.wantedBy
     )
   );
