@@ -223,6 +223,23 @@ in
     assert lib.length (lib.filter (lib.hasPrefix "systemd.services.a.droverApps: ") faults) == 5;
     pkgs.writeText "drover-module-dependents" "services start with their apps";
 
+  # With a nixpkgs whose files for modular services do not work, only an app that asks for them fails.
+  module-modular =
+    let
+      withApp = app: machine {
+        imports = [ ./scenarios/apps.nix ];
+        _module.args.pkgs = lib.mkForce (pkgs // { path = ../tests/nix/changed-nixpkgs; });
+        services.drover.apps.other = app;
+      };
+      works = app: (builtins.tryEval (withApp app).config.system.build.droverApps.drvPath).success;
+    in
+    # The attributes below `rollout` may depend on other options, which they could not with a `freeformType`.
+    assert works ({ config, ... }: { cmd = "other"; rollout = lib.optionalAttrs (config.instances == null) { rollback = true; }; });
+    assert !works { process.argv = [ "other" ]; };
+    assert !works { imports = [ pkgs.ghostunnel.services.default ]; };
+    assert !works { cmd = "other"; configData.a.text = ""; };
+    pkgs.writeText "drover-module-modular" "only modular services need the files of nixpkgs";
+
   module-daemons-alone = pkgs.writeText "drover-module-daemons-alone" (evaluated (nixos [ ./daemons ./scenarios/one-machine.nix ]));
 
   module-disabled =

@@ -212,6 +212,7 @@ in
     apps = lib.mkOption {
       type = types.attrsOf (modular.typeWith app);
       default = { };
+      apply = lib.mapAttrs (_: modular.complete);
       example = lib.literalExpression ''
         {
           web = {
