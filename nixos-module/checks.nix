@@ -240,6 +240,21 @@ in
     assert !works { cmd = "other"; configData.a.text = ""; };
     pkgs.writeText "drover-module-modular" "only modular services need the files of nixpkgs";
 
+  # Machines can share the declarations, although only the one that applies them has the files of the secrets.
+  module-secret-files =
+    let
+      works = enable: (builtins.tryEval (evaluated (machine {
+        imports = [ ./scenarios/one-machine.nix ];
+        services.drover = {
+          apply = { inherit enable; };
+          apps.web = { cmd = "web"; env.KEY.secret = "key"; };
+          secrets.key.file = throw "this machine has no such file";
+        };
+      }))).success;
+    in
+    assert works false && !works true;
+    pkgs.writeText "drover-module-secret-files" "only the machine that applies reads the files of secrets";
+
   module-daemons-alone = pkgs.writeText "drover-module-daemons-alone" (evaluated (nixos [ ./daemons ./scenarios/one-machine.nix ]));
 
   module-disabled =

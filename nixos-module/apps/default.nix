@@ -155,7 +155,9 @@ let
     import ./render.nix {
       apps = lib.mapAttrs (name: one: plain "apps" name one.app // more "apps" name one.app) services;
       jobs = lib.mapAttrs (name: job: plain "jobs" name job // more "jobs" name job) cfg.jobs;
-      inherit (cfg) images notifiers secrets;
+      inherit (cfg) images notifiers;
+      # Their files are on the machine that applies. Elsewhere, a value such as `config.sops.secrets.NAME.path` may not exist.
+      secrets = lib.optionalAttrs cfg.apply.enable cfg.secrets;
       inherit (config.time) timeZone;
     };
   # A system takes seconds to evaluate, so only the file with the definitions has them.
