@@ -29,67 +29,58 @@
         in
         builtins.deepSeq kept (lib.genAttrs kept.names (name: again.${name}) // kept.paths);
 
-      # The machines and the test in the template for `nix flake init`.
-      templateTest =
+      functions = import ./nixos-module/lib;
+
+      # The outputs of the template for `nix flake init`, with a stand-in for the machines' own configurations.
+      template =
         _:
-        ((import ./nixos-module/template/flake.nix).outputs {
+        (import ./nixos-module/template/flake.nix).outputs {
           inherit nixpkgs;
-          drover = self;
-        }).checks.x86_64-linux.cluster;
-      templateChecksOf =
-        pkgs:
-        lib.mapAttrs' (name: machine: {
+          drover.lib.mkCluster = cluster: functions.mkCluster (cluster // { hardware = _: ./examples/nixos/hardware.nix; });
+        };
+      templateChecks =
+        lib.mapAttrs' (name: _: {
           name = "template-${name}";
-          value = withoutConfiguration (
-            _:
-            (lib.nixosSystem {
-              modules = [
-                self.nixosModules.default
-                machine
-                {
-                  # Replaces the machine's own configuration.
-                  nixpkgs = { inherit pkgs; };
-                  networking.hostName = name;
-                  boot.loader.grub.enable = false;
-                  fileSystems."/" = {
-                    device = "none";
-                    fsType = "tmpfs";
-                  };
-                  system.stateVersion = lib.trivial.release;
-                }
-              ];
-            }).config.system.build.toplevel
-          );
+          value = withoutConfiguration (_: (template { }).nixosConfigurations.${name}.config.system.build.toplevel);
         }) (import ./nixos-module/template/machines.nix)
         // {
-          template-apps = withoutConfiguration (
-            _:
-            self.lib.appsFile {
-              system = "x86_64-linux";
-              modules = [ ./nixos-module/template/apps.nix ];
-            }
-          );
+          template-apps = withoutConfiguration (_: (template { }).packages.x86_64-linux.deploy);
         };
 
-      smallVmTests = [
-        "vm-bad-deploy"
-        "vm-nixos-apps"
-        "vm-nixos-edge"
-        "vm-nixos-switch"
-      ];
       vmTestsOf =
         pkgs:
-        import ./tests/vm {
-          inherit lib pkgs;
-          runTest =
-            test:
-            pkgs.testers.runNixOSTest {
-              imports = [ test ];
-              defaults.imports = [ self.nixosModules.default ];
-            };
+        import ./packaging/tests.nix {
+          inherit pkgs;
+          inherit (pkgs) drover;
         }
         // lib.optionalAttrs (pkgs.stdenv.hostPlatform.system == "x86_64-linux") {
-          vm-template = templateTest { };
+          vm-template = (template { }).checks.x86_64-linux.cluster;
+        };
+
+      # What `appsFile` and `deployApp` have in place of a machine.
+      declaring =
+        {
+          modules,
+          pkgs ? null,
+          system ? pkgs.stdenv.hostPlatform.system,
+          specialArgs ? { },
+        }:
+        lib.nixosSystem {
+          inherit pkgs specialArgs system;
+          modules = modules ++ [
+            self.nixosModules.default
+            {
+              boot.isContainer = true;
+              services.drover = {
+                enable = true;
+                master.enable = true;
+                apply.push = lib.mkForce true;
+                # Only a machine sets them, and their files may come from modules that only it has.
+                secrets = lib.mkForce { };
+              };
+              system.stateVersion = lib.trivial.release;
+            }
+          ];
         };
     in
     {
@@ -106,6 +97,7 @@
       # Every VM test: `nix build .#vmTests.vm-NAME`. `nix flake check` does not look here; most of them have six machines.
       legacyPackages = forEachSystem (pkgs: {
         vmTests = vmTestsOf pkgs;
+        optionsPage = import ./nixos-module/lib/options-page.nix { inherit pkgs; };
         # `nix build .#systemChecks.NAME`. Each evaluates several systems of NixOS.
         systemChecks = import ./nixos-module/systems/checks.nix {
           inherit lib pkgs;
@@ -122,7 +114,7 @@
                 }
               ];
             };
-        };
+        } // import ./nixos-module/lib/checks.nix { inherit pkgs; functions = self.lib; };
       });
 
       nixosModules = {
@@ -144,69 +136,21 @@
         };
       });
 
-      # docs/reference/nixos.md describes these functions.
-      lib = {
-        # A NixOS VM test of a cluster. Its arguments are { pkgs, name, nodes, testScript, … }.
-        testCluster =
-          { pkgs, ... }@test:
-          pkgs.testers.runNixOSTest {
-            imports = [
-              ((import ./tests/vm/cluster.nix { inherit lib; }).declared (removeAttrs test [ "pkgs" ]))
-            ];
-            defaults.imports = [ self.nixosModules.default ];
-          };
+      # docs/reference/nixos-functions.md describes these functions.
+      lib = functions // {
+        appsFile = arguments: (import ./nixos-module/lib/deploy.nix (declaring arguments)).appsFile;
 
-        # A value for `system` in a definition: NixOS with these modules, as the option `nixos` builds it.
-        buildSystem =
-          {
-            pkgs,
-            modules,
-            name ? "drover",
-          }:
-          (import ./nixos-module/systems/evaluate.nix { inherit modules name pkgs; }).config.system.build.toplevel;
-
-        # An app of a flake that pushes and applies `appsFile`. It passes its arguments to `drover apply`.
         deployApp =
-          { system, modules }:
+          arguments:
           let
-            file = self.lib.appsFile { inherit system modules; };
-            script = nixpkgs.legacyPackages.${system}.writeShellScript "deploy" ''
-              exec ${self.packages.${system}.drover}/bin/drover apply --push --owner ${file.owner} -f ${file} "$@"
-            '';
+            inherit (import ./nixos-module/lib/deploy.nix (declaring arguments)) appsFile deploy;
           in
-          assert lib.assertMsg (file.owner != null && file.owner != "nixos") "drover.lib.deployApp needs services.drover.apply.owner in its modules";
+          assert lib.assertMsg (!lib.elem appsFile.owner [ null "nixos" ]) "drover.lib.deployApp needs services.drover.apply.owner in its modules";
           {
             type = "app";
-            program = "${script}";
+            program = lib.getExe deploy;
             meta.description = "Deploy the apps and jobs";
           };
-
-        # A file for `drover apply` with the apps and jobs that modules declare in services.drover. It needs no machine.
-        appsFile =
-          { system, modules }:
-          let
-            inherit
-              (lib.nixosSystem {
-                inherit system;
-                modules = [
-                  self.nixosModules.default
-                  {
-                    boot.isContainer = true;
-                    services.drover.enable = true;
-                    services.drover.master.enable = true;
-                    system.stateVersion = lib.trivial.release;
-                  }
-                ]
-                ++ modules;
-              })
-              config
-              ;
-            failed = lib.filter (entry: !entry.assertion) config.assertions;
-          in
-          if failed == [ ] then
-            config.system.build.droverApps // { inherit (config.services.drover.apply) owner; }
-          else
-            throw (lib.concatMapStringsSep "\n" (entry: entry.message) failed);
       };
 
       checks = forEachSystem (
@@ -235,16 +179,15 @@
                   ];
                 }).options.services.drover;
             }).optionsCommonMark;
+
+          module-options-page = withoutConfiguration (_: (import ./nixos-module/lib/options-page.nix { inherit pkgs; }).check);
         }
-        // lib.optionalAttrs (pkgs.stdenv.hostPlatform.system == "x86_64-linux") (templateChecksOf pkgs)
+        // lib.optionalAttrs (pkgs.stdenv.hostPlatform.system == "x86_64-linux") templateChecks
         // import ./nixos-module/checks.nix {
           inherit lib pkgs;
           droverModule = self.nixosModules.default;
         }
-        # The VM tests with three machines at most, and without systems.
-        // lib.genAttrs (lib.intersectLists smallVmTests (lib.attrNames (vmTestsOf pkgs))) (
-          name: withoutConfiguration (_: (vmTestsOf pkgs).${name})
-        )
+        // lib.mapAttrs (name: _: withoutConfiguration (_: (vmTestsOf pkgs).${name})) pkgs.drover.tests
       );
 
       devShells = forEachSystem (pkgs: {

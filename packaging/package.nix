@@ -6,6 +6,7 @@
   go-md2man,
   installShellFiles,
   pkg-config,
+  pkgs,
   # Not systemdLibs, which has no compression, and so skips every file that journald writes.
   systemd,
 }:
@@ -73,6 +74,20 @@ rustPlatform.buildRustPackage (finalAttrs: {
     ls $out/share/man/{man1/drover.1,man5/drover.toml.5,man8/droverd.8}*
     runHook postInstallCheck
   '';
+
+  # The VM tests with three machines at most, and without systems.
+  passthru.tests = {
+    inherit
+      (import ./tests.nix {
+        inherit pkgs;
+        drover = finalAttrs.finalPackage;
+      })
+      vm-bad-deploy
+      vm-nixos-apps
+      vm-nixos-edge
+      vm-nixos-switch
+      ;
+  };
 
   meta = {
     description = "Init and cron of a cluster of systemd machines";

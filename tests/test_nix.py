@@ -177,7 +177,7 @@ class NixFiles(unittest.TestCase):
     def test_the_example_of_the_readme_is_that_of_the_template(self):
         (example,) = re.findall(r"^```nix\n(.*?)^```$", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)
         template = f"import {ROOT}/nixos-module/template/apps.nix {{ pkgs = {{ }}; }}"
-        expression = f'map (module: module.services.drover.apps."/git") [ {{ {example} }} ({template}) ]'
+        expression = f'map (module: removeAttrs module.services.drover.apps."/git" [ "rollout" ]) [ {{ {example} }} ({template}) ]'
         self.assertEqual(*json.loads(nix("--eval", "--strict", "--json", "--expr", expression)))
 
     def test_a_modular_service_becomes_a_definition(self):

@@ -32,6 +32,8 @@ let
       import ./evaluate.nix {
         pkgs = lib.defaultTo pkgs task.nixosPkgs;
         modules = [ cfg.nixosDefaults task.nixos ];
+        # These three belong to a nixpkgs, and the system can have another one than the machine.
+        specialArgs = removeAttrs config._module.specialArgs [ "lib" "modulesPath" "pkgs" ];
         name = idOf task;
         prefix = prefixOf kind name ++ [ "nixos" ];
         task = task // task.definition;
@@ -89,7 +91,7 @@ in
       '';
       description = ''
         A module of NixOS. Each task boots the system that it configures, in a container; see {file}`docs/guide/systems.md`. It must set
-        {option}`system.stateVersion`. Only a machine with {option}`services.drover.apply.enable` evaluates and builds it.
+        {option}`system.stateVersion`, and gets the `specialArgs` of this machine. Only a machine with {option}`services.drover.apply.enable` evaluates and builds it.
       '';
     };
 

@@ -4,6 +4,7 @@
   # Its packages, and the nixpkgs of its NixOS.
   pkgs,
   modules,
+  specialArgs ? { },
   # A part of the name of its store path.
   name,
   # The path of the option with the modules. Messages begin with it.
@@ -35,7 +36,7 @@ let
     };
 in
 import (pkgs.path + "/nixos/lib/eval-config.nix") {
-  inherit lib prefix;
+  inherit lib prefix specialArgs;
   system = null;
   modulesLocation = null;
   modules = modules ++ [

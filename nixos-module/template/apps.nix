@@ -1,9 +1,6 @@
-# The apps and jobs of the cluster.
+# The apps, jobs and secrets of the cluster.
 { pkgs, ... }:
 {
-  # The owner of these apps and jobs in the cluster, on all machines that import this file.
-  services.drover.apply.owner = "site";
-
   # Any service of NixOS can be an app. Its /var is a volume. The first user who registers at Forgejo becomes its administrator.
   services.drover.apps."/git" = {
     nixos = {
@@ -20,16 +17,23 @@
         port = 3000;
       }
     ];
+    # An app with a volume stops before its new version starts. If that version is not up in time, the former one returns, with the data
+    # as the new version has left it. Back up before a change that migrates the data.
+    rollout = {
+      deadline = "3min";
+      rollback = true;
+    };
   };
 
-  services.drover.apps.web = {
+  # This app has no volume, so its old instances serve until the new ones are up.
+  services.drover.apps."/web" = {
     path = [ pkgs.python3 ];
     script = ''
       exec python3 -m http.server --directory ${./site} "$PORT0"
     '';
     instances = 2;
     cpus = 0.1;
-    mem = 64;
+    mem = "64M";
     # Spread the instances over the machines.
     constraints = [
       [
@@ -43,14 +47,18 @@
         intervalSeconds = 5;
       }
     ];
-    labels.HAPROXY_0_VHOST = "web.example.org";
+    routes = [ { host = "web.example.org"; } ];
   };
 
-  services.drover.jobs.backup = {
+  # For a value of your own, write `file = "/path/on/n1"` in place of `generate`.
+  services.drover.secrets."/report/token".generate = true;
+
+  services.drover.jobs.report = {
     startAt = "02:30";
     timeZone = "Europe/Berlin";
+    env.TOKEN.secret = "/report/token";
     script = ''
-      echo "nothing to save yet"
+      echo "the token has ''${#TOKEN} characters"
     '';
   };
 }

@@ -11,7 +11,8 @@ in
     n1 = {
       imports = [
         ../../nixos-module/scenarios/one-machine.nix
-        { services.drover.apps."/git" = apps."/git"; }
+        # Virtual machines can need longer than the template's deadline.
+        { services.drover.apps."/git" = removeAttrs apps."/git" [ "rollout" ]; }
       ];
       services.drover = {
         openFirewall = true;

@@ -4,19 +4,21 @@ that runs the template's app and job, the example of the README and containers, 
 
 import re
 
-from lab import host, nixos
+from lab import host
 
-# What the template leaves to the user, and what this scenario needs: a check with a command, and a registry. Only nixpkgs can build the system
-# of /git, so `nixos-forgejo.nix` tests that app.
+# What this scenario needs: a check with a command, a registry, and Python for the README's example. Only nixpkgs can build the system of /git,
+# so `nixos-forgejo.nix` tests that app. The lab has no bucket of that name.
 OWN = """{ pkgs, ... }: {
   services.drover.apps."/git".enable = false;
+  services.drover.backups.repository = null;
+  services.drover.agent.path = [ pkgs.python3 ];
   environment.systemPackages = [ pkgs.image-tools ];
   networking.firewall.allowedTCPPorts = [ 5000 ];
   services.drover.settings.agent.resources.cpus = 4;
   services.drover.settings.agent.images.registries."n1:5000" = { insecure = true; credentials_file = "/etc/drover/registry"; };
-  services.drover.apps.web.healthChecks = [ { command = "grep -q . /etc/os-release"; delaySeconds = 0; intervalSeconds = 1; } { path = "/"; intervalSeconds = 1; } ];
+  services.drover.apps."/web".healthChecks = [ { command = "grep -q . /etc/os-release"; delaySeconds = 0; intervalSeconds = 1; } { path = "/"; intervalSeconds = 1; } ];
 }"""
-BROKEN = '{ services.drover.apps.web.script = "exit 1"; }'
+BROKEN = '{ services.drover.apps."/web".script = "exit 1"; }'
 SECRETS = """{
   services.drover.secrets = { "shop/key".file = "/run/secrets/key"; "shop/pin" = { generate = true; length = 8; }; };
   services.drover.apps."shop/vault" = { script = "echo $KEY $PIN; exec sleep infinity"; env.KEY.secret = "shop/key"; env.PIN.secret = "shop/pin"; };
@@ -27,7 +29,8 @@ VISIT = "curl --silent --fail --header 'Host: web.example.org' http://n1/"
 def switch(machine, *more, code=0):
     template = f"(import <drover/nixos-module/template/machines.nix>).{machine.name}"
     # The stores of these machines are imitations, from which nothing can be pushed. So each machine imports the apps.
-    status, failed = machine.switch_to(template, "import <drover/nixos-module/template/apps.nix>", OWN, *more, sources=["nixos-module/template/site"])
+    applying = f"{{ services.drover.apply.enable = {json.dumps(machine is n1)}; }}"
+    status, failed = machine.switch_to(template, "import <drover/nixos-module/template/apps.nix>", applying, OWN, *more, sources=["nixos-module/template/site"])
     assert status == code, f"exit {status}, not {code}: {failed}"
     return failed
 
@@ -57,7 +60,7 @@ with subtest("the machines have the shape of NixOS"):
 
 with subtest("one switch of each machine makes a cluster, and spreads the app"):
     secrets = [(n1, "authority", "authority"), (n2, "master", "master-token"), (n3, "master", "master-token")]
-    give_secrets(n1, [(machine, role, f"/run/secrets/drover/{file}") for machine, role, file in secrets])
+    give_secrets(n1, [(machine, role, f"/var/lib/secrets/drover/{file}") for machine, role, file in secrets])
     for machine in (n2, n1, n3):
         write_file(machine, "/etc/drover/registry", "shop:secret\n")
         switch(machine)
@@ -106,13 +109,13 @@ with subtest("a switch sets secrets before their apps, and again if a file has c
     for machine in (n2, n3):
         switch(machine, SECRETS)
     for key in ("first", "second"):
-        n1.succeed(f"echo {key} > /run/secrets/key", "chown nobody /run/secrets/key", "chmod 400 /run/secrets/key")
+        n1.succeed("mkdir -p /run/secrets", f"echo {key} > /run/secrets/key", "chown nobody /run/secrets/key", "chmod 400 /run/secrets/key")
         switch(n1, SECRETS)
         eventually(f"the app has the {key} key", lambda: any(line.startswith(key) for line in vault()))
     (pin,) = {line.split()[1] for line in vault()}
     t.assertEqual(len(pin), 8)
     switch(n1)
-    t.assertEqual(n1.succeed("drover secrets list --output name").split(), ["/shop/key", "/shop/pin"])
+    t.assertEqual(n1.succeed("drover secrets list --output name").split(), ["/report/token", "/shop/key", "/shop/pin"])
 
 with subtest("the example of the README works"):
     example = re.search(r"^## Run something$.*?^```sh$(.*?)^```$", (host.REPO / "README.md").read_text(), re.MULTILINE | re.DOTALL)[1]
@@ -122,7 +125,7 @@ with subtest("the example of the README works"):
 
 with subtest("new secrets replace the authority, with or without a switch; the founder needs them below"):
     n1.succeed("drover cluster secrets /root/new", "drover cluster rotate --yes --authority-file /root/new/authority")
-    n1.succeed("cat /root/new/authority > /run/secrets/drover/authority")
+    n1.succeed("cat /root/new/authority > /var/lib/secrets/drover/authority")
     switch(n2)
     t.assertEqual(invocations(before), invocations(wait_running("/web", 2)))
 
@@ -138,5 +141,4 @@ with subtest("the founder loses its log while the other masters are off: it wait
     wait_whole()
 
 with subtest("the template's own test passes"):
-    test = "((import <drover/nixos-module/template/flake.nix>).outputs { nixpkgs = { }; drover.lib.testCluster = test: test; })"
-    exec(nixos.evaluate(f"{test}.checks.x86_64-linux.cluster.testScript"), globals() | {"start_cluster": wait_whole})
+    exec((host.REPO / "nixos-module/template/test.py").read_text(), globals() | {"start_cluster": wait_whole})

@@ -1,0 +1,1 @@
+# A stand-in for an encrypted file. It is enough for an evaluation.
