@@ -20,11 +20,13 @@ let
       lib.length messages == lib.length parts && lib.all (part: lib.count (lib.hasInfix part) messages == 1) parts
     ) "found:\n${lib.concatLines messages}\nexpected:\n${lib.concatLines parts}";
 
-  warningsOf =
+  configOf =
     app: nixos:
     (declaring {
       apps.a = app // { nixos.imports = [ nixos stateVersion ]; };
-    }).system.build.droverSystems.apps.a.config.warnings;
+    }).system.build.droverSystems.apps.a.config;
+  warningsOf = app: nixos: (configOf app nixos).warnings;
+  volumesAt = paths: { volumes = lib.imap0 (index: path: { name = "v${toString index}"; inherit path; }) paths; };
   routesTo = map (port: { host = "a.example.org"; inherit port; });
 in
 {
@@ -107,6 +109,54 @@ in
         "services.drover.agent.images.enable is false"
       ];
     passes "faults";
+
+  ids =
+    let
+      userborn = configOf { } { services.userborn.enable = true; };
+      sysusers.systemd.sysusers.enable = true;
+      numbered = { users.users.nscd.uid = 900; users.groups.nscd.gid = 900; };
+      firstScript = config: lib.findFirst (lib.hasPrefix "#### ") null (lib.splitString "\n" config.system.activationScripts.script);
+    in
+    assert says (faultsOf userborn ++ userborn.warnings) [ ];
+    assert isEqual userborn.environment.etc.passwd.source "/var/lib/nixos/passwd";
+    assert lib.all (config: isEqual (firstScript config) "#### Activation script snippet 00-drover-ids:") [ userborn (configOf { } { }) ];
+    assert says (faultsOf (configOf { } sysusers)) [ "use services.userborn.enable instead, or set users.users.nscd.uid, users.groups.nscd.gid" ];
+    assert says (faultsOf (configOf { } (sysusers // numbered)) ++ faultsOf (configOf { volumes = [ ]; } sysusers)) [ ];
+    assert says (faultsOf (configOf { } { services.userborn = { enable = true; static = true; }; })) [ "services.userborn.static numbers" ];
+    assert says (faultsOf (configOf { } { services.userborn = { enable = true; passwordFilesLocation = "/etc"; }; system.etc.overlay.enable = true; })) [
+      "remove services.userborn.passwordFilesLocation"
+      "system.etc.overlay.enable cannot work"
+    ];
+    builtins.seq userborn.system.build.toplevel.drvPath (passes "ids");
+
+  # The scenario a-system-behaves-like-a-machine has such a unit, and an init that writes such a log.
+  activation =
+    let
+      config = configOf { } { services.userborn.enable = true; systemd.services.sops-install-secrets.script = "true"; };
+      unit = config.systemd.services.drover-activation;
+      log = "/run/log/stage-2-init.log";
+    in
+    assert isEqual [ unit.requiredBy unit.wantedBy unit.wants ] [ [ "sysinit.target" ] [ "multi-user.target" ] [ "sops-install-secrets.service" "userborn.service" ] ];
+    assert lib.hasSuffix " ${log}" unit.serviceConfig.ExecStart && lib.hasInfix "tee -i ${log}" (builtins.readFile config.system.build.bootStage2.src);
+    assert lib.hasInfix "Activation script snippet '%s' failed (%s)" config.system.activationScripts.script;
+    # `drover exec` reads it.
+    assert config.environment.etc ? set-environment;
+    passes "activation";
+
+  dynamic-users =
+    let
+      nixos.systemd.services = {
+        a = { script = "true"; serviceConfig = { DynamicUser = true; StateDirectory = "a:link"; CacheDirectory = [ "a" ]; }; };
+        b = { script = "true"; serviceConfig.StateDirectory = "b"; };
+      };
+      right = configOf (volumesAt [ "/var" "/var/lib/private/a" "/var/lib/ab" "/var/lib/b" ]) nixos;
+    in
+    assert says (faultsOf (configOf (volumesAt [ "/var" "/var/lib/a" "/var/cache/a/big" ]) nixos)) [
+      "mount the volume at /var/lib/private/a"
+      "mount the volume at /var/cache/private/a/big"
+    ];
+    assert says (faultsOf right ++ right.warnings) [ ];
+    passes "dynamic-users";
 
   warnings =
     assert says

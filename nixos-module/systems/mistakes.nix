@@ -72,9 +72,13 @@ let
 
   wordsOf = value: filter (word: lib.isString word && word != "") (builtins.split "[ \t]+" (toString value));
   bare = word: lib.head (builtins.match "[-+'\"]*([^'\"]*).*" word);
+  isDynamic = serviceConfig: lib.elem (toString serviceConfig.DynamicUser or "") [ "1" "on" "true" "yes" ];
+  # After a colon, an entry has the name of a link.
+  directoriesOf = serviceConfig: setting: map (word: lib.head (lib.splitString ":" (bare word))) (wordsOf serviceConfig.${setting} or "");
   ofService =
     { serviceConfig, ... }:
-    map (name: "/var/lib/${bare name}") (wordsOf serviceConfig.StateDirectory or "") ++ map bare (wordsOf serviceConfig.ReadWritePaths or "");
+    map (name: "/var/lib/${lib.optionalString (isDynamic serviceConfig) "private/"}${name}") (directoriesOf serviceConfig "StateDirectory")
+    ++ map bare (wordsOf serviceConfig.ReadWritePaths or "");
   ofRule = rule: lib.defaultTo [ ] (builtins.match "[ \t]*[dvqQ][ \t]+['\"]?([^ \t'\"]+).*" rule);
   ofSettings = paths: lib.attrNames (lib.filterAttrs (_: types: types ? d) paths);
   written =
@@ -107,6 +111,48 @@ let
       [ "`volumes` does not cover /var, so its state is lost whenever the task stops, and users can get other ids than their files have; add { name = \"var\"; path = \"/var\"; }" ]
     else
       optional (lost != [ ]) "what services write to ${named (outermost lost)} is lost whenever the task stops; use a directory in /var, or add one to `volumes`";
+
+  # systemd keeps the directories of a dynamic user in `private`, and must be able to put a link in their usual place.
+  faultsOfDynamicUser =
+    service:
+    { serviceConfig, ... }:
+    let
+      faultsIn =
+        base: name:
+        map (
+          volume:
+          "the volume at ${volume} keeps ${service}.service from starting, because systemd makes ${base}/${name} a link for its DynamicUser; mount the volume at ${base}/private${lib.removePrefix base volume}"
+        ) (filter (isIn "${base}/${name}") volumes);
+    in
+    lib.optionals (isDynamic serviceConfig) (
+      lib.concatLists (
+        lib.mapAttrsToList (setting: base: concatMap (faultsIn base) (directoriesOf serviceConfig setting)) {
+          CacheDirectory = "/var/cache";
+          LogsDirectory = "/var/log";
+          StateDirectory = "/var/lib";
+        }
+      )
+    );
+
+  # Users.
+
+  inherit (config.services) userborn;
+  # A system that is built alone gets a volume by default.
+  hasState = !task ? volumes || volumes != [ ];
+  unnumbered =
+    kind: id: lib.mapAttrsToList (name: _: lib.showOption [ "users" kind name id ]) (lib.filterAttrs (_: one: one.enable or true && one.${id} == null) config.users.${kind});
+  missingIds = unnumbered "users" "uid" ++ unnumbered "groups" "gid";
+  forgetsIds = cause: remedy: "${cause} numbers the users anew whenever they change, and services then lose access to their files; ${remedy}, or set ${named missingIds}";
+  faultsOfIds = lib.optionals (hasState && missingIds != [ ]) (
+    if config.systemd.sysusers.enable then
+      [ (forgetsIds "systemd.sysusers.enable" "use services.userborn.enable instead") ]
+    else if isSet "services.userborn.enable" && isSet "services.userborn.static" then
+      [ (forgetsIds "services.userborn.static" "turn it off") ]
+    else
+      optional (userborn.enable && !lib.any (volume: isIn volume userborn.passwordFilesLocation) (volumes ++ [ "/var" ])) (
+        forgetsIds "userborn, whose files in ${userborn.passwordFilesLocation} are lost with the task," "remove services.userborn.passwordFilesLocation"
+      )
+  );
 
   # Several instances.
 
@@ -159,6 +205,8 @@ let
 
   # Files.
 
+  faultsOfEtc = optional (isSet "system.etc.overlay.enable") "system.etc.overlay.enable cannot work, because a task cannot mount its image; set it to false, and do without system.nixos-init and the profiles perlless and bashless. /etc is new at each start anyway";
+
   faultsOfOwner =
     file:
     let
@@ -169,6 +217,12 @@ let
     map (fault: "${fault}; choose another one. A service with DynamicUser reads a file with LoadCredential, without an `owner`") (
       missing "users" (lib.head parts) ++ concatMap (missing "groups") (lib.tail parts)
     );
+
+  faults =
+    concatMap faultsOfOwner (filter (file: file.owner or null != null) (listOf task "files"))
+    ++ lib.concatLists (lib.mapAttrsToList faultsOfDynamicUser (enabledIn config.systemd.services))
+    ++ faultsOfIds
+    ++ faultsOfEtc;
 in
 {
   _file = ./mistakes.nix;
@@ -185,7 +239,7 @@ in
   ++ map (message: {
     assertion = false;
     inherit message;
-  }) (concatMap faultsOfOwner (filter (file: file.owner or null != null) (listOf task "files")));
+  }) faults;
 
   warnings = loopback ++ redirects ++ certificates ++ state ++ several ++ node;
 }

@@ -5,16 +5,26 @@
   lib,
   modulesPath,
   options,
+  pkgs,
   ...
 }:
 let
   inherit (lib) mkDefault mkForce;
 
-  inherit (config.services) logrotate;
+  inherit (config.services) logrotate userborn;
   housekeeping = [
     "/var/log/btmp"
     "/var/log/wtmp"
   ];
+
+  # With userborn or sysusers, these services do the work of activation scripts.
+  activators = [
+    "agenix-install-secrets"
+    "sops-install-secrets"
+    "sops-install-secrets-for-users"
+    "userborn"
+  ];
+  keepsPasswd = userborn.enable && !userborn.static or false;
 in
 {
   imports = [ (modulesPath + "/profiles/minimal.nix") ];
@@ -95,7 +105,34 @@ in
     enable = lib.mkOverride 900 (removeAttrs logrotate.settings housekeeping != { });
   };
 
+  # A machine boots although an activation script has failed. Here no service starts then, and the task fails, because drover watches
+  # what multi-user.target pulls in.
+  systemd.services.drover-activation = {
+    description = "Result of the activation scripts";
+    requiredBy = [ "sysinit.target" ];
+    wantedBy = [ "multi-user.target" ];
+    before = [ "sysinit.target" ];
+    wants = map (name: "${name}.service") (lib.filter (name: config.systemd.services ? ${name}) activators);
+    unitConfig.DefaultDependencies = false;
+    serviceConfig = {
+      Type = "oneshot";
+      RemainAfterExit = true;
+      ExecStart = "${pkgs.runtimeShell} ${./check-activation.sh} /run/log/stage-2-init.log";
+    };
+  };
+  # After an `exit` in such a script, init finds no systemd. This line becomes the reason of the task.
+  boot.postBootCommands = lib.mkAfter ''
+    [ -e /run/current-system ] || echo "the activation has failed, because one of its scripts has called exit; the log has their output"
+  '';
+
   # /etc is new at each start.
+  services.userborn.passwordFilesLocation = lib.mkIf keepsPasswd (mkDefault "/var/lib/nixos");
+  # Scripts run in the order of their names. With userborn, the script `users` must stay empty, so it cannot depend on this one.
+  system.activationScripts."00-drover-ids" = lib.mkIf (keepsPasswd || !userborn.enable && !config.systemd.sysusers.enable) ''
+    PATH=$PATH:${pkgs.gawk}/bin ${pkgs.runtimeShell} ${./carry-ids.sh} /var/lib ${
+      if keepsPasswd then "${lib.escapeShellArg userborn.passwordFilesLocation} ${lib.getExe userborn.package}" else "/var/lib/nixos"
+    }
+  '';
   services.openssh.hostKeys = mkDefault (
     map (key: key // { path = "/var/lib/ssh/${baseNameOf key.path}"; }) options.services.openssh.hostKeys.default
   );
