@@ -88,6 +88,7 @@ jobs:
       - run: nix flake check --no-build ${{ matrix.flags }}
       - run: |
           nix eval --json .#systemChecks --apply 'builtins.mapAttrs (_: check: check.drvPath)' ${{ matrix.flags }}
+      - run: nix flake check --no-build --no-write-lock-file --override-input drover . ${{ matrix.flags }} ./examples/nixos
 
   vm:
     needs: package
