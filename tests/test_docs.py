@@ -88,6 +88,12 @@ class Lists(unittest.TestCase):
         read = Counter(re.findall(r'(?:\.value|\.values|\.optional|\bnumber)\(\s*"(\w+)",', source))
         self.assertEqual(Counter(key for _, key in configuration_keys()), read)
 
+    def test_the_examples_with_other_tools_are_those_that_are_evaluated(self):
+        evaluated = " ".join(" ".join(file.read_text().split()) for file in ROOT.glob("examples/nixos/*.nix"))
+        examples = re.findall(r"^```nix\n(.*?)^```$", (ROOT / "docs/guide/nixos-tools.md").read_text(), re.MULTILINE | re.DOTALL)
+        self.assertEqual(len(examples), 8)
+        self.assertEqual([example for example in examples if " ".join(example.split()) not in evaluated], [])
+
     def test_only_the_table_of_cluster_versions_has_their_numbers(self):
         pages = [page for page in [ROOT / "README.md", *ROOT.glob("docs/**/*.md")] if page.name != "upgrading.md"]
         self.assertEqual([page.name for page in pages if re.search(r"cluster version \d", page.read_text(), re.IGNORECASE)], [])

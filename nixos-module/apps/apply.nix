@@ -40,8 +40,8 @@ in
       type = types.bool;
       default = true;
       description = ''
-        Whether to upload the closures of the declared apps and jobs to the masters, from which the nodes fetch them. If they have no space,
-        with the token of a deployer, or below cluster version 13, a switch only warns. The nodes then need a binary cache, or the same
+        Whether to upload the closures of the declared apps and jobs to the masters, from which the nodes fetch them. A switch only warns if
+        the masters have no space, if they are too old, or if the token is a deployer's. The nodes then need a binary cache, or the same
         declarations. A node accepts unsigned paths only with `settings.agent.trust_closures`, the default if it grants systems.
       '';
     };

@@ -41,7 +41,7 @@ let
     option:
     beginningOf option
     + lib.concatStringsSep "\n\n" (
-      [ "Type: ${lib.escape [ "\\" "*" "<" "[" ] option.type}" ]
+      [ "Type: `${lib.replaceStrings [ "`" ] [ "" ] option.type}`" ]
       ++ lib.optional (option ? default) (shown "Default" option.default)
       ++ lib.optional (option ? example) (shown "Example" option.example)
     );
