@@ -51,7 +51,7 @@ class References(unittest.TestCase):
             f"{page.relative_to(ROOT)}: {path}#{anchor}"
             for page in files()
             if page.suffix == ".md"
-            for path, anchor in re.findall(r"\]\(([^):#]*)#?([^):]*)\)", prose(page))
+            for path, anchor in re.findall(r"\]\(([^):#]*)#?([^):]*)\)", re.sub(r"`[^`\n]*`", "", prose(page)))
             if not exists(page.parent / path if path else page, anchor)
         ]
         self.assertEqual(broken, [])
