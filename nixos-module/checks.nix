@@ -255,6 +255,20 @@ in
     assert works false && !works true;
     pkgs.writeText "drover-module-secret-files" "only the machine that applies reads the files of secrets";
 
+  # The module merges several options into one. The errors of the build name the one that is set.
+  module-origins =
+    let
+      system = machine {
+        imports = [ ./scenarios/one-machine.nix ];
+        services.drover.apps.web = { script = "web"; environment.A = "a"; env.B = "b"; };
+        services.drover.jobs.etl = { cmd = "etl"; environment.A = "a"; };
+      };
+      has = line: lib.elem line (lib.splitString "\n" system.config.system.build.droverApps.origins);
+    in
+    assert has "app /web\tservices.drover.apps.web.script\targs" && has "app /web\tservices.drover.apps.web.environment.A\tenv.A";
+    assert has "job etl\tservices.drover.jobs.etl.cmd\tcommand" && has "job etl\tservices.drover.jobs.etl.environment.A\tenvironmentVariables[0]";
+    pkgs.writeText "drover-module-origins" "errors name the options that are set";
+
   module-daemons-alone = pkgs.writeText "drover-module-daemons-alone" (evaluated (nixos [ ./daemons ./scenarios/one-machine.nix ]));
 
   module-disabled =

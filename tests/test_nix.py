@@ -20,42 +20,76 @@ DECLARED = ROOT / "tests/nix/declared.json"
 # Path of the client.
 DROVER = os.environ.get("DROVER")
 
-SCHEDULES = """
-0 3 * * mon-fri
-30 4 1,15 * *
-0 0 */2 * fri
-*/20 8-18/5 * * *
-08 09 * * Sat-Sun
-0 12 1 JAN,jul 7
-@Daily
-CRON_TZ=Asia/Tokyo 0 3 * * *
-OnCalendar=Mon..Fri 03:00 Asia/Tokyo
-R5/2008-03-01T13:00:00Z/P1D
-R//PT1H
-R/2024-05-01T03:00/P1Y2M1W3DT4H5M6S
-61 3 * * *
-0 25 * * *
-0 0 0 * *
-0 0 * 13 *
-0 0 * * 8
-0 3 * *
-0 0 3 * * *
-5/15 * * * *
-*/0 * * * *
-0 0 * * fri-mon
-0 0 L * *
-@reboot
-every day
-daily
-OnCalendar=
-OnCalendar=*-13-01
-OnCalendar=25:00
-OnCalendar=Mon 03:00 *-*-*
-R//PT
-R//P1H
-R//P1D1Y
-R/2008-03-01T13:00:00Z
-""".strip().splitlines()
+SYSTEM = f"/nix/store/{'a' * 32}-system"
+VOLUME = {"name": "a", "path": "a"}
+
+# The mistakes that `drover validate` finds in the build: options of an app, a job or a notifier, which has a `command` unless they remove
+# it, and a pattern for each error after the option of the whole.
+MISTAKES = {
+    "apps": [
+        ({"command": None}, ": .* Set `script`, `cmd`, `args`, `image` or `nixos`"),
+        ({"command": ""}, ": .* Set `script`"),
+        ({"id": "Shop/web"}, ".id: must consist of lower-case letters"),
+        ({"nixos": {}, "system": SYSTEM}, ".nixos: must not be combined with 'cmd'"),
+        ({"command": None, "system": SYSTEM, "image": "db"}, ".system: must not be combined with 'image'"),
+        ({"command": None, "system": SYSTEM, "user": "web"}, ".system: must not be combined with 'user'"),
+        ({"everyNode": True, "instances": 2}, ".instances: must be left out"),
+        ({"files": [{"path": "a", "text": "", "owner": "web"}]}, ".files: a: 'owner' needs 'system'"),
+        ({"files": [{"path": "a", "text": "", "secret": "/key"}]}, r".files\[0\]: must have exactly one of"),
+        ({"files": [{"path": "a"}]}, r".files\[0\]: must have exactly one of"),
+        ({"files": [{"path": "a", "secret": "Shop/key"}]}, r".files\[0\].secret: must consist of"),
+        ({"environment": {"KEY": {"secret": "Shop/key"}}}, ".env.KEY.secret: must consist of"),
+        ({"serviceConfig": {"MemoryHihg": "1G"}}, ".serviceConfig.MemoryHihg: is not a unit property"),
+        ({"serviceConfig": {"MemoryMax": "1G"}}, ".serviceConfig.MemoryMax: use `mem`"),
+        ({"serviceConfig": {"ExecStart": "web"}}, ".serviceConfig.ExecStart: .* Use the option `script`"),
+        ({"serviceConfig": {"ExecStartPre": "web"}}, ".serviceConfig.ExecStartPre: .* Use the option `preStart`"),
+        ({"serviceConfig": {"User": "web"}}, ".serviceConfig.User: use `user`"),
+        ({"serviceConfig": {"SetCredential": "db:secret"}}, ".serviceConfig.SetCredential: every local user can read"),
+        ({"serviceConfig": {"LoadCredential": "db"}}, ".serviceConfig.LoadCredential: must be NAME:/PATH"),
+        ({"serviceConfig": {"Type": "simple"}}, ".serviceConfig.Type: must be one of exec, notify"),
+        ({"serviceConfig": {"ProtectHome": "maybe", "PrivateTmp": 2}}, ".serviceConfig.PrivateTmp: must be", ".serviceConfig.ProtectHome: must be"),
+        ({"serviceConfig": {"UMask": "0077"}, "unit": {"Nice": "-1"}}, ".unit.Nice: must be"),
+        ({"serviceConfig": {"Nice": 1}, "definition": {"unit": {"Nice": "-1"}}}, ".definition.unit.Nice: must be"),
+        ({"sidecars": [{"name": "a", "cmd": "a", "serviceConfig": {"Nice": -1}}]}, r".sidecars\[0\].serviceConfig.Nice: must be"),
+        ({"credentials": {"db": "secrets/db"}}, ".credentials: must be NAME:/PATH"),
+        ({"credentials": {"a:b": "/run/secrets/db"}}, ".credentials: must be NAME:/PATH"),
+        ({"credentials": {"a" * 65: "/run/secrets/db"}}, ".credentials: "),
+        ({"volumes": [VOLUME, {"name": "b", "path": "b"}], "backup": {"cmd": "dump"}}, ".backup.cmd: prints one archive"),
+        ({"volumes": [VOLUME], "backup": {"schedule": "daily"}}, ".backup.schedule: .* write 'OnCalendar=daily'"),
+        ({"ports": [{"name": "a"}, {"name": "a"}]}, ".ports: Port names must be unique"),
+        ({"after": ["/A"], "dependencies": ["/b", "/C"]}, r".after\[0\]: must consist of", r".dependencies\[1\]: must consist of"),
+    ],
+    "jobs": [
+        ({"command": None}, ": must have 'cmd', 'args' or 'image', or `script`"),
+        ({"name": "the nightly"}, ".name: must consist of letters"),
+        ({"user": "a b"}, ".user: must be an account's name"),
+        ({"command": None, "app": "/git"}, ".app: needs 'service'"),
+        ({"command": None, "system": SYSTEM}, ".system: needs 'service'"),
+        ({"command": None, "service": "dump"}, ".service: needs 'app' or 'system'"),
+        ({"app": "/git", "service": "dump"}, ".app: must not be combined with a command"),
+        ({"command": None, "app": "/git", "service": "dump", "system": SYSTEM}, ".app: must not be combined with an image or a system", ".app: "),
+        ({"volumes": [VOLUME | {"of": "/db"}], "backup": {"keep": {"daily": 3}}}, ".backup: needs a volume of its own"),
+        ({"ping": {"secret": "Shop/ping"}}, ".ping.secret: must consist of"),
+        ({"parents": ["extract"], "schedule": "@daily"}, ".schedule: must not be given for a dependent job"),
+        ({"after": ["extract"], "startAt": ["daily"]}, ".startAt: must not be given for a dependent job"),
+        ({"startAt": ["02:30", "14:60"]}, r".startAt\[1\]: minute: '60' is not"),
+        ({"startAt": ["nightly"]}, ".startAt: 'nightly' is not"),
+        ({"startAt": ["@daily"]}, ".startAt: .* `schedule` takes cron lines"),
+        ({"startAt": ["30 2 * * 1-5"]}, ".startAt: .* `schedule` takes cron lines", ".startAt: "),
+        ({"schedule": "0 25 * * *"}, ".schedule: hour: '25' is not"),
+        ({"schedule": "every night"}, ".schedule: 'every night' is none of the three forms"),
+        ({"schedule": "R//P1H"}, ".schedule: "),
+        ({"schedule": "@daily", "timeZone": "Europe/Nowhere"}, ".timeZone: 'Europe/Nowhere' is not a zone"),
+        ({"schedule": ["@daily", "CRON_TZ=Asia/Tokyo 0 3 * * *"]}, ".timeZone: is 'Europe/Berlin', .* The default is time.timeZone"),
+    ],
+    "notifiers": [
+        ({"nodes": True}, ": must have exactly one of `webhook`, `mail` and `job`"),
+        ({"webhook": "https://example.org/", "job": "page"}, ": must have exactly one of"),
+        ({"job": "page", "format": "slack"}, ".format: needs a `webhook`"),
+        ({"webhook": {"secret": "Shop/hook"}}, ".webhook.secret: must consist of"),
+        ({"mail": {"server": "mail:25", "from": "a@example.org", "to": [{"secret": "Shop/to"}]}}, r".mail.to\[0\].secret: must consist of"),
+    ],
+}
 
 
 def nix(*arguments) -> str:
@@ -172,7 +206,12 @@ class NixFiles(unittest.TestCase):
         timers = nix_value([{"timerConfig": timer} for timer, _ in cases])
         found = json.loads(nix("--eval", "--strict", "--json", "--expr", f"map (import {ROOT}/nixos-module/systems/timers.nix).schedulesOf {timers}"))
         self.assertEqual(found, [schedules for _, schedules in cases])
-        self.assertEqual(set(whys("whyNot", [schedule for schedules in found for schedule in schedules])), {None})
+
+    def test_the_zone_of_the_machine_is_for_schedules_without_one(self):
+        takes = ["0 3 * * mon-fri", "@daily", "OnCalendar=daily", "OnCalendar= Mon", "OnCalendar=Mon..Fri 03:00"]
+        others = ["CRON_TZ=Asia/Tokyo 0 3 * * *", "TZ=UTC @daily", "OnCalendar=03:00 Asia/Tokyo", "OnCalendar=daily UTC", "R//PT1H"]
+        jobs = rendered({"jobs": {f"j{index}": {"schedule": text} for index, text in enumerate(takes + others)}, "timeZone": "Europe/Berlin"})
+        self.assertEqual([job["schedule"] for job in jobs["spec"]["jobs"] if "scheduleTimeZone" in job], takes)
 
     def test_the_example_of_the_readme_is_that_of_the_template(self):
         (example,) = re.findall(r"^```nix\n(.*?)^```$", (ROOT / "README.md").read_text(), re.MULTILINE | re.DOTALL)
@@ -195,11 +234,11 @@ class NixFiles(unittest.TestCase):
             },
         }.items():
             with self.subTest(name):
-                self.assertEqual(cases[name], {"definition": {"id": "/web", "args": argv, **more}, "faults": []})
+                self.assertEqual((cases[name]["definition"], cases[name]["faults"]), ({"id": "/web", "args": argv, **more}, []))
 
     def test_what_a_modular_service_cannot_have_is_reported_by_name(self):
         cases = evaluated("services.nix")
-        units = ["services.timer", "sockets", "service.requires", "service.serviceConfig.StateDirectory"]
+        units = ["services.timer", "sockets", "service.requires"]
         for name, options in {
             "specifier": ["systemd.mainExecStart"],
             "other-command": ["systemd.mainExecStart"],
@@ -333,50 +372,8 @@ class NixFiles(unittest.TestCase):
                 self.assertEqual([fault[: len(start)] for fault, start in zip(said, expect)], expect)
                 self.assertEqual(len(said), len(expect), said)
 
-    def test_schedules_are_valid_if_they_are_for_systemd(self):
-        table = (ROOT / "daemon/core/src/model/jobs/schedule/systemd-252.txt").read_text()
-        rows = [line.split(" | ") for line in table.splitlines() if not line.startswith("#")]
-        self.assertGreater(len(rows), 80)
-        for (event, *slots), why in zip(rows, whys("whyNotEvent", [row[0] for row in rows]), strict=True):
-            with self.subTest(event):
-                # Only drover knows the time zones.
-                self.assertEqual(why is None, slots != ["refused"] or event.endswith("Europe/Nowhere"), why)
-
-    def test_an_error_found_by_drover_is_reported_with_its_option(self):
-        with tempfile.TemporaryDirectory() as folder:
-            file, out, options, drover = (Path(folder, name) for name in ("apps.json", "out", "options", "drover"))
-            file.write_text("{}")
-            render = f'(import {ROOT}/nixos-module/apps/render.nix {{ apps."shop/web" = {{ }}; jobs.etl = {{ }}; }}).options'
-            by_definition = json.loads(nix("--eval", "--strict", "--json", "--expr", render))
-            options.write_text("".join(f"{definition}\t{option}\n" for definition, option in by_definition.items()))
-            environment = {**os.environ, "file": file, "out": out, "optionsPath": options, "drover": drover}
-            says = f'echo "because: {file}: app /shop/web: mem: is odd" >&2'
-            for program, code, said in (
-                ("exit 0", 0, ""),
-                (f'[ "$2" = --help ] && exit; [ "$*" = "validate -f {file}" ] && {says}; exit 2', 1, 'because: services.drover.apps."shop/web": mem: is odd\n'),
-                ("exit 2", 0, ""),  # a release without `validate`
-                (None, 0, ""),
-            ):
-                with self.subTest(program):
-                    out.unlink(missing_ok=True)
-                    drover.unlink(missing_ok=True)
-                    if program:
-                        drover.write_text(f"#!/bin/sh\n{program}\n")
-                        drover.chmod(0o755)
-                    done = subprocess.run(["bash", "-eu", ROOT / "nixos-module/apps/check-apps.sh"], env=environment, capture_output=True, text=True)
-                    self.assertEqual((done.returncode, done.stderr, out.exists()), (code, said, code == 0))
-
-    def test_unit_properties_match_those_of_the_masters(self):
-        table = (ROOT / "daemon/core/src/model/tasks/sandbox/table.rs").read_text()
-        known = re.findall(r'(?:entry|newer)\(\s*"(\w+)"', table)
-        refused = re.findall(r'\(\s*"([\w*]+)",\s*"', table[table.index("const REFUSED") :].split("\n];")[0])
-        read = json.loads(nix("--eval", "--strict", "--json", "--expr", f"""
-            let properties = import {ROOT}/nixos-module/apps/unit-properties.nix; in {{
-              known = builtins.attrNames properties.known;
-              refused = builtins.filter (name: properties.whyNot name != null) {nix_list(refused)};
-            }}"""))
-        self.assertEqual(read["known"], sorted(known))
-        self.assertEqual(read["refused"], refused)
+    def test_a_package_without_validate_checks_nothing(self):
+        self.assertEqual(built({"apps": [{"id": "/A"}]}, "", "false"), (True, []))
 
 
 @unittest.skipUnless(DROVER, "the environment variable DROVER does not contain the path of the client")
@@ -400,13 +397,36 @@ class Validated(unittest.TestCase):
             done = subprocess.run([Path(DROVER).with_name("droverd"), "--check-config", "--config", file.name], capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
 
-    def test_the_module_and_drover_accept_the_same_schedules(self):
-        jobs = [{"name": f"j{index}", "command": "true", "schedule": text} for index, text in enumerate(SCHEDULES)]
-        refused = {int(index) for index in re.findall(r"job j(\d+): schedule: ", validate({"jobs": jobs}))}
-        self.assertEqual(len(refused), 22)
-        for index, (schedule, why) in enumerate(zip(SCHEDULES, whys("whyNot", SCHEDULES), strict=True)):
-            with self.subTest(schedule):
-                self.assertEqual(why is not None, index in refused, why)
+    def test_the_build_reports_all_mistakes_together_with_their_options(self):
+        declared = {
+            kind: {f"m{index}": options if kind == "notifiers" else {"command": "true"} | options for index, (options, *_) in enumerate(rows)}
+            for kind, rows in MISTAKES.items()
+        }
+        result = rendered(declared | {"timeZone": "Europe/Berlin"})
+        is_built, said = built(result["spec"], result["origins"], DROVER)
+        self.assertFalse(is_built)
+        errors = [line.removeprefix("because: ") for line in said if line.startswith("because: ")]
+        self.assertEqual(len(errors), sum(len(row) - 1 for rows in MISTAKES.values() for row in rows), "\n".join(said))
+        for kind, rows in MISTAKES.items():
+            for index, (options, *patterns) in enumerate(rows):
+                with self.subTest(options):
+                    option = f"services.drover.{kind}.m{index}"
+                    found = [error.removeprefix(option) for error in errors if re.match(rf"{option}\b", error)]
+                    self.assertEqual(len(found), len(patterns), found)
+                    for error, pattern in zip(found, patterns):
+                        self.assertRegex(error, f"^{pattern}")
+
+    def test_the_build_reports_a_property_of_a_modular_service_where_it_is_set(self):
+        case = evaluated("services.nix")["invalid"]
+        _, (_, own, imported, _) = built({"apps": [case["definition"]]}, case["origins"], DROVER)
+        self.assertRegex(own, "^because: services.drover.apps.web.serviceConfig.Nice: must be")
+        self.assertRegex(imported, "apps.web.systemd.service.serviceConfig.StateDirectory: .* set `serviceConfig.StateDirectory = null` in the app$")
+
+    def test_the_build_of_valid_definitions_shows_their_warnings(self):
+        result = rendered({"apps": {"shop/web": {"command": "true", "mem": 1}}})
+        is_built, said = built(result["spec"], result["origins"], DROVER)
+        self.assertTrue(is_built)
+        self.assertIn('services.drover.apps."shop/web".mem: 1', said[0])
 
 
 @unittest.skipUnless(DROVER, "the environment variable DROVER does not contain the path of the client")
@@ -438,10 +458,17 @@ def validate(definitions) -> str:
     return done.stderr if done.returncode else ""
 
 
-def whys(function: str, schedules: list[str]) -> list[str | None]:
-    """What schedule.nix says about each schedule; `None` if it is valid."""
-    expression = f"map (import {ROOT}/nixos-module/apps/schedule.nix).{function} {nix_list(schedules)}"
-    return json.loads(nix("--eval", "--strict", "--json", "--expr", expression))
+def built(definitions: dict, origins: str, drover: str) -> tuple[bool, list[str]]:
+    """Whether check-apps.sh builds the file with these definitions, and the lines of its log."""
+    with tempfile.TemporaryDirectory() as folder:
+        paths = {name: Path(folder, name) for name in ("file", "originsPath", "out")}
+        paths["file"].write_text(json.dumps(definitions))
+        paths["originsPath"].write_text(origins)
+        # These are the options of the shell in a build of nixpkgs.
+        command = ["bash", "-euo", "pipefail", "-O", "inherit_errexit", "-O", "nullglob", ROOT / "nixos-module/apps/check-apps.sh"]
+        done = subprocess.run(command, env={**os.environ, **paths, "drover": drover}, capture_output=True, text=True)
+        assert paths["out"].exists() == (done.returncode == 0), done.stderr
+        return done.returncode == 0, done.stderr.splitlines()
 
 
 def rendered(declared: dict) -> dict:
@@ -488,10 +515,6 @@ def command_of(unit: str) -> list[str]:
 
 def nix_value(value) -> str:
     return f"(builtins.fromJSON {json.dumps(json.dumps(value))})"
-
-
-def nix_list(words) -> str:
-    return f"[ {' '.join(map(json.dumps, words))} ]"
 
 
 if __name__ == "__main__":

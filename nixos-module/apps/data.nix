@@ -1,5 +1,4 @@
-# The options for the data of apps and jobs: their `volumes`, `backup`, `files` and `env`, and services.drover.secrets. `render.nix` reports
-# the errors in them.
+# The options for the data of apps and jobs: their `volumes`, `backup`, `files` and `env`, and services.drover.secrets.
 {
   lib,
   membersOf,
@@ -9,7 +8,7 @@
 let
   inherit (lib) types;
 
-  # A path is accepted only so that `render.nix` can explain the mistake.
+  # A path is accepted only so that `secret-checks.nix` can explain the mistake.
   secretName = types.either types.nonEmptyStr types.path // {
     description = "name of a secret";
   };

@@ -12,7 +12,10 @@
 # | `field-options.nix`                     | options for all other fields                           |
 # | `refused.nix`                           | options of NixOS services that have no meaning here    |
 # | `modular.nix`                           | apps that are modular services of nixpkgs              |
-# | `render*.nix`                           | the conversion to definitions                          |
+# | `render.nix`, `render-service.nix`      | the conversion to definitions                          |
+# | `conflicts.nix`, `references.nix`       | errors that only Nix can find                          |
+# | `secret-checks.nix`                     | secrets that would be in the Nix store                 |
+# | `check-apps.sh`, `origins.nix`          | all other errors, which `drover validate` finds        |
 # | `apply.nix`, `apply-units.nix`          | how a switch applies the definitions                   |
 {
   config,
@@ -42,6 +45,7 @@ let
       service
       ;
   };
+  inherit (import ./values.nix) quoted;
   refused = import ./refused.nix;
   json = pkgs.formats.json { };
   fields = import ./fields.nix;
@@ -147,6 +151,10 @@ let
     // {
       command = service.commandOf name (task // { command = lib.findFirst (value: value != null) null (lib.attrVals programs task); });
       environment = service.environmentOf task // task.env;
+      writtenAs =
+        lib.mapAttrs' (name: _: lib.nameValuePair "env.${quoted name}" "environment.${quoted name}") task.environment
+        // { command = lib.findFirst (member: task.${member} != null) "script" programs; }
+        // task.writtenAs or { };
     };
   services = lib.mapAttrs modular.convert cfg.apps;
   ofServices = member: lib.concatMap (one: lib.optionals one.app.enable one.${member}) (lib.attrValues services);
@@ -284,10 +292,8 @@ in
         pkgs.runCommandLocal "drover-apps.json" {
           inherit file;
           drover = lib.getExe' cfg.package "drover";
-          options = lib.concatLines (
-            lib.mapAttrsToList (definition: option: "${definition}\t${option}") rendered.options
-          );
-          passAsFile = [ "options" ];
+          inherit (rendered) origins;
+          passAsFile = [ "origins" ];
         } (builtins.readFile ./check-apps.sh)
       else
         file;

@@ -1,5 +1,4 @@
 # The options for notifications: services.drover.notifiers, and `notify`, `notifyAfter` and `ping` of apps and jobs.
-# `render-notifiers.nix` converts them and reports the errors in them.
 {
   lib,
   mkMember,

@@ -1,4 +1,4 @@
-# Converts the options that an app has as a modular service of nixpkgs to its other options, and reports what drover cannot run. Like
+# Converts the options that an app has as a modular service of nixpkgs to its other options, and reports what it cannot convert. Like
 # `render.nix`, it needs only `builtins`.
 {
   # The name of the app's option, for errors.
@@ -15,8 +15,10 @@ let
     concatStringsSep
     elem
     filter
+    genList
     isString
     length
+    listToAttrs
     match
     split
     stringLength
@@ -69,7 +71,6 @@ let
   given = unit.serviceConfig or { };
   isUnused = name: elem name ownProperties || given.${name} == [ ] || (name == "Type" && given.Type == "simple");
   properties = removeAttrs given (filter isUnused (attrNames given));
-  unsupported = removeAttrs properties (attrNames ((import ./unit-properties.nix).known // app.serviceConfig or { }));
 
   # The options of the unit that are converted, and those that only describe it or order it among the units of one machine.
   unitOptions = [
@@ -88,6 +89,9 @@ let
 
   # Nodes fetch the store paths that a definition names, and not those in the content of its files.
   sources = { DROVER_CONFIG_DATA = concatStringsSep " " (map (file: "${file.source}") data); };
+  fromUnit =
+    merged: own: values:
+    map (name: { name = "${merged}.${name}"; value = "systemd.service.${own}.${name}"; }) (attrNames (removeAttrs values (attrNames app.${own} or { })));
   fault = member: why: [ "${option}.${member}: ${why}" ];
 in
 {
@@ -96,6 +100,12 @@ in
     // {
       files = app.files or [ ] ++ map (file: { inherit (file) path source; }) data;
       environment = unit.environment or { } // (if data == [ ] || app.image or null != null then { } else sources) // app.environment or { };
+      writtenAs = listToAttrs (
+        fromUnit "env" "environment" unit.environment or { }
+        ++ fromUnit "serviceConfig" "serviceConfig" properties
+        ++ genList (index: { name = "files[${toString (length app.files or [ ] + index)}]"; value = "configData"; }) (length data)
+        ++ unless (argv == [ ]) [ { name = "command"; value = "process.argv"; } ]
+      );
     }
     // (
       if argv == [ ] then
@@ -105,7 +115,7 @@ in
           inherit command;
           path = app.path or [ ] ++ unit.path or [ ];
           preStart = concatStringsSep "\n" (filter (text: text != "") [ unit.preStart or "" app.preStart or "" ]);
-          serviceConfig = removeAttrs properties (attrNames unsupported) // app.serviceConfig or { };
+          serviceConfig = properties // app.serviceConfig or { };
         }
     );
 
@@ -130,8 +140,5 @@ in
       ++ concatMap (name: fault "systemd.service.${name}" "an app does not have this option of NixOS' services") (
         attrNames (removeAttrs unit unitOptions)
       )
-      ++ concatMap (
-        name: fault "systemd.service.serviceConfig.${name}" "drover does not support it. If the service runs without it, set `serviceConfig.${name} = null` in the app"
-      ) (attrNames unsupported)
     );
 }

@@ -1,6 +1,9 @@
-# Converts services.drover.apps, .jobs and .notifiers to the definitions that `drover apply` reads (docs/reference/apps-and-jobs.md), and reports
-# all errors in them. It is a pure function of plain values and needs only `builtins`, so ./check tests it without nixpkgs.
+# Converts services.drover.apps, .jobs and .notifiers to the definitions that `drover apply` reads (docs/reference/apps-and-jobs.md).
+# It is a pure function of plain values and needs only `builtins`, so ./check tests it without nixpkgs.
 # Strings keep their context: the file with the definitions depends on the store paths that they name.
+#
+# `drover validate` checks the definitions during the build, and `origins.nix` tells which option each field comes from. So only the errors
+# that a definition no longer shows are reported here: see `conflicts.nix`, `references.nix` and `secret-checks.nix`.
 #
 #   import ./render.nix { apps.web = { command = "exec web"; }; jobs = { }; timeZone = null; }
 #   => { spec = { apps = [ { id = "/web"; cmd = "exec web"; } ]; jobs = [ ]; }; faults = [ ]; warnings = [ ]; }
@@ -19,35 +22,33 @@ let
   inherit (builtins)
     attrNames
     attrValues
-    concatMap
     concatStringsSep
     elem
-    elemAt
     filter
-    foldl'
-    genericClosure
     head
     intersectAttrs
     isAttrs
-    isBool
     isList
-    isPath
     isString
     length
-    lessThan
-    listToAttrs
-    map
     mapAttrs
     match
-    sort
-    split
-    stringLength
-    substring
     tail
     ;
 
+  inherit (import ./values.nix)
+    attrsOr
+    isInverted
+    isSecret
+    secretOf
+    settingOf
+    text
+    toList
+    withoutEmpty
+    withoutNull
+    withoutNullBelow
+    ;
   fields = import ./fields.nix;
-  properties = import ./unit-properties.nix;
   schedules = import ./schedule.nix;
   systems = import ../systems/declared.nix;
   idOf = import ./id.nix;
@@ -84,6 +85,8 @@ let
     serviceConfig = { };
     after = [ ];
     definition = { };
+    # For `origins.nix`: where the user wrote an option that the module has merged into another, such as `"env.A" = "environment.A"`.
+    writtenAs = { };
   };
 
   # Adds the default values. `key` is the option that identifies the app or job; `definition` may override it. `others` has the fields
@@ -101,7 +104,7 @@ let
         others = withoutNullBelow (intersectAttrs (removeAttrs known ([ key ] ++ attrNames defaults)) given);
       }
     ) declared;
-  enabled = declared: removeAttrs declared (filter (name: !declared.${name}.enable) (attrNames declared));
+  enabled = declared: removeAttrs declared (filter (name: !declared.${name}.enable or true) (attrNames declared));
 
   allApps = withDefaults "id" fields.app (
     common
@@ -158,33 +161,12 @@ let
   ) jobs;
   declaredJobs = enabled allJobs;
 
-  without =
-    nothing: set:
-    removeAttrs set (filter (name: elem set.${name} nothing) (attrNames set));
-  withoutNull = without [ null ];
-  withoutNullBelow =
-    value:
-    if isList value then
-      map withoutNullBelow value
-    else if isAttrs value && !value ? outPath then
-      mapAttrs (_: withoutNullBelow) (withoutNull value)
-    else
-      value;
-  # The definition omits empty values, so drover's defaults apply.
-  withoutEmpty = without [
-    null
-    [ ]
-    { }
-    ""
-  ];
-
   merge =
     below: above:
     let
       one = name: value: if isAttrs value then merge (attrsOr { } below.${name} or { }) value else value;
     in
     below // mapAttrs one above;
-  attrsOr = default: value: if isAttrs value then value else default;
 
   # Two options can lead to one field, such as `after` and `dependencies`. Lists and sets get the members of both.
   join =
@@ -195,27 +177,8 @@ let
       one // other // mapAttrs (name: join one.${name}) (intersectAttrs one other)
     else
       other;
-  # The paths at which `join` would drop a value.
-  clashesOf =
-    one: other:
-    if isAttrs one && isAttrs other then
-      concatMap (name: map (path: ".${name}${path}") (clashesOf one.${name} other.${name})) (attrNames (intersectAttrs one other))
-    else if one == other || isList one && isList other then
-      [ ]
-    else
-      [ "" ];
 
-  definitionOf = convert: declared: (import ./images.nix).replace images (merge (join (convert declared) declared.others) declared.definition);
-
-  text =
-    value:
-    if isBool value then
-      (if value then "yes" else "no")
-    else
-      # `toString` keeps a path as it is. Interpolation would copy the file into the store.
-      toString value;
-
-  isInverted = word: match "~.*" word != null;
+  definitionOf = declared: (import ./images.nix).replace images (merge (join declared.converted declared.others) declared.definition);
 
   # systemd accumulates the values of a list, but drover accepts only one line. In one line, a `~` before the first word inverts all words.
   property =
@@ -231,11 +194,6 @@ let
     else
       concatStringsSep " " list;
 
-  # A derivation may have any attribute.
-  isSecret = value: (value ? secret || value ? template) && !value ? outPath;
-  # Like that of an app, the name of a secret is absolute also without the first slash.
-  secretOf = declared: { secret = idOf (toString declared.secret); };
-  settingOf = value: if isSecret value then secretOf value else value;
   secretVariables = declared: filter (name: isSecret declared.environment.${name}) (attrNames declared.environment);
   environmentOf =
     declared:
@@ -264,8 +222,6 @@ let
       file = withoutNull declared;
     in
     file // (if file ? source then { source = "${file.source}"; } else { }) // (if file ? secret then secretOf file else { });
-
-  toList = value: if isList value then value else [ value ];
 
   unitOf =
     declared:
@@ -388,7 +344,7 @@ let
   convertJob =
     job:
     let
-      all = schedulesOf job;
+      times = schedulesOf job;
       app = systems.appNamed allApps job;
       environment = environmentOf job;
       plain = removeAttrs environment (secretVariables job);
@@ -396,7 +352,7 @@ let
     withoutEmpty (sharedOf job // intersectAttrs policies job // {
       inherit (job) name description group service;
       app = if app == null then job.app else idOf allApps.${app}.id;
-      schedule = if length all == 1 then head all else all;
+      schedule = if length times == 1 then head times else times;
       scheduleTimeZone = if takesDefaultZone job then timeZone else job.timeZone;
       parents = parentsOf job;
       command = if isList job.command then head job.command else job.command;
@@ -411,510 +367,41 @@ let
       ping = settingOf job.ping;
     });
 
-  # The rest of this file reports errors.
-
-  quoted = name: if match "[A-Za-z_][A-Za-z0-9_-]*" name == null then "\"${name}\"" else name;
-  fault = kind: name: option: why: [ "services.drover.${kind}.${quoted name}${option}: ${why}" ];
-  faultIf = condition: kind: name: option: why: if condition then fault kind name option why else [ ];
-
-  # Properties of systemd for which there is an option. For others, `whyNot` names the field of the definition.
-  instead = {
-    DynamicUser = "a task has a dynamic user unless the option `user` is set";
-    Environment = "use the option `environment`";
-    ExecStart = "use the option `script` or `command`";
-    ExecStartPre = "use the option `preStart`";
-    MemoryMax = "use the option `mem`";
-    Restart = "drover always restarts an app, and retries a job as often as `retries` says";
-    RestartSec = "use `backoffSeconds` of an app, `retryDelay` of a job";
-    RuntimeMaxSec = "use `maxCompletionTime` of a job";
-    TimeoutStopSec = "use the option `taskKillGracePeriodSeconds`";
-    User = "use the option `user`";
-  };
-
-  truths = [
-    "yes"
-    "no"
-    "true"
-    "false"
-    "on"
-    "off"
-    "1"
-    "0"
-  ];
-
-  # The most similar of these names, or null if none is. The difference of two names is the length of the longer one without their common
-  # beginning and end.
-  mostSimilar =
-    name: names:
-    let
-      shared =
-        end: other: count:
-        let
-          at = text: substring (if end then stringLength text - count - 1 else count) 1 text;
-        in
-        if count < stringLength name && count < stringLength other && at name == at other then
-          shared end other (count + 1)
-        else
-          count;
-      difference =
-        other:
-        let
-          lengths = sort lessThan [
-            (stringLength name)
-            (stringLength other)
-          ];
-          common = shared false other 0 + shared true other 0;
-        in
-        elemAt lengths 1 - (if common < head lengths then common else head lengths);
-      nearest = foldl' (
-        best: other: if best == null || difference other < difference best then other else best
-      ) null names;
-    in
-    if nearest != null && difference nearest * 3 <= stringLength name then nearest else null;
-
-  # Why drover supports no unit property of this name.
-  whyUnknown =
-    property:
-    let
-      similar = mostSimilar property (attrNames (properties.known // instead));
-    in
-    if instead ? ${property} then
-      instead.${property}
-    else if properties.whyNot property != null then
-      properties.whyNot property
-    else if similar == null then
-      "is not a unit property that drover supports; see docs/reference/tasks.md"
-    else if instead ? ${similar} then
-      "is not a unit property that drover supports; for ${similar}, ${instead.${similar}}"
-    else
-      "is not a unit property that drover supports; did you mean ${similar}?";
-
-  # The credentials in a value of LoadCredential= that are in the Nix store.
-  inStore =
-    value:
-    filter (word: match "[^:]*:${builtins.storeDir}/.*" word != null) (
-      concatMap (line: filter isString (split " +" line)) (map text (toList value))
-    );
-  whyNotInStore = "in the Nix store, which every user can read; use a file that your secret store creates on the nodes";
-  isInStore = path: match "${builtins.storeDir}(/.*)?" (toString path) != null;
-
-  faultsOfProperty =
-    kind: name: declared: property:
-    let
-      value = declared.serviceConfig.${property};
-      all = map text (toList value);
-      known = properties.known.${property} or null;
-      choices = {
-        Bool = truths;
-        BoolOrWord = truths ++ known.words;
-        Word = known.words;
-      };
-      isGood = filter (word: !(elem word choices.${known.kind})) all == [ ];
-      isSpecifier = word: match ".*%[A-Za-z].*" word != null;
-      wrong = faults: concatMap (fault kind name ".serviceConfig.${property}") faults;
-      whether = condition: why: if condition then [ why ] else [ ];
-    in
-    if value == null then
-      [ ]
-    else if known == null then
-      wrong [ (whyUnknown property) ]
-    else
-      wrong (
-        whether (choices ? ${known.kind} && !isGood) (
-          if known.kind == "Word" then
-            "must be ${concatStringsSep " or " known.words}, or be left out"
-          else
-            "must be ${concatStringsSep ", " (known.words ++ [ "true" ])} or false"
-        )
-        ++
-          whether (known.kind == "Credentials" && filter (word: match "([^:]+:/[^ ]* *)+" word == null) all != [ ])
-            "must be NAME:/PATH, with the absolute path of a file on the nodes; or use the option `credentials`"
-        ++
-          whether (known.kind == "Credentials" && inStore value != [ ])
-            "${concatStringsSep " " (inStore value)} is ${whyNotInStore}"
-        ++
-          whether (filter isSpecifier all != [ ])
-            "drover does not expand specifiers of systemd such as %n and %S; write the value itself"
-        ++
-          whether (length all > 1 && !isInverted (head all) && filter isInverted all != [ ])
-            "must be either a list of what is allowed or, with a ~, of what is forbidden; this one mixes both"
-      );
-
-  faultsOfCredential =
-    kind: name: declared: credential:
-    let
-      given = declared.credentials.${credential};
-      path = toString given;
-      wrong = fault kind name ".credentials.${quoted credential}";
-    in
-    if match "[A-Za-z0-9_-]([A-Za-z0-9_.-]{0,62}[A-Za-z0-9_-])?" credential == null then
-      wrong "must be named with at most 64 letters, digits, '_', '-' and inner '.'"
-    else if isInStore path then
-      wrong "${path} is ${whyNotInStore}, such as \"/run/secrets/${credential}\""
-    # Without a flake, a path literal names a file of the machine that evaluates it.
-    else if isPath given then
-      wrong "${path} is a file on this machine; write the path of a file on the nodes in quotes, such as \"/run/secrets/${credential}\""
-    else if match "(/[^/ ]+)+" path == null then
-      wrong "'${path}' must be the absolute path of a file on the nodes, such as \"/run/secrets/${credential}\""
-    else
-      [ ];
-
-  label = "[a-z0-9]([a-z0-9-]*[a-z0-9])?";
-
-  # `wrong` makes the error of an option.
-  faultsOfSecretName =
-    wrong: given:
-    let
-      name = toString given;
-    in
-    if !isString given || isInStore name || match "/run/(secrets|agenix|keys)/.*" name != null then
-      wrong "${name} is a file, not the name of a secret; set services.drover.secrets.NAME.file, and write NAME here"
-    else if match "(/${label}(\\.${label})*)*/[A-Za-z0-9_.-]+" (idOf name) == null then
-      wrong "'${name}' must be a path like the id of an app, such as \"/shop/db-password\"; its last part may also have capitals and '_'"
-    else
-      [ ];
-
-  faultsOfSecret =
+  convertNotifier =
     name:
     let
-      given = secrets.${name}.file or null;
-      file = toString given;
-      wrong = fault "secrets" name;
-      remedy = "use the path of a file that your secret store creates, such as config.sops.secrets.NAME.path";
+      convert = {
+        webhook = settingOf;
+        mail = mail: mapAttrs (member: if member == "to" then map settingOf else settingOf) (withoutEmpty mail);
+        job = jobNamed;
+      };
     in
-    faultsOfSecretName (wrong "") name
-    ++ (
-      if (given != null) == secrets.${name}.generate or false then
-        wrong "" "must have either `file` or `generate = true`"
-      else if isInStore file then
-        wrong ".file" "${file} is in the Nix store, which every user can read; ${remedy}"
-      else if isPath given then
-        wrong ".file" "${file} is a path of Nix, which may be copied into the store; write it in quotes, or ${remedy}"
-      else
-        [ ]
-    );
+    { inherit name; } // mapAttrs (member: convert.${member} or (value: value)) (withoutEmpty (removeAttrs notifiers.${name} [ "enable" ]));
 
-  faultsOfFile =
-    kind: name: declared:
-    let
-      file = withoutNull declared;
-      wrong = why: fault kind name ".files" "${file.path}: ${why}";
-    in
-    if length (filter (member: file ? ${member}) [ "text" "source" "secret" "template" "base64" "sha256" ]) != 1 then
-      wrong "must have exactly one of `text`, `source`, `secret` and `template`"
-    else if file ? secret then
-      faultsOfSecretName wrong file.secret
-    else if file ? source && !isPath file.source && !isInStore file.source then
-      wrong "the source ${file.source} is not in the Nix store, so a switch would not notice its changes; write a path without quotes, or use `secret`"
-    else
-      [ ];
-
-  faultsOfBackup =
-    kind: name: declared:
-    let
-      backup = backupOf declared.backup;
-      own = length (filter (volume: volume.of or null == null) declared.volumes);
-      # `drover validate` counts the volumes in `definition` and `container`.
-      isCounted = !(declared.definition ? volumes || declared.definition ? container || declared.others ? container);
-      whyNot = if backup ? schedule then schedules.whyNot backup.schedule else null;
-    in
-    faultIf (isCounted && own == 0 && !elem backup [ null { } ]) kind name ".backup"
-      "needs a volume of its own in `volumes`; one with `of` is backed up with its owner"
-    ++ faultIf (isCounted && own > 1 && backup ? cmd) kind name ".backup.cmd" "prints the archive of one volume, but there are ${toString own}"
-    ++ faultIf (whyNot != null) kind name ".backup.schedule" whyNot;
-
-  unitSuffix = ".*\\.(service|socket|device|mount|automount|swap|target|path|timer|slice|scope)";
-
-  # `elsewhere` says how to name an app or job that is declared elsewhere.
-  faultsOfAfter =
-    kind: name: all: elsewhere: other:
-    let
-      wrong = fault kind name ".after";
-    in
-    if all ? ${other} then
-      if all.${other}.enable then [ ] else wrong "services.drover.${kind}.${quoted other} has `enable = false`"
-    else if match unitSuffix other != null then
-      wrong "${other} is a unit of systemd, not an app or a job. Remove it; tasks start only when the network and the disks of their node are ready"
-    else
-      wrong "services.drover.${kind}.${quoted other} does not exist; if it is declared elsewhere, ${elsewhere}";
-
-  faultsOfSystem =
-    kind: name: declared:
-    let
-      given = filter (option: declared.${option} or null != null);
-      ways = given [ "app" "nixos" "system" ];
-      wrong = fault kind name "";
-      shown = option: if option == "command" then "a program" else "`${option}`";
-    in
-    if length ways > 1 then
-      wrong "`${head ways}` and `${elemAt ways 1}` are both set; remove one of them"
-    else if ways != [ ] then
-      concatMap (option: wrong "has ${shown option} beside `${head ways}`, but a system runs its own services; remove it") (given [ "command" "image" "user" ])
-    else
-      concatMap (file: fault kind name ".files" "${file.path}: `owner` needs `nixos` or `system`; other tasks own their files") (
-        filter (file: file.owner or null != null && !systems.hasSystem declared) declared.files
-      );
-
-  faultsOfService =
-    name: job:
-    let
-      isInSystem = job.app != null || job.definition ? app || systems.hasSystem job;
-      app = systems.appNamed allApps job;
-      wrongApp = fault "jobs" name ".app";
-    in
-    faultIf (isInSystem && job.service == null && !job.definition ? service) "jobs" name ".service" "must name the service that the job runs"
-    ++ faultIf (!isInSystem && job.service != null) "jobs" name ".service" "needs the system that has it; set `app` or `nixos`"
-    ++ (
-      if job.app == null || app == null && match "/.*" job.app != null then
-        [ ]
-      else if app == null then
-        wrongApp "services.drover.apps.${quoted job.app} does not exist; if it is declared elsewhere, write its id, which begins with /"
-      else if !allApps.${app}.enable then
-        wrongApp "services.drover.apps.${quoted app} has `enable = false`"
-      else if !systems.hasSystem allApps.${app} then
-        wrongApp "services.drover.apps.${quoted app} has no services, because it has neither `nixos` nor `system`"
-      else
-        [ ]
-    );
-
-  faultsOfBoth =
-    kind: convert: name: declared:
-    let
-      programs = [
-        "app"
-        "args"
-        "cmd"
-        "command"
-        "container"
-        "image"
-      ];
-      hasProgram =
-        declared.image != null
-        || systems.hasSystem declared
-        || declared.app or null != null
-        || declared.service or null != null
-        || filter (member: (declared.others // declared.definition) ? ${member}) programs != [ ];
-      faultsOfLoaded =
-        option: unit:
-        let
-          found = inStore (unit.LoadCredential or [ ]);
-        in
-        faultIf (found != [ ]) kind name "${option}.LoadCredential" "${concatStringsSep " " found} is ${whyNotInStore}";
-    in
-    faultIf
-      (elem declared.command [
-        null
-        [ ]
-        ""
-      ] && !hasProgram)
-      kind
-      name
-      ""
-      "has no program; set `script`, `cmd`, `args`, `image` or `nixos`"
-    ++ faultsOfSystem kind name declared
-    ++ concatMap (faultsOfProperty kind name declared) (attrNames declared.serviceConfig)
-    ++ concatMap (faultsOfCredential kind name declared) (attrNames declared.credentials)
-    ++ concatMap (faultsOfFile kind name) declared.files
-    ++ faultsOfBackup kind name declared
-    ++ concatMap (
-      variable:
-      let
-        value = withoutNull declared.environment.${variable};
-        wrong = member: fault kind name ".env.${quoted variable}${member}";
-      in
-      if value ? secret == value ? template then
-        wrong "" "must have exactly one of `secret` and `template`"
-      else if value ? secret then
-        faultsOfSecretName (wrong ".secret") value.secret
-      else
-        [ ]
-    ) (secretVariables declared)
-    ++ concatMap (path: fault kind name path "another option gives this field another value; remove one of them") (
-      clashesOf (convert declared) declared.others
-    )
-    ++ faultsOfLoaded ".unit" declared.others.unit or { }
-    ++ faultsOfLoaded ".definition.unit" declared.definition.unit or { };
-
-  faultsOfSidecar =
-    name: field: entry:
-    concatMap (path: fault "apps" name ".${field}" "${entry.name}: unit${path}: `serviceConfig` gives it another value; remove one of them") (
-      clashesOf (attrsOr { } entry.unit or null) (propertiesOf entry.serviceConfig or { })
-    );
-
-  faultsOfApp =
-    name: app:
-    faultsOfBoth "apps" convertApp name app
-    ++ concatMap (field: concatMap (faultsOfSidecar name field) app.${field}) [ "init" "sidecars" ]
-    ++ faultIf (match "(/${label}(\\.${label})*)+" (idOf app.id) == null) "apps" name ".id"
-      "${idOf app.id} must consist of lower-case letters, digits and inner hyphens, with slashes between groups"
-    ++ faultIf (app.everyNode == true && app.instances != null) "apps" name ".instances"
-      "must be unset with `everyNode`: the app has one instance on each node that fits `constraints`"
-    ++ concatMap (other: faultsOfAfter "apps" name allApps "use `dependencies`" other) (
-      filter (other: allApps ? ${other} || match "/.*" other == null) (map (appNamed app) app.after)
-    );
-
-  faultsOfJob =
-    name: job:
-    let
-      ways =
-        filter (way: way != [ ]) [
-          job.startAt
-          (job.after ++ job.others.parents or [ ])
-        ]
-        ++ filter (way: way != null) [
-          job.schedule
-          job.definition.schedule or null
-          job.definition.parents or null
-        ];
-      wrong = why: fault "jobs" name "" why;
-      wrongSchedule = fault "jobs" name (if job.schedule != null then ".schedule" else ".startAt");
-      whysNot = if job.schedule != null then map schedules.whyNot (schedulesOf job) else map schedules.whyNotEvent job.startAt;
-    in
-    faultsOfBoth "jobs" convertJob name job
-    ++ faultsOfService name job
-    ++ concatMap (faultsOfAfter "jobs" name allJobs "use `parents`") job.after
-    ++ (if isSecret job.ping then faultsOfSecretName (fault "jobs" name ".ping.secret") job.ping.secret else [ ])
-    ++ faultIf (match "[A-Za-z0-9_.-]+" job.name == null) "jobs" name ".name"
-      "'${job.name}' must consist of letters, digits, '_', '.' and '-'"
-    ++ (
-      if length ways > 1 then
-        wrong "must have only one of `startAt`, `schedule` and `after`"
-      else if filter isString whysNot != [ ] then
-        concatMap wrongSchedule (filter isString whysNot)
-      # A job has one `scheduleTimeZone`, which would contradict the zones of the other schedules.
-      else if timeZone != null && takesDefaultZone job && !builtins.all schedules.takesZone (schedulesOf job) then
-        wrongSchedule "only some of the schedules have a time zone of their own; give each of them one, or set `timeZone` instead"
-      else
-        [ ]
-    );
-
-  # Two declarations of the same app or job under different names, perhaps in different files.
-  faultsOfTwins =
-    kind: idOf: declared:
-    let
-      names = attrNames declared;
-      byId = listToAttrs (
-        map (name: {
-          name = idOf declared.${name};
-          value = name;
-        }) names
-      );
-    in
-    concatMap (
-      name:
-      let
-        id = idOf declared.${name};
-        first = byId.${id};
-      in
-      faultIf (first != name) kind name ""
-        "${id} is also declared by services.drover.${kind}.${quoted first}; rename or remove one of them"
-    ) names;
-  # Apps or jobs that wait for each other. Each cycle is reported once. `afterOf` returns the keys of the others.
-  faultsOfCycles =
-    kind: keyOf: afterOf: declared:
-    let
-      graph = listToAttrs (
-        map (task: {
-          name = keyOf task;
-          value = afterOf task;
-        }) (attrValues declared)
-      );
-      nodesAfter = key: map (key: { inherit key; }) (graph.${key} or [ ]);
-      # Computed once for each task.
-      reachable = mapAttrs (
-        key: _:
-        map (node: node.key) (genericClosure {
-          startSet = nodesAfter key;
-          operator = node: nodesAfter node.key;
-        })
-      ) graph;
-      reachableFrom = key: reachable.${key} or [ ];
-      cycleOf = key: sort lessThan (filter (other: elem key (reachableFrom other)) (reachableFrom key));
-    in
-    concatMap (
-      name:
-      let
-        key = keyOf declared.${name};
-        cycle = cycleOf key;
-      in
-      faultIf (cycle != [ ] && head cycle == key) kind name ".after"
-        (
-          if length cycle == 1 then
-            "${key} waits for itself; remove this dependency"
-          else
-            "${concatStringsSep " and " cycle} wait for each other; remove one of these dependencies"
-        )
-    ) (attrNames declared);
-
-  # `warn` makes the warning of an option. It does not repeat the value.
-  warnOfText =
-    warn: what:
-    warn "${what} would be in the Nix store, which every user can read; set services.drover.secrets.NAME.file, and write `{ secret = NAME; }` here";
-  hasPassword = address: isString address && match "[A-Za-z]+://[^/]*@.*" address != null;
-  warnOfAddress = warn: address: if hasPassword address then warnOfText warn "the password in the address" else [ ];
-
-  warningsOf =
-    kind: all:
-    concatMap (
-      name:
-      warnOfAddress (fault kind name ".ping") all.${name}.ping or null
-      ++
-        faultIf (builtins.any (download: hasPassword download.uri) all.${name}.fetch) kind name ".fetch"
-          "the password in an address would be in the Nix store, which every user can read; let the program download the file, with a secret in `env`"
-    ) (attrNames all);
-
-  declaredNotifiers = import ./render-notifiers.nix {
-    inherit
-      notifiers
-      jobNamed
-      fault
-      faultsOfSecretName
-      isSecret
-      settingOf
-      warnOfAddress
-      warnOfText
-      withoutEmpty
-      ;
+  # Each app and job has the fields that its options give it, without `others` and `definition`, in `converted`.
+  withConverted = convert: mapAttrs (_: task: task // { converted = convert task; });
+  all = {
+    apps = withConverted convertApp declaredApps;
+    jobs = withConverted convertJob declaredJobs;
+    notifiers = enabled notifiers;
   };
+  secretChecks = import ./secret-checks.nix (all // { inherit secrets; });
 in
 {
   # The definitions. `drover apply -f` reads them as JSON.
   spec = {
-    apps = map (definitionOf convertApp) (attrValues declaredApps);
-    jobs = map (definitionOf convertJob) (attrValues declaredJobs);
+    apps = map definitionOf (attrValues all.apps);
+    jobs = map definitionOf (attrValues all.jobs);
   }
   # Masters of earlier releases reject this member.
-  // withoutEmpty { notifiers = declaredNotifiers.definitions; };
+  // withoutEmpty { notifiers = map convertNotifier (attrNames all.notifiers); };
 
-  # For error messages: the option of each definition, by its name in the output of `drover validate`.
-  options =
-    let
-      named = kind: what: declared: map (name: {
-        name = what declared.${name};
-        value = "services.drover.${kind}.${quoted name}";
-      }) (attrNames declared);
-    in
-    listToAttrs (
-      named "apps" (app: "app ${idOf app.id}") declaredApps
-      ++ named "jobs" (job: "job ${job.name}") declaredJobs
-      ++ map (name: {
-        name = "notifier ${name}";
-        value = "services.drover.notifiers.${quoted name}";
-      }) declaredNotifiers.names
-    );
+  inherit (import ./origins.nix all) options origins;
+  inherit (secretChecks) warnings;
 
-  # One message for each error. It begins with the option.
+  # One message for each error that only Nix can find. It begins with the option.
   faults =
-    concatMap (name: faultsOfApp name declaredApps.${name}) (attrNames declaredApps)
-    ++ concatMap (name: faultsOfJob name declaredJobs.${name}) (attrNames declaredJobs)
-    ++ faultsOfTwins "apps" (app: idOf app.id) declaredApps
-    ++ faultsOfTwins "jobs" (job: job.name) declaredJobs
-    ++ declaredNotifiers.faults
-    ++ concatMap faultsOfSecret (attrNames secrets)
-    ++ faultsOfTwins "secrets" idOf (mapAttrs (name: _: name) secrets)
-    ++ faultsOfCycles "apps" (app: idOf app.id) dependenciesOf declaredApps
-    ++ faultsOfCycles "jobs" (job: job.name) parentsOf declaredJobs;
-
-  # In the same form: passwords that would be in the Nix store.
-  warnings = warningsOf "apps" declaredApps ++ warningsOf "jobs" declaredJobs ++ declaredNotifiers.warnings;
+    import ./conflicts.nix (all // { inherit propertiesOf; })
+    ++ import ./references.nix { inherit allApps allJobs appNamed dependenciesOf parentsOf secrets; inherit (all) apps jobs; }
+    ++ secretChecks.faults;
 }

@@ -1,4 +1,5 @@
-# Invalid declarations, each with the beginning of its error message or its warning.
+# Mistakes that the evaluation finds, each with the beginning of its error or its warning. Those that the build finds are in `MISTAKES` of
+# tests/test_nix.py.
 let
   render = import ../../nixos-module/apps/render.nix;
 
@@ -40,24 +41,8 @@ let
       expect = "apps.web.init: render: unit.UMask: `serviceConfig` gives it another value";
     }
     {
-      declared = app { nixos = { }; };
-      expect = "apps.web: has a program beside `nixos`";
-    }
-    {
       declared.apps.web = { nixos = { }; system = "/nix/store/00000000000000000000000000000000-web"; };
       expect = "apps.web: `nixos` and `system` are both set";
-    }
-    {
-      declared = app { files = [ { path = "a"; text = ""; owner = "web"; } ]; };
-      expect = "apps.web.files: a: `owner` needs `nixos` or `system`";
-    }
-    {
-      declared.jobs.dump.app = "/git";
-      expect = "jobs.dump.service: must name the service";
-    }
-    {
-      declared.jobs.dump.service = "dump";
-      expect = "jobs.dump.service: needs the system that has it";
     }
     {
       declared.jobs.dump = { app = "git"; service = "dump"; };
@@ -72,13 +57,6 @@ let
       expect = "apps.web.unit.LoadCredential: db:/nix/store/00000000000000000000000000000000-db is in the Nix store";
     }
     {
-      declared = job {
-        parents = [ "extract" ];
-        schedule = "@daily";
-      };
-      expect = "jobs.nightly: must have only one of";
-    }
-    {
       declared.apps = {
         "shop/db" = {
           command = "db";
@@ -90,10 +68,6 @@ let
         };
       };
       expect = ''apps."shop/web".after: services.drover.apps."shop/db" has `enable = false`'';
-    }
-    {
-      declared.apps.web = { };
-      expect = "apps.web: has no program; set `script`, `cmd`, `args`, `image` or `nixos`";
     }
     {
       declared.apps = {
@@ -116,30 +90,6 @@ let
       expect = "apps.web: /web is also declared by services.drover.apps.other; rename or remove";
     }
     {
-      declared.apps."Shop/web".command = "web";
-      expect = ''apps."Shop/web".id: /Shop/web must consist of lower-case letters'';
-    }
-    {
-      declared = unit { MemoryHihg = "1G"; };
-      expect = "apps.web.serviceConfig.MemoryHihg: is not a unit property that drover supports; did you mean MemoryHigh?";
-    }
-    {
-      declared = unit { MemoryMaximum = "1G"; };
-      expect = "apps.web.serviceConfig.MemoryMaximum: is not a unit property that drover supports; for MemoryMax, use the option `mem`";
-    }
-    {
-      declared = unit { Colour = "blue"; };
-      expect = "apps.web.serviceConfig.Colour: is not a unit property that drover supports; see docs/";
-    }
-    {
-      declared = unit { LoadCredential = "db"; };
-      expect = "apps.web.serviceConfig.LoadCredential: must be NAME:/PATH";
-    }
-    {
-      declared = unit { SetCredential = "db:secret"; };
-      expect = "apps.web.serviceConfig.SetCredential: every local user can read";
-    }
-    {
       declared = app { credentials.db = "/nix/store/00000000000000000000000000000000-db"; };
       expect = "apps.web.credentials.db: /nix/store/00000000000000000000000000000000-db is in the Nix store";
     }
@@ -156,17 +106,6 @@ let
         definition.unit.LoadCredential = "db:/nix/store/00000000000000000000000000000000-db";
       };
       expect = "apps.web.definition.unit.LoadCredential: db:/nix/store/00000000000000000000000000000000-db is in the Nix store";
-    }
-    {
-      declared = app { credentials.db = "secrets/db"; };
-      expect = "apps.web.credentials.db: 'secrets/db' must be the absolute path";
-    }
-    {
-      declared = job {
-        startAt = [ "02:30" ];
-        credentials."a:b" = "/run/secrets/db";
-      };
-      expect = "jobs.nightly.credentials.\"a:b\": must be named with at most 64 letters";
     }
     {
       declared.secrets.db.file = "/nix/store/00000000000000000000000000000000-db";
@@ -211,45 +150,8 @@ let
       expect = "apps.web.files: key: ${toString ./faults.nix} is a file, not the name of a secret";
     }
     {
-      declared = app { files = [ { path = "key"; text = ""; secret = "/key"; } ]; };
-      expect = "apps.web.files: key: must have exactly one of `text`, `source`, `secret` and `template`";
-    }
-    {
       declared = app { files = [ { path = "web.ini"; source = "/etc/web.ini"; } ]; };
       expect = "apps.web.files: web.ini: the source /etc/web.ini is not in the Nix store";
-    }
-    {
-      declared = job {
-        volumes = [ { name = "data"; path = "data"; of = "/db"; } ];
-        backup.keep.daily = 3;
-      };
-      expect = "jobs.nightly.backup: needs a volume of its own";
-    }
-    {
-      declared = app {
-        volumes = [ { name = "a"; path = "a"; } { name = "b"; path = "b"; } ];
-        backup.cmd = "dump";
-      };
-      expect = "apps.web.backup.cmd: prints the archive of one volume, but there are 2";
-    }
-    {
-      declared = app {
-        volumes = [ { name = "a"; path = "a"; } ];
-        backup.schedule = "daily";
-      };
-      expect = "apps.web.backup.schedule: 'daily' is not a schedule";
-    }
-    {
-      declared = unit { User = "web"; };
-      expect = "apps.web.serviceConfig.User: use the option `user`";
-    }
-    {
-      declared = unit { Type = "simple"; };
-      expect = "apps.web.serviceConfig.Type: must be exec or notify";
-    }
-    {
-      declared = unit { ProtectHome = "maybe"; };
-      expect = "apps.web.serviceConfig.ProtectHome: must be read-only, tmpfs, true or false";
     }
     {
       declared = unit { SyslogIdentifier = "%n"; };
@@ -308,14 +210,6 @@ let
       expect = "jobs.nightly.after: services.drover.jobs.extract does not exist; if it is declared elsewhere, use `parents`";
     }
     {
-      declared.notifiers.ops.nodes = true;
-      expect = "notifiers.ops: must have exactly one of `webhook`, `mail` and `job`";
-    }
-    {
-      declared.notifiers.ops = { job = "page"; format = "slack"; };
-      expect = "notifiers.ops.format: is only for `webhook`";
-    }
-    {
       declared.notifiers.ops.webhook.secret = "/run/secrets/hook";
       expect = "notifiers.ops.webhook.secret: /run/secrets/hook is a file, not the name of a secret";
     }
@@ -357,52 +251,11 @@ let
         startAt = [ "02:30" ];
         schedule = "@daily";
       };
-      expect = "jobs.nightly: must have only one of `startAt`, `schedule` and `after`";
+      expect = "jobs.nightly: must have only one of `startAt`, `schedule` and `definition.schedule`";
     }
     {
-      declared = job {
-        startAt = [
-          "02:30"
-          "14:60"
-        ];
-      };
-      expect = "jobs.nightly.startAt: '14:60' is not a calendar event";
-    }
-    {
-      declared = { timeZone = "Europe/Berlin"; } // job {
-        schedule = [
-          "@daily"
-          "CRON_TZ=Asia/Tokyo 0 3 * * *"
-        ];
-      };
-      expect = "jobs.nightly.schedule: only some of the schedules have a time zone of their own";
-    }
-    {
-      declared = job { startAt = [ "30 2 * * 1-5" ]; };
-      expect = "jobs.nightly.startAt: '30 2 * * 1-5' is not a calendar event: use `schedule`";
-    }
-    {
-      declared = job { startAt = [ "nightly" ]; };
-      expect = "jobs.nightly.startAt: 'nightly' is not a calendar event: write";
-    }
-    {
-      declared = job { startAt = [ "25:00" ]; };
-      expect = "jobs.nightly.startAt: '25:00' is not a calendar event: the hour '25' is invalid";
-    }
-    {
-      declared = job { schedule = "0 25 * * *"; };
-      expect = "jobs.nightly.schedule: '0 25 * * *' is not a schedule: the hour '25' is invalid";
-    }
-    {
-      declared = job { schedule = "every night"; };
-      expect = "jobs.nightly.schedule: 'every night' is not a schedule";
-    }
-    {
-      declared.jobs."the nightly" = {
-        command = "backup";
-        schedule = "@daily";
-      };
-      expect = ''jobs."the nightly".name: 'the nightly' must consist of letters'';
+      declared.jobs = { a.command = "a"; b = { command = "b"; after = [ "a" ]; definition.parents = [ "c" ]; }; };
+      expect = "jobs.b: must have only one of `after` and `definition.parents`";
     }
   ];
 in

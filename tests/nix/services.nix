@@ -60,7 +60,11 @@ let
         services.helper = { };
         systemd = systemd { services.timer = { }; sockets."" = { }; };
       };
-      unit = { requires = [ "db.service" ]; serviceConfig.StateDirectory = "web"; };
+      unit.requires = [ "db.service" ];
+    };
+    invalid = {
+      app.serviceConfig.Nice = -1;
+      unit.serviceConfig = usual // { Nice = 1; StateDirectory = "web"; };
     };
   };
 in
@@ -76,6 +80,7 @@ builtins.mapAttrs (
   in
   {
     definition = builtins.head rendered.spec.apps;
+    inherit (rendered) origins;
     faults = service.faults ++ rendered.faults;
   }
 ) cases
