@@ -22,7 +22,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// What runs without a command: the first that exists.
-const SHELLS: [&str; 5] = ["bash", "sh", "/bin/bash", "/bin/sh", "/busybox/sh"];
+pub(crate) const SHELLS: [&str; 5] = ["bash", "sh", "/bin/bash", "/bin/sh", "/busybox/sh"];
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 

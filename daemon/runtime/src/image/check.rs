@@ -5,6 +5,7 @@
 
 use super::crun::{ID, crun_beside, keep_mounts_private};
 use super::files::read_json;
+use super::system;
 use anyhow::Context;
 use drover_agent::NodeImages;
 use drover_core::node::unit::container_directory;
@@ -23,7 +24,7 @@ const KILL_INTERVAL: Duration = Duration::from_millis(1);
 pub(super) fn run(node: &NodeImages, container: &str, number: usize, command: &str) -> anyhow::Result<ExitCode> {
     let directory = container_directory(container);
     let mut process = process_of(&directory)?;
-    process["args"] = ["/bin/sh", "-c", command].as_slice().into();
+    set_command(&mut process, &directory, &["/bin/sh", "-c", command]);
     let path = directory.join(format!("check-{number}.json"));
     fs::write(&path, process.to_string())?;
     // crun mounts its own program for a moment. PID 1 would read all mounts again at each check.
@@ -51,6 +52,14 @@ pub(super) fn process_of(directory: &Path) -> anyhow::Result<serde_json::Value> 
     // The terminal of a task is only for its program.
     process["terminal"] = false.into();
     Ok(process)
+}
+
+/// Makes the result of [`process_of`] run a command.
+pub(super) fn set_command(process: &mut serde_json::Value, directory: &Path, command: &[&str]) {
+    match system::booted_in(directory, process) {
+        Some(system) => system::run_as_login(process, &system, command),
+        None => process["args"] = command.into(),
+    }
 }
 
 /// Kills one descendant of `root` that has no children.

@@ -2,10 +2,11 @@
 //! a connection this process joins the container itself, so the image needs no program. It stays outside its PID namespace, where the task
 //! cannot reach it.
 
-use super::check::{kill_a_leaf, process_of};
+use super::check::{kill_a_leaf, process_of, set_command};
 use super::container::receive_terminal;
 use super::crun::{ID, crun_beside, keep_mounts_private};
-use crate::exec::{Pipes, Place, Process, Unstarted};
+use super::system;
+use crate::exec::{Pipes, Place, Process, SHELLS, Unstarted};
 use anyhow::{Context, bail};
 use drover_agent::{Execution, NodeImages};
 use drover_api::exec::Terminal;
@@ -80,11 +81,12 @@ impl Place for Container<'_> {
         let mut env: Vec<&str> = self.process["env"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
         let path = env.iter().find_map(|variable| variable.strip_prefix("PATH=")).unwrap_or_default();
         let (root, directory) = (self.of_first("root"), self.process["cwd"].as_str());
-        if let Some(why) = (Execution { root: &root, directory, path, arguments: &command[..1] }).obstacle() {
+        // Only a system's own shell has the `PATH` of a login, and it reports a missing program itself.
+        let is_path_known = SHELLS.contains(&command[0]) || system::booted_in(&self.directory, &self.process).is_none();
+        if is_path_known && let Some(why) = (Execution { root: &root, directory, path, arguments: &command[..1] }).obstacle() {
             return Ok(Err(Unstarted::missing(why)));
         }
         let mut process = self.process.clone();
-        process["args"] = command.into();
         if let Some(Terminal { term, size }) = terminal {
             let term = format!("TERM={term}");
             env.retain(|variable| !variable.starts_with("TERM="));
@@ -92,6 +94,7 @@ impl Place for Container<'_> {
             process["terminal"] = true.into();
             process["consoleSize"] = json!({ "height": size.rows, "width": size.columns });
         }
+        set_command(&mut process, &self.directory, command);
         prctl::set_child_subreaper(true)?;
         keep_mounts_private()?;
         std::env::set_current_dir(&self.directory)?;

@@ -1,6 +1,7 @@
 //! What a system finds when it boots: an almost empty root, the store, and drover's settings for its systemd in `/run`.
 
 use super::journal::OPTIONS;
+use super::login::default_path;
 use crate::image::crun::NONE;
 use crate::image::files::give;
 use crate::image::oci::Bundle;
@@ -55,7 +56,7 @@ pub(in crate::image) fn image(node: &NodeImages, plan: &ContainerPlan, options: 
         fs::set_permissions(root.join(name), Permissions::from_mode(mode))?;
     }
     give(&root, (node.settings.id_base, node.settings.id_base))?;
-    let path = format!("PATH=/run/current-system/sw/bin:{system}/sw/bin");
+    let path = format!("PATH={}", default_path(system));
     let config = Config {
         entrypoint: vec![format!("{system}/init")],
         env: vec!["container=other".to_owned(), "HOME=/root".to_owned(), path],
@@ -64,6 +65,11 @@ pub(in crate::image) fn image(node: &NodeImages, plan: &ContainerPlan, options: 
         ..Config::default()
     };
     Ok(Image { digest: Digest::of(system.as_bytes()), root, size: 0, config, files_of_nobody: 0, setuid_programs: Vec::new() })
+}
+
+/// The store path of the system in the container with this directory and this first process. `None`: it has an image.
+pub(in crate::image) fn booted_in(directory: &Path, process: &serde_json::Value) -> Option<String> {
+    process["args"][0].as_str()?.strip_suffix("/init").filter(|_| directory.join(JOURNAL).exists()).map(str::to_owned)
 }
 
 /// Mounts the store and the system's `/run` below `mounts`, and returns them as volumes.
