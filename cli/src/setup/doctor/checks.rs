@@ -1,6 +1,6 @@
 //! Evaluates the [`Facts`]: a table of checks. Each check is a pure function that returns its findings.
 
-use super::facts::{BRIDGE, Facts, GROUP, Master, Node};
+use super::facts::{BRIDGE, Facts, GROUP, Master, Node, PRIVATE};
 use crate::endpoint::LOOPBACK;
 use crate::exit::Failure;
 use crate::setup::join::{SET_CLOCK, reach_remedy};
@@ -13,19 +13,21 @@ use drover_pki::{Identity, Role};
 use drover_transport::client::error_chain;
 use drover_transport::join::CLOCK_TOLERANCE;
 use jiff::Timestamp;
+use rustix::fs::FileType;
 use serde::Serialize;
 use std::time::Duration;
 
 type Check = fn(&Facts) -> Vec<Outcome>;
 
 /// All checks. Those that others depend on come first.
-const CHECKS: [(&str, Check); 18] = [
+const CHECKS: [(&str, Check); 19] = [
     ("systemd", systemd),
     ("cgroups", cgroups),
     ("group", group),
     ("identity", identity),
     ("certificate", certificate),
     ("files", files),
+    ("tasks", tasks),
     ("disk", disk),
     ("name", name),
     ("masters", masters),
@@ -240,6 +242,24 @@ fn files(facts: &Facts) -> Vec<Outcome> {
         )
     };
     foreign.map(check).collect()
+}
+
+/// systemd starts no service with a dynamic user and a directory unless only root can enter [`PRIVATE`].
+fn tasks(facts: &Facts) -> Vec<Outcome> {
+    let may_run_tasks = facts.nodes.is_empty() || facts.nodes.iter().any(|node| node.role == Role::Agent);
+    let Some((mode, uid, gid)) = facts.private.filter(|_| may_run_tasks) else { return Vec::new() };
+    let (found, remedy) = if FileType::from_raw_mode(mode) != FileType::Directory {
+        ("is not a directory".to_owned(), "replace it with a directory or a bind mount of mode 700".to_owned())
+    } else if mode & 0o077 != 0 || (uid, gid) != (0, 0) {
+        let lasting = if facts.is_nixos { "   # with impermanence, also list this directory with mode = \"0700\"" } else { "" };
+        (
+            format!("has mode {:o} and belongs to {uid}:{gid}", mode & 0o777),
+            format!("chown root:root {PRIVATE} && chmod 700 {PRIVATE}{lasting}"),
+        )
+    } else {
+        return Vec::new();
+    };
+    vec![problem(format!("{PRIVATE} {found}, so tasks without an image or a user fail with status 238"), remedy)]
 }
 
 fn disk(facts: &Facts) -> Vec<Outcome> {

@@ -23,6 +23,9 @@ pub(super) const GROUP: &str = "drover";
 /// The bridge that containers are connected to.
 pub(super) const BRIDGE: &str = "drover0";
 
+/// Where systemd keeps the directories of dynamic users, and so those of tasks.
+pub(super) const PRIVATE: &str = "/var/lib/private";
+
 /// The link of a node that is on the cluster network.
 const NETWORK_LINK: &str = "/sys/class/net/drover-node";
 
@@ -50,6 +53,8 @@ pub(super) struct Facts {
     pub(super) has_group: bool,
     /// The text of `/etc/nsswitch.conf`.
     pub(super) nsswitch: Option<String>,
+    /// The mode of [`PRIVATE`] with its file type, its owner and its group; `None` until it exists.
+    pub(super) private: Option<(u32, u32, u32)>,
     /// Free bytes for the data directory.
     pub(super) free_bytes: Option<u64>,
     /// Data directory of droverd.
@@ -148,6 +153,7 @@ impl Facts {
                 .map(|text| text.split_whitespace().map(str::to_owned).collect()),
             has_group: nix::unistd::Group::from_name(GROUP).ok().flatten().is_some(),
             nsswitch: std::fs::read_to_string("/etc/nsswitch.conf").ok(),
+            private: std::fs::symlink_metadata(PRIVATE).ok().map(|found| (found.mode(), found.uid(), found.gid())),
             free_bytes: free_bytes(data_dir),
             data_dir: data_dir.to_owned(),
             name,

@@ -64,6 +64,7 @@ fn healthy() -> Facts {
         controllers: Some(CONTROLLERS.map(str::to_owned).to_vec()),
         has_group: true,
         nsswitch: Some("# passwd: files\npasswd:   files systemd\n".to_owned()),
+        private: Some((0o040_700, 0, 0)),
         free_bytes: Some(50 << 30),
         data_dir: "/var/lib/droverd".into(),
         nodes: vec![node(Role::Master)],
@@ -99,7 +100,7 @@ fn every_check_reports_on_a_healthy_machine() {
     assert!(found.iter().all(|finding| finding.status == Status::Ok), "{found:#?}");
     for (name, _) in CHECKS
         .iter()
-        .filter(|(name, _)| !["files", "secrets", "journal", "memory", "users", "firewall", "network"].contains(name))
+        .filter(|(name, _)| !["files", "tasks", "secrets", "journal", "memory", "users", "firewall", "network"].contains(name))
     {
         assert!(found.iter().any(|finding| finding.check == *name), "{name}");
     }
@@ -112,6 +113,16 @@ fn only_a_machine_with_tasks_needs_the_names_of_dynamic_users() {
     let lacking = "passwd:\tfiles # systemd\r\ngroup: files systemd\r\n";
     assert_eq!(users(Role::Agent, lacking)[0].2.as_deref(), Some("apt install libnss-systemd"));
     assert!(users(Role::Master, lacking).is_empty() && users(Role::Agent, &healthy().nsswitch.unwrap()).is_empty());
+}
+
+#[test]
+fn only_root_may_enter_the_directory_of_dynamic_users() {
+    let agent = |private| move |facts: &mut Facts| (facts.nodes, facts.private) = (vec![node(Role::Agent)], Some(private));
+    check(agent((0o040_755, 0, 0)), Status::Error, "tasks", "has mode 755", "chmod 700 /var/lib/private");
+    check(agent((0o040_700, 0, 100)), Status::Error, "tasks", "belongs to 0:100", "chown root:root");
+    check(agent((0o120_777, 0, 0)), Status::Error, "tasks", "is not a directory", "bind mount");
+    assert!(tasks(&Facts { nodes: vec![node(Role::Agent)], ..healthy() }).is_empty());
+    assert!(tasks(&Facts { private: Some((0o040_755, 0, 0)), ..healthy() }).is_empty());
 }
 
 #[test]
