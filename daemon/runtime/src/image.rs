@@ -10,6 +10,7 @@ mod exec;
 mod files;
 mod held_network;
 mod listening;
+mod login;
 mod names;
 mod oci;
 mod own_volumes;

@@ -5,7 +5,7 @@
 
 use super::crun::{ID, crun_beside, keep_mounts_private};
 use super::files::read_json;
-use super::system;
+use super::login::set_command;
 use anyhow::Context;
 use drover_agent::NodeImages;
 use drover_core::node::unit::container_directory;
@@ -52,14 +52,6 @@ pub(super) fn process_of(directory: &Path) -> anyhow::Result<serde_json::Value> 
     // The terminal of a task is only for its program.
     process["terminal"] = false.into();
     Ok(process)
-}
-
-/// Makes the result of [`process_of`] run a command.
-pub(super) fn set_command(process: &mut serde_json::Value, directory: &Path, command: &[&str]) {
-    match system::booted_in(directory, process) {
-        Some(system) => system::run_as_login(process, &system, command),
-        None => process["args"] = command.into(),
-    }
 }
 
 /// Kills one descendant of `root` that has no children.

@@ -10,6 +10,9 @@ use std::process::Command;
 /// crun's name of the container. Each has a directory of its own for crun's state.
 pub(super) const ID: &str = "task";
 
+/// The pipe through which a system sends its journal, in the container's directory.
+pub(super) const JOURNAL: &str = "journal";
+
 /// An argument of mount(2) that is not used.
 pub(super) const NONE: Option<&str> = None;
 

@@ -2,10 +2,10 @@
 //! a connection this process joins the container itself, so the image needs no program. It stays outside its PID namespace, where the task
 //! cannot reach it.
 
-use super::check::{kill_a_leaf, process_of, set_command};
+use super::check::{kill_a_leaf, process_of};
 use super::container::receive_terminal;
 use super::crun::{ID, crun_beside, keep_mounts_private};
-use super::system;
+use super::login::{set_command, system_in};
 use crate::exec::{Pipes, Place, Process, SHELLS, Unstarted};
 use anyhow::{Context, bail};
 use drover_agent::{Execution, NodeImages};
@@ -82,7 +82,7 @@ impl Place for Container<'_> {
         let path = env.iter().find_map(|variable| variable.strip_prefix("PATH=")).unwrap_or_default();
         let (root, directory) = (self.of_first("root"), self.process["cwd"].as_str());
         // Only a system's own shell has the `PATH` of a login, and it reports a missing program itself.
-        let is_path_known = SHELLS.contains(&command[0]) || system::booted_in(&self.directory, &self.process).is_none();
+        let is_path_known = SHELLS.contains(&command[0]) || system_in(&self.directory, &self.process).is_none();
         if is_path_known && let Some(why) = (Execution { root: &root, directory, path, arguments: &command[..1] }).obstacle() {
             return Ok(Err(Unstarted::missing(why)));
         }

@@ -11,7 +11,6 @@ mod inside;
 mod isolation;
 mod journal;
 mod last_lines;
-mod login;
 mod ports;
 mod service;
 mod setup;
@@ -19,7 +18,6 @@ mod supervisor;
 mod units;
 
 pub(super) use isolation::{ControlGroup, lock_mounts};
-pub(super) use login::run_as_login;
 pub(super) use service::{run_in_instance, stop_unfinished};
-pub(super) use setup::{booted_in, image, mounts};
+pub(super) use setup::{image, mounts};
 pub(super) use supervisor::{NewSystem, supervise};

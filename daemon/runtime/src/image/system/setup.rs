@@ -1,9 +1,9 @@
 //! What a system finds when it boots: an almost empty root, the store, and drover's settings for its systemd in `/run`.
 
 use super::journal::OPTIONS;
-use super::login::default_path;
-use crate::image::crun::NONE;
+use crate::image::crun::{JOURNAL, NONE};
 use crate::image::files::give;
+use crate::image::login::default_path;
 use crate::image::oci::Bundle;
 use crate::image::volumes::OpenVolume;
 use anyhow::ensure;
@@ -21,9 +21,6 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
-
-/// The pipe through which a system sends its journal, in the container's directory.
-pub(super) const JOURNAL: &str = "journal";
 
 /// The sandboxes of services need the first. With the second, journald finds out who has written a line.
 const CAPABILITIES: [&str; 3] = ["CAP_SYS_ADMIN", "CAP_SYS_PTRACE", "CAP_IPC_OWNER"];
@@ -65,11 +62,6 @@ pub(in crate::image) fn image(node: &NodeImages, plan: &ContainerPlan, options: 
         ..Config::default()
     };
     Ok(Image { digest: Digest::of(system.as_bytes()), root, size: 0, config, files_of_nobody: 0, setuid_programs: Vec::new() })
-}
-
-/// The store path of the system in the container with this directory and this first process. `None`: it has an image.
-pub(in crate::image) fn booted_in(directory: &Path, process: &serde_json::Value) -> Option<String> {
-    process["args"][0].as_str()?.strip_suffix("/init").filter(|_| directory.join(JOURNAL).exists()).map(str::to_owned)
 }
 
 /// Mounts the store and the system's `/run` below `mounts`, and returns them as volumes.

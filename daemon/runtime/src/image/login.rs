@@ -3,6 +3,7 @@
 //! NixOS keeps that environment in a shell script, so a shell in the system reads it, and then becomes the command. The task's own
 //! variables take precedence, and never appear in a command line.
 
+use super::crun::JOURNAL;
 use serde_json::Value;
 use std::path::Path;
 
@@ -17,8 +18,20 @@ pub(super) fn default_path(system: &str) -> String {
     format!("/run/current-system/sw/bin:{system}/sw/bin")
 }
 
-/// Makes `process`, a copy of the first process of `system` in crun's format, run `command`.
-pub(in crate::image) fn run_as_login(process: &mut Value, system: &str, command: &[&str]) {
+/// The store path of the system in the container with this directory and this first process. `None`: it has an image.
+pub(super) fn system_in(directory: &Path, process: &Value) -> Option<String> {
+    process["args"][0].as_str()?.strip_suffix("/init").filter(|_| directory.join(JOURNAL).exists()).map(str::to_owned)
+}
+
+/// Makes `process`, a copy of the container's first process in crun's format, run `command`. With an image it keeps its variables.
+pub(super) fn set_command(process: &mut Value, directory: &Path, command: &[&str]) {
+    match system_in(directory, process) {
+        Some(system) => run_as_login(process, &system, command),
+        None => process["args"] = command.into(),
+    }
+}
+
+fn run_as_login(process: &mut Value, system: &str, command: &[&str]) {
     let (path, sh) = (default_path(system), format!("{system}/sw/bin/sh"));
     let shell = if Path::new(system).join(BASH).exists() { format!("/run/current-system/{BASH}") } else { "/bin/sh".into() };
     let mut env: Vec<String> =
