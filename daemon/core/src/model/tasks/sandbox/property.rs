@@ -85,5 +85,9 @@ fn rejection_reason(name: &str) -> String {
     if let Some(twin) = KNOWN.iter().find(|entry| entry.name.eq_ignore_ascii_case(name)) {
         return format!("write {}: property names are spelled exactly", twin.name);
     }
-    "is not a unit property that drover lets a task set".into()
+    let unknown = "is not a unit property that drover lets a task set";
+    match KNOWN.iter().map(|entry| (strsim::levenshtein(entry.name, name), entry.name)).min() {
+        Some((..=2, near)) => format!("{unknown}; did you mean {near}?"),
+        _ => unknown.to_owned(),
+    }
 }

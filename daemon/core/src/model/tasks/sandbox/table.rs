@@ -1,5 +1,4 @@
-//! The unit properties that a task may set, and the reasons for rejecting others. The NixOS module reads both lists
-//! from this file (`nixos-module/unit-properties.nix`).
+//! The unit properties that a task may set, and the reasons for rejecting others.
 
 use super::capabilities::CAPABILITIES;
 use super::value::Kind;

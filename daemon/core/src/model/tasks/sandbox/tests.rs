@@ -90,6 +90,7 @@ fn every_error_has_a_reason() {
         ("Type", "oneshot", "one of exec, notify"),
         ("TimeoutStartUSec", "3", "write TimeoutStartSec"),
         ("privatetmp", "no", "write PrivateTmp"),
+        ("MemoryHihg", "1G", "did you mean MemoryHigh?"),
         ("X-Mine", "1", "not a unit property that drover lets"),
     ] {
         let errors = check(&properties(&[(name, text)]));
