@@ -445,7 +445,7 @@ class Package(unittest.TestCase):
         stand_ins = """{
           lib = { importTOML = file: builtins.fromTOML (builtins.readFile file); };
           rustPlatform.buildRustPackage = attributes: attributes { };
-          systemd = "systemd"; stdenv = null; go-md2man = null; installShellFiles = null; pkg-config = null;
+          systemd = "systemd"; stdenv = null; go-md2man = null; installShellFiles = null; pkg-config = null; pkgs = null;
         }"""
         package = f"import {ROOT}/packaging/package.nix {stand_ins}"
         found = json.loads(nix("--eval", "--strict", "--json", "--expr", f"with {package}; [ doCheck buildInputs cargoBuildFlags ]"))
