@@ -10,7 +10,7 @@ const { who } = await import("../../ui/lib/live.js");
 const { ConfirmDialog } = await import("../../ui/lib/parts.js");
 const { usePlan } = await import("../../ui/lib/drafts.js");
 const { DeleteGroup, RollBackGroup, ScaleGroup } = await import("../../ui/screens/group-changes.js");
-const { Delete } = await import("../../ui/screens/app-changes.js");
+const { Delete, RollBack, Undo } = await import("../../ui/screens/app-changes.js");
 const { default: Editor } = await import("../../ui/screens/editor.js");
 
 who.value = { role: "admin" };
@@ -87,6 +87,22 @@ test("a group is scaled or rolled back only in the version whose steps the dialo
     await until(() => isClosed);
     const writes = requests.filter(({ request }) => request.startsWith("PUT"));
     assert.deepEqual(writes.map((write) => [write.body, write.headers["If-Match"]]), [[body, undefined], [body, `"${newer}"`]]);
+  }
+});
+
+test("each dialog that returns to an earlier version shows the warning of the masters", async (test) => {
+  const versions = ["2026-11-22T12:00:00.000Z", "2026-11-22T11:00:00.000Z"], warning = "/db: mind the data";
+  serve({
+    ...Object.fromEntries(versions.map((version) => [`GET /v2/apps/db/versions/${encodeURIComponent(version)}`, () => ({ cmd: version })])),
+    "GET /v2/apps/db/versions": () => ({ versions }),
+    "POST /drover/v1/plan": () => ({ changes: [], warnings: [warning] }),
+    "GET /v2/groups/shop/versions": () => versions,
+    "PUT /v2/groups/shop": () => ({ steps: [], warning }),
+  });
+  const rollout = { deployment: "d1", startedAt: versions[0], steps: [], revertWarning: warning };
+  for (const dialog of [RollBack, Undo, RollBackGroup]) {
+    const page = await draw(test, dialog, { app: { id: "/db", instances: 1 }, group: "/shop", rollout, versions, close() {} });
+    await until(() => page.textContent.includes(warning));
   }
 });
 

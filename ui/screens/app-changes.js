@@ -176,7 +176,7 @@ const ENDS = [["revert", "Restore the previous version"], ["stop", "Keep the cur
 export function Undo({ app, rollout, close }) {
   const [end, setEnd] = useState("revert");
   // Another deployment may start while the dialog is open.
-  const [{ deployment, steps }] = useState(/** @type {Api["Rollout"]} */ (rollout));
+  const [{ deployment, steps, revertWarning }] = useState(/** @type {Api["Rollout"]} */ (rollout));
   const others = othersIn(steps, app.id), isStop = end === "stop", path = pathTo("/v2/deployments/{id}", { id: deployment });
   const answer = async (/** @type {boolean} */ isYes) => {
     if (isYes) {
@@ -190,6 +190,7 @@ export function Undo({ app, rollout, close }) {
     <fieldset class="tabs"><legend class="vh">Afterwards</legend>${ENDS.map(([value, text]) => html`
       <label><input type="radio" name="end" checked=${end === value} onChange=${() => setEnd(value)} /> ${text}</label>`)}</fieldset>
     <p>${isStop ? "The instances stay as they are, some old and some new. The new definition is kept." : "Another deployment restores the previous definition and instances."}${others && ` This also applies to ${others}.`}</p>
+    ${!isStop && revertWarning && html`<p><${State} mark="warn">${revertWarning}<//></p>`}
   <//>`;
 }
 
@@ -202,20 +203,22 @@ const readVersion = (id, version) => request("GET", pathTo("/v2/apps/{id}/versio
  */
 export function RollBack({ versions, to, ...props }) {
   const { id } = props.app;
-  const [found, setFound] = useState(/** @type {{ version?: string, changes?: import("../lib/definition.js").Difference[], problem?: any } | null} */ (null));
+  const [found, setFound] = useState(/** @type {{ version?: string, changes?: import("../lib/definition.js").Difference[], warnings?: string[], problem?: any } | null} */ (null));
   useEffect(() => {
     const find = async () => {
       const present = await readVersion(id, versions[0]);
       const unproven = new Set((await request("GET", pathTo("/v2/apps/{id}/versions", { id }))).unproven);
       for (const version of to ? [to] : versions.slice(1).filter((one) => !unproven.has(one))) {
         const changes = differences(present, await readVersion(id, version)).filter(({ path }) => path !== "instances");
-        if (to || changes.length) return setFound({ version, changes });
+        if (!to && !changes.length) continue;
+        const { warnings } = await request("POST", "/drover/v1/plan", { body: { apps: [{ id, version }], force: true } });
+        return setFound({ version, changes, warnings });
       }
       setFound({ changes: [] });
     };
     find().catch((problem) => setFound({ problem }));
   }, []);
-  const { version, changes = [], problem } = found ?? {};
+  const { version, changes = [], warnings = [], problem } = found ?? {};
   const when = version && moment(version);
   const send = async (/** @type {boolean} */ force) => {
     const answer = await request("POST", "/drover/v1/apply", { body: { apps: [{ id, version }], force }, ifMatch: props.app.version });
@@ -228,5 +231,6 @@ export function RollBack({ versions, to, ...props }) {
     ${why ? html`<p class="dim" role="status">${why}.</p>` : html`<dl class="facts">${changes.map(({ path, before, after }) => html`
       <dt><code>${path}</code></dt><dd>${before === undefined ? "not set" : valueText(before)} → ${after === undefined ? "not set" : valueText(after)}</dd>`)}
       <dt>Instances</dt><dd>${props.app.instances}, unchanged</dd></dl>`}
+    ${warnings.map((text) => html`<p><${State} mark="warn">${text}<//></p>`)}
   <//>`;
 }

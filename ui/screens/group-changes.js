@@ -76,7 +76,7 @@ const ACTIONS = { StopApplication: "is deleted", ScaleApplication: "is scaled", 
 function Planned({ group, close, title, confirm, command, body, children }) {
   const path = pathTo("/v2/groups/{group}", { group });
   const [versions, setVersions] = useState(/** @type {string[] | undefined} */ (undefined));
-  const [plan, setPlan] = useState(/** @type {{ key?: string, steps?: { actions: { action: string, app: string }[] }[], problem?: any }} */ ({}));
+  const [plan, setPlan] = useState(/** @type {{ key?: string, steps?: { actions: { action: string, app: string }[] }[], warning?: string, problem?: any }} */ ({}));
   const look = () => void request("GET", pathTo("/v2/groups/{group}/versions", { group })).then(setVersions, (problem) => setPlan({ problem }));
   useEffect(look, []);
   const change = versions ? body(versions) : "Loading the versions", key = JSON.stringify([change, versions?.[0]]);
@@ -84,7 +84,7 @@ function Planned({ group, close, title, confirm, command, body, children }) {
     let isCurrent = true;
     if (typeof change !== "string") {
       request("PUT", path, { query: { dryRun: true }, body: change })
-        .then((planned) => ({ key, steps: "steps" in planned ? planned.steps : [] }), (problem) => ({ key, problem }))
+        .then((planned) => ({ key, steps: [], ...planned }), (problem) => ({ key, problem }))
         .then((found) => isCurrent && setPlan(found));
     }
     return () => void (isCurrent = false);
@@ -98,7 +98,7 @@ function Planned({ group, close, title, confirm, command, body, children }) {
     }
     close();
   };
-  const { steps, problem } = plan.key === key || !versions ? plan : {};
+  const { steps, warning, problem } = plan.key === key || !versions ? plan : {};
   const wait = problem?.message ?? (typeof change === "string" ? change : !steps && "Planning the change");
   const actions = (steps ?? []).flatMap((step) => step.actions), created = actions.filter(({ action }) => !ACTIONS[action]).map(({ app }) => app);
   const shown = actions.filter(({ action }) => ACTIONS[action]);
@@ -107,6 +107,7 @@ function Planned({ group, close, title, confirm, command, body, children }) {
     ${wait ? html`<p class="dim" role="status">${wait}</p>` : !shown.length ? html`<p>No app changes.</p>` : html`
       <ul>${shown.slice(0, NAMED_MAX).map(({ action, app }) => html`<li>${app} <span class="dim">${created.includes(app) ? "is created" : ACTIONS[action]}</span></li>`)}
         ${shown.length > NAMED_MAX && html`<li>and ${count(shown.length - NAMED_MAX, "more app")}</li>`}</ul>`}
+    ${warning && html`<p><${State} mark="warn">${warning}<//></p>`}
   <//>`;
 }
 

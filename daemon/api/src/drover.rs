@@ -96,7 +96,7 @@ pub use notification::{Notification, NotificationItem};
 pub use notifier::{DeliveryAttempt, NotifierDetail, NotifierItem, NotifierTest, Notifiers, WaitingNotice};
 pub use one_offs::{OneOff, OneOffCommand, OneOffQueued, kind_name as one_off_kind};
 pub use plan::{ChangeKind, FieldChange, Plan, PlannedChange, PlannedPull, changed_fields};
-pub use progress::{DeployProgress, InstanceProgress, LastFailure};
+pub use progress::{DeployProgress, InstanceProgress, LastFailure, WayBack};
 pub use rebalance::{InstanceMove, RebalancePlan, RebalanceRequest, RebalancedApp};
 pub use repair::{
     BackfillRequest, PlannedSlot, Repair, RepairCancelled, RepairKind, RepairPlan, RepairState, RerunRequest, SkipRequest,

@@ -29,3 +29,4 @@ pub(crate) mod sharers;
 pub mod transfers;
 pub mod volume_moves;
 pub mod volume_places;
+pub mod ways_back;

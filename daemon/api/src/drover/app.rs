@@ -159,6 +159,9 @@ pub struct Rollout {
     pub steps: Vec<RolloutStep>,
     /// The instances of the requested app, finished replacements first. At most 100; finished ones are left out first.
     pub instances: Vec<Replacement>,
+    /// That old code gets newer data if the deployment is reverted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revert_warning: Option<String>,
 }
 
 /// A step of a deployment.

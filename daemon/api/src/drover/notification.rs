@@ -52,6 +52,9 @@ pub struct NotificationItem {
     /// The reason at that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
+    /// For the cause `rolled_back`: that the old code gets newer data, if the app has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
     /// The slot of the run, or the start of the problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,

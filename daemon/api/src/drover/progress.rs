@@ -3,6 +3,7 @@
 use super::{RolloutStatus, Time};
 use drover_core::decide::deployment_steps::is_fully_up;
 use drover_core::decide::settling::{Settling, is_current};
+use drover_core::decide::ways_back;
 use drover_core::model::apps::instance::Instance;
 use drover_core::model::tasks::task::{Task, TaskState};
 use drover_core::model::time::Timestamp;
@@ -21,6 +22,12 @@ pub struct DeployProgress {
     pub is_scaled: bool,
     /// Whether it is not scaled to 0, and all its instances are up, of any version, or have finished.
     pub is_active: bool,
+    /// Whether it should run, and no instance serves.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_down: bool,
+    /// Whether its rollout waits for no other app, and nothing has failed in it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_starting: bool,
     /// Version of the definition.
     pub version: Time,
     /// The version that has last changed more than the number of instances.
@@ -37,6 +44,25 @@ pub struct DeployProgress {
     /// The state of its rollout, if that has a policy, is paused or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout_status: Option<RolloutStatus>,
+    /// What returns it to its last healthy version, while the current version has not come up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub way_back: Option<WayBack>,
+}
+
+/// What returns an app to its last healthy version.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct WayBack {
+    /// The version to roll back to. Absent if only the values of secrets have changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Time>,
+    /// The secrets that need their previous values then.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
+    /// That the old code gets newer data, if the app has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// An instance in [`DeployProgress`].
@@ -92,6 +118,9 @@ impl DeployProgress {
                 message: if failure.message.is_empty() { failure.state.as_str().to_owned() } else { failure.message.clone() },
             }),
             rollout_status: RolloutStatus::of(record),
+            is_down: ways_back::is_down(state, record, now),
+            is_starting: ways_back::is_starting(state, record),
+            way_back: ways_back::way_back(state, record).map(Into::into),
             ..Self::default()
         };
         let judged = facts.judged(app.every_node && state.deployments_of(&app.id).next().is_none());
@@ -111,6 +140,19 @@ impl DeployProgress {
             is_scaled: up >= wanted && current <= wanted && all - current <= wanted,
             is_active: (wanted > 0 || self.finished > 0) && up >= wanted,
             ..self
+        }
+    }
+}
+
+impl From<ways_back::WayBack> for WayBack {
+    fn from(way: ways_back::WayBack) -> Self {
+        match way {
+            ways_back::WayBack::Version(version, warning) => {
+                Self { version: Some(version.into()), warning: warning.map(str::to_owned), ..Self::default() }
+            }
+            ways_back::WayBack::Secrets(names) => {
+                Self { secrets: names.iter().map(ToString::to_string).collect(), ..Self::default() }
+            }
         }
     }
 }

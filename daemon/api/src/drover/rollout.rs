@@ -2,6 +2,7 @@
 
 use super::{ApiVersion, Time};
 use drover_core::decide::rollout_steps::due_at;
+use drover_core::decide::ways_back::newer_data_since;
 use drover_core::model::apps::one_off::OneOffState;
 use drover_core::model::apps::rollout::RolloutPhase;
 use drover_core::state::AppRecord;
@@ -70,6 +71,9 @@ pub struct RolloutStatus {
     /// Whether it has only failed because the app has waited for another app.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_consequence: bool,
+    /// After a rollback: that the old code gets newer data, if the app has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 impl RolloutStatus {
@@ -85,6 +89,7 @@ impl RolloutStatus {
             failed_task: None,
             keeps_old: record.keeps_old(),
             is_consequence: false,
+            warning: None,
         };
         let waiting = |state: &str, summary: &str, verb: &str| Self {
             continue_with: Some(format!("drover apps {verb} {id}")),
@@ -99,6 +104,7 @@ impl RolloutStatus {
             return Some(Self {
                 failed_version: Some(failure.version.into()),
                 is_consequence: failure.is_consequence(),
+                warning: failure.restored.and_then(|version| newer_data_since(record, version)).map(str::to_owned),
                 failed_task: failure.task.as_ref().map(ToString::to_string),
                 ..status(state, format!("version {} has failed: {}", failure.version, failure.summary()))
             });

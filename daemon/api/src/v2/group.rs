@@ -36,6 +36,9 @@ pub enum GroupResult<'a> {
     Planned {
         /// The steps that the deployment would have.
         steps: Vec<Step<'a>>,
+        /// drover's own: that old code would get newer data.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        warning: Option<String>,
     },
 }
 

@@ -5,6 +5,7 @@
 //! next message. So a single failure leaves within a second, and a thousand cause a few messages.
 
 use crate::decide::runs;
+use crate::decide::ways_back::newer_data_in;
 use crate::model::cluster::notice::{Notice, Queue, Receipt};
 use crate::model::cluster::notifier::Notifier;
 use crate::model::ids::{JobName, NotifierName};
@@ -118,7 +119,7 @@ pub(crate) fn start_runs(state: &ClusterState, now: Timestamp) -> (Vec<Command>,
             due.wake(at);
             continue;
         }
-        let batch = batch_for_run(&notifier.name, queue);
+        let batch = batch_for_run(state, &notifier.name, queue);
         let start = run_for(state, job, &batch.notices, batch.dropped, now);
         if let Some(start) = start.filter(|start| state.check_size_limit(std::slice::from_ref(start)).is_ok()) {
             commands.push(Command::Atomic(vec![batch.acknowledge(now), start]));
@@ -130,9 +131,10 @@ pub(crate) fn start_runs(state: &ClusterState, now: Timestamp) -> (Vec<Command>,
 
 /// The command that starts a run with notices in its environment. `None` if the job does not exist.
 pub fn run_for(state: &ClusterState, job: &JobName, notices: &[Notice], dropped: u64, now: Timestamp) -> Option<Command> {
-    let line = |notice: &Notice| match notice.detail.as_str() {
-        "" => notice.headline(),
-        detail => format!("{}: {detail}", notice.headline()),
+    let line = |notice: &Notice| {
+        let detail = if notice.detail.is_empty() { String::new() } else { format!(": {}", notice.detail) };
+        let warning = newer_data_in(state, notice).map(|warning| format!("; {warning}")).unwrap_or_default();
+        format!("{}{detail}{warning}", notice.headline())
     };
     let lines = notices.iter().map(line).chain((dropped > 0).then(|| format!("{dropped} notices were dropped")));
     let of_newest = |part: fn(&Notice) -> String| notices.last().map(part).unwrap_or_default();
@@ -144,7 +146,7 @@ pub fn run_for(state: &ClusterState, job: &JobName, notices: &[Notice], dropped:
         ("DROVER_NOTICE_TEXT", lines.collect::<Vec<_>>().join("\n")),
         ("DROVER_NOTICE_COUNT", notices.len().to_string()),
         ("DROVER_NOTICE_DROPPED", dropped.to_string()),
-        ("DROVER_NOTICES", notices.iter().map(facts).collect::<Value>().to_string()),
+        ("DROVER_NOTICES", notices.iter().map(|notice| facts(state, notice)).collect::<Value>().to_string()),
     ];
     let mut command = runs::manual_run(state, job, Vec::new(), now)?;
     if let Command::StartRun { run, .. } = &mut command {
@@ -197,17 +199,17 @@ fn waits_until(queue: &Queue, owner: Option<&str>, ends: Option<(&Notice, &Notic
 }
 
 /// The oldest notices that fit into the environment of a run.
-fn batch_for_run(name: &NotifierName, queue: &Queue) -> Batch {
+fn batch_for_run(state: &ClusterState, name: &NotifierName, queue: &Queue) -> Batch {
     let mut bytes = 0;
     let notices = queue.notices.values().take_while(|notice| {
-        bytes += facts(notice).to_string().len() + 1;
+        bytes += facts(state, notice).to_string().len() + 1;
         bytes <= RUN_BYTES_MAX
     });
     Batch { to: Recipient::Notifier(name.clone()), notices: notices.cloned().collect_vec(), dropped: queue.dropped }
 }
 
 /// An item of `DROVER_NOTICES`.
-fn facts(notice: &Notice) -> Value {
+fn facts(state: &ClusterState, notice: &Notice) -> Value {
     let mut facts = json!({
         "id": notice.id(),
         "at": notice.at.to_string(),
@@ -222,6 +224,7 @@ fn facts(notice: &Notice) -> Value {
         "exitCode": notice.exit.and_then(|exit| if let Exit::Code(code) = exit { Some(code) } else { None }),
         "failures": notice.failures,
         "detail": notice.detail,
+        "warning": newer_data_in(state, notice),
     });
     facts.as_object_mut().into_iter().for_each(|members| members.retain(|_, value| !value.is_null()));
     facts

@@ -59,6 +59,7 @@ mod silences;
 mod store_paths;
 mod upgrades;
 mod volumes;
+mod ways_back;
 
 struct Sim {
     state: ClusterState,

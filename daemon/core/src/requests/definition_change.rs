@@ -12,6 +12,7 @@ mod shared_ports;
 pub mod volumes;
 
 use crate::decide::change::{self, ChangeError, Edit};
+use crate::decide::ways_back::warn_of_newer_data;
 use crate::model::apps::app::App;
 use crate::model::cluster::notifier::Notifier;
 use crate::model::cluster::ownership::Ownership;
@@ -154,6 +155,7 @@ pub fn plan(
     let mut commands: Vec<Command> =
         puts.into_iter().chain(set_owners).chain(change_apps).chain(jobs).chain(notifiers).collect();
     warnings.extend(losses(state, &commands));
+    warnings.extend(warn_of_newer_data(state, &commands));
     warnings.extend(volumes::warn_if_left(state, &commands));
     match declaration {
         Some(declaration) if !commands.is_empty() => {

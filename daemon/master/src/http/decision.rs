@@ -14,7 +14,7 @@ use super::problem::ProblemResponse;
 use super::request::is_read;
 use super::response::ApiResponse;
 use drover_consensus::ProposeError;
-use drover_core::decide::data_nodes;
+use drover_core::decide::{data_nodes, ways_back};
 use drover_core::model::cluster::feature::Feature;
 use drover_core::requests::declaration;
 use drover_core::state::{ClusterState, Command, Rejection};
@@ -182,9 +182,13 @@ impl Api {
     }
 }
 
-/// What a client should know about its commands: data can get a second writer, or the files of an owner will undo them.
+/// What a client should know about its commands: data can get a second writer or older code, or the files of an owner will undo them.
 fn warning(state: &ClusterState, commands: &[Command]) -> Option<String> {
-    let warnings = [data_nodes::warn_if_unprotected(state, commands), declaration::warn_if_owned(state, commands)];
+    let warnings = [
+        data_nodes::warn_if_unprotected(state, commands),
+        ways_back::warn_of_newer_data(state, commands),
+        declaration::warn_if_owned(state, commands),
+    ];
     warnings.into_iter().flatten().reduce(|first, second| format!("{first}. {second}"))
 }
 

@@ -28,11 +28,12 @@ fn of_rollout(record: &AppRecord, now: Timestamp) -> Option<(Kind, Warning)> {
         return Some((Kind::RolloutHeld, Warning { because, remedy: status.continue_with, ..held }));
     }
     let failure = record.failed_rollout.as_ref().filter(|it| it.restored.is_some() && now.since(it.at) < REMEMBERED)?;
+    let data = status.warning.map(|warning| format!(" {}", sentence(&warning))).unwrap_or_default();
     let rolled_back = Warning {
         since: Some(failure.at.into()),
         because: Some(sentence(&failure.reason)),
         next: Some(format!(
-            "It has its last healthy definition. This warning ends when another one is applied, or in {}.",
+            "It has its last healthy definition.{data} This warning ends when another one is applied, or in {}.",
             span((failure.at + REMEMBERED).since(now))
         )),
         remedy: Some(format!("drover why {id}")),

@@ -6,6 +6,7 @@ use super::words;
 use crate::http::listing::{Listed, count};
 use drover_api::drover::{AppState, Instance, Replacement, Rollout, RolloutStep, StepAction, StepApp, StepState, health_cause};
 use drover_core::decide::scaling::progress::{InstanceReplacement, WaitsFor, replacements};
+use drover_core::decide::ways_back::warn_of_revert;
 use drover_core::model::apps::deployment::{Action, ActionKind, Deployment};
 use drover_core::model::apps::instance;
 use drover_core::model::ids::AppId;
@@ -52,6 +53,7 @@ pub(super) fn rollout(states: &AppStates<'_>, row: &AppRow<'_>, restart_pause: M
         deployment: deployment.id.to_string(),
         started_at: deployment.started_at.into(),
         step: 1 + count(done),
+        revert_warning: warn_of_revert(states.state, deployment),
         instances: replacements.iter().skip(skipped).take(REPLACEMENTS_MAX).map(to_api).collect_vec(),
         steps: steps.into_iter().map(|(_, step)| step).collect_vec(),
     })

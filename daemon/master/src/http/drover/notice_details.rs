@@ -35,7 +35,7 @@ pub(crate) async fn notice_details(api: &Api, notice: &Notice) -> Details {
         (Subject::Job(name), Cause::Failed) => api.read(|state| crate::views::job_notes::rerun_command(state, name)),
         _ => None,
     };
-    Details { why: why.ok().flatten(), log: log.unwrap_or_default(), next }
+    Details { why: why.ok().flatten(), log: log.unwrap_or_default(), next, ..Details::default() }
 }
 
 /// The apps that are down and have a volume on a node. Their own notices only follow after `notifyAfter`.

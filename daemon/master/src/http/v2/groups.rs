@@ -16,6 +16,7 @@ use drover_api::v2::embed::Embed;
 use drover_api::v2::group::{Group, GroupResult, apps_below};
 use drover_api::v2::group_definition::{GroupUpdate, read_group, unknown_group};
 use drover_api::v2::{Error, Time, ValidationErrors};
+use drover_core::decide::ways_back::warn_of_newer_data;
 use drover_core::model::apps::deployment::{Action, ActionKind};
 use drover_core::model::apps::group::Member;
 use drover_core::model::ids::{AppId, GroupId};
@@ -138,7 +139,8 @@ fn respond(
         let held = held.map(|change| Action { kind: ActionKind::ScaleApplication, app: change.id.clone() }).collect_vec();
         let steps = [&held].into_iter().filter(|step| !step.is_empty()).chain(plan.apps.deployment.steps.iter());
         let steps = steps.map(|step| Step::of(step)).collect_vec();
-        return Decision::Respond(ok(&GroupResult::Planned { steps }));
+        let warning = warn_of_newer_data(context.state, &[plan.command()]);
+        return Decision::Respond(ok(&GroupResult::Planned { steps, warning: warning.clone() }).with_warnings(warning));
     }
     let response = match created {
         Some(id) => deployment_started(StatusCode::CREATED, &plan.apps).with_header(LOCATION, id.as_str()),

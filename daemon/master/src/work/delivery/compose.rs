@@ -28,6 +28,8 @@ pub(crate) struct Details {
     pub(crate) log: Vec<String>,
     /// A command that helps more than the usual one.
     pub(crate) next: Option<String>,
+    /// That a rollback gives newer data to old code.
+    pub(crate) warning: Option<&'static str>,
 }
 
 /// The positions of the notices that get [`Details`]: the newest problems, each of another subject. A row of the
@@ -61,6 +63,7 @@ pub(super) fn item(notice: &Notice, details: &Details, mask: &Mask) -> Notificat
         problem: notice.cause.is_problem(),
         headline: mask.line(&notice.headline(), REASON_BYTES_MAX),
         detail: reason(&notice.detail),
+        warning: details.warning.map(str::to_owned),
         since: notice.since.map(Into::into),
         run: notice.run.as_ref().map(ToString::to_string),
         task: notice.task.as_ref().map(ToString::to_string),
@@ -153,7 +156,11 @@ mod tests {
         mask.add("s3cret");
         let mut log = vec!["x".repeat(1000); 19];
         log.push("login with s3cret failed".to_owned());
-        let item = item(&notice("backup", Cause::Failed, 1), &Details { why: Some("s3cret".into()), log, next: None }, &mask);
+        let item = item(
+            &notice("backup", Cause::Failed, 1),
+            &Details { why: Some("s3cret".into()), log, ..Details::default() },
+            &mask,
+        );
         assert_eq!((item.log.len(), item.log[4].as_str()), (5, "login with (hidden) failed"));
         assert_eq!(item.why.as_deref(), Some("(hidden)"));
         assert!(item.next.unwrap().starts_with("drover logs backup@"));

@@ -8,6 +8,7 @@ use super::webhook::{Webhooks, parse_url};
 use crate::config::MasterConfig;
 use crate::secret_keys::{OpenError, SecretKeys};
 use drover_api::drover::NotificationItem;
+use drover_core::decide::ways_back;
 use drover_core::model::cluster::notice::{Cause, Notice, Subject};
 use drover_core::model::cluster::notifier::{Channel, Notifier, Setting};
 use drover_core::model::cluster::secret::SecretRef;
@@ -40,6 +41,7 @@ impl Sender {
     ) -> Vec<NotificationItem> {
         let item = |(position, notice): (usize, &Notice)| {
             let mut details = details.remove(&position).unwrap_or_default();
+            details.warning = ways_back::newer_data_in(state, notice);
             let (mask, is_complete) = self.mask_of(state, notice);
             if !is_complete {
                 details.log.clear();

@@ -94,6 +94,12 @@ fn lines(message: &Notification, list_max: usize, log_max: usize) -> Vec<String>
     if !left_out.is_empty() {
         lines.push(format!("and {} more", left_out.len()));
     }
+    let warned = message.notices.iter().filter_map(|notice| Some((notice.warning.as_ref()?, notice.name.as_str())));
+    for (warning, names) in warned.unique().into_group_map().into_iter().sorted() {
+        let more = names.len().saturating_sub(list_max);
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        lines.push(format!("Warning for {}{more}: {warning}", names.iter().take(list_max).join(", ")));
+    }
     lines.extend(["Next: drover status".to_owned(), format!("Id: {}", message.id)]);
     for notice in message.notices.iter().rev().filter(|notice| notice.why.is_some() || !notice.log.is_empty()) {
         lines.push(String::new());
@@ -109,6 +115,7 @@ fn detail(notice: &NotificationItem) -> String {
 /// Everything about one notice.
 fn section(notice: &NotificationItem, log_max: usize) -> Vec<String> {
     let facts = [
+        ("Warning", notice.warning.clone()),
         ("Time", Some(notice.at.to_string())),
         (if notice.run.is_some() { "Slot" } else { "Since" }, notice.since.map(|since| since.to_string())),
         ("Node", notice.node.clone()),
@@ -129,6 +136,21 @@ fn section(notice: &NotificationItem, log_max: usize) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_warning_is_in_a_single_notice_and_in_a_list() {
+        let notice = |name: &str, warning: Option<&str>| NotificationItem {
+            name: name.into(),
+            headline: format!("app {name} was rolled back"),
+            warning: warning.map(str::to_owned),
+            ..NotificationItem::default()
+        };
+        let notices = [notice("/db", Some("newer data")), notice("/web", None), notice("/git", Some("newer data"))];
+        let text = |notices: &[NotificationItem]| for_mail(&Notification { notices: notices.to_vec(), ..Default::default() });
+        assert!(text(&notices[..1]).starts_with("app /db was rolled back\nWarning: newer data\n"));
+        assert!(!text(&notices[1..2]).contains("Warning"));
+        assert!(text(&notices).contains("\nWarning for /db, /git: newer data\n"));
+    }
 
     #[test]
     fn no_line_of_a_log_becomes_markup_or_a_mention() {

@@ -2,6 +2,7 @@
 
 use crate::http::drover::schedule::in_words;
 use drover_core::decide::scaling::ReplacementLimits;
+use drover_core::decide::ways_back;
 use drover_core::leader::{placement_preview, resizes, role_of_app, role_of_jobs};
 use drover_core::model::apps::app::App;
 use drover_core::model::apps::deployment::ActionKind;
@@ -126,6 +127,9 @@ impl<'a> Effects<'a> {
                     WrittenPaths::of_app(app)
                 ));
             }
+            if app.stops_first() && app.instances == 1 {
+                effect.push("it is down until the new instance is up, and stays down if that does not come up".to_owned());
+            }
         } else if is_restart && instances > 0 && resized == 0 {
             let why = match before {
                 Some(before) if before.routes != app.routes => "the edges change their routes while it runs",
@@ -169,6 +173,7 @@ impl<'a> Effects<'a> {
         } else {
             effect.extend(self.missing_instances(app).unwrap_or_default());
         }
+        effect.extend(ways_back::newer_data_after(self.state, app).map(str::to_owned));
         effect.extend(self.next_canaries(id));
         effect
     }

@@ -91,8 +91,18 @@ fn a_plan_says_what_happens_to_data_and_what_will_wait() {
     let public = |ports: Value, label: &str| with(ports, "labels", json!({ label: "shop.example.org" }));
     let mut shared = writer(2, "n1");
     shared["labels"] = json!({"DROVER_SHARED_PATHS": "/srv"});
+    let runs = |cmd: &str, app: Value| with(app, "cmd", json!(cmd));
     for (before, after, said, not_said) in [
-        (writer(1, "n2"), writer(1, "n."), "because it writes /srv/db\nit fits on 1 of 2 nodes: n2", "behind"),
+        (writer(1, "n1"), runs("new", writer(1, "n1")), "stays down if that does not come up", "at least"),
+        (writer(1, "n1"), runs("new", writer(1, "n1")), "the old code gets whatever a newer version has written", "/web: a"),
+        (json!({}), json!({"beforeDeploy": {"cmd": "migrate"}}), "the old code gets whatever", "stays down"),
+        (json!({"instances": 1}), json!({"instances": 1, "cmd": "new"}), "at least 1 stays up", "rollback"),
+        (
+            writer(1, "n2"),
+            writer(1, "n."),
+            "because it writes /srv/db\nit is down until the new instance is up, and stays down if that does not come up\nit fits on 1 of 2 nodes: n2",
+            "behind",
+        ),
         (writer(1, "n2"), writer(1, "n1"), "/web leaves its data in /srv/db behind on n2: its constraints move it", "together"),
         (writer(1, "n1"), writer(2, "n1"), "instances on the same node write /srv/db together", "stops before"),
         (json!({}), with(shared, "backup", json!(false)), "2 instances are replaced", "/srv/db"),
@@ -183,7 +193,7 @@ fn before_deploy_needs_its_resources_beside_the_old_instances() {
         let quota = Quota { limit: Limit { cpus_milli: Some(cpus_milli), ..Limit::default() }, ..Quota::default() };
         state.apply(&Command::SetQuotas { quotas: [(Role::new(Role::APPS), Some(quota))].into(), at: NOW }).result.unwrap();
         let text = said_about(&mut state, &json!({}), &app(mem));
-        assert!(text.contains(said) && text.ends_with("it fits on all 2 nodes"), "{text}");
+        assert!(text.contains(said) && text.contains("\nit fits on all 2 nodes\na rollback restores"), "{text}");
     }
     let text = said_about(&mut with_nodes(&[]), &app(200), &app(300));
     assert!(!text.contains("beforeDeploy"), "it does not run again for other resources: {text}");
