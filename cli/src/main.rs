@@ -18,6 +18,7 @@ mod generate;
 mod names;
 mod operate;
 mod other_systems;
+mod outage;
 mod progress;
 mod retry;
 mod screen;

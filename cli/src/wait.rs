@@ -7,6 +7,7 @@ use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::follow::{Pace, detachable_with_hint, poll_with_events};
 use crate::names::short_task;
+use crate::outage;
 use crate::progress::{Apps, ProgressReader, deployments};
 use crate::screen::StatusDot;
 use crate::text;
@@ -186,7 +187,7 @@ impl Watch {
         };
         match detachable_with_hint(&context.screen, "the change continues in the cluster", &next, waiting).await? {
             Some(deployed) => Ok(deployed),
-            None => Err(state.timed_out(timeout).await),
+            None => Err(outage::add_to(state.timed_out(timeout).await, &state.last_read, true, context.cluster.as_deref())),
         }
     }
 }
@@ -221,6 +222,8 @@ struct WaitState<'a> {
     before: BTreeMap<String, String>,
     /// Apps that were not up at the last read; all before the first.
     pending: Vec<String>,
+    /// The apps at the last read.
+    last_read: Apps,
     failures: Vec<FailedTask>,
     /// The tasks that the change replaces. Their failures do not count against it.
     outdated: BTreeSet<String>,
@@ -254,6 +257,7 @@ impl<'a> WaitState<'a> {
             up: BTreeSet::new(),
             before: BTreeMap::new(),
             pending: change.apps.clone(),
+            last_read: Apps::new(),
             failures: Vec::new(),
             outdated: BTreeSet::new(),
             consecutive_failures: BTreeMap::new(),
@@ -334,7 +338,7 @@ impl<'a> WaitState<'a> {
         apps.values_mut().for_each(|app| self.ignore_hold(app));
         let have_jobs_stopped = self.have_jobs_stopped().await?;
         // After a rollback the old instances would be printed as progress.
-        self.check_rollouts(&apps).await?;
+        self.check_rollouts(&apps).await.map_err(|failure| self.with_outage(failure, &apps))?;
         self.print_progress(&apps);
         if !is_in_progress && unremoved > 0 {
             return Err(self.superseded());
@@ -351,8 +355,9 @@ impl<'a> WaitState<'a> {
             return Err(self.superseded());
         }
         if let Some((id, _)) = apps.iter().find(|(id, app)| self.keeps_failing(id, app)) {
-            return Err(self.failing(id).await);
+            return Err(self.with_outage(self.failing(id).await, &apps));
         }
+        self.last_read = apps;
         self.print_reason().await;
         Ok(None)
     }
@@ -379,7 +384,8 @@ impl<'a> WaitState<'a> {
         }
         let mut failure = Failure::new(Exit::DeploymentFailed, format!("the deployment of {} has failed", self.subject()));
         for (id, status) in failed {
-            failure = failure.because(format!("{id}: {}", status.summary));
+            let warning = status.warning.as_ref().map(|warning| format!("; {warning}")).unwrap_or_default();
+            failure = failure.because(format!("{id}: {}{warning}", status.summary));
         }
         Err(failure.remedy(format!("drover why {cause}")))
     }
@@ -471,6 +477,10 @@ impl<'a> WaitState<'a> {
             failure = failure.because(format!("{} failed on {}", short_task(&failed.id), failed.what));
         }
         failure
+    }
+
+    fn with_outage(&self, failure: Failure, apps: &Apps) -> Failure {
+        outage::add_to(failure, apps, false, self.context.cluster.as_deref())
     }
 
     fn superseded(&self) -> Failure {

@@ -101,10 +101,13 @@ fn convert(app: App) -> DeployProgress {
         task: task.id,
         node: task.node,
     };
+    let wanted = app.instances.saturating_sub(app.tasks_finished);
+    let serves = |task: &Task| task.state == "TASK_RUNNING" && (task.up || app.last_task_failure.is_none());
     let facts = DeployProgress {
+        is_down: wanted > 0 && !app.tasks.iter().any(serves),
         version: app.version,
         configured_at,
-        wanted: app.instances.saturating_sub(app.tasks_finished),
+        wanted,
         finished: app.tasks_finished,
         instances: app.tasks.into_iter().map(instance).collect(),
         last_failure: app.last_task_failure.map(|failure| LastFailure {

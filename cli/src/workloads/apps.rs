@@ -178,14 +178,20 @@ Examples:
     },
     /// Restore an older configuration with the current number of instances
     #[command(after_help = "\
+It restores no data: the old code gets whatever a newer version has written to its volumes, or has migrated in beforeDeploy.
+
 Examples:
   drover apps rollback /shop/web                              the previous one
-  drover apps rollback web 2026-11-22T10:00:00.000Z           a certain one")]
+  drover apps rollback web 2026-11-22T10:00:00.000Z           a certain one
+  drover apps rollback /db 2026-11-22T10 /web 2026-11-21T09   two apps in one deployment")]
     Rollback {
         /// Its id
         app: String,
         /// A version from `apps history` [default: the newest with another configuration]
         version: Option<String>,
+        /// Further apps, each followed by its version
+        #[arg(value_name = "APP VERSION")]
+        more: Vec<String>,
         /// Cancel conflicting deployments
         #[arg(long)]
         force: bool,
@@ -238,7 +244,9 @@ pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Resul
         }
         AppsCommand::Delete { app, yes, wait } => delete(context, &app, yes, &wait).await,
         AppsCommand::History { app } => history(context, &app).await,
-        AppsCommand::Rollback { app, version, force, wait } => rollback(context, &app, version, force, &wait).await,
+        AppsCommand::Rollback { app, version, more, force, wait } => {
+            rollback(context, &app, version, &more, force, &wait).await
+        }
     }
 }
 
@@ -453,28 +461,53 @@ async fn rollback(
     context: &CommandContext,
     name: &str,
     wanted: Option<String>,
+    more: &[String],
     force: bool,
     wait: &WaitArgs,
 ) -> Result<Exit, Failure> {
+    let (pairs, rest) = more.as_chunks();
+    if let [last] = rest {
+        return Err(Failure::new(Exit::Usage, format!("{last} has no version; of several apps, each needs one"))
+            .remedy(format!("drover apps history {last}")));
+    }
     let id = names::exact_app(&context.client, name).await?;
     let status = if wanted.is_none() { rollout_status(context, &id).await? } else { None };
     // The version before the current one is the one that has failed.
     if let Some(status) = status.filter(|status| status.state == "rolled-back") {
         context.screen.notice(&format!("{id} has been rolled back already: {}", status.summary));
+        warn(&context.screen, status.warning.as_slice());
         context.screen.hint(&format!("to go back further, name a version from: drover apps history {id}"));
         return finish(context, Watch::open(context, wait).await, Change { apps: vec![id], ..Change::default() }, wait).await;
     }
-    let Versions { versions: listed, unproven } = versions(context, &id).await?;
+    let mut targets = vec![(id.clone(), version_to_restore(context, &id, wanted).await?)];
+    for [name, wanted] in pairs {
+        let id = names::exact_app(&context.client, name).await?;
+        targets.push((id.clone(), version_to_restore(context, &id, Some(wanted.clone())).await?));
+    }
+    let apps = targets.iter().map(|(id, to)| json!({"id": id, "version": to})).collect();
+    let ids: Vec<String> = targets.into_iter().map(|(id, _)| id).collect();
+    let force = force || have_own_deployments(context, &ids).await?;
+    let watch = Watch::open(context, wait).await;
+    let request = ApplyRequest { apps, force, ..ApplyRequest::default() };
+    let applied = context.client.send(routes::Apply::at(), &request).await?.decode()?;
+    warn(&context.screen, &applied.warnings);
+    let change = Change { deployment: applied.deployment, version: applied.version, apps: ids, ..Change::default() };
+    finish(context, watch, change, wait).await
+}
+
+/// Finds the version for a rollback, and prints how it differs. `wanted`: its start.
+async fn version_to_restore(context: &CommandContext, id: &str, wanted: Option<String>) -> Result<String, Failure> {
+    let Versions { versions: listed, unproven } = versions(context, id).await?;
     let Some(newest) = listed.first() else {
         return Err(Failure::new(Exit::NotFound, format!("there are no versions of {id}")));
     };
-    let current = version(context, &id, newest).await?;
+    let current = version(context, id, newest).await?;
     let mut target = None;
     for candidate in listed.iter().skip(1) {
         if wanted.as_ref().map_or(unproven.contains(candidate), |wanted| !candidate.starts_with(wanted.as_str())) {
             continue;
         }
-        let mut changes = changed_fields(&current, &version(context, &id, candidate).await?);
+        let mut changes = changed_fields(&current, &version(context, id, candidate).await?);
         // Skip versions that differ only in the number of instances.
         changes.retain(|change| change.path != "/instances");
         if wanted.is_some() || !changes.is_empty() {
@@ -494,19 +527,12 @@ async fn rollback(
     if let Some(successor) =
         listed.iter().take_while(|version| **version != to).last().filter(|_| wanted.is_none() && has_secrets)
     {
-        reject_if_secret_is_newer(context, &id, successor, &to).await?;
+        reject_if_secret_is_newer(context, id, successor, &to).await?;
     }
     let arrow = context.screen.err.arrow();
     let changes: Vec<String> = changes.into_iter().map(|change| field_line(&without_variables(change), arrow)).collect();
     context.screen.notice(&format!("{id}: restoring {to}  {}", changes.join("  ")));
-    let force = force || has_own_deployment(context, &id).await?;
-    let watch = Watch::open(context, wait).await;
-    let apps = vec![json!({"id": id, "version": to})];
-    let request = ApplyRequest { apps, force, ..ApplyRequest::default() };
-    let applied = context.client.send(routes::Apply::at(), &request).await?.decode()?;
-    warn(&context.screen, &applied.warnings);
-    let change = Change { deployment: applied.deployment, version: applied.version, apps: vec![id], ..Change::default() };
-    finish(context, watch, change, wait).await
+    Ok(to)
 }
 
 fn names_secrets(definition: &Value) -> bool {
@@ -533,11 +559,12 @@ async fn reject_if_secret_is_newer(context: &CommandContext, id: &str, defined_a
         .code(drover_api::drover::code::CONFLICT))
 }
 
-/// Whether the deployments of an app contain no other apps. A rollback may cancel those.
-async fn has_own_deployment(context: &CommandContext, id: &str) -> Result<bool, Failure> {
+/// Whether the deployments of these apps contain no other apps. A rollback may cancel those.
+async fn have_own_deployments(context: &CommandContext, ids: &[String]) -> Result<bool, Failure> {
     let mut conflicting = deployments(&context.client).await?;
-    conflicting.retain(|deployment| deployment.affected_apps.iter().any(|app| app == id));
-    Ok(!conflicting.is_empty() && conflicting.iter().all(|deployment| deployment.affected_apps.len() == 1))
+    conflicting.retain(|deployment| deployment.affected_apps.iter().any(|app| ids.contains(app)));
+    Ok(!conflicting.is_empty()
+        && conflicting.iter().flat_map(|deployment| &deployment.affected_apps).all(|app| ids.contains(app)))
 }
 
 #[cfg(test)]

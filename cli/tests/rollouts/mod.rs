@@ -1,7 +1,7 @@
-//! What `apply` reports when the failure of one app stops another.
+//! What `apply` reports when a deployment fails, and the way back.
 
 use crate::support::{Answer, End, Outcome, Server};
-use crate::{APPS, NDJSON, V2, app, file, item, line, listed, ok, run, shown};
+use crate::{APPS, NDJSON, V1, V2, app, file, item, line, listed, ok, run, shown};
 use serde_json::{Value, json};
 
 const IDS: [&str; 3] = ["/api", "/migrate", "/web"];
@@ -56,4 +56,43 @@ fn with_the_previous_release_a_failure_between_the_reads_of_two_apps_is_reported
 fn with_the_previous_release_a_cause_without_a_task_comes_first_too() {
     let outcome = apply(&previous_release(vec![failed("/migrate", "no progress", None)]));
     outcome.expect(6, &["3 apps has failed\nbecause: /migrate: no progress", NOT_UPDATED, "try: drover why /migrate"]);
+    outcome.expect(6, &["because: /api, /migrate, /web are down"]);
+}
+
+#[test]
+fn a_failure_ends_with_the_outage_and_a_command_that_ends_it() {
+    let down = |id: &str| {
+        let mut item = item(&app(id, 1, V2, &[]));
+        item["progress"]["isDown"] = json!(id == "/migrate");
+        item["progress"]["wayBack"] = json!({"version": V1, "warning": "mind the data"});
+        item
+    };
+    let (server, mut apps) = (Server::start(), IDS.map(down));
+    apps[1]["progress"]["rolloutStatus"] = json!({"state": "failed", "summary": "no progress", "failedVersion": V2});
+    server.on(APPS, [ok(json!({"apiVersion": "drover/v1", "apps": apps}))]);
+    let outcome = apply(&server);
+    outcome.expect(6, &["\nbecause: /migrate is down: ", "version of /api, /migrate, /web; mind the data\ntry: drover "]);
+
+    for id in IDS {
+        server.on(&format!("GET /v2/apps{id}"), [shown(app(id, 1, V2, &[]))]);
+        server.on(&format!("GET /v2/apps{id}/versions"), [ok(json!({"versions": [V2, V1]}))]);
+        for at in [V1, V2] {
+            server.on(&format!("GET /v2/apps{id}/versions/{at}?embed=unit"), [ok(app(id, 1, at, &[]))]);
+        }
+    }
+    let mut words: Vec<&str> = outcome.err.lines().last().unwrap().split(' ').skip(2).collect();
+    words.push("--no-block");
+    run(&server, &words).expect(0, &[]);
+    let sent = server.asked_of("POST /drover/v1/apply").pop().unwrap().body;
+    assert_eq!((&sent["apps"], &sent["force"]), (&json!(IDS.map(|id| json!({"id": id, "version": V1}))), &json!(true)));
+    run(&server, &["apps", "rollback", "/api", V1, "/web"])
+        .expect(2, &["/web has no version", "try: drover apps history /web"]);
+}
+
+#[test]
+fn an_automatic_rollback_has_the_warning_of_the_masters() {
+    let (server, mut apps) = (Server::start(), IDS.map(|id| failed(id, "some words", None)));
+    apps[1]["rolloutStatus"]["warning"] = json!("mind the data");
+    server.on(APPS, [listed(&apps)]);
+    apply(&server).expect(6, &["/api: some words\n", "/migrate: some words; mind the data\n"]);
 }
