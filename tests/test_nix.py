@@ -67,7 +67,7 @@ MISTAKES = {
         ({"command": None, "system": SYSTEM}, ".system: needs 'service'"),
         ({"command": None, "service": "dump"}, ".service: needs 'app' or 'system'"),
         ({"app": "/git", "service": "dump"}, ".app: must not be combined with a command"),
-        ({"command": None, "app": "/git", "service": "dump", "system": SYSTEM}, ".app: must not be combined with an image or a system", ".app: "),
+        ({"command": None, "app": "/git", "service": "dump", "system": SYSTEM}, ".app: must not be combined with an image or a system"),
         ({"volumes": [VOLUME | {"of": "/db"}], "backup": {"keep": {"daily": 3}}}, ".backup: needs a volume of its own"),
         ({"ping": {"secret": "Shop/ping"}}, ".ping.secret: must consist of"),
         ({"parents": ["extract"], "schedule": "@daily"}, ".schedule: must not be given for a dependent job"),

@@ -118,7 +118,8 @@ pub(crate) fn check_job(job: &Job, errors: &mut ValidationErrors) {
         ("'files'", !options.files.is_empty()),
         ("'fetch'", !options.downloads.is_empty()),
         ("'volumes'", !options.volumes.is_empty()),
-        ("'network'", options.network.is_some()),
+        // An image or a system brings a default network.
+        ("'network'", options.network.is_some() && job.container.is_none()),
         ("devices", !options.devices.is_empty() || job.resources.gpus > 0),
         ("'unit'", !job.properties.is_empty()),
         ("'everyNode'", job.policies.every_node),
