@@ -19,7 +19,17 @@ pub(crate) fn add_to(mut failure: Failure, apps: &Apps, is_late: bool, context: 
     let down = apps.iter().filter(|(_, app)| app.is_down).map(|(id, _)| id.as_str()).collect_vec();
     let Some(first) = down.first() else { return failure };
     let verb = if down.len() == 1 { "is" } else { "are" };
-    failure = failure.because(format!("{} {verb} down: no instance is up, and `drover why {first}` shows more", listed(&down)));
+    let starting = apps.iter().filter(|(_, app)| app.is_down && app.is_starting).map(|(id, _)| id.as_str()).collect_vec();
+    let patience = if starting.is_empty() {
+        String::new()
+    } else {
+        format!(
+            "; nothing has failed in {} so far, and a rollback would interrupt a slow start or a migration",
+            listed(&starting)
+        )
+    };
+    failure = failure
+        .because(format!("{} {verb} down: no instance is up, and `drover why {first}` shows more{patience}", listed(&down)));
     if !apps.iter().any(|(_, app)| app.is_down && way_back(app).is_some()) {
         return failure;
     }
@@ -34,7 +44,9 @@ pub(crate) fn add_to(mut failure: Failure, apps: &Apps, is_late: bool, context: 
     let warnings: String =
         ways.iter().filter_map(|(_, way)| way.warning.as_ref()).unique().map(|it| format!("; {it}")).collect();
     failure
-        .because(format!("the command below brings back the last healthy version of {returning}{warnings}"))
+        .because(format!(
+            "the command below brings back the last healthy version of {returning}, until you repeat this change{warnings}"
+        ))
         .remedy(commands.map(|words| format!("{drover} {words}")).join(" --no-block && "))
 }
 
@@ -51,6 +63,7 @@ mod tests {
     use super::*;
     use crate::exit::Exit;
 
+    const UNTIL: &str = ", until you repeat this change";
     const V: &str = "2026-11-22T10:00:00.000Z";
 
     /// `d`: down, `k`: deployed, `g`: starting; the way back is `v`: a version, `w`: a version with a warning, `s`: a secret.
@@ -75,7 +88,8 @@ mod tests {
         let apps = Apps::from([("/a".to_owned(), app("dv")), ("/b".to_owned(), app("dvg"))]);
         for is_late in [false, true] {
             let text = add_to(Failure::new(Exit::Failed, "failed"), &apps, is_late, None).render(str::to_owned);
-            assert_eq!((text.matches("/a").count(), text.matches("/b").count()), (4, if is_late { 3 } else { 0 }), "{text}");
+            assert_eq!((text.matches("/a").count(), text.matches("/b").count()), (4, if is_late { 4 } else { 0 }), "{text}");
+            assert_eq!(text.contains("nothing has failed in /b so far"), is_late, "{text}");
         }
     }
 
@@ -100,7 +114,10 @@ mod tests {
             let apps = Apps::from([("/a".to_owned(), app(a)), ("/b".to_owned(), app(b))]);
             let failure = add_to(Failure::new(Exit::TimedOut, "late").remedy("drover logs"), &apps, false, context);
             assert_eq!((failure.exit, failure.because.len()), (Exit::TimedOut, said.len()), "{a} {b}: {failure:?}");
-            assert!(failure.because.iter().zip(said).all(|(line, part)| format!("{line}\n").contains(part)), "{failure:?}");
+            assert!(
+                failure.because.iter().zip(said).all(|(line, part)| format!("{line}\n").replace(UNTIL, "").contains(part)),
+                "{failure:?}"
+            );
             assert_eq!(failure.remedy, Some(command.replace('V', V)));
         }
     }

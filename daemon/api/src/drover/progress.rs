@@ -146,13 +146,10 @@ impl DeployProgress {
 
 impl From<ways_back::WayBack> for WayBack {
     fn from(way: ways_back::WayBack) -> Self {
-        match way {
-            ways_back::WayBack::Version(version, warning) => {
-                Self { version: Some(version.into()), warning: warning.map(str::to_owned), ..Self::default() }
-            }
-            ways_back::WayBack::Secrets(names) => {
-                Self { secrets: names.iter().map(ToString::to_string).collect(), ..Self::default() }
-            }
+        Self {
+            version: way.version.map(Into::into),
+            warning: way.warning.map(str::to_owned),
+            secrets: way.secrets.iter().map(ToString::to_string).collect(),
         }
     }
 }

@@ -22,11 +22,13 @@ const NAMED_MAX: usize = 5;
 
 /// What returns an app to its last healthy version.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum WayBack {
-    /// A rollback to this version, with its warning.
-    Version(Timestamp, Option<&'static str>),
-    /// The previous values of these secrets. Nothing else has changed, and the rollback of an app brings no value back.
-    Secrets(Vec<SecretName>),
+pub struct WayBack {
+    /// The version to roll back to. `None` if only the values of secrets have changed.
+    pub version: Option<Timestamp>,
+    /// The warning about that rollback.
+    pub warning: Option<&'static str>,
+    /// The secrets that need their previous values, because the rollback of an app brings no value back.
+    pub secrets: Vec<SecretName>,
 }
 
 /// Whether no instance of an app serves. A new instance that keeps failing does not count in the moments in which it runs.
@@ -46,13 +48,13 @@ pub fn is_starting(state: &ClusterState, record: &AppRecord) -> bool {
 /// The way back from a version that has not come up. `None` also if no version has, or if the values that it had are gone.
 pub fn way_back(state: &ClusterState, record: &AppRecord) -> Option<WayBack> {
     let healthy = record.fallback()?;
-    if !with_current_secrets(state, healthy).can_keep_instances(&record.app) {
-        return Some(WayBack::Version(healthy.version, newer_data_since(record, healthy.version)));
-    }
+    let version = (!with_current_secrets(state, healthy).can_keep_instances(&record.app)).then_some(healthy.version);
     let age = |secret: &SecretRef| state.secrets.get(&secret.name).and_then(|now| now.version.checked_sub(secret.version));
     let replaced = healthy.options.secrets().filter(|secret| age(secret) != Some(0)).collect_vec();
-    let are_previous = !replaced.is_empty() && replaced.iter().all(|secret| age(secret) == Some(1));
-    are_previous.then(|| WayBack::Secrets(replaced.iter().map(|secret| secret.name.clone()).sorted().dedup().collect_vec()))
+    let are_previous = replaced.iter().all(|secret| age(secret) == Some(1));
+    let secrets = replaced.iter().filter(|_| are_previous).map(|secret| secret.name.clone()).sorted().dedup().collect_vec();
+    let warning = version.and_then(|version| newer_data_since(record, version));
+    (version.is_some() || !secrets.is_empty()).then_some(WayBack { version, warning, secrets })
 }
 
 /// The warning about a return to `version`, if that or a later version has data.

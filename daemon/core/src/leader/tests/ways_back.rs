@@ -78,7 +78,8 @@ fn a_bad_version_takes_down_an_app_that_stops_first() {
             sim.pass_with_decisions(3);
             assert!(!ways_back::is_starting(&sim.state, &sim.state.apps["/web"]));
             assert_eq!(check(&sim), is_down, "also while the next attempt runs");
-            assert_eq!(way_back(&sim), Some(WayBack::Version(good.version, is_down.then_some(NEWER_DATA))));
+            let warning = is_down.then_some(NEWER_DATA);
+            assert_eq!(way_back(&sim), Some(WayBack { version: Some(good.version), warning, secrets: Vec::new() }));
         }
         change(&mut sim, runs("v1"));
         assert_eq!(way_back(&sim), None, "it is on its way");
@@ -135,7 +136,11 @@ fn the_way_back_from_a_bad_value_is_the_previous_value() {
         app.options.pull_secret = Some(SecretRef { name: name.clone(), version: 0 });
     });
     set(&mut sim);
-    assert_eq!(way_back(&sim), Some(WayBack::Secrets(vec![name.clone()])));
+    assert_eq!(way_back(&sim), Some(WayBack { version: None, warning: None, secrets: vec![name.clone()] }));
+    let good = sim.state.apps["/web"].fallback().map(|app| app.version);
+    change(&mut sim, runs("v2"));
+    assert_eq!(way_back(&sim), Some(WayBack { version: good, warning: Some(NEWER_DATA), secrets: vec![name.clone()] }));
+    change(&mut sim, runs("v1"));
     set(&mut sim);
     assert_eq!(way_back(&sim), None, "the previous value has not come up either");
 }
