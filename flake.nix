@@ -75,6 +75,7 @@
                 enable = true;
                 master.enable = true;
                 apply.push = lib.mkForce true;
+                nixosSpecialArgs = specialArgs;
                 # Only a machine sets them, and their files may come from modules that only it has.
                 secrets = lib.mkForce { };
               };

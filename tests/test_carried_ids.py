@@ -17,7 +17,7 @@ OF_USERBORN = {"nixos/group": "root:x:0:\ngit:x:900:git\n", "nixos/passwd": "roo
 
 
 class CarriedIds(unittest.TestCase):
-    def start(self, files, userborn):
+    def start(self, files, userborn, fixed=("root:0", "root:0")):
         """Runs the script on these files of /var/lib, the oldest first. Returns what /var/lib/nixos then has, and the script's output."""
         with tempfile.TemporaryDirectory() as directory:
             lib = Path(directory)
@@ -26,7 +26,7 @@ class CarriedIds(unittest.TestCase):
                 (lib / name).write_text(text)
                 for path in (lib / name, (lib / name).parent):
                     os.utime(path, (age, age))
-            said = subprocess.check_output(["bash", SCRIPT, lib, lib / "nixos", *(["echo"] if userborn else [])], text=True)
+            said = subprocess.check_output(["bash", SCRIPT, lib, lib / "nixos", *(["echo", *fixed] if userborn else [])], text=True)
             return {f"nixos/{path.name}": path.read_text() for path in lib.glob("nixos/*")}, said.replace(directory, "")
 
     def test_userborn_gets_the_ids_of_the_perl_script(self):
@@ -44,6 +44,11 @@ class CarriedIds(unittest.TestCase):
     def test_a_usual_start_changes_nothing(self):
         for files, userborn in [({}, True), ({}, False), (OF_PERL, False), (OF_USERBORN | OF_PERL, False), (OF_PERL | OF_USERBORN, True)]:
             self.assertEqual(self.start(files, userborn), (files, ""))
+
+    def test_userborn_finds_no_entry_that_contradicts_a_fixed_id(self):
+        root = {"nixos/group": "root:x:0:\n", "nixos/passwd": "root:x:0:0::/root:/bin/sh\n"}
+        for fixed, expected in [(("git:901", "git:900"), OF_USERBORN), (("git:5", "git:5"), root), (("renamed:901", "renamed:900"), root)]:
+            self.assertEqual(self.start(OF_USERBORN, userborn=True, fixed=fixed), (expected, ""))
 
     def test_userborn_repeats_its_last_run_if_its_files_were_in_etc(self):
         found = self.start(OF_PERL | {"userborn/previous-userborn.json": ""}, userborn=True)

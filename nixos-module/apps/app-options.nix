@@ -233,7 +233,7 @@ in
     ];
     description = ''
       Health checks. An instance gets traffic while it passes all of them, and is replaced if it fails too often. If a new version
-      does not pass them, the old one keeps running.
+      does not pass them, the old one keeps running, unless the app has a volume: then the old one has stopped first.
     '';
   };
 

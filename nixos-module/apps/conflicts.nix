@@ -48,6 +48,10 @@ let
     concatMap (path: wrong path "another option gives this field another value; remove one of them") (clashesOf task.converted task.others)
     ++ when (task.nixos != null && task.system != null) (wrong "" "`nixos` and `system` are both set; remove one of them")
     ++ each (withoutNull task.serviceConfig) (ofProperty wrong)
+    # The credentials become words `NAME:PATH` of one line.
+    ++ each task.credentials (
+      name: path: when (match "[^ ]*" (name + toString path) == null) (wrong ".credentials.${quoted name}" "must have no spaces in its name or its path")
+    )
     ++ each task.environment (
       variable: value:
       when (isSecret value && (value.secret or null == null) == (value.template or null == null)) (
@@ -71,5 +75,7 @@ each apps (
   ++ when (job.startAt != [ ] && (job.schedule != null || job.definition ? schedule) || job.schedule != null && job.definition ? schedule) (
     fault "jobs" name "" "must have only one of `startAt`, `schedule` and `definition.schedule`"
   )
-  ++ when (job.converted ? parents && job.definition ? parents) (fault "jobs" name "" "must have only one of `after` and `definition.parents`")
+  ++ when ((job.converted ? parents || job.others.parents or [ ] != [ ]) && job.definition ? parents) (
+    fault "jobs" name "" "`definition.parents` would replace `after` and `parents`; remove one of them"
+  )
 )

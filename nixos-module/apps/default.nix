@@ -209,7 +209,7 @@ in
   options.services.drover = {
     inherit (data) secrets;
     inherit (notifications) notifiers;
-    inherit (systems) nixosDefaults;
+    inherit (systems) nixosDefaults nixosSpecialArgs;
 
     images = lib.mkOption {
       type = types.attrsOf types.path;

@@ -71,7 +71,8 @@ let
         type = lib.types.raw;
         internal = true;
       };
-      config._asService = if lib.any isSet (lib.attrNames placeholders.options) then (extendModules { modules = serviceModules; }).config else null;
+      # In this order, because the condition of an assertion may read the real options.
+      config._asService = if lib.any isSet [ "process" "configData" "systemd" "services" "meta" "assertions" "warnings" ] then (extendModules { modules = serviceModules; }).config else null;
     };
 
   # `systemd.service` is a module, which NixOS would evaluate as a part of `systemd.services`.

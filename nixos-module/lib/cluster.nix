@@ -4,6 +4,8 @@
   # The owner of the apps and jobs in the cluster.
   name,
   pkgs,
+  # Evaluates a machine. That of nixpkgs' flake also gives the machine its version, and that nixpkgs in its registry.
+  nixosSystem ? arguments: import (pkgs.path + "/nixos/lib/eval-config.nix") ({ inherit (pkgs) lib; system = null; } // arguments),
   # Further arguments of the modules of the machines and of the apps' systems.
   specialArgs ? { },
   # Host name -> module.
@@ -35,6 +37,8 @@ let
     ];
     # NixOS' installer calls every machine "nixos".
     networking.hostName = lib.mkForce host;
+    # These two belong to one nixpkgs, and a system can have another.
+    services.drover.nixosSpecialArgs = removeAttrs specialArgs [ "lib" "pkgs" ];
   }) machines;
 
   modules = lib.mapAttrs (host: module: { imports = [ module (hardware host) ]; }) withoutHardware;
@@ -58,9 +62,8 @@ let
 
   nixosConfigurations = lib.mapAttrs (
     _: module:
-    import (pkgs.path + "/nixos/lib/eval-config.nix") {
-      inherit lib specialArgs;
-      system = null;
+    nixosSystem {
+      inherit specialArgs;
       modules = [
         module
         withPackages

@@ -5,7 +5,8 @@
 # The script records ids in uid-map and gid-map, and userborn in passwd and group. Both rewrite their files at each start, and never
 # forget an entry, so the newer files are right. The file of the users is written last, so the next start repeats an interrupted run.
 #
-# Arguments: /var/lib, the directory of userborn's files, and userborn's program if the system uses it.
+# Arguments: /var/lib, and the directory of userborn's files. If the system uses userborn, also its program, and the users and the groups
+# with fixed ids, each as words `NAME:ID`.
 set -euo pipefail
 maps=$1/nixos state=$1/userborn files=$2 userborn=${3:-}
 
@@ -25,6 +26,16 @@ entries_of_map() {
 
 map_of_file() {
     awk -F : 'BEGIN { printf "{" } NF > 2 { printf "%s\"%s\":%s", comma, $1, $3; comma = "," } END { print "}" }' "$files/$1"
+}
+
+# userborn changes no id, and creates no entry with an id that is taken. So an entry that contradicts a fixed id must go.
+make_room() {
+    [ -e "$files/$1" ] || return 0
+    local kept
+    kept=$(awk -F : -v fixed="$2" '
+        BEGIN { split(fixed, words, " "); for (i in words) { split(words[i], pair, ":"); id[pair[1]] = pair[2]; taken[pair[2]] = 1 } }
+        $1 in id ? id[$1] == $3 : !($3 in taken)' "$files/$1")
+    [ "$kept" = "$(cat "$files/$1")" ] || replace "$files/$1" "$kept"
 }
 
 if [ -z "$userborn" ]; then
@@ -47,4 +58,9 @@ elif [ "$maps/uid-map" -nt "$files/passwd" ]; then
     mkdir -p "$files"
     replace "$files/group" "$groups"
     replace "$files/passwd" "$users"
+fi
+
+if [ -n "$userborn" ]; then
+    make_room group "$5"
+    make_room passwd "$4"
 fi

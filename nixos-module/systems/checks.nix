@@ -115,6 +115,7 @@ in
       userborn = configOf { } { services.userborn.enable = true; };
       sysusers.systemd.sysusers.enable = true;
       numbered = { users.users.nscd.uid = 900; users.groups.nscd.gid = 900; };
+      alone = (import ./evaluate.nix { inherit pkgs; name = "a"; modules = [ sysusers stateVersion ]; }).config;
       firstScript = config: lib.findFirst (lib.hasPrefix "#### ") null (lib.splitString "\n" config.system.activationScripts.script);
     in
     assert says (faultsOf userborn ++ userborn.warnings) [ ];
@@ -127,6 +128,8 @@ in
       "remove services.userborn.passwordFilesLocation"
       "system.etc.overlay.enable cannot work"
     ];
+    assert lib.hasInfix " root:0" userborn.system.activationScripts."00-drover-ids".text;
+    assert says (faultsOf alone ++ alone.warnings) [ "systemd.sysusers.enable numbers" ];
     builtins.seq userborn.system.build.toplevel.drvPath (passes "ids");
 
   # The scenario a-system-behaves-like-a-machine has such a unit, and an init that writes such a log.
@@ -137,6 +140,7 @@ in
       log = "/run/log/stage-2-init.log";
     in
     assert isEqual [ unit.requiredBy unit.wantedBy unit.wants ] [ [ "sysinit.target" ] [ "multi-user.target" ] [ "sops-install-secrets.service" "userborn.service" ] ];
+    assert isEqual [ unit.before unit.unitConfig.DefaultDependencies ] [ [ "sysinit.target" ] false ];
     assert lib.hasSuffix " ${log}" unit.serviceConfig.ExecStart && lib.hasInfix "tee -i ${log}" (builtins.readFile config.system.build.bootStage2.src);
     assert lib.hasInfix "Activation script snippet '%s' failed (%s)" config.system.activationScripts.script;
     # `drover exec` reads it.
@@ -149,11 +153,11 @@ in
         a = { script = "true"; serviceConfig = { DynamicUser = true; StateDirectory = "a:link"; CacheDirectory = [ "a" ]; }; };
         b = { script = "true"; serviceConfig.StateDirectory = "b"; };
       };
-      right = configOf (volumesAt [ "/var" "/var/lib/private/a" "/var/lib/ab" "/var/lib/b" ]) nixos;
+      right = configOf (volumesAt [ "/var" "/var/lib/private/a" "/var/lib/a/media" "/var/lib/ab" "/var/lib/b" ]) nixos;
     in
-    assert says (faultsOf (configOf (volumesAt [ "/var" "/var/lib/a" "/var/cache/a/big" ]) nixos)) [
+    assert says (faultsOf (configOf (volumesAt [ "/var" "/var/lib/a" "/var/cache/a" ]) nixos)) [
       "mount the volume at /var/lib/private/a"
-      "mount the volume at /var/cache/private/a/big"
+      "mount the volume at /var/cache/private/a"
     ];
     assert says (faultsOf right ++ right.warnings) [ ];
     passes "dynamic-users";

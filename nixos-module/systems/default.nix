@@ -32,8 +32,7 @@ let
       import ./evaluate.nix {
         pkgs = lib.defaultTo pkgs task.nixosPkgs;
         modules = [ cfg.nixosDefaults task.nixos ];
-        # These three belong to a nixpkgs, and the system can have another one than the machine.
-        specialArgs = removeAttrs config._module.specialArgs [ "lib" "modulesPath" "pkgs" ];
+        specialArgs = cfg.nixosSpecialArgs;
         name = idOf task;
         prefix = prefixOf kind name ++ [ "nixos" ];
         task = task // task.definition;
@@ -91,7 +90,7 @@ in
       '';
       description = ''
         A module of NixOS. Each task boots the system that it configures, in a container; see {file}`docs/guide/systems.md`. It must set
-        {option}`system.stateVersion`, and gets the `specialArgs` of this machine. Only a machine with {option}`services.drover.apply.enable` evaluates and builds it.
+        {option}`system.stateVersion`. Only a machine with {option}`services.drover.apply.enable` evaluates and builds it.
       '';
     };
 
@@ -131,6 +130,16 @@ in
       time.timeZone = "Europe/Berlin";
     };
     description = "A module that is added to {option}`nixos` of every app and job. The systems get nothing else from this machine's configuration.";
+  };
+
+  nixosSpecialArgs = lib.mkOption {
+    type = types.lazyAttrsOf types.raw;
+    default = { };
+    example = lib.literalExpression "{ inherit inputs; }";
+    description = ''
+      Further arguments for the modules in {option}`nixos` of every app and job, which `imports` can use too. `drover.lib.mkCluster` sets this
+      option to its `specialArgs`.
+    '';
   };
 
   # The options that the evaluation of the systems gives an app or a job.

@@ -121,8 +121,8 @@ let
         base: name:
         map (
           volume:
-          "the volume at ${volume} keeps ${service}.service from starting, because systemd makes ${base}/${name} a link for its DynamicUser; mount the volume at ${base}/private${lib.removePrefix base volume}"
-        ) (filter (isIn "${base}/${name}") volumes);
+          "the volume at ${volume} keeps ${service}.service from starting, because systemd needs a link there for its DynamicUser; mount the volume at ${base}/private/${name}"
+        ) (filter (volume: lib.removeSuffix "/" volume == "${base}/${name}") volumes);
     in
     lib.optionals (isDynamic serviceConfig) (
       lib.concatLists (
@@ -137,12 +137,15 @@ let
   # Users.
 
   inherit (config.services) userborn;
-  # A system that is built alone gets a volume by default.
+  # A system that is built alone may get a volume, so its faults are only warnings.
   hasState = !task ? volumes || volumes != [ ];
   unnumbered =
     kind: id: lib.mapAttrsToList (name: _: lib.showOption [ "users" kind name id ]) (lib.filterAttrs (_: one: one.enable or true && one.${id} == null) config.users.${kind});
   missingIds = unnumbered "users" "uid" ++ unnumbered "groups" "gid";
-  forgetsIds = cause: remedy: "${cause} numbers the users anew whenever they change, and services then lose access to their files; ${remedy}, or set ${named missingIds}";
+  forgetsIds =
+    cause: remedy:
+    "${cause} numbers the users anew whenever they change, and services then lose access to their files; ${remedy}, or set ${named missingIds}. "
+    + "If the app has data already, first save its ids with `drover exec APP -- cp /etc/passwd /etc/group /var/lib/nixos`";
   faultsOfIds = lib.optionals (hasState && missingIds != [ ]) (
     if config.systemd.sysusers.enable then
       [ (forgetsIds "systemd.sysusers.enable" "use services.userborn.enable instead") ]
@@ -221,7 +224,7 @@ let
   faults =
     concatMap faultsOfOwner (filter (file: file.owner or null != null) (listOf task "files"))
     ++ lib.concatLists (lib.mapAttrsToList faultsOfDynamicUser (enabledIn config.systemd.services))
-    ++ faultsOfIds
+    ++ lib.optionals (task ? volumes) faultsOfIds
     ++ faultsOfEtc;
 in
 {
@@ -241,5 +244,5 @@ in
     inherit message;
   }) faults;
 
-  warnings = loopback ++ redirects ++ certificates ++ state ++ several ++ node;
+  warnings = loopback ++ redirects ++ certificates ++ state ++ several ++ node ++ lib.optionals (!task ? volumes) faultsOfIds;
 }

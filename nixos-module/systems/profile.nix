@@ -25,6 +25,7 @@ let
     "userborn"
   ];
   keepsPasswd = userborn.enable && !userborn.static or false;
+  fixed = id: all: lib.escapeShellArg (toString (map (one: "${one.name}:${toString one.${id}}") (lib.filter (one: one.enable or true && one.${id} != null) (lib.attrValues all))));
 in
 {
   imports = [ (modulesPath + "/profiles/minimal.nix") ];
@@ -130,7 +131,7 @@ in
   # Scripts run in the order of their names. With userborn, the script `users` must stay empty, so it cannot depend on this one.
   system.activationScripts."00-drover-ids" = lib.mkIf (keepsPasswd || !userborn.enable && !config.systemd.sysusers.enable) ''
     PATH=$PATH:${pkgs.gawk}/bin ${pkgs.runtimeShell} ${./carry-ids.sh} /var/lib ${
-      if keepsPasswd then "${lib.escapeShellArg userborn.passwordFilesLocation} ${lib.getExe userborn.package}" else "/var/lib/nixos"
+      if keepsPasswd then "${lib.escapeShellArg userborn.passwordFilesLocation} ${lib.getExe userborn.package} ${fixed "uid" config.users.users} ${fixed "gid" config.users.groups}" else "/var/lib/nixos"
     }
   '';
   services.openssh.hostKeys = mkDefault (

@@ -15,6 +15,7 @@
         name = "site";
         # Overlays and settings such as `config.allowUnfree` belong here.
         pkgs = import nixpkgs { system = "x86_64-linux"; };
+        inherit (nixpkgs.lib) nixosSystem;
         specialArgs = { inherit inputs; };
 
         machines = import ./machines.nix;

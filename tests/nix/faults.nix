@@ -255,7 +255,15 @@ let
     }
     {
       declared.jobs = { a.command = "a"; b = { command = "b"; after = [ "a" ]; definition.parents = [ "c" ]; }; };
-      expect = "jobs.b: must have only one of `after` and `definition.parents`";
+      expect = "jobs.b: `definition.parents` would replace";
+    }
+    {
+      declared = job { parents = [ "a" ]; definition.parents = [ "c" ]; };
+      expect = "jobs.nightly: `definition.parents` would replace";
+    }
+    {
+      declared = app { credentials."a:/x b" = "/run/secrets/b"; };
+      expect = "apps.web.credentials.\"a:/x b\": must have no spaces";
     }
   ];
 in
