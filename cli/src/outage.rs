@@ -45,7 +45,7 @@ pub(crate) fn add_to(mut failure: Failure, apps: &Apps, is_late: bool, context: 
         ways.iter().filter_map(|(_, way)| way.warning.as_ref()).unique().map(|it| format!("; {it}")).collect();
     failure
         .because(format!(
-            "the command below brings back the last healthy version of {returning}, until you repeat this change{warnings}"
+            "the command below brings back the last healthy version of {returning}; repeating this change would undo that{warnings}"
         ))
         .remedy(commands.map(|words| format!("{drover} {words}")).join(" --no-block && "))
 }
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
     use crate::exit::Exit;
 
-    const UNTIL: &str = ", until you repeat this change";
+    const UNTIL: &str = "; repeating this change would undo that";
     const V: &str = "2026-11-22T10:00:00.000Z";
 
     /// `d`: down, `k`: deployed, `g`: starting; the way back is `v`: a version, `w`: a version with a warning, `s`: a secret.

@@ -128,7 +128,7 @@ in
       "remove services.userborn.passwordFilesLocation"
       "system.etc.overlay.enable cannot work"
     ];
-    assert lib.hasInfix " root:0" userborn.system.activationScripts."00-drover-ids".text;
+    assert lib.hasInfix " root:0" userborn.system.activationScripts."00-drover-ids";
     assert says (faultsOf alone ++ alone.warnings) [ "systemd.sysusers.enable numbers" ];
     builtins.seq userborn.system.build.toplevel.drvPath (passes "ids");
 

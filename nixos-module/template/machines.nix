@@ -3,7 +3,7 @@ let
   # The directory on the machines with the files that must stay out of git and out of the Nix store.
   secrets = "/var/lib/secrets/drover";
 
-  # Each machine is a master and runs tasks, so the cluster survives the loss of any one.
+  # Each machine is a master and runs tasks, so the cluster keeps working if one is lost.
   common = {
     # For the names of apps, such as web.drover.internal.
     services.resolved.enable = true;
@@ -45,7 +45,7 @@ in
       # How long a switch waits for the apps. It is enough for a rollout of apps.nix and its rollback.
       apply.timeout = "10min";
 
-      # Traffic from outside enters here, on ports 80 and 443.
+      # Traffic from outside enters here, on ports 80 and 443. While n1 is down, visitors reach no app, unless you make more machines edges.
       edge.enable = true;
       edge.openFirewall = true;
 
