@@ -49,6 +49,9 @@ let
     // optionalAttrs (cfg.apply.caFile != null) { DROVER_CACERT = "${cfg.apply.caFile}"; };
 
   apply = applyUnit // {
+    # A switch first restarts units, and then starts what the targets want. After a restart that has failed, it would so deploy a bad version
+    # a second time, and undo its rollback.
+    stopIfChanged = true;
     unitConfig =
       removeAttrs applyUnit.unitConfig [
         "ConditionDirectoryNotEmpty"

@@ -65,8 +65,8 @@ def install(root: Path, base: Path, name: str, modules: list[str]) -> None:
 
 
 def switch(node: Machine, root: Path, base: Path, modules: list[str], sources: list[str]) -> tuple[int, str]:
-    """Activates another configuration on a running node, as switch-to-configuration does: it restarts the active units that have changed,
-    and starts those that are wanted. Returns status 4 and the units that have failed, or 0. `sources` are the directories of the source
+    """Activates another configuration on a running node, as switch-to-configuration does: it stops or restarts the units that have changed,
+    and then starts those that are wanted. Returns status 4 and the units that have failed, or 0. `sources` are the directories of the source
     tree that the modules copy to the store."""
 
     def texts() -> dict[str, str]:
@@ -81,9 +81,11 @@ def switch(node: Machine, root: Path, base: Path, modules: list[str], sources: l
     after = texts()
     changed = [name for name, text in before.items() if after.get(name, text) != text]
     reloaded = [name for name in changed if "X-ReloadIfChanged=true" in after[name]]
-    restarted = [name for name in changed if name not in reloaded]
+    restarted = [name for name in changed if name not in reloaded and "X-StopIfChanged=false" in after[name]]
+    # A target wants each of those that have changed, and so starts it again.
+    stopped = (before.keys() - after.keys()) | {name for name in changed if name not in reloaded + restarted}
     # An inactive unit without its file may have been unloaded, and then cannot be stopped.
-    steps = [f"! systemctl is-active --quiet {name} || systemctl stop {name}" for name in before.keys() - after.keys()]
+    steps = [f"! systemctl is-active --quiet {name} || systemctl stop {name}" for name in stopped]
     steps += ["NIXOS_ACTION=switch bash /etc/activate", "systemctl reset-failed", "systemctl daemon-reload"]
     # Whether a crashing task is failed at the one instant below is chance. That systemd would unload it is not.
     kept = "/LoadState=loaded/ && !/inactive-or-failed/ { print; exit 1 }"

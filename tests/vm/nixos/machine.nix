@@ -124,6 +124,7 @@ let
       ++ only (unit ? serviceConfig) (
         section "Service" unit.serviceConfig
         ++ only (unit.reloadIfChanged or false) [ "X-ReloadIfChanged=true" ]
+        ++ only (!unit.stopIfChanged or true) [ "X-StopIfChanged=false" ]
         ++ each (environment // unit.environment or { }) (name: value: [ "Environment=${toJSON "${name}=${value}"}" ])
       )
     );
