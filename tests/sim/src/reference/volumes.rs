@@ -46,6 +46,8 @@ impl Volumes {
                     self.data.retain(|_, (_, id)| id != volume);
                     self.counts.2 += (count - self.data.len()) as u64;
                     self.deleted.insert(volume.stem().to_owned());
+                    // A client has asked for that, just before a restore made the volume a copy.
+                    self.copies.remove(volume);
                 }
                 VolumeChange::Switch { transfer } => {
                     for old in before.volumes_in_transfer(transfer).filter(|old| old.phase.is_being_replaced()) {

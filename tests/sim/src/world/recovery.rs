@@ -579,7 +579,10 @@ fn is_within_limit(state: &ClusterState, role: &Role, more: &Scalars) -> bool {
 
 /// Whether `agent` has the resources and a port for a task of `app`, which may use what is held for the app `holder`.
 fn has_room(state: &ClusterState, agent: &Agent, holder: &str, app: &App) -> bool {
-    has_capacity(state, agent, holder, &app.resources) && !state.free_on(&agent.info.id).ports.values().all(Ports::is_empty)
+    // A hold includes a port for each of its tasks.
+    let (_, held_ports) = held_for_others(state, holder).remove(&agent.info.id).unwrap_or_default();
+    let free_ports: usize = state.free_on(&agent.info.id).ports.values().map(Ports::len).sum();
+    has_capacity(state, agent, holder, &app.resources) && free_ports > held_ports as usize
 }
 
 /// Whether another task with these resources fits on `agent`, beside what is held for other apps than `app`.
