@@ -19,15 +19,15 @@ pub(crate) fn add_to(mut failure: Failure, apps: &Apps, is_late: bool, context: 
     let down = apps.iter().filter(|(_, app)| app.is_down).map(|(id, _)| id.as_str()).collect_vec();
     let Some(first) = down.first() else { return failure };
     let verb = if down.len() == 1 { "is" } else { "are" };
-    let starting = apps.iter().filter(|(_, app)| app.is_down && app.is_starting).map(|(id, _)| id.as_str()).collect_vec();
-    let patience = if starting.is_empty() {
-        String::new()
-    } else {
-        format!(
-            "; nothing has failed in {} so far, and a rollback would interrupt a slow start or a migration",
-            listed(&starting)
-        )
+    let among_down = |holds: fn(&DeployProgress) -> bool| {
+        let ids = apps.iter().filter(|(_, app)| app.is_down && holds(app)).map(|(id, _)| id.as_str()).collect_vec();
+        (!ids.is_empty()).then(|| listed(&ids))
     };
+    let starting = among_down(|app| app.is_starting)
+        .map(|ids| format!("; nothing has failed in {ids} so far, and a rollback would interrupt a slow start or a migration"));
+    let rolled_back = among_down(|app| app.rollout_status.as_ref().is_some_and(|status| status.state == "rolled-back"))
+        .map(|ids| format!("; the rollback is starting the last healthy version of {ids}"));
+    let patience: String = starting.into_iter().chain(rolled_back).collect();
     failure = failure
         .because(format!("{} {verb} down: no instance is up, and `drover why {first}` shows more{patience}", listed(&down)));
     if !apps.iter().any(|(_, app)| app.is_down && way_back(app).is_some()) {
@@ -91,6 +91,15 @@ mod tests {
             assert_eq!((text.matches("/a").count(), text.matches("/b").count()), (4, if is_late { 4 } else { 0 }), "{text}");
             assert_eq!(text.contains("nothing has failed in /b so far"), is_late, "{text}");
         }
+    }
+
+    #[test]
+    fn an_app_that_is_rolled_back_needs_no_command() {
+        let status = serde_json::from_value(serde_json::json!({ "state": "rolled-back", "summary": "" })).unwrap();
+        let apps = Apps::from([("/a".to_owned(), DeployProgress { rollout_status: Some(status), ..app("d") })]);
+        let failure = add_to(Failure::new(Exit::Failed, "failed"), &apps, false, None);
+        assert!(failure.because[0].ends_with("is starting the last healthy version of /a"), "{failure:?}");
+        assert_eq!(failure.remedy, None);
     }
 
     #[test]

@@ -128,7 +128,9 @@ impl<'a> Effects<'a> {
                 ));
             }
             if app.stops_first() && app.instances == 1 {
-                effect.push("it is down until the new instance is up, and stays down if that does not come up".to_owned());
+                let otherwise =
+                    if app.rollout.rollback { "or until it is rolled back" } else { "and stays down if that does not come up" };
+                effect.push(format!("it is down until the new instance is up, {otherwise}"));
             }
         } else if is_restart && instances > 0 && resized == 0 {
             let why = match before {

@@ -95,6 +95,12 @@ fn a_plan_says_what_happens_to_data_and_what_will_wait() {
     for (before, after, said, not_said) in [
         (writer(1, "n1"), runs("new", writer(1, "n1")), "stays down if that does not come up", "at least"),
         (writer(1, "n1"), runs("new", writer(1, "n1")), "the old code gets whatever a newer version has written", "/web: a"),
+        (
+            writer(1, "n1"),
+            runs("new", with(writer(1, "n1"), "rollout", json!({"deadline": "3min", "rollback": true}))),
+            "or until it is rolled back",
+            "stays down",
+        ),
         (json!({}), json!({"beforeDeploy": {"cmd": "migrate"}}), "the old code gets whatever", "stays down"),
         (json!({"instances": 1}), json!({"instances": 1, "cmd": "new"}), "at least 1 stays up", "rollback"),
         (
