@@ -183,9 +183,13 @@ impl<'a> Effects<'a> {
     /// Where the new instances of an app fit, or what keeps them waiting.
     fn placement(&mut self, app: &App, without_instances: bool) -> Vec<String> {
         let (is_deployed, missing) = (self.is_deployed(app), self.missing_instances(app));
+        // Each instance that is placed changes where the next one fits.
+        let depends_on_others =
+            app.instances > 1 && app.constraints.iter().any(|constraint| constraint.operator.counts_tasks());
+        let subject = if depends_on_others { "its next instance" } else { "it" };
         match self.fits.of_app(self.state, app, without_instances) {
             Some(alone) if fits_nowhere(alone) && is_deployed => vec!["it fits once other instances have stopped".to_owned()],
-            Some(alone) if fits_nowhere(alone) || missing.is_none() => describe_nodes(alone),
+            Some(alone) if fits_nowhere(alone) || missing.is_none() => describe_nodes(alone, subject),
             _ => missing.unwrap_or_default(),
         }
     }
@@ -233,7 +237,7 @@ impl<'a> Effects<'a> {
             return Vec::new();
         };
         let is_displaced = fits_nowhere(&after) && self.fits.of_job(self.state, job).is_some_and(|now| !fits_nowhere(&now));
-        if is_displaced { will_not_fit("its runs", &after) } else { describe_nodes(&after) }
+        if is_displaced { will_not_fit("its runs", &after) } else { describe_nodes(&after, "it") }
     }
 
     /// That the `beforeDeploy` of an app runs, and what it will wait for. No old instance stops for it.
@@ -241,7 +245,7 @@ impl<'a> Effects<'a> {
         let fit = self.fits.of_one_off(self.state, app, one_off);
         let nowhere = match self.shortage(app).filter(|shortage| shortage.tasks == Unplaced::BeforeDeploy) {
             Some(shortage) => Some(will_not_fit("it", &shortage.nodes)),
-            None => fit.filter(fits_nowhere).as_ref().map(describe_nodes),
+            None => fit.filter(fits_nowhere).map(|nodes| describe_nodes(&nodes, "it")),
         };
         let quota = self.quota(&role_of_app(app), &one_off.template().room(), 1, std::iter::empty());
         let waits = nowhere
@@ -358,7 +362,8 @@ fn reason_lines(nodes: &Fit) -> Vec<String> {
     reasons.into_iter().take(REASONS_MAX).map(|((_, text), hosts)| format!("{}: {text}", list(&hosts))).collect_vec()
 }
 
-fn describe_nodes(nodes: &Fit) -> Vec<String> {
+/// `subject` is what fits, if only some nodes are possible.
+fn describe_nodes(nodes: &Fit, subject: &str) -> Vec<String> {
     let fitting: Vec<&str> =
         nodes.iter().filter(|(_, against)| against.is_empty()).map(|(host, _)| host.as_str()).collect_vec();
     match (fitting.len(), nodes.len()) {
@@ -371,7 +376,7 @@ fn describe_nodes(nodes: &Fit) -> Vec<String> {
         (some, all) if some == all => {
             vec![if all == 1 { "it fits on the only node".to_owned() } else { format!("it fits on all {all} nodes") }]
         }
-        (some, all) => vec![format!("it fits on {some} of {all} nodes: {}", list(&fitting))],
+        (some, all) => vec![format!("{subject} fits on {some} of {all} nodes: {}", list(&fitting))],
     }
 }
 

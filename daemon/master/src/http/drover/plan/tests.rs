@@ -92,7 +92,9 @@ fn a_plan_says_what_happens_to_data_and_what_will_wait() {
     let mut shared = writer(2, "n1");
     shared["labels"] = json!({"DROVER_SHARED_PATHS": "/srv"});
     let runs = |cmd: &str, app: Value| with(app, "cmd", json!(cmd));
+    let spread = |instances: u32| json!({"instances": instances, "constraints": [["hostname", "GROUP_BY", "2"]]});
     for (before, after, said, not_said) in [
+        (spread(1), spread(4), "its next instance fits on 1 of 2 nodes", "it fits"),
         (writer(1, "n1"), runs("new", writer(1, "n1")), "stays down if that does not come up", "at least"),
         (writer(1, "n1"), runs("new", writer(1, "n1")), "the old code gets whatever a newer version has written", "/web: a"),
         (
