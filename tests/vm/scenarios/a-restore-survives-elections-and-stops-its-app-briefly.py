@@ -85,6 +85,7 @@ with subtest("a restore of 1 GiB finishes through three elections, and the app i
     start_restore("/files")
     read, units = wait_read(0), set(readers())
     assert units and f"restoring on {node.name}" in n1.succeed("drover volumes list")
+    assert "a restore reads the backups of /files" in n1.fail("drover backups delete /files --all --dry-run 2>&1")
     for _ in range(3):
         old = leader()
         old.succeed("systemctl kill --signal=KILL droverd-master", "systemctl stop droverd-master")

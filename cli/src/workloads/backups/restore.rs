@@ -84,7 +84,7 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
     }
     let mut steps: Vec<String> = planned.iter().map(|operation| describe(context, operation)).collect();
     steps.extend(replaced_nodes.iter().map(|Node { name, .. }| {
-        format!("the former node {name} is removed. If the new {name} has its disk, that has newer data: see `drover volumes show` first")
+        format!("the former node {name} will be removed. If the new {name} has its disk, that has newer data: see `drover volumes show` first")
     }));
     if !replaced_nodes.is_empty() && !with_paths.is_empty() {
         let owners = text::listed(with_paths.iter().take(5).map(String::as_str), with_paths.len());

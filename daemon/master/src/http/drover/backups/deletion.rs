@@ -17,6 +17,10 @@ pub(in crate::http::drover) fn start(api: &Api, caller: &Caller, body: &[u8]) ->
     let planned = plan(&state, &request)?;
     planned.iter().try_for_each(|(subject, _)| check_grant(&caller.grant, subject))?;
     reject_rehearsal(&state)?;
+    if state.sources_of_restores().any(|source| planned.iter().any(|(subject, _)| subject == source)) {
+        return Err(ProblemResponse::conflict(format!("a restore reads the backups of {}", request.name))
+            .remedy("repeat the deletion when `drover backups list` shows that the restore has finished"));
+    }
     let start = |(subject, doomed): (BackupSubject, Vec<Generation>)| {
         if !request.dry_run {
             return api.backups.request_deletion(subject, request.at).to_api();
