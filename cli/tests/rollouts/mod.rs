@@ -71,7 +71,8 @@ fn a_failure_ends_with_the_outage_and_a_command_that_ends_it() {
     apps[1]["progress"]["rolloutStatus"] = json!({"state": "failed", "summary": "no progress", "failedVersion": V2});
     server.on(APPS, [ok(json!({"apiVersion": "drover/v1", "apps": apps}))]);
     let outcome = apply(&server);
-    outcome.expect(6, &["\nbecause: /migrate is down: ", "version of /api, /migrate, /web; mind the data\ntry: drover "]);
+    let way_back = "version of /api, /migrate, /web; repeating this change would undo that; mind the data\ntry: drover ";
+    outcome.expect(6, &["\nbecause: /migrate is down: ", way_back]);
 
     for id in IDS {
         server.on(&format!("GET /v2/apps{id}"), [shown(app(id, 1, V2, &[]))]);
