@@ -99,7 +99,7 @@ with subtest("a bad version fails the switch while the old one serves; a rollbac
     deploy(sleeper("/crash", 6, cmd="sleep 0.2; exit 3", backoffSeconds=0.1, backoffFactor=1))
     t.assertEqual(re.findall(r"^\S+", switch(n1, BROKEN, code=4), re.MULTILINE), ["droverd-apply.service"])
     # A second attempt would undo an automatic rollback.
-    t.assertEqual(n1.succeed("journalctl --unit=droverd-apply").count("Failed with result"), 1)
+    t.assertEqual(n1.succeed("journalctl --unit=droverd-apply").count("droverd-apply.service: Failed with result"), 1)
     n2.succeed(VISIT)
     for machine in (n1, n2, n3):
         switch(machine)
