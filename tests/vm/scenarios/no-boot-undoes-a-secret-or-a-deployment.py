@@ -4,7 +4,8 @@ declares them, and a power cut of all, also if that machine returns first and ha
 
 DECLARED = """{
   services.drover.apps."/git".enable = false;
-  services.drover.apps.web.enable = false;
+  services.drover.apps."/web".enable = false;
+  services.drover.backups.repository = null;
   services.drover.secrets = { "shop/key".file = "/var/lib/secrets/key"; "shop/other".file = "/var/lib/secrets/other"; };
   services.drover.apps."shop/vault" = { script = "exec sleep infinity"; instances = 1; cpus = 0.1; env.KEY.secret = "shop/key"; };
 }"""
@@ -38,12 +39,13 @@ for machine in machines:
 start_all()
 note_start()
 wanted = [(n1, "authority", "authority"), (n2, "master", "master-token"), (n3, "master", "master-token")]
-give_secrets(n1, [(machine, role, f"/run/secrets/drover/{file}") for machine, role, file in wanted])
+give_secrets(n1, [(machine, role, f"/var/lib/secrets/drover/{file}") for machine, role, file in wanted])
 for name in ("key", "other"):
     write_file(n1, f"/var/lib/secrets/{name}", "declared")
 for machine in machines:
     template = f"(import <drover/nixos-module/template/machines.nix>).{machine.name}"
-    t.assertEqual(machine.switch_to(template, "import <drover/nixos-module/template/apps.nix>", DECLARED), (0, ""))
+    applying = f"{{ services.drover.apply.enable = {json.dumps(machine is n1)}; }}"
+    t.assertEqual(machine.switch_to(template, "import <drover/nixos-module/template/apps.nix>", applying, DECLARED), (0, ""))
 wait_whole()
 wait_for_units()
 wait_running("/shop/vault", 1)
