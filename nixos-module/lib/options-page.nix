@@ -53,7 +53,7 @@ let
     secrets = "Secrets";
     settings = "Settings of the daemons";
   };
-  sections = lib.groupBy (option: titles.${lib.elemAt option.loc 2} or "Machines") options;
+  sections = builtins.groupBy (option: titles.${lib.elemAt option.loc 2} or "Machines") options;
   sectionOf = title: lib.concatStringsSep "\n\n" ([ "## ${title}" ] ++ map entryOf sections.${title});
 
   committed = builtins.readFile ../../docs/reference/nixos-options.md;

@@ -3,7 +3,7 @@
 //!
 //! Each value may only contain the characters that it needs, so that no value can become a directive of HAProxy. A port
 //! whose labels have an error is not served at all, because the invalid label may be an access restriction. A label that is only
-//! [idle](is_idle) is left out.
+//! [idle](Tolerance::Idle) is left out.
 //!
 //! Settings of an edge are not known here: the groups (`HAPROXY_GROUP`) that it serves, the ports that it may open, and the
 //! labels that its operator allows.
