@@ -60,6 +60,7 @@ pub(crate) struct Inner {
     pub(crate) network: Network,
     pub(crate) shared: Arc<state_machine::SharedState>,
     pub(crate) snapshots: SnapshotDir,
+    pub(crate) disk: crate::disk::Disk,
     pub(crate) proposer: Proposer,
     pub(crate) view: watch::Receiver<View>,
     pub(crate) leadership: watch::Receiver<Leadership>,

@@ -28,6 +28,7 @@ mod events;
 mod progress;
 mod state_machine;
 
+mod disk;
 mod messages;
 mod network;
 mod peer;
@@ -68,6 +69,7 @@ pub mod fuzzing;
 mod tests;
 
 pub use computing::computing;
+pub use drover_files::space::Space;
 pub use events::{EntryEvents, EventLog, EventSubscriber, Gap};
 pub use files::StoreError;
 pub use handle::{Consensus, RaftMetrics};

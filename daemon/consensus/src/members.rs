@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use drover_files::space::Space;
 use openraft::async_runtime::WatchReceiver;
 
 use crate::handle::Consensus;
@@ -27,6 +28,8 @@ pub struct Member {
     pub supported: Option<SupportedVersion>,
     /// Why it is unreachable, or why it has no vote yet.
     pub reason: Option<String>,
+    /// How full the disk with its log is, or why it cannot measure that. Only on the leader and while it responds, except for the local master.
+    pub disk: Option<Result<Space, String>>,
 }
 
 /// The role of a master in Raft.
@@ -44,7 +47,7 @@ impl Member {
     /// A member without status.
     fn new(id: u64, name: &str, address: &str, role: MemberRole) -> Self {
         let (name, address) = (name.to_owned(), address.to_owned());
-        Self { id, name, address, role, lag: None, seen_ago_ms: None, supported: None, reason: None }
+        Self { id, name, address, role, lag: None, seen_ago_ms: None, supported: None, reason: None, disk: None }
     }
 }
 
@@ -69,6 +72,7 @@ impl Consensus {
             let mut member = Member::new(*id, &node.name, &node.address, role);
             if *id == local.id {
                 member.supported = Some(SupportedVersion::current());
+                member.disk = self.inner.disk.measured();
                 member.seen_ago_ms = known.replication.as_ref().map(|_| 0);
                 member.reason = self.no_vote_reason().clone().filter(|reason| !reason.is_empty());
             }
@@ -81,6 +85,7 @@ impl Consensus {
                 let millis = |at: std::time::Instant| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
                 member.seen_ago_ms = self.inner.network.last_response_at(*id).map(millis);
                 member.supported = self.inner.network.supported_version(*id);
+                member.disk = self.inner.network.disk_of(*id).filter(|_| self.is_reachable(*id));
                 member.reason = self.inner.network.unreachable_reason(*id).or_else(|| match (role, member.lag) {
                     (MemberRole::Learner, Some(lag)) if lag > 0 => Some(format!("it is catching up: {lag} log entries to go")),
                     _ => None,

@@ -92,6 +92,11 @@ impl Network {
             .and_then(|peer| peer.last_response.borrow().as_ref().and_then(|response| response.supported.clone()))
     }
 
+    /// How full the disk of a master is, according to its last response.
+    pub(crate) fn disk_of(&self, id: u64) -> Option<crate::disk::Measured> {
+        self.known_peer(id).and_then(|peer| peer.last_response.borrow().as_ref().and_then(|response| response.disk.clone()))
+    }
+
     /// Waits for the response to a request that was sent after `start`.
     pub(crate) async fn response_after(&self, id: u64, start: Instant) -> Option<LastResponse> {
         let mut last_response = self.known_peer(id)?.last_response.subscribe();

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use tokio::sync::watch;
 
+use crate::disk;
 use crate::types::{MasterNode, Types};
 use crate::wire::{self, SupportedVersion};
 
@@ -47,6 +48,7 @@ pub(crate) struct LastResponse {
     pub(crate) supported: Option<SupportedVersion>,
     /// Whether its release has revision 2 of the protocol.
     pub(crate) has_revision_2: bool,
+    pub(crate) disk: Option<disk::Measured>,
 }
 
 /// Why a call failed.
@@ -119,7 +121,8 @@ impl Peer {
         let sent_at = Instant::now();
         let (head, body) = client.send(request).await.map_err(|error| self.report_unreachable(&error))?.into_parts();
         let (supported, has_revision_2) = (SupportedVersion::read(&head.headers), wire::has_revision_2(&head.headers));
-        self.last_response.send_replace(Some(LastResponse { sent_at, received_at: Instant::now(), supported, has_revision_2 }));
+        let (received_at, disk) = (Instant::now(), disk::read_header(&head.headers));
+        self.last_response.send_replace(Some(LastResponse { sent_at, received_at, supported, has_revision_2, disk }));
         if self.unreachable_reason().take().is_some() {
             tracing::info!(master = %self.node.name, address = %self.node.address, "master is reachable again");
         }

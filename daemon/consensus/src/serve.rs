@@ -62,6 +62,7 @@ impl Consensus {
         let mut response = Response::new(body);
         *response.status_mut() = status;
         wire::write_headers(response.headers_mut());
+        crate::disk::write_header(self.inner.disk.measured(), response.headers_mut());
         response
     }
 

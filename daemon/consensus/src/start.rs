@@ -127,6 +127,7 @@ impl Consensus {
             view,
             leadership,
             catch_up,
+            disk: crate::disk::Disk::watch(dir),
             is_handing_over,
             writes,
             fatal,

@@ -3,6 +3,8 @@
 //! The caller names the draft, and always gives the same name for a file. So the next write removes the draft that a crash has left,
 //! and whatever lists the directory knows which name to skip.
 
+pub mod space;
+
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
