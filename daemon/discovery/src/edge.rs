@@ -223,6 +223,7 @@ impl Edge {
     fn new(config: EdgeConfig, listening_ports: ListeningPorts) -> Self {
         let text = std::fs::read_to_string(config.directory.join(FILE)).unwrap_or_default();
         let digest = digest_in(&text).unwrap_or_default().to_owned();
+        let counts = Counts::load(&config.directory);
         Self {
             cli: Cli { socket: config.directory.join(SOCKET) },
             is_started: config.unit.is_none(),
@@ -237,7 +238,7 @@ impl Edge {
             started_at: Instant::now(),
             down_since: None,
             workers: BTreeMap::new(),
-            counts: Counts::default(),
+            counts,
             reload_at: Instant::now(),
             reload: None,
             failed_digest: None,

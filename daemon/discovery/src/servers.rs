@@ -39,7 +39,7 @@ pub(crate) struct Statistics {
 }
 
 /// The requests of a server since its worker has started, whichever instances it has had.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Counters {
     responses: u64,
     /// Those with a status of 5xx.

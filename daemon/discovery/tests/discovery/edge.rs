@@ -672,7 +672,8 @@ async fn the_requests_of_a_canary_are_counted_across_reloads_and_without_those_o
     edge.until("HAProxy cannot connect", |edge| edge.applied.borrow().requests[&canary].down).await;
 
     edge.change(|services| instances_of(services, "/web").get_mut(&canary).unwrap().is_counted = false).await;
-    assert_eq!(counts(&edge), None);
+    let former = edge.applied.borrow().requests[&canary];
+    assert!(former.failed >= 8 && !former.down, "the errors of a canary that was replaced still count: {former:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
