@@ -12,7 +12,7 @@ use crate::progress::{Apps, ProgressReader, deployments};
 use crate::screen::StatusDot;
 use crate::text;
 use crate::workloads::{logs, why};
-use drover_api::drover::{AppState, DeployProgress, Event, EventType, InstanceProgress, Time};
+use drover_api::drover::{AppState, DeployProgress, Event, EventType, InstanceProgress, LastFailure, Time};
 use drover_api::routes;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -174,7 +174,7 @@ impl Watch {
                 events.iter().for_each(|event| state.handle_event(event));
                 let deployed = state.update().await?;
                 // Otherwise the command would time out just before the rollout ends.
-                if state.has_running_time && timeout == TIMEOUT_DEFAULT {
+                if state.has_running_time && !state.is_overdue && timeout == TIMEOUT_DEFAULT {
                     end = Instant::now() + timeout;
                 }
                 deadline.send_replace(end);
@@ -216,6 +216,8 @@ struct WaitState<'a> {
     cancelled: bool,
     /// Whether a rollout will fail or be promoted by itself.
     has_running_time: bool,
+    /// Whether a promotion should have happened, and waits for the report of an edge. That can take any time.
+    is_overdue: bool,
     /// Tasks that have been up at any read; some may have stopped since.
     up: BTreeSet<String>,
     /// Tasks of the first read that have not stopped yet, with their node. That read comes after the change was accepted.
@@ -231,14 +233,22 @@ struct WaitState<'a> {
     consecutive_failures: BTreeMap<String, usize>,
     /// Tasks that had already failed at the first read; `None` before it.
     failures_before: Option<BTreeSet<String>>,
+    /// Tasks whose stop has ended in SIGKILL: those that were printed, and those from before the change.
+    killed: BTreeSet<String>,
 }
 
 /// A task that stopped by itself.
 struct FailedTask {
     id: String,
     app: String,
-    /// Its node, and the message.
-    what: String,
+    node: String,
+    message: String,
+}
+
+impl std::fmt::Display for FailedTask {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} failed on {}: {}", short_task(&self.id), self.node, self.message)
+    }
 }
 
 impl<'a> WaitState<'a> {
@@ -254,6 +264,7 @@ impl<'a> WaitState<'a> {
             printed_reason: String::new(),
             cancelled: false,
             has_running_time: false,
+            is_overdue: false,
             up: BTreeSet::new(),
             before: BTreeMap::new(),
             pending: change.apps.clone(),
@@ -262,6 +273,7 @@ impl<'a> WaitState<'a> {
             outdated: BTreeSet::new(),
             consecutive_failures: BTreeMap::new(),
             failures_before: None,
+            killed: BTreeSet::new(),
         }
     }
 
@@ -286,8 +298,8 @@ impl<'a> WaitState<'a> {
             // Any other exit with status 0 is a failure. Tasks that drover stopped are "killed".
             EventType::TaskChanged if matches!(event.state.as_deref(), Some("failed" | "error" | "finished")) => {
                 if let (Some(app), Some(id)) = (event.app.clone(), event.task.clone()) {
-                    let node = event.node.as_deref().unwrap_or("?");
-                    self.note_failure(FailedTask { id, app, what: format!("{node}: {}", event.message) });
+                    let node = event.node.as_deref().unwrap_or("?").to_owned();
+                    self.note_failure(FailedTask { id, app, node, message: event.message.clone() });
                 }
             }
             _ => {}
@@ -295,11 +307,15 @@ impl<'a> WaitState<'a> {
     }
 
     fn note_failure(&mut self, failed: FailedTask) {
-        if self.failures.iter().any(|known| known.id == failed.id) {
+        if let Some(known) = self.failures.iter_mut().find(|known| known.id == failed.id) {
+            // An event lacks the notes of the start, which the masters' record has.
+            if failed.message.len() > known.message.len() {
+                known.message = failed.message;
+            }
             return;
         }
         let dot = self.context.screen.err.dot(StatusDot::Bad);
-        self.context.screen.notice(&format!("{dot} {} failed on {}", short_task(&failed.id), failed.what));
+        self.context.screen.notice(&format!("{dot} {failed}"));
         *self.consecutive_failures.entry(failed.app.clone()).or_default() += usize::from(!self.outdated.contains(&failed.id));
         self.failures.push(failed);
         self.last_progress = Instant::now();
@@ -311,7 +327,7 @@ impl<'a> WaitState<'a> {
         let failures = self.consecutive_failures.get(id).copied().unwrap_or(0);
         // The masters decide when such a rollout has failed.
         let is_judged = app.rollout_status.as_ref().is_some_and(|status| status.due_at.is_some() || status.state == "canary");
-        !is_judged && missing > 0 && failures >= missing + EXTRA_FAILURES
+        !is_judged && !app.has_restart_limit && missing > 0 && failures >= missing + EXTRA_FAILURES
     }
 
     /// If the change only scales an app whose rollout is held, instances of any version count for it, and the rollout does not.
@@ -354,6 +370,9 @@ impl<'a> WaitState<'a> {
         if (self.cancelled && !self.change.apps.is_empty()) || is_replaced {
             return Err(self.superseded());
         }
+        if let Some((id, app)) = apps.iter().find(|(_, app)| app.given_up > 0) {
+            return Err(self.with_outage(self.given_up(id, app).await, &apps));
+        }
         if let Some((id, _)) = apps.iter().find(|(id, app)| self.keeps_failing(id, app)) {
             return Err(self.with_outage(self.failing(id).await, &apps));
         }
@@ -365,9 +384,11 @@ impl<'a> WaitState<'a> {
     /// Fails if the rollout of this change has failed, or only continues on an operator's request.
     async fn check_rollouts(&mut self, apps: &Apps) -> Result<(), Failure> {
         let (mut failed, mut waiting) = (Vec::new(), None);
-        self.has_running_time = false;
+        (self.has_running_time, self.is_overdue) = (false, false);
+        let now = self.context.screen.now().as_millisecond();
         for (id, status) in apps.iter().filter_map(|(id, app)| Some((id, app.rollout_status.as_ref()?))) {
             self.has_running_time |= status.due_at.is_some() || status.state == "before-deploy";
+            self.is_overdue |= status.state == "canary-up" && status.due_at.is_some_and(|at| at.millis() < now);
             if status.state == "failed" || self.version.is_some_and(|own| status.failed_version >= Some(own)) {
                 failed.push((id, status));
             } else if let Some(command) = &status.continue_with {
@@ -380,7 +401,8 @@ impl<'a> WaitState<'a> {
             return waiting.filter(|_| !self.has_running_time).map_or(Ok(()), Err);
         };
         if let Some(task) = &status.failed_task {
-            logs::print_cause(self.context, "task", task, FAILED_LOG_LINES).await;
+            let message = apps[cause].last_failure.as_ref().map_or("", |last| &last.message);
+            logs::print_cause(self.context, "task", task, message, FAILED_LOG_LINES).await;
         }
         let mut failure = Failure::new(Exit::DeploymentFailed, format!("the deployment of {} has failed", self.subject()));
         for (id, status) in failed {
@@ -402,14 +424,16 @@ impl<'a> WaitState<'a> {
     fn print_progress(&mut self, apps: &Apps) {
         let screen = &self.context.screen;
         let instances = || apps.values().flat_map(|app| &app.instances);
+        let forced_stops = || apps.values().flat_map(|app| app.forced_stops.iter().rev());
         let failed = apps.iter().filter_map(|(id, app)| {
             let last = app.last_failure.as_ref()?;
-            Some(FailedTask { id: last.task.clone(), app: id.clone(), what: format!("{}: {}", last.node, last.message) })
+            Some(FailedTask { id: last.task.clone(), app: id.clone(), node: last.node.clone(), message: last.message.clone() })
         });
         // What is so at the first read is not printed.
         let Some(failures_before) = &self.failures_before else {
             self.up = apps.values().flat_map(up).map(|one| one.task.clone()).collect();
             self.before = instances().map(|one| (one.task.clone(), one.node.clone())).collect();
+            self.killed = forced_stops().map(|end| end.task.clone()).collect();
             self.failures_before = Some(failed.map(|failed| failed.id).collect());
             return;
         };
@@ -423,6 +447,14 @@ impl<'a> WaitState<'a> {
                 self.consecutive_failures.remove(id);
                 self.last_progress = Instant::now();
             }
+        }
+        for end in forced_stops().filter(|end| self.killed.insert(end.task.clone())) {
+            let (dot, time) = (screen.err.dot(StatusDot::Bad), end.killed_after_ms.unwrap_or_default().cast_signed());
+            let advice = end.advice.as_ref().map(|advice| format!(": {advice}")).unwrap_or_default();
+            let what = format!("killed with SIGKILL, because it did not stop within {}{advice}", text::span(time));
+            screen.notice(&format!("{dot} {}  {}  {what}", short_task(&end.task), end.node));
+            self.before.remove(&end.task);
+            self.last_progress = Instant::now();
         }
         // Only tasks of the first read. A later one that stops has usually failed, which is printed as a failure.
         let present: BTreeSet<&String> = instances().map(|one| &one.task).collect();
@@ -474,7 +506,7 @@ impl<'a> WaitState<'a> {
     fn with_failures(&self, mut failure: Failure, of: Option<&str>) -> Failure {
         let failures = self.failures.iter().filter(|failed| of.is_none_or(|app| failed.app == app));
         for failed in failures.take(FAILURES_LISTED) {
-            failure = failure.because(format!("{} failed on {}", short_task(&failed.id), failed.what));
+            failure = failure.because(failed.to_string());
         }
         failure
     }
@@ -494,11 +526,22 @@ impl<'a> WaitState<'a> {
     /// The failure of an app that keeps failing. Prints the log of its last failed task.
     async fn failing(&self, app: &str) -> Failure {
         if let Some(failed) = self.failures.iter().rfind(|failed| failed.app == app) {
-            logs::print_cause(self.context, "task", &failed.id, LOG_LINES).await;
+            logs::print_cause(self.context, "task", &failed.id, &failed.message, LOG_LINES).await;
         }
         self.with_failures(Failure::new(Exit::DeploymentFailed, format!("{app} keeps failing")), Some(app))
             .because("drover continues to restart it, with a growing back-off")
             .remedy(format!("drover logs {app}"))
+    }
+
+    /// The failure of an app with an instance that is not started again. Prints the log of that.
+    async fn given_up(&self, id: &str, app: &DeployProgress) -> Failure {
+        let mut failure =
+            Failure::new(Exit::DeploymentFailed, format!("{id} has failed, and its `restart` allows no further start"));
+        if let Some(LastFailure { task, node, message, .. }) = &app.last_failure {
+            logs::print_cause(self.context, "task", task, message, FAILED_LOG_LINES).await;
+            failure = failure.because(format!("{} failed on {node}: {message}", short_task(task)));
+        }
+        failure.remedy(format!("drover why {id}"))
     }
 
     /// The failure after the timeout: an app that no node can run, or an unfinished change.

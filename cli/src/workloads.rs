@@ -4,6 +4,7 @@ pub(crate) mod apps;
 pub(crate) mod attached;
 pub(crate) mod backups;
 pub(crate) mod container;
+mod ends;
 pub(crate) mod exec;
 pub(crate) mod files;
 pub(crate) mod graph;

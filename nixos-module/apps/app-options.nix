@@ -181,9 +181,12 @@ in
     '';
   };
 
-  restart = mkMember (types.enum [ "always" "on-failure" ]) {
-    example = "on-failure";
-    description = "With `on-failure`, an instance that exits with 0 by itself only runs again in a new version.";
+  restart = mkMember (types.strMatching "never|(always|on-failure)(:[1-9][0-9]*)?") {
+    example = "on-failure:3";
+    description = ''
+      With `on-failure`, an instance that exits with 0 by itself only runs again in a new version.
+      With `never`, a failed one is not started again either. A number limits the restarts.
+    '';
   };
 
   portVariables = mkMember types.bool {

@@ -108,8 +108,8 @@ const DEPLOY: Table = &[
     ])),
     ("rollback_config", Reported("a rollback is a deployment like any other")),
     ("restart_policy", Keys(&[
-        ("condition delay", Translated),
-        ("max_attempts window", Reported("drover keeps restarting an app, with growing delays")),
+        ("condition delay max_attempts", Translated),
+        ("window", Reported("drover counts all failures since the service was last changed or restarted")),
     ])),
 ];
 

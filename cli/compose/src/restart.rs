@@ -1,6 +1,7 @@
 //! What follows when the program of a service exits.
 
 use crate::app::App;
+use crate::field::Field;
 use crate::service::Services;
 use crate::words;
 use serde_json::Value;
@@ -25,6 +26,8 @@ pub(crate) fn find_one_offs(services: &mut Services<'_>) {
         service.runs_once =
             is_job || is_awaited(COMPLETED) || (is_never && has_command && !is_server && !is_awaited("service_healthy"));
         let is_global = service.app.0["everyNode"] == true || at.at("x-drover.everyNode").value == true;
+        let max_attempts = at.at("deploy.restart_policy.max_attempts");
+        let attempts = max_attempts.count();
         match policy.split(':').next().unwrap_or_default() {
             _ if service.runs_once && !is_job && !is_awaited(COMPLETED) => {
                 restart.report(
@@ -32,19 +35,23 @@ pub(crate) fn find_one_offs(services: &mut Services<'_>) {
                 );
             }
             _ if service.runs_once => {}
-            "always" | "unless-stopped" | "any" => {}
-            // Swarm's default is `any`.
-            "" if is_global || at.at("deploy.restart_policy").is_set() => {}
             "on-failure" | "no" | "none" | "false" if is_global => {
                 restart.report("has no effect: a global service is restarted whenever it exits")
             }
-            "" | "on-failure" | "no" | "none" | "false" => {
-                if is_never || policy.contains(':') {
-                    restart.report("only an exit with 0 is final: the service is started again after each failure");
-                }
-                service.app.set("restart", "on-failure");
+            "no" | "none" | "false" => service.app.set("restart", "never"),
+            "on-failure" => service.app.set("restart", limited("on-failure", attempts.or_else(|| count_in(&restart, &policy)))),
+            // Docker's default is `no`. But on a cluster, a service that nobody has thought about is better kept running.
+            "" if !is_global && !at.at("deploy.restart_policy").is_set() => service.app.set("restart", "on-failure"),
+            // Swarm's default is `any`.
+            "" | "always" | "unless-stopped" | "any" => {
+                service
+                    .app
+                    .set("restart", attempts.filter(|count| *count > 0 && !is_global).map(|count| format!("always:{count}")));
             }
             _ => restart.refuse("must be no, always, unless-stopped or on-failure"),
+        }
+        if attempts.is_some() && (is_global || service.runs_once) {
+            max_attempts.report("has no effect: a global service is always restarted, and one that runs once never is");
         }
         if is_awaited("service_healthy")
             && service.app.0["healthChecks"].is_null()
@@ -54,6 +61,20 @@ pub(crate) fn find_one_offs(services: &mut Services<'_>) {
                 .report("is missing, and drover does not run that of an image: others wait only until the service runs");
         }
     }
+}
+
+/// The number in `on-failure:3`.
+fn count_in(restart: &Field<'_>, policy: &str) -> Option<u32> {
+    let count = policy.split_once(':')?.1.parse().ok();
+    if count.is_none() {
+        restart.refuse("must have a whole number after the colon, as in on-failure:3");
+    }
+    count
+}
+
+/// For Docker, 0 is no limit.
+fn limited(restart: &str, count: Option<u32>) -> String {
+    count.filter(|count| *count > 0).map_or_else(|| restart.to_owned(), |count| format!("{restart}:{count}"))
 }
 
 /// An app without instances has no task but that of `beforeDeploy`, for which the apps that depend on it wait.

@@ -16,6 +16,9 @@ pub(crate) const TOO_LARGE_REMEDY: &str =
 /// The cluster version that has all fields of the services of Compose.
 const COMPOSE_VERSION: u32 = 13;
 
+/// The first cluster version with `restart = "never"` and a number of restarts.
+const RESTART_LIMITS_VERSION: u32 = 14;
+
 /// The owner of the apps and jobs in the files.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct OwnerArgs {
@@ -71,6 +74,15 @@ fn for_version_12(app: &mut Value) {
     }
 }
 
+/// Gives a service of Compose the `restart` that release 0.2.0 has given it, which has no limit.
+fn for_version_13(app: &mut Value) {
+    match app["restart"].as_str() {
+        Some(restart) if restart.starts_with("always:") => app["restart"] = "always".into(),
+        Some(restart) if restart == "never" || restart.starts_with("on-failure:") => app["restart"] = "on-failure".into(),
+        _ => {}
+    }
+}
+
 /// Sends the request to `/apply` or `/plan`. Errors name the file and the app or job.
 pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOwned> + Clone>(
     context: &CommandContext,
@@ -83,13 +95,22 @@ pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOw
         result.as_ref().is_err_and(|failure| matches!(failure.code.as_deref(), Some(code::BAD_REQUEST | code::VERSION)));
     // Every service of Compose has fields that need cluster version 13. Without a status, the rejection is reported.
     if let Some(project) = documents.project.as_ref().filter(|_| is_rejected)
-        && context.client.read(routes::ShowStatus::at()).await.is_ok_and(|status| status.version < COMPOSE_VERSION)
+        && let Ok(status) = context.client.read(routes::ShowStatus::at()).await
+        && status.version < RESTART_LIMITS_VERSION
     {
-        let mut request = request.clone();
+        let (convert, notice): (fn(&mut Value), _) = match status.version < COMPOSE_VERSION {
+            true => {
+                (for_version_12, "below cluster version 13, services are restarted after every exit, and get PORT and HOST")
+            }
+            false => (for_version_13, "below cluster version 14, services are restarted after every failure"),
+        };
+        let mut earlier = request.clone();
         let ids: BTreeSet<_> = project.translation.apps.values().filter_map(|app| app["id"].as_str()).collect();
-        request.apps.iter_mut().filter(|app| app["id"].as_str().is_some_and(|id| ids.contains(id))).for_each(for_version_12);
-        context.screen.notice("below cluster version 13, services are restarted after every exit, and get PORT and HOST");
-        result = context.client.send(target, &request).await.and_then(|reply| reply.decode());
+        earlier.apps.iter_mut().filter(|app| app["id"].as_str().is_some_and(|id| ids.contains(id))).for_each(convert);
+        if earlier.apps != request.apps {
+            context.screen.notice(notice);
+            result = context.client.send(target, &earlier).await.and_then(|reply| reply.decode());
+        }
     }
     let Err(mut failure) = result else { return result };
     let faults = std::mem::take(&mut failure.faults);

@@ -234,7 +234,7 @@ async fn start(
     let run = runs.iter().max_by_key(rank).unwrap_or(&started.run);
     let shows_log = has_failed(run) && !screen.is_for_programs();
     if shows_log {
-        logs::print_cause(context, "run", &run.id, LOG_LINES).await;
+        logs::print_cause(context, "run", &run.id, &run.message, LOG_LINES).await;
     }
     let mut value = json!({"apiVersion": "drover/v1", "run": run});
     if run.first_run.is_some() {

@@ -180,11 +180,18 @@ pub(crate) async fn follow_output(context: &CommandContext, task: &str) -> Resul
     tail.run(None, Lines::All).await.map(drop)
 }
 
-/// Prints the last log lines of a task or a run that has failed.
-pub(crate) async fn print_cause(context: &CommandContext, key: &str, value: &str, lines: u64) {
-    for line in newest(context, key, value, lines, context.screen.err, CAUSE_TIMEOUT).await {
-        context.screen.notice(&format!("  {}", line.trim_end()));
+/// Prints the last log lines of a task or a run that has failed with this `message`. The last lines of a system are those of its shutdown,
+/// so it prints those of the unit that has failed.
+pub(crate) async fn print_cause(context: &CommandContext, key: &str, value: &str, message: &str, lines: u64) {
+    let all = routes::Logs::at().with(key, value).with("lines", lines);
+    let mut cause = Vec::new();
+    if let Some(unit) = drover_api::drover::failed_unit(message) {
+        cause = read_lines(context, all.clone().with("unit", unit), context.screen.err, CAUSE_TIMEOUT).await;
     }
+    if cause.is_empty() {
+        cause = read_lines(context, all, context.screen.err, CAUSE_TIMEOUT).await;
+    }
+    cause.iter().for_each(|line| context.screen.notice(&format!("  {}", line.trim_end())));
 }
 
 /// The newest log lines of an app, job, run, task or node, for the output of other commands. After `timeout`, it returns the lines
@@ -197,7 +204,15 @@ pub(crate) async fn newest(
     style: Style,
     timeout: Duration,
 ) -> Vec<String> {
-    let target = routes::Logs::at().with(key, value).with("lines", lines);
+    read_lines(context, routes::Logs::at().with(key, value).with("lines", lines), style, timeout).await
+}
+
+async fn read_lines(
+    context: &CommandContext,
+    target: routes::Target<routes::Logs>,
+    style: Style,
+    timeout: Duration,
+) -> Vec<String> {
     let mut newest = Vec::new();
     let read = async {
         let Ok(mut stream) = context.client.open_lines(target, &()).await else { return };

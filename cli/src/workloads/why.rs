@@ -76,7 +76,7 @@ fn render(why: &Why, is_up: bool, style: Style, now: Timestamp) -> String {
         let edges = if edges.is_empty() { String::new() } else { format!(" (on {})", edges.join(", ")) };
         out.push_str(&format!("  edges do not serve it: {path}: {message}{edges}\n"));
     }
-    out + &warning::render(&why.warnings, style, now)
+    out + &super::ends::render(&why.ends, style, now) + &warning::render(&why.warnings, style, now)
 }
 
 fn heading(waiting: &Waiting, now: Timestamp) -> String {

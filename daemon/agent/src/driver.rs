@@ -554,8 +554,9 @@ impl Driver {
             && self.usage.is_report_due(now)
             && let Ok(permit) = self.session.to_leader.try_reserve()
         {
+            self.condition.watch_paths(self.state.ledger());
             let report = UsageReport {
-                condition: self.condition.take_report(),
+                condition: self.condition.take_report(self.volumes.unmeasured()),
                 volumes: self.volumes.take_report(),
                 ..self.usage.take_report(now).unwrap_or_default()
             };

@@ -27,6 +27,7 @@ mod certificate;
 mod closure;
 mod cluster;
 mod drain;
+mod end;
 mod event;
 mod file;
 mod framework;
@@ -79,6 +80,7 @@ pub use cluster::{
     Room, Status, TaskCounts, Token, TokenRequest, Tokens, UnusedToken,
 };
 pub use drain::{CordonState, DrainPreview, DrainRequest, DrainedApp, NodeCordon};
+pub use end::{End, failed_unit};
 pub use event::{Event, EventType};
 pub use file::{DefinedFile, DefinedFiles, FileChange};
 pub use framework::{Framework, FrameworkState, FrameworkWhy, Frameworks, NodesWithoutOffer, Offer, Offers};
@@ -114,7 +116,6 @@ pub use services::{
 pub use session::{LinkRequest, LinkToken, LinkUse, SessionLink, SignIn, SignedIn};
 pub use task::{
     ExitStatus, Stopped, Task, TaskDetail, TaskHealth, TaskProcess, TaskState, TaskUnit, TaskVolume, Tasks, health_cause,
-    termination_message,
 };
 pub use timeline::{Slot, Timeline};
 pub use upgrade::{REBOOTS, Upgrade, UpgradeCancellation, UpgradeRequest, UpgradeStatus, UpgradedNode};

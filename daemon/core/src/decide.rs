@@ -18,6 +18,7 @@ pub(crate) mod prefetches;
 pub(crate) mod preparations;
 pub mod released_ports;
 pub mod repairs;
+pub mod reruns;
 pub mod restores;
 pub mod rollout_steps;
 pub mod runs;

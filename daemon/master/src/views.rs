@@ -34,7 +34,7 @@ mod warnings;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use app_states::last_termination;
+pub(crate) use app_states::given_up;
 pub(crate) use apps::{app, apps};
 pub(crate) use certificates::{certificate_warnings, certificates};
 pub(crate) use closest_match::{ClosestMatch, DATA_WAY_OUT, VOLUME_WAY_OUT, way_out_of};
@@ -50,3 +50,4 @@ pub(crate) use roles::roles;
 pub(crate) use routing_errors::routing_errors;
 pub(crate) use status::status;
 pub(crate) use tasks::{task, tasks};
+pub(crate) use volume_warnings::{forced_stop, lost_volumes};

@@ -53,6 +53,27 @@ with subtest("an instance that exits with status 0 has not succeeded"):
     assert "failed: exited with status 0, but an app must keep running" in events and "success" not in events, events
     ask("DELETE", "/v2/apps//quits?force=true")
 
+with subtest("an app is given up after its restarts, and applying it again starts it"):
+    limited = sleeper("/limited", 1, cmd="echo starts; exit 3", restart="on-failure:1", settlingSeconds=2)
+    write_file(masters[0], "/root/limited.json", json.dumps({"apps": [limited]}))
+    for starts_so_far in (2, 4):
+        errors = drover_on(masters[0], "apply -f /root/limited.json", 6)[1]
+        assert "exited with status 3" in errors and "`restart`" in errors, errors
+        t.assertEqual(len(ask("GET", "/drover/v1/apps/limited")["ends"]), starts_so_far)
+        shown = drover_on(masters[0], "status /limited", 3)[0]
+        assert "is not started again" in shown and "attempt 2: exited with status 3" in shown, shown
+    ask("DELETE", "/v2/apps//limited?force=true")
+
+with subtest("a stop that ends in SIGKILL is shown, and stays a hint for an app with a volume until it has more time"):
+    stubborn = sleeper("/stubborn", 1, cmd="trap '' TERM; exec sleep infinity", volumes=[{"name": "data", "path": "data"}], settlingSeconds=1)
+    for grace, is_killed, is_hint in ((2, False, False), (1, True, True), (3, True, False)):
+        write_file(masters[0], "/root/stubborn.json", json.dumps({"apps": [stubborn | {"taskKillGracePeriodSeconds": grace}]}))
+        errors = drover_on(masters[0], "apply -f /root/stubborn.json")[1]
+        t.assertEqual("killed with SIGKILL" in errors, is_killed, errors)
+        for text in (errors, drover_on(masters[0], "why /stubborn")[0], drover_on(masters[0], "status")[0]):
+            t.assertEqual("`taskKillGracePeriodSeconds`" in text, is_hint, text)
+    ask("DELETE", "/v2/apps//stubborn?force=true")
+
 with subtest("a failed check names its address and its output, which a viewer does not see"):
     timing = {"delaySeconds": 0, "intervalSeconds": 1, "gracePeriodSeconds": 0, "maxConsecutiveFailures": 1000}
     command = {"protocol": "COMMAND", "command": {"value": "echo no $((6 * 7)); echo disk > /dev/stderr; exit 2"}}

@@ -51,6 +51,18 @@ with subtest("the node also keeps what a sidecar has written beside its volume")
     master.wait_until_succeeds("drover logs /cache | grep written", timeout=SOON)
     master.succeed("drover apps stop /cache")
     agents[0].wait_until_succeeds("grep key /var/lib/drover/images/rescued/*/upper/var/db/keys", timeout=SOON)
+    assert "at its start: sidecar cache: data in the image's VOLUME /var/db is lost" in master.succeed("drover why /cache")
+
+with subtest("a run, and an instance that exits immediately, keep the notes of their start"):
+    small = {"image": f"{REGISTRY}/db", "mem": "32M", "network": "host"}
+    write_file(master, "/root/notes.json", json.dumps({"jobs": [small | {"name": "notes", "command": "true"}]}))
+    master.succeed("drover apply -f /root/notes.json", "drover jobs run notes --wait")
+    for verb in ("why", "status"):
+        assert "data in the image's VOLUME /var/db is lost" in master.execute(f"drover {verb} job:notes")[1], verb
+    container = {"type": "DOCKER", "docker": {"image": f"{REGISTRY}/db"}}
+    ask("POST", "/v2/apps", {"id": "/rooted", "cmd": "exit 1", "user": "core", "mem": 32, "cpus": 0.1, "container": container, "restart": "never"})
+    why = eventually("it has failed", lambda: ask("GET", "/drover/v1/why/apps/rooted").get("ends"))
+    assert "no user `core`" in why[0]["notes"][0] and why[0]["exitCode"] == 1, why
 
 with subtest("a copy takes no job without --force, and a terminal is asked even then"):
     write("/staging", "/var/db")

@@ -141,6 +141,12 @@ fn keys_are_translated() {
         ("ports: ['80:80'], deploy: {update_config: {order: start-first}}", json!({"upgradeStrategy": null})),
         ("ports: ['80']", json!({"upgradeStrategy": null})),
         ("restart: on-failure", json!({"restart": "on-failure"})),
+        ("restart: 'no'", json!({"restart": "never"})),
+        ("restart: 'on-failure:3'", json!({"restart": "on-failure:3"})),
+        ("restart: 'on-failure:0'", json!({"restart": "on-failure"})),
+        ("deploy: {restart_policy: {condition: none}}", json!({"restart": "never"})),
+        ("deploy: {restart_policy: {condition: on-failure, max_attempts: 2}}", json!({"restart": "on-failure:2"})),
+        ("deploy: {restart_policy: {max_attempts: 2}}", json!({"restart": "always:2"})),
         ("restart: unless-stopped", json!({"restart": null})),
         ("restart: always, deploy: {restart_policy: {condition: on-failure}}", json!({"restart": "on-failure"})),
         ("deploy: {restart_policy: {delay: 1s}}", json!({"restart": null})),
@@ -195,7 +201,7 @@ fn no_key_is_dropped_silently() {
     for (keys, key) in [
         ("logging: {driver: syslog}", "logging"),
         ("build: .", "build"),
-        ("restart: 'on-failure:3'", "restart"),
+        ("deploy: {restart_policy: {window: 1m}}", "deploy.restart_policy.window"),
         ("container_name: other.example", "container_name"),
         ("hostname: other.example", "hostname"),
         ("command: a && b", "command"),
@@ -212,6 +218,7 @@ fn no_key_is_dropped_silently() {
         assert_eq!((reported, lines(&translation.refusals)), (vec![&*format!("services.web.{key}")], String::new()));
     }
     for (keys, refusal) in [
+        ("restart: 'on-failure:x'", "restart: must have a whole number after the colon"),
         ("enviroment: {}", "enviroment: is unknown; did you mean environment?"),
         ("deploy: {resources: {limits: {gpus: 1}}}", "deploy.resources.limits.gpus: is unknown"),
         ("pid: host", "pid: is not supported"),

@@ -150,7 +150,7 @@ pub(super) fn page(
     if !detail.tasks.is_empty() {
         out.push_str(&instance_table(&detail.tasks, progress.configured_at, now).render(style, true));
     }
-    out
+    out + &crate::workloads::ends::render(&detail.ends, style, now)
 }
 
 /// `configured_at`: instances of versions before it are old.

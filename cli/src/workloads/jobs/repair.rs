@@ -253,7 +253,7 @@ async fn print_log(context: &CommandContext, job: &str, repair: &Repair) {
         return;
     };
     let screen = &context.screen;
-    logs::print_cause(context, "run", &run.id, LOG_LINES).await;
+    logs::print_cause(context, "run", &run.id, &run.message, LOG_LINES).await;
     screen.notice(&format!("try: drover logs {}", run.id));
 }
 

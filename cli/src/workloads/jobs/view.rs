@@ -167,6 +167,8 @@ pub(super) fn page(detail: &JobDetail, definition: &Value, style: Style, zone: &
     list.line("Notify", crate::workloads::attached::notify(definition));
     list.line("Ping", crate::workloads::attached::ping(definition));
     list.line("Usually", job.usual_ms.map(|usual| text::span(usual as i64)).unwrap_or_default());
+    let last = detail.runs.iter().filter(|run| run.ended_at.is_some()).max_by_key(|run| run.ended_at);
+    last.into_iter().flat_map(|run| &run.notes).for_each(|note| list.line("Last start", note.clone()));
     list.line("Runs", format!("{} ok, {} failed", job.success_count, job.error_count));
     out.push_str(&list.render());
     if !detail.runs.is_empty() {

@@ -48,7 +48,7 @@ pub(crate) struct UsageMeter {
     round: u64,
     /// How often the leader wants a report, and when the last one was sent.
     report_every: Option<Duration>,
-    reported_at: Duration,
+    reported_at: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -79,7 +79,7 @@ impl UsageMeter {
         let interval = interval.map_or(Duration::MAX, Millis::to_duration);
         let node = CgroupMeter::new(format!("{manager}{}", group_of_slice(slice)), interval);
         let (tasks, round) = (BTreeMap::new(), 0);
-        Self { tree, interval, manager, node, tasks, round, report_every: None, reported_at: Duration::ZERO }
+        Self { tree, interval, manager, node, tasks, round, report_every: None, reported_at: None }
     }
 
     /// Reads the cgroups that are due. Called about once a second.
@@ -105,15 +105,15 @@ impl UsageMeter {
         self.tasks.retain(|_, meter| meter.round == self.round);
     }
 
-    /// Prepares complete reports for a leader that has just admitted this agent.
+    /// Prepares a complete report for a leader that has just admitted this agent. It is due immediately.
     pub(crate) fn connected(&mut self, report_every: Option<Millis>) {
-        self.report_every = report_every.map(Millis::to_duration);
+        (self.report_every, self.reported_at) = (report_every.map(Millis::to_duration), None);
         self.tasks.values_mut().chain([&mut self.node]).for_each(|meter| meter.reported = CgroupUsage::default());
     }
 
     /// Whether the leader wants a report now.
     pub(crate) fn is_report_due(&self, now: Duration) -> bool {
-        self.report_every.is_some_and(|every| now >= self.reported_at + every)
+        self.report_every.is_some_and(|every| self.reported_at.is_none_or(|at| now >= at + every))
     }
 
     /// Returns the next report to the leader, if one is due, and records it as sent.
@@ -121,7 +121,7 @@ impl UsageMeter {
         if !self.is_report_due(now) {
             return None;
         }
-        self.reported_at = now;
+        self.reported_at = Some(now);
         let node = self.node.take_change(|usage| usage);
         // Lists of tasks show only the memory pressure of a task.
         let of_task = |usage| CgroupUsage { cpu_pressure: None, io_pressure: None, ..usage };
@@ -347,8 +347,7 @@ mod tests {
         kernel.pass(10);
         assert!(kernel.report().iter().all(|(task, ..)| task == "a"), "b has not changed");
         kernel.meter.connected(Some(Millis::from_secs(10)));
-        kernel.pass(10);
-        assert_eq!(kernel.report().len(), 2, "a new leader needs all values");
+        assert_eq!(kernel.report().len(), 2, "a new leader needs all values, and waits for no interval");
         kernel.units.clear();
         kernel.pass(10);
         assert_eq!(kernel.report(), []);

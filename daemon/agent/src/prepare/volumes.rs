@@ -95,6 +95,8 @@ struct Memory {
     /// The volumes that tasks may have written since the last round.
     written: HashSet<VolumeId>,
     usage: Vec<(VolumeId, VolumeUsage)>,
+    /// Why a volume is missing there.
+    unmeasured: Option<String>,
     /// Whether the leader lacks `usage`.
     is_unreported: bool,
     deleting: HashSet<VolumeId>,
@@ -227,7 +229,7 @@ impl Volumes {
                 meter.1 = Instant::now() + ROUND_INTERVAL;
                 let mut memory = volumes.memory();
                 memory.is_unreported |= memory.usage != usage;
-                memory.usage = usage;
+                (memory.usage, memory.unmeasured) = (usage, meter.0.failure());
             });
         });
     }
@@ -236,6 +238,11 @@ impl Volumes {
     pub(crate) fn connected(&self) {
         let mut memory = self.memory();
         memory.is_unreported = !memory.usage.is_empty();
+    }
+
+    /// Why a volume has no measurement.
+    pub(crate) fn unmeasured(&self) -> Option<String> {
+        self.memory().unmeasured.clone()
     }
 
     /// What all volumes use, if the leader lacks that.

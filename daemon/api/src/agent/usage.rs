@@ -47,6 +47,9 @@ pub struct NodeCondition {
     /// Which ports of tasks it does not publish, because its own programs listen on them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub taken_ports: Option<String>,
+    /// What it cannot measure, and why.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unmeasured: Option<String>,
 }
 
 /// What a volume uses of its node's disk.

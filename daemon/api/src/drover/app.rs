@@ -1,6 +1,8 @@
 //! Apps in lists, and the progress of their deployments. Their definitions have Marathon's format (`GET /v2/apps/{id}`).
 
-use super::{ApiVersion, DeployProgress, ListCounts, OneOff, ResourceLimits, RolloutStatus, Task, Time, Use, Warning, is_zero};
+use super::{
+    ApiVersion, DeployProgress, End, ListCounts, OneOff, ResourceLimits, RolloutStatus, Task, Time, Use, Warning, is_zero,
+};
 use serde::{Deserialize, Serialize};
 
 /// Response of `GET /apps`.
@@ -72,7 +74,7 @@ pub enum AppState {
     Suspended,
     /// All instances have exited successfully, and are not restarted.
     Finished,
-    /// Instances exit or fail their health checks repeatedly.
+    /// Instances exit or fail their health checks repeatedly, or `restart` does not let a failed one start again.
     Failing,
     /// No node can run a desired instance.
     Waiting,
@@ -140,6 +142,9 @@ pub struct AppDetail {
     /// Its one-off tasks that have not ended and the last that have, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub one_offs: Vec<OneOff>,
+    /// How its last instances have ended, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ends: Vec<End>,
     /// At most 100 instances, those with problems first. `GET /tasks?app=` has all of them.
     pub tasks: Vec<Task>,
 }

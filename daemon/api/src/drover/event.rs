@@ -1,7 +1,6 @@
 //! Events of the cluster, as `/events` sends them.
 
-use super::task::has_quit;
-use super::{ApiVersion, NodeState, Run, RunState, Skipped, TaskHealth, TaskState, Time, health_cause, termination_message};
+use super::{ApiVersion, NodeState, Run, RunState, Skipped, TaskHealth, TaskState, Time, health_cause};
 use crate::units::count;
 use drover_core::model::event::EventKind;
 use drover_core::model::ids::FrameworkId;
@@ -253,11 +252,11 @@ impl Event {
             }
             EventKind::TaskChanged(task) => {
                 view.set_task(EventType::TaskChanged, task);
-                let state = if has_quit(task) { TaskState::Failed } else { task.visible_state().into() };
+                let state = if task.has_quit() { TaskState::Failed } else { task.visible_state().into() };
                 view.state = Some(state.label().to_owned());
                 view.ending = task.kill.as_ref().filter(|_| task.message.is_empty()).map(|kill| kill.why.clone());
                 view.message =
-                    view.ending.as_ref().map_or_else(|| termination_message(task), |why| format!("told to end: {why}"));
+                    view.ending.as_ref().map_or_else(|| task.termination_message(), |why| format!("told to end: {why}"));
             }
             EventKind::HealthChanged { task, before: _ } => {
                 view.set_task(EventType::HealthChanged, task);

@@ -201,6 +201,9 @@ pub struct Run {
     /// Details about the result of the last attempt.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
+    /// What the container of the last terminated attempt got differently from what its image or its definition asks for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// How long after it was due its first attempt started, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_ms: Option<u64>,
@@ -381,6 +384,7 @@ impl From<&job::Run> for Run {
             ended_at: None,
             exit: run.exit.into(),
             message: run.message.clone(),
+            notes: run.notes.clone(),
             late_ms: run.lateness().map(|late| late.0),
             attempts: run.attempts.iter().map(Attempt::from).collect_vec(),
             usage: RunUsage::of(&run.attempts),

@@ -1,6 +1,6 @@
 //! Whether an app runs as it is defined. Clients wait for this after a change.
 
-use super::{RolloutStatus, Time};
+use super::{End, RolloutStatus, Time, is_zero};
 use drover_core::decide::deployment_steps::is_fully_up;
 use drover_core::decide::settling::{Settling, is_current};
 use drover_core::decide::ways_back;
@@ -36,6 +36,15 @@ pub struct DeployProgress {
     pub wanted: u32,
     /// Number of instances that have finished, and are not restarted.
     pub finished: u32,
+    /// Number of instances that have failed more often than `restart` allows, and are not started again.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub given_up: u32,
+    /// Whether `restart` limits how often a failed instance is started again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_restart_limit: bool,
+    /// The last instances whose stop has ended in SIGKILL, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forced_stops: Vec<End>,
     /// All instances.
     pub instances: Vec<InstanceProgress>,
     /// The instance that has failed last.
@@ -111,11 +120,14 @@ impl DeployProgress {
             wanted: record.wanted(),
             finished: u32::try_from(record.finished.len()).unwrap_or(u32::MAX),
             instances: state.tasks_of_app(&app.id).map(instance).collect(),
-            last_failure: record.last_failure.as_ref().map(|failure| LastFailure {
-                task: failure.task.to_string(),
-                node: failure.host.clone(),
-                at: failure.at.into(),
-                message: if failure.message.is_empty() { failure.state.as_str().to_owned() } else { failure.message.clone() },
+            given_up: record.given_up(),
+            has_restart_limit: app.backoff.restarts_max.is_some(),
+            forced_stops: End::of_app(record).filter(|end| end.killed_after_ms.is_some()).collect(),
+            last_failure: record.last_failed_end().map(|end| LastFailure {
+                task: end.task.to_string(),
+                at: end.at.into(),
+                message: end.explanation(),
+                node: end.host,
             }),
             rollout_status: RolloutStatus::of(record),
             is_down: ways_back::is_down(state, record, now),

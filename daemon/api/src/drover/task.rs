@@ -254,23 +254,6 @@ pub fn health_cause(task: &task::Task) -> Option<&str> {
     task.health.failure().or(readiness)?.last_failure_cause.as_deref()
 }
 
-/// Whether an instance of an app has exited without an error and without a request. It is a failure, unless it is final.
-pub(super) fn has_quit(task: &task::Task) -> bool {
-    task.spec.instance_of().is_some()
-        && task.state == task::TaskState::Finished
-        && task.kill.is_none()
-        && task.reason != task::Reason::FinalExit
-}
-
-/// The message of a task that has terminated. Agents report an exit with status 0 as a success, which it is not for an app.
-pub fn termination_message(task: &task::Task) -> String {
-    match task.exit {
-        _ if !has_quit(task) => task.message.clone(),
-        Some(task::Exit::Code(code)) => format!("exited with status {code}, but an app must keep running"),
-        Some(task::Exit::Signal(_)) | None => "exited, but an app must keep running".to_owned(),
-    }
-}
-
 /// Response to a request to stop a task: the masters have committed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

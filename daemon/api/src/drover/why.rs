@@ -1,6 +1,6 @@
 //! Explains why an app, job or task is not running, with the reasons of each node.
 
-use super::{ApiVersion, Subject, Time, Warning};
+use super::{ApiVersion, End, Subject, Time, Warning};
 use serde::{Deserialize, Serialize};
 
 /// Response of `GET /why/…`.
@@ -28,6 +28,9 @@ pub struct Why {
     /// Problems that do not stop its tasks: with its certificates, and with `test=true` those of the cluster network.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Warning>,
+    /// How the last instances of the app have ended, the newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ends: Vec<End>,
     /// The reason in one or two sentences.
     pub summary: String,
 }

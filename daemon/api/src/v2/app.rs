@@ -166,9 +166,9 @@ struct Definition<'a> {
     /// An extension of drover: false if its tasks get neither `HOST` nor the variables of their ports.
     #[serde(skip_serializing_if = "Option::is_none")]
     port_variables: Option<bool>,
-    /// An extension of drover: `on-failure` if an exit with 0 is final.
+    /// An extension of drover: after which exits an instance is started again, unless that is `always`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    restart: Option<&'static str>,
+    restart: Option<String>,
     /// An extension of drover: how its volumes are backed up.
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<BackupView<'a>>,
@@ -300,7 +300,7 @@ impl<'a> Definition<'a> {
             stable_address: app.has_stable_address,
             aliases: app.aliases.iter().filter_map(|alias| alias.segments().last()).collect(),
             port_variables: app.omits_port_variables.then_some(false),
-            restart: app.backoff.is_success_final.then_some("on-failure"),
+            restart: Some(app.backoff.restart()).filter(|restart| restart != "always"),
             backup: BackupView::of(&app.backup),
             cpus: Decimal::milli(app.resources.cpus_milli),
             mem: Decimal::mebibytes(app.resources.mem_bytes),

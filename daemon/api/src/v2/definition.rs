@@ -290,8 +290,8 @@ pub(crate) const FIELDS: &[Field<App>] = &[
         Any(|at, app, errors| set(&mut app.has_stable_address, at.boolean(errors).filter(|_| at.cluster_has(Feature::AppAddresses))))),
     ("portVariables", boolean, "Whether its tasks get HOST, PORT and the other variables of their ports. Default: true.",
         Any(|at, app, errors| app.omits_port_variables = at.boolean(errors) == Some(false) && is_supported(at, Feature::OmittedVariables, errors))),
-    ("restart", || words("always on-failure"), "Whether an instance that exits is started again. With on-failure, an instance that exits with 0 by itself is not. Default: always.",
-        Any(|at, app, errors| app.backoff.is_success_final = is_on_failure(at, errors) && is_supported(at, Feature::FinalExits, errors))),
+    ("restart", || json!({ "type": "string", "pattern": "^(never|(always|on-failure)(:[1-9][0-9]*)?)$" }), "Whether an instance that exits is started again: always, on-failure (not after an exit with 0) or never. A number, as in on-failure:3, limits the restarts. Default: always.",
+        Any(|at, app, errors| (app.backoff.is_success_final, app.backoff.restarts_max) = read_restart(at, errors))),
     ("backoffSeconds", duration, "The delay before an instance is started again after the app's first failure. Default: 1 s.",
         Any(|at, app, errors| set(&mut app.backoff.initial, read_seconds(at, errors)))),
     ("backoffFactor", || json!({ "type": "number", "minimum": 1 }), "The factor by which the delay before the next start grows with each further failure of the app. Default: 1.15.",
@@ -328,11 +328,26 @@ pub(crate) const FIELDS: &[Field<App>] = &[
         Any(|at, app, errors| set(&mut app.dependencies, read_dependencies(at, &app.id.group(), errors)))),
 ];
 
-fn is_on_failure(at: &JsonField<'_>, errors: &mut ValidationErrors) -> bool {
-    if !matches!(at.value.as_str(), Some("always" | "on-failure")) {
-        at.tolerate(errors, "must be 'always' or 'on-failure'");
-    }
-    at.value == "on-failure"
+/// Whether an exit with 0 is final, and the most restarts of an instance.
+fn read_restart(at: &JsonField<'_>, errors: &mut ValidationErrors) -> (bool, Option<u32>) {
+    let text = at.value.as_str().unwrap_or_default();
+    let (when, count) = text.split_once(':').map_or((text, None), |(when, count)| (when, Some(count.parse::<u32>().ok())));
+    let (is_success_final, restarts_max) = match (when, count) {
+        ("never", None) => (true, Some(0)),
+        ("always" | "on-failure", None | Some(Some(1..))) => (when == "on-failure", count.flatten()),
+        _ => {
+            at.tolerate(
+                errors,
+                "must be 'always', 'on-failure' or 'never'; the first two take a number from 1, as in 'on-failure:3'",
+            );
+            return (false, None);
+        }
+    };
+    let is_supported = match restarts_max {
+        Some(_) => is_supported(at, Feature::RestartLimits, errors),
+        None => !is_success_final || is_supported(at, Feature::FinalExits, errors),
+    };
+    if is_supported { (is_success_final, restarts_max) } else { (false, None) }
 }
 
 /// The error has the path of the member, so that the client can send a Compose project again without it.

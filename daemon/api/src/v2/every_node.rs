@@ -46,7 +46,7 @@ pub(super) fn check(app: &App, path: &str, errors: &mut ValidationErrors) {
         );
         errors.push(&Dialect::Marathon.item_path(&format!("{path}/constraints"), index), why);
     }
-    if app.backoff.is_success_final {
+    if app.backoff.is_success_final || app.backoff.restarts_max.is_some() {
         errors.push(&format!("{path}/restart"), "must be 'always' with everyNode: write a job with everyNode instead");
     }
     if !app.options.volumes.is_empty() {

@@ -98,8 +98,12 @@ impl<'a> Queue<'a> {
     /// Converts the launches of apps in the leader's launch queue.
     pub fn of(state: &'a ClusterState, queue: &LaunchQueue, embed: QueueEmbed, now: Timestamp) -> Self {
         let entries = queue.iter().filter_map(|(key, entry)| {
-            let LaunchKey::App(id) = key else { return None };
-            let record = state.apps.get(id)?;
+            let app = match key {
+                LaunchKey::App(id) => &state.apps.get(id)?.app,
+                // The replacement of a lost instance has the definition of the old version.
+                LaunchKey::Lost(id) => state.definition_of_lost(id)?,
+                LaunchKey::OneOff(..) | LaunchKey::Run(_) => return None,
+            };
             let reasons = queue.no_match_reasons(state, key);
             let left = entry.delayed_until.map_or(0, |until| until.since(now).0.div_ceil(1000));
             Some(Entry {
@@ -108,7 +112,7 @@ impl<'a> Queue<'a> {
                 since: Time(entry.since),
                 processed_offers_summary: Summary::new(&reasons, now),
                 last_unused_offers: embed.last_unused_offers.then(|| unused_offers(state, &reasons, now)),
-                app: App::definition(&record.app, &Embed::default()),
+                app: App::definition(app, &Embed::default()),
             })
         });
         Self { queue: entries.collect_vec() }

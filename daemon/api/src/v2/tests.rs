@@ -279,6 +279,31 @@ fn errors_are_limited_in_number_and_size() {
 }
 
 #[test]
+fn restart_has_never_and_a_number() {
+    let definition = |restart: Value| json!({ "id": "/a", "cmd": "x", "restart": restart });
+    for (text, expected) in [
+        ("on-failure", (true, None)),
+        ("never", (true, Some(0))),
+        ("on-failure:3", (true, Some(3))),
+        ("always:1", (false, Some(1))),
+    ] {
+        let app = read(&definition(text.into()), Mode::Full, None).unwrap();
+        assert_eq!(((app.backoff.is_success_final, app.backoff.restarts_max), &out(&app)["restart"]), (expected, &json!(text)));
+        let always = read(&json!({ "id": "/a", "restart": "always" }), Mode::Partial, Some(&app)).unwrap();
+        assert_eq!((always.backoff.restart().as_str(), &out(&always)["restart"]), ("always", &Value::Null));
+    }
+    for bad in
+        json!(["no", false, 3, "never:1", "on-failure:0", "on-failure:", "always:-1", "always:4294967296"]).as_array().unwrap()
+    {
+        let errors = applied(&[definition(bad.clone())], None).unwrap_err();
+        assert!(
+            errors.len() == 1 && errors[0].contains("restart: must be 'always', 'on-failure' or 'never'"),
+            "{bad}: {errors:?}"
+        );
+    }
+}
+
+#[test]
 fn a_stored_app_beyond_the_limits_can_be_scaled() {
     let mut app = read(&json!({ "id": "/a", "args": ["x"] }), Mode::Full, None).unwrap();
     app.program = drover_core::model::tasks::task::Program::Argv(vec!["x".to_owned(); 5000]);

@@ -61,14 +61,14 @@ fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, clock:
     }
     if !is_down(state, app) {
         // A start is no outage that the next one continues.
-        let has_only_started = record.rollout.is_some() && record.last_failure.is_none();
+        let has_only_started = record.rollout.is_some() && record.last_failed_end().is_none();
         if has_only_started && alarm.is_some_and(|alarm| !alarm.is_notified) {
             return Step::Set(None, None);
         }
         return calm(alarm, end_of, || notice(Cause::Up), now);
     }
     let Some(before) = alarm else { return Step::Set(Some(Alarm { since: now, is_notified: false, calm_since: None }), None) };
-    let failure = record.last_failure.as_ref().filter(|failure| failure.at + FAILURE_AGE_MAX >= before.since);
+    let failure = record.last_failed_end().filter(|failure| failure.at + FAILURE_AGE_MAX >= before.since);
     // Planned stops, such as those of moves, are separate outages.
     let is_planned = failure.is_none() && state.instances_of_app(&app.id).all(|it| it.is_being_killed() || !it.has_started());
     let is_separate = is_planned && before.calm_since.is_some() && !before.is_notified;
@@ -81,7 +81,7 @@ fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, clock:
     let mut notice = Notice { since: Some(alarm.since), failures: record.failures.count.into(), ..notice(Cause::Down) };
     if let Some(failure) = failure {
         let (task, agent, host) = (Some(failure.task.clone()), Some(failure.agent.clone()), Some(failure.host.clone()));
-        notice = Notice { task, agent, host, ..notice.because(&failure.message) };
+        notice = Notice { task, agent, host, ..notice.because(&failure.explanation()) };
     }
     Step::Set(Some(Alarm { is_notified: true, ..alarm }), Some(Box::new(notice)))
 }

@@ -1,11 +1,11 @@
 //! Judges canaries by the requests that they fail: `rollout.maxErrors`. Called for the steps of rollouts.
 //!
 //! The services mark the canaries, and each edge reports its totals for them. So nothing is replicated, and a new leader has the
-//! figures as soon as the edges have connected.
+//! figures as soon as the edges have connected. An edge without a report may have seen any number of errors, so it holds the promotion.
 
 use crate::decide::settling::is_current;
 use crate::model::apps::rollout::{BasisPoints, Requests};
-use crate::model::ids::TaskId;
+use crate::model::ids::{AgentId, TaskId};
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 use std::fmt;
@@ -20,17 +20,36 @@ pub struct CanaryErrors {
     limit: BasisPoints,
     /// The canary with the most errors.
     pub(super) worst: TaskId,
+    /// The names of the edges whose requests are unknown.
+    unknown: Vec<String>,
 }
 
 impl CanaryErrors {
-    /// `None` if the app has no limit or no canary. `requests` returns the sum of all edges.
-    pub fn of(state: &ClusterState, record: &AppRecord, requests: &dyn Fn(&TaskId) -> Requests) -> Option<Self> {
+    /// `None` if the app has no limit or no canary. `requests` returns the sum of all edges, and `is_counting` whether it includes an edge.
+    pub fn of(
+        state: &ClusterState,
+        record: &AppRecord,
+        requests: &dyn Fn(&TaskId) -> Requests,
+        is_counting: &dyn Fn(&AgentId) -> bool,
+    ) -> Option<Self> {
         let limit = record.app.rollout.max_errors?;
-        let each = counted(state, record).into_iter().map(|task| (requests(&task), task)).collect_vec();
+        let canaries = counted(state, record);
+        // An earlier attempt with the same configuration has an older version.
+        let version = canaries.iter().filter_map(|task| state.tasks.get(task)?.app_version()).min()?;
+        let replaced = record.ends.iter().filter(|end| end.version >= version && !canaries.contains(&end.task));
+        let replaced =
+            replaced.map(|end| &end.task).sorted().dedup().map(|task| (Requests { down: false, ..requests(task) }, task));
+        let each = replaced.chain(canaries.iter().map(|task| (requests(task), task))).collect_vec();
         let sum = each.iter().fold(Requests::default(), |sum, (one, _)| sum.plus(*one));
-        let (_, worst) = each.into_iter().max_by_key(|(one, _)| one.failed)?;
+        let worst = each.into_iter().max_by_key(|(one, _)| one.failed)?.1.clone();
+        let unknown = state.admitted_edges().filter(|edge| !is_counting(&edge.info.id)).map(|edge| edge.info.host.clone());
         // If any request has had a result, the fault is rather that of one edge.
-        Some(Self { requests: Requests { down: sum.down && sum.total == 0, ..sum }, limit, worst })
+        Some(Self { requests: Requests { down: sum.down && sum.total == 0, ..sum }, limit, worst, unknown: unknown.collect() })
+    }
+
+    /// Whether the requests of an edge are unknown.
+    pub(super) fn is_incomplete(&self) -> bool {
+        !self.unknown.is_empty()
     }
 
     /// `is_final`: the promotion is due, so no further requests can lower the share.
@@ -47,7 +66,18 @@ impl fmt::Display for CanaryErrors {
         if *down {
             return f.write_str("edges cannot connect to its canaries: check on which address and port they listen");
         }
-        write!(f, "{failed} of {total} requests to its canaries got a 5xx or no response, and maxErrors is {limit}")
+        write!(f, "{failed} of {total} requests to its canaries got a 5xx or no response, and maxErrors is {limit}")?;
+        match self.unknown.as_slice() {
+            [] => Ok(()),
+            [edge] => write!(f, "; edge {edge} has not reported its requests, and the promotion waits for that"),
+            [edge, others @ ..] => {
+                write!(
+                    f,
+                    "; edge {edge} and {} more have not reported their requests, and the promotion waits for that",
+                    others.len()
+                )
+            }
+        }
     }
 }
 

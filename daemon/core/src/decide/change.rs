@@ -268,8 +268,9 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
                 if app.every_node {
                     app.instances = u32::try_from(state.nodes_for(&app).count()).unwrap_or(u32::MAX);
                 }
-                // The same definition tries a failed rollout again.
-                let failed = state.apps.get(&id).filter(|record| record.has_failed_rollout());
+                // The same definition tries a failed rollout again, and starts what would otherwise not run.
+                let is_due = |it: &&AppRecord| it.has_failed_rollout() || it.given_up() > 0 || it.is_rerun_due;
+                let failed = state.apps.get(&id).filter(is_due);
                 let retry = || failed.map(|record| Some(App { version, ..record.app.clone() }));
                 changed(ports.assign(*app, current)?, current, version).or_else(retry)
             }

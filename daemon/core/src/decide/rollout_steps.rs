@@ -79,10 +79,10 @@ pub(crate) fn decide(
         }
         Next::TooManyErrors(errors) => (Cause::own(errors.to_string(), Some(errors.worst)), app.rollout.rollback),
         Next::Fail(mut reason) => {
-            let last = record.last_failure.as_ref().filter(|last| last.version >= app.last_config_change_at);
+            let last = record.current_failure();
             let mut starting = state.instances_of_app(&app.id).filter(|it| is_current(app, *it) && !it.has_started());
-            if let Some(last) = last {
-                reason = format!("{reason}; last failure on {}: {}", last.host, last.message);
+            if let Some(last) = &last {
+                reason = format!("{reason}; last failure on {}: {}", last.host, last.explanation());
             } else if let Some((instance, cause)) = state.instances_of_app(&app.id).find_map(|it| failed_check(app, it)) {
                 reason = format!("{reason}; the instance on {} fails a check: {cause}", instance.task().host);
             } else if let Some(instance) = starting.next() {
@@ -90,7 +90,7 @@ pub(crate) fn decide(
             } else if state.present_instances(record).new < record.held().map_or(record.wanted(), |held| held.new) {
                 reason = format!("{reason}; no node could run one more");
             }
-            (Cause::own(reason, last.map(|last| last.task.clone())), app.rollout.rollback)
+            (Cause::own(reason, last.map(|last| last.task)), app.rollout.rollback)
         }
     };
     (Some(fail(state, record, &cause, restore, DeploymentId::new(new_id()), clock.now)), None)
@@ -226,6 +226,9 @@ fn next(
     {
         return Next::Step(RolloutStep::Progress(up));
     }
+    if record.given_up() > 0 && rollout.phase != RolloutPhase::Failed {
+        return Next::Fail(format!("an instance has failed, and `restart` is {}", app.backoff.restart()));
+    }
     // Canaries also get requests during a pause.
     if let Some(errors) = errors.take_if(|errors| errors.exceeds_limit(false)) {
         return Next::TooManyErrors(errors);
@@ -265,6 +268,8 @@ fn next(
     let due = (clock.start(app.id.as_str(), rollout.since) + time).max(informed_at);
     match is_canary_up {
         _ if now < due => Next::Wait(Some(due)),
+        // The leader examines every app with a rollout again, so it notices the report.
+        true if errors.as_ref().is_some_and(CanaryErrors::is_incomplete) => Next::Wait(None),
         true => {
             errors.filter(|errors| errors.exceeds_limit(true)).map_or(Next::Step(RolloutStep::Promote), Next::TooManyErrors)
         }

@@ -129,6 +129,8 @@ pub(crate) struct Planner<'a, 'c> {
 /// What a group should have.
 struct Wanted {
     count: u32,
+    /// Fewer may exist if instances are [given up](AppRecord::given_up).
+    launchable: u32,
     failures: Failures,
     /// The launch queue has one definition of an app at a time.
     may_launch: bool,
@@ -239,13 +241,20 @@ impl<'a> Planner<'a, '_> {
             None if !state.equal_instances(record).is_empty() => {}
             _ if app.every_node => self.plan_every_node(&mut plan),
             None => {
-                let wanted = Wanted { count: record.wanted(), failures: record.failures, may_launch: true };
+                let (count, launchable) = (record.wanted(), record.launchable());
+                let wanted = Wanted { count, launchable, failures: record.failures, may_launch: true };
                 self.plan_group(&mut plan, Instances::of(state, app, self.clock), Group::default(), &wanted);
             }
             Some(held) => {
                 let launches_old = state.launches_old(record);
-                let new = Wanted { count: held.new, failures: record.failures, may_launch: !launches_old };
-                let old = Wanted { count: held.old, failures: record.old_failures(), may_launch: launches_old };
+                let new = Wanted {
+                    count: held.new,
+                    launchable: record.launchable(),
+                    failures: record.failures,
+                    may_launch: !launches_old,
+                };
+                let old =
+                    Wanted { count: held.old, launchable: held.old, failures: record.old_failures(), may_launch: launches_old };
                 self.plan_held(&mut plan, |instance| is_current(app, instance), &new);
                 self.plan_held(&mut plan, |instance| !is_current(app, instance), &old);
                 plan.is_settled = false;
@@ -356,7 +365,7 @@ impl<'a> Planner<'a, '_> {
         // Seats keep the places of lost instances by themselves.
         let kept_free = if app.has_seats() { 0 } else { needed };
         let new_max = instances.new_max(count, limits.max_capacity).min(limits.max_capacity - kept_free);
-        let missing = new_max.saturating_sub(instances.new.len());
+        let missing = new_max.min(wanted.launchable as usize).saturating_sub(instances.new.len());
         if wanted.may_launch {
             let unreplaced = count.saturating_sub(instances.new.len() + instances.old.len() + missing);
             plan.moving = number(unreplaced.min(instances.leaving));

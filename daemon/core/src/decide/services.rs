@@ -411,7 +411,7 @@ pub struct EdgeReport {
     /// Instances that are [draining](InstanceState::Draining) and have no more connections on this edge.
     #[serde(default, rename = "idle", skip_serializing_if = "BTreeSet::is_empty")]
     pub drained: BTreeSet<TaskId>,
-    /// The requests to each [counted](ServiceInstance::is_counted) instance since its agent has started; at most [`COUNTED_MAX`].
+    /// The requests to each [counted](ServiceInstance::is_counted) instance, and to the last ones that were counted; at most [`COUNTED_MAX`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub requests: BTreeMap<TaskId, Requests>,
     /// Errors of apps that this edge does not serve or not as configured; at most [`APPS_WITH_ERRORS_MAX`].

@@ -108,6 +108,11 @@ impl Edges {
         each.copied().fold(Requests::default(), Requests::plus)
     }
 
+    /// Whether [`Edges::requests`] includes the present requests of an edge: it has reported in this session, and is not stuck.
+    pub fn is_counting(&self, edge: &AgentId) -> bool {
+        self.connected.get(edge).is_some_and(|edge| edge.report.revision > 0 && edge.report.error.is_none())
+    }
+
     /// The edges whose HAProxy does not run.
     pub fn down(&self) -> impl Iterator<Item = &AgentId> {
         self.connected.iter().filter(|(_, edge)| edge.report.is_down).map(|(id, _)| id)

@@ -59,6 +59,12 @@ impl LaunchQueue {
         self.entries.get(key)
     }
 
+    /// The instances that an app waits for: those of its current version, and then the replacements of lost old ones.
+    pub fn instances_of(&self, app: &AppId) -> impl Iterator<Item = (LaunchKey, &QueuedLaunch)> + use<'_> {
+        let keys = [LaunchKey::App(app.clone()), LaunchKey::Lost(app.clone())];
+        keys.into_iter().filter_map(|key| self.get(&key).map(|entry| (key, entry)))
+    }
+
     /// Number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()

@@ -127,6 +127,7 @@ pub(super) fn limit_status(status: &mut TaskStatus, checks: usize) {
         health.status_text = cut(&health.status_text, CAUSE_BYTES_MAX).into();
     }
     health.unkept_paths = health.unkept_paths.as_deref().map(|paths| cut(paths, CAUSE_BYTES_MAX).into());
+    std::mem::take(&mut health.start_notes).iter().for_each(|note| health.add_start_note(note));
     if let Some(response) = &mut health.response {
         shorten(&mut response.body, BODY_BYTES_MAX);
         if let Some(content_type) = &mut response.content_type {
@@ -299,6 +300,8 @@ mod tests {
                 status_check: None,
                 status_text: long().into(),
                 unkept_paths: Some(long().into()),
+                start_notes: (0..100).map(|n| format!("{n}{}", long())).collect(),
+                is_stop_forced: false,
             },
             update: Some(Box::new(ExecutorUpdate {
                 id: long(),
@@ -311,6 +314,6 @@ mod tests {
         };
         limit_status(&mut status, 2);
         assert_eq!((status.health.checks.len(), status.message.len()), (2, MESSAGE_BYTES_MAX / 3 * 3));
-        assert!(json_bytes(&status) < 8000, "{} bytes are kept", json_bytes(&status));
+        assert!(json_bytes(&status) < 9000, "{} bytes are kept", json_bytes(&status));
     }
 }

@@ -233,6 +233,9 @@ impl Session {
                     if !state.has(Feature::UnkeptPaths) {
                         status.health.unkept_paths = None;
                     }
+                    if !state.has(Feature::Ends) {
+                        (status.health.start_notes, status.health.is_stop_forced) = (Vec::new(), false);
+                    }
                     if !state.has(Feature::Executors) {
                         status.update = None;
                     }
@@ -370,6 +373,8 @@ impl Session {
                 .get(task.spec.instance_of().filter(|_| restarts && !task.spec.options.has_steps())?)
                 .map(|record| record.app.backoff)
                 .filter(|backoff| !backoff.is_success_final || agent.info.can(Ability::FinalExits))
+                // Only the masters count restarts.
+                .filter(|backoff| backoff.restarts_max.is_none())
         };
         let to_send =
             |task: &Task| SentTask { is_killed: is_killed(task), spec: Arc::clone(&task.spec), backoff: backoff(task) };

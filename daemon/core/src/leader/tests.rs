@@ -32,6 +32,7 @@ mod certificates;
 mod clock;
 mod draining;
 mod early_runs;
+mod ends;
 mod every_node;
 mod explain;
 mod fairness;

@@ -7,7 +7,7 @@ use super::{LaunchKey, QueuedLaunch, Scheduler, role_of_app, role_of_jobs};
 use crate::decide::canary_errors::CanaryErrors;
 use crate::decide::runs::{self, RunDecision};
 use crate::decide::scaling::{Group, Plan, Planner, Replacement};
-use crate::decide::{alarms, deployment_steps, one_off_steps, rollout_steps};
+use crate::decide::{alarms, deployment_steps, one_off_steps, reruns, rollout_steps};
 use crate::model::apps::app::App;
 use crate::model::clock::Clock;
 use crate::model::cluster::notice::Subject;
@@ -102,11 +102,13 @@ impl Scheduler {
         let plan = if let Some(record) = state.apps.get(id) {
             let planner = Planner { state, record, restart_pause: self.restart_pause, clock };
             let plan = planner.plan(|task| self.resize(&record.app, task));
-            let errors = CanaryErrors::of(state, record, &|task| self.edges.0.requests(task));
+            let edges = &self.edges.0;
+            let errors = CanaryErrors::of(state, record, &|task| edges.requests(task), &|edge| edges.is_counting(edge));
             // The counts of an edge are missing until it has connected again.
             let since = self.leading_since.max(errors.as_ref().map(|_| self.edges.0.return_until()).unwrap_or_default());
             let informed_at = self.decided_at.after(since + self.agent_timeout.to_duration());
             let (step, step_at) = rollout_steps::decide(state, record, clock, informed_at, errors, new_id);
+            let step = step.or_else(|| reruns::decide(state, record, clock.now, new_id));
             let (alarm, alarm_at) = alarms::decide(state, Subject::App(id.clone()), clock);
             let one_offs = one_off_steps::decide(state, record, clock);
             if step.is_some() || alarm.is_some() || !one_offs.commands.is_empty() {
@@ -116,7 +118,7 @@ impl Scheduler {
             examined.steps.extend(one_offs.commands.into_iter().chain(alarm));
             wakes.extend(one_offs.wakes.into_iter().chain(step_at).chain(alarm_at));
             self.enqueue_app(record, &plan, one_offs.due, &mut unwanted);
-            is_waiting |= record.rollout.is_some() || record.one_offs.iter().any(|one| !one.has_ended());
+            is_waiting |= record.rollout.is_some() || record.is_rerun_due || record.one_offs.iter().any(|one| !one.has_ended());
             plan
         } else {
             Plan::of_deleted(state, id, clock)

@@ -3,6 +3,7 @@
 pub mod app;
 pub mod app_spec;
 pub mod deployment;
+pub mod end;
 pub mod failures_by_agent;
 pub mod group;
 pub mod instance;

@@ -362,8 +362,7 @@ impl CheckedTask {
             response: self.response.clone(),
             status_check: self.status,
             // Set from the unit's state, not by a probe.
-            status_text: Box::default(),
-            unkept_paths: None,
+            ..Health::default()
         }
     }
 }

@@ -12,8 +12,11 @@ mod shared_ports;
 pub mod volumes;
 
 use crate::decide::change::{self, ChangeError, Edit};
+use crate::decide::rollout_steps;
 use crate::decide::ways_back::warn_of_newer_data;
 use crate::model::apps::app::App;
+use crate::model::apps::rollout::RolloutStep;
+use crate::model::cluster::feature::Feature;
 use crate::model::cluster::notifier::Notifier;
 use crate::model::cluster::ownership::Ownership;
 use crate::model::cluster::secret::SealedValue;
@@ -169,8 +172,16 @@ pub fn plan(
         None => warnings.extend(declaration::warn_if_owned(state, &commands)),
     }
     commands.extend(other_jobs(state, request, secrets));
+    commands.extend(accepted_rollbacks(state, request, &apps));
     let owner_scope = declaration.map(|declaration| declaration.all_of_owner(state, now));
     Ok(Plan { commands: state.atomic(commands), apps, warnings, owner_scope, fits })
+}
+
+/// Whoever applies the definition to which an app was rolled back has taken the failed one back.
+fn accepted_rollbacks(state: &ClusterState, request: &Request, plan: &change::Plan) -> Vec<Command> {
+    let unchanged = request.apps.iter().filter(|app| plan.app(&app.id).is_none()).filter_map(|app| state.apps.get(&app.id));
+    let accepted = unchanged.filter(|record| state.has(Feature::Ends) && record.is_rolled_back());
+    accepted.map(|record| rollout_steps::command(record, RolloutStep::AcceptRollback, request.now)).collect_vec()
 }
 
 /// The warnings that a user confirms: these commands stop an instance whose data no volume keeps, or take a job from a group that keeps

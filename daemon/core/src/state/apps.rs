@@ -1,6 +1,7 @@
 //! Commands about apps and their deployments.
 
 pub(super) mod app_addresses;
+pub(super) mod ends;
 pub(super) mod every_node;
 pub(super) mod finished;
 pub(super) mod groups;
@@ -244,7 +245,9 @@ impl ClusterState {
     }
 
     pub(super) fn reset_failures(&mut self, id: &AppId) -> Result<(), Rejection> {
+        let resets_old = self.has(Feature::Ends);
         let record = self.apps.get_mut(id).ok_or_else(|| Rejection::NotFound(format!("app {id}")))?;
+        record.rollout.iter_mut().filter(|_| resets_old).for_each(|rollout| rollout.old_failures = 0);
         record.failures = Failures::default();
         record.failures_by_agent = FailuresByAgent::default();
         Ok(())
@@ -260,6 +263,9 @@ impl AppRecord {
             versions: before.map(|record| record.versions.clone()).unwrap_or_default(),
             failures: same_config.map(|record| record.failures).unwrap_or_default(),
             last_failure: before.and_then(|record| record.last_failure.clone()),
+            ends: before.map(|record| record.ends.clone()).unwrap_or_default(),
+            failed_exits: Vec::new(),
+            is_rerun_due: false,
             failures_by_agent: same_config.map(|record| record.failures_by_agent.clone()).unwrap_or_default(),
             ownership: before.and_then(|record| record.ownership.clone()),
             data_nodes: before.map(|record| record.data_nodes.clone()).unwrap_or_default(),

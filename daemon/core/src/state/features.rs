@@ -97,6 +97,7 @@ impl Command {
                     used.add_if(app.before_deploy.is_some(), Feature::OneOffs);
                     used.add_if(app.every_node, Feature::EveryNode);
                     used.add_if(app.backoff.is_success_final, Feature::FinalExits);
+                    used.add_if(app.backoff.restarts_max.is_some(), Feature::RestartLimits);
                     used.add_if(app.omits_port_variables, Feature::OmittedVariables);
                     used.add_if(app.has_stable_address || !app.aliases.is_empty(), Feature::AppAddresses);
                     used.add_if(!crate::is_default(&app.backup), Feature::Backups);
@@ -107,6 +108,7 @@ impl Command {
             }
             Self::QueueOneOff { .. } | Self::CancelOneOff { .. } => used.add(Feature::OneOffs),
             Self::ChangeGroups { .. } => used.add(Feature::Groups),
+            Self::ChangeRollout { step: RolloutStep::AcceptRollback, .. } => used.add(Feature::Ends),
             Self::ChangeRollout { step: RolloutStep::EndWait, .. } => used.add(Feature::FirmHolds),
             Self::ChangeRollout { step: RolloutStep::FailRollout { failure, .. }, .. } if failure.has_waited => {
                 used.add(Feature::FailureCauses);
@@ -126,6 +128,7 @@ impl Command {
                 used.add_if(!status.health.is_empty(), Feature::HealthChecks);
                 used.add_if(status.health.status_check.is_some(), Feature::StatusChecks);
                 used.add_if(status.health.unkept_paths.is_some(), Feature::UnkeptPaths);
+                used.add_if(!status.health.start_notes.is_empty() || status.health.is_stop_forced, Feature::Ends);
                 used.add_if(status.update.is_some(), Feature::Executors);
                 used.add_if(status.update.as_ref().is_some_and(|update| update.details.is_some()), Feature::WholeStatuses);
                 used.add_if(status.usage.is_some_and(|usage| usage.has_io()), Feature::RunRecords);
@@ -151,6 +154,7 @@ impl Command {
                 used.add_if(run.node.is_some() || run.siblings.is_some() || run.stopped.is_some(), Feature::JobPolicies);
                 used.add_if(run.elements.is_some() || run.callback.is_some(), Feature::JobPolicies);
                 used.add_if(run.repair.is_some(), Feature::Repairs);
+                used.add_if(!run.notes.is_empty(), Feature::Ends);
             }
             Self::SkipSlots { .. } => used.add(Feature::RunRecords),
             Self::AssignNodes { .. } | Self::StopRun { .. } | Self::ReportAttempt { .. } => used.add(Feature::JobPolicies),

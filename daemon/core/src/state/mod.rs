@@ -41,6 +41,7 @@ pub use volumes::volume_sites::{Restorable, VolumeSite, VolumeWait};
 
 use crate::model::apps::app::{App, Failures};
 use crate::model::apps::deployment::Deployment;
+use crate::model::apps::end::End;
 use crate::model::apps::failures_by_agent::FailuresByAgent;
 use crate::model::apps::group::{Former, Group};
 use crate::model::apps::instance::Instance;
@@ -92,8 +93,17 @@ pub struct AppRecord {
     pub versions: Table<Timestamp, App>,
     /// Consecutive failures of its current configuration.
     pub failures: Failures,
-    /// The last failure, for the API.
+    /// Marathon's `lastTaskFailure`. An exit with status 0 is none.
     pub last_failure: Option<TaskFailure>,
+    /// How its last instances have ended, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ends: Vec<Arc<End>>,
+    /// If its restarts are limited: how often each instance has failed since the app's last change, by the number of the instance.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_exits: Vec<u32>,
+    /// Whether its `beforeDeploy` [must run again](crate::decide::reruns).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rerun_due: bool,
     /// The agents where its current configuration has failed recently.
     #[serde(default, rename = "failed_on", skip_serializing_if = "FailuresByAgent::is_empty")]
     pub failures_by_agent: FailuresByAgent,

@@ -6,6 +6,7 @@ pub(super) mod contents;
 
 use super::{ClusterState, EventSink, Rejection};
 use crate::model::apps::app::UnreachableStrategy;
+use crate::model::apps::end::{End, EndKind};
 use crate::model::apps::one_off::OneOffKind;
 use crate::model::cluster::agent::{Agent, Reachability};
 use crate::model::cluster::feature::Feature;
@@ -162,9 +163,11 @@ impl ClusterState {
                     return self.check_fills_node(&record.app, launch);
                 }
                 let since = record.app.last_config_change_at;
-                let desired = record.wanted() as usize;
-                let has_finished = launch.spec.instance_number().is_some_and(|number| record.finished.contains(&number));
-                if has_finished || (!is_old && self.index.count_since(id, since) >= desired) {
+                let desired = record.launchable() as usize;
+                let is_over = |number| if is_old { record.finished.contains(&number) } else { record.is_over(number) };
+                if launch.spec.instance_number().is_some_and(is_over)
+                    || (!is_old && self.index.count_since(id, since) >= desired)
+                {
                     return Err(Rejection::Stale(format!("app {id}")));
                 }
             }
@@ -362,6 +365,7 @@ impl ClusterState {
     /// Records the restarts in a status, and the exit before them as a failure of the app. Returns whether they are new.
     fn record_restarts(&mut self, status: &TaskStatus, at: Timestamp) -> bool {
         let Some(restarts) = &status.restarts else { return false };
+        let records_ends = self.has(Feature::Ends);
         let Some(task) = self.tasks.get_known_mut(&status.task).filter(|task| task.restarts != status.restarts) else {
             return false;
         };
@@ -384,6 +388,10 @@ impl ClusterState {
                     at: restarts.at,
                     version,
                 });
+            }
+            if records_ends {
+                let exited = Task { state: restarts.state, message: restarts.message.clone(), kill: None, ..task.clone() };
+                record.record_end(End { reason: None, ..End::of(&exited, version, EndKind::Failed, restarts.at) });
             }
         }
         true
@@ -425,6 +433,11 @@ impl ClusterState {
             self.update_free(&task.agent);
         }
         let is_final = state == TaskState::Finished && self.record_finish(&task);
+        let was_stopped_on_node = task.reason == Reason::StoppedOnNode;
+        if let Some(TaskStatus { health, .. }) = status {
+            health.start_notes.iter().for_each(|note| task.health.add_start_note(note));
+            task.health.is_stop_forced = health.is_stop_forced;
+        }
         task.state = state;
         task.reason = if is_final { Reason::FinalExit } else { reason };
         task.message = if is_final { "finished, and is not started again" } else { message }.to_owned();
@@ -479,6 +492,17 @@ impl ClusterState {
                             version,
                         });
                     }
+                    // Many servers exit with an error when they are stopped.
+                    if !was_stopped_on_node {
+                        record.count_failed_exit(&task);
+                    }
+                }
+                let kind = kind_of_end(&task);
+                if self.has(Feature::Ends)
+                    && (kind == EndKind::Failed || task.spec.instance_of().is_some())
+                    && let Some(record) = self.apps.get_mut(app)
+                {
+                    record.record_end(End::of(&task, version, kind, at));
                 }
             }
             Workload::Run { run, job, .. } => {
@@ -493,6 +517,9 @@ impl ClusterState {
                     run.exit = status.and_then(|status| status.exit);
                     run.ended_at = status.filter(|_| self.version.has(Feature::TaskTimes)).map(|status| status.at);
                     run.message = message.to_owned();
+                    if self.version.has(Feature::Ends) {
+                        run.notes = task.start_notes();
+                    }
                     if self.version.has(Feature::RunRecords) {
                         run.end_attempt(Attempt {
                             task: task.id.clone(),
@@ -534,6 +561,17 @@ fn counts_as_failure(task: &Task) -> bool {
                 | TaskState::Dropped
                 | TaskState::Gone
         )
+}
+
+fn kind_of_end(task: &Task) -> EndKind {
+    match &task.kill {
+        Some(kill) if kill.is_for_health => EndKind::Failed,
+        // Without a status of its node, it is unknown whether it has stopped.
+        Some(_) if matches!(task.state, TaskState::Killed | TaskState::Finished | TaskState::Failed) => EndKind::Stopped,
+        None if task.reason == Reason::FinalExit => EndKind::Finished,
+        None if counts_as_failure(task) => EndKind::Failed,
+        _ => EndKind::Lost,
+    }
 }
 
 /// Whether the agent may be the cause of a failure. Tasks that a reboot of their node has terminated do not count: the node

@@ -12,7 +12,6 @@ use drover_core::decide::scaling;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch};
 use drover_core::model::apps::deployment::{ActionKind, Deployment};
 use drover_core::model::ids::{AgentId, AppId, DeploymentId};
-use drover_core::model::tasks::task::TaskFailure;
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{AppRecord, ClusterState};
 use itertools::Itertools;
@@ -77,6 +76,7 @@ impl<'a> AppStates<'a> {
         match () {
             () if record.has_finished() && tasks.is_empty() => AppState::Finished,
             () if wanted == 0 && tasks.is_empty() => AppState::Suspended,
+            () if record.given_up() > 0 => AppState::Failing,
             () if tasks.unhealthy > 0 || record.has_failed_rollout() || self.failing_for(record, waiting).is_some() => {
                 AppState::Failing
             }
@@ -144,7 +144,7 @@ impl<'a> AppStates<'a> {
         let tasks = &row.tasks;
         let mut cells = AppCells {
             healthy: tasks.up(),
-            failing: tasks.failing,
+            failing: tasks.failing + row.record.given_up(),
             waiting: 0,
             unreachable: tasks.unreachable,
             starting: tasks.starting,
@@ -164,6 +164,7 @@ impl<'a> AppStates<'a> {
         let AppRow { record, tasks, .. } = row;
         let wanted = record.wanted();
         match row.state {
+            AppState::Failing if record.given_up() > 0 => Some(format!("{}, not started again", in_short(record))),
             AppState::Failing if record.has_failed_rollout() => Some("its rollout has failed".to_owned()),
             AppState::Deploying
                 if let Some(RolloutStatus { summary, continue_with: Some(_), .. }) = RolloutStatus::of(record) =>
@@ -260,23 +261,20 @@ impl Listed for AppRow<'_> {
     }
 }
 
-/// The last failure with the current configuration of an app. Exiting with status 0 is not a failure.
-pub(super) fn last_failure(record: &AppRecord) -> Option<&TaskFailure> {
-    record.last_failure.as_ref().filter(|failure| failure.version >= record.app.last_config_change_at)
-}
-
-/// The last failure with its task and node. Of an exit with status 0, the state only has the count.
-pub(crate) fn last_termination(record: &AppRecord) -> Option<String> {
-    match last_failure(record) {
-        Some(last) => Some(format!("{} on {}: {}", last.task, last.host, last.message)),
-        None => {
-            (record.failures.count > 0).then(|| "an instance exited without an error, but an app must keep running".to_owned())
-        }
-    }
-}
-
 /// The message of the last failure, up to the first semicolon.
 fn in_short(record: &AppRecord) -> String {
-    let message = last_failure(record).map_or("", |failure| failure.message.split(';').next().unwrap_or_default());
-    if message.is_empty() { "ended by itself".to_owned() } else { message.to_owned() }
+    let failure = record.current_failure();
+    let message = failure.as_ref().and_then(|end| end.message.split(';').next()).filter(|message| !message.is_empty());
+    message.unwrap_or("ended by itself").to_owned()
+}
+
+/// How many instances are [given up](AppRecord::given_up), and why.
+pub(crate) fn given_up(record: &AppRecord) -> Option<String> {
+    let what = match record.given_up() {
+        0 => return None,
+        1 if record.app.instances == 1 => "its instance has failed and is".to_owned(),
+        1 => "1 instance has failed and is".to_owned(),
+        count => format!("{count} instances have failed and are"),
+    };
+    Some(format!("{what} not started again, because `restart` is {}", record.app.backoff.restart()))
 }

@@ -2,12 +2,12 @@
 
 use super::app_states::{AppRow, AppStates};
 use super::routing_errors::routing_errors;
-use super::{progress, tasks, warnings};
+use super::{progress, tasks, volume_warnings, warnings};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::ListQuery;
 use crate::http::problem::ProblemResponse;
-use drover_api::drover::{ApiVersion, AppDetail, AppItem, Apps, DeployProgress, ValidationError};
+use drover_api::drover::{ApiVersion, AppDetail, AppItem, Apps, DeployProgress, End, ValidationError};
 use drover_core::model::ids::{AppId, GroupId};
 use drover_core::model::tasks::task::Task;
 use itertools::Itertools;
@@ -64,8 +64,10 @@ pub(crate) fn app(api: &Api, path: &str, has_progress: bool) -> Result<AppDetail
             warnings: warnings::app_warning(&states, &row)
                 .into_iter()
                 .chain(warnings::routing_warning(&id, &routing_errors))
+                .chain(volume_warnings::forced_stop(row.record))
                 .collect_vec(),
             rollout_status: drover_api::drover::RolloutStatus::of(row.record),
+            ends: End::of_app(row.record).collect_vec(),
             one_offs: row.record.one_offs.iter().map(Into::into).collect_vec(),
             rollout: progress::rollout(&states, &row, api.config.limits.restart_pause),
             tasks: tasks::tasks_with_usage(state, instances, states.now, &usage),

@@ -1,7 +1,7 @@
 //! What the policies and repairs of a job have done, in the words that `why`, the list of jobs and the warnings share.
 
 use drover_core::model::ids::JobName;
-use drover_core::model::jobs::job::{Job, SkipReason, Skipped};
+use drover_core::model::jobs::job::{Job, Run, SkipReason, Skipped};
 use drover_core::model::jobs::job_policies::{Missed, RunOn};
 use drover_core::model::jobs::repair::{Repair, RepairEnd};
 use drover_core::requests::job_change::parents_of;
@@ -63,4 +63,9 @@ pub(crate) fn repairs<'a>(state: &'a ClusterState, job: &'a JobName) -> impl Ite
     let of_job = state.repairs.values().filter(move |repair| repair.chain.contains_key(job));
     let open = of_job.filter(move |repair| repair.end.is_none() || stopped_at(state, repair).is_some());
     open.map(move |repair| drover_api::drover::Repair::new(state, repair).summary)
+}
+
+/// How the last attempt of a run has ended, with the notes of its start.
+pub(crate) fn result_of(run: &Run) -> String {
+    run.notes.iter().fold(run.message.clone(), |text, note| format!("{text}; at its start: {note}"))
 }

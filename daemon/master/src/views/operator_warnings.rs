@@ -33,7 +33,7 @@ fn of_rollout(record: &AppRecord, now: Timestamp) -> Option<(Kind, Warning)> {
         since: Some(failure.at.into()),
         because: Some(sentence(&failure.reason)),
         next: Some(format!(
-            "It has its last healthy definition.{data} This warning ends when another one is applied, or in {}.",
+            "It has its last healthy definition.{data} This warning ends when that or another one is applied, or in {}.",
             span((failure.at + REMEMBERED).since(now))
         )),
         remedy: Some(format!("drover why {id}")),

@@ -35,6 +35,7 @@ kinds! {
     DataNotKept "data_not_kept" Immediately,
     VolumeFull "volume_full" Immediately,
     DiskFull "disk_full" Immediately,
+    NotMeasured "not_measured" IfItLasts,
     NoNodes "no_nodes" IfItLasts,
     StateFull "state_full" Immediately,
     MasterLost "master_lost" IfItLasts,
@@ -65,6 +66,7 @@ kinds! {
     RolloutHeld "rollout_held" IfItLasts,
     UpgradeFailed "upgrade_failed" Never,
     JobLate "job_late" Never,
+    StopForced "stop_forced" Never,
     CopiesPileUp "copies_pile_up" IfItLasts,
     GrantMissing "grant_missing" IfItLasts,
     KeyMissing "key_missing" IfItLasts,
@@ -107,6 +109,11 @@ impl Kind {
 
     pub(crate) fn notified(self) -> Notified {
         KINDS[self as usize].2
+    }
+
+    /// Whether the problem with this key follows from a measurement. No other problem hides such a one.
+    pub(crate) fn is_measured(key: &str) -> bool {
+        key.split_once(' ').is_some_and(|(code, _)| [Self::VolumeFull.code(), Self::DiskFull.code()].contains(&code))
     }
 
     /// The key of the problem of this kind with something. Keys are replicated, so they must not change.

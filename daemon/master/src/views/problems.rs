@@ -59,9 +59,10 @@ pub(super) fn add_of_state<'a>(
 
 /// Adds those that need the leader's configuration, or what it has received from other nodes.
 pub(super) fn add_of_leader(api: &Api, state: &ClusterState, now: Timestamp, problems: &mut Problems) {
-    warnings::add_masters(&api.consensus.members().into_iter().map(masters::to_api).collect_vec(), problems);
+    let members = api.consensus.members();
+    warnings::add_masters(&members.iter().cloned().map(masters::to_api).collect_vec(), problems);
     warnings::add_edges(state, &api.agents.edges(), problems);
-    usage_warnings::add(state, &api.agents.usage(), api.config.limits.disk_warning as u64, problems);
+    usage_warnings::add(state, &api.agents.usage(), &members, api.config.limits.disk_warning as u64, problems);
     network::add(state, &api.config.network, problems);
     backups::add_problems(api, state, now, problems);
     certificates::add(api, state, now, problems);

@@ -1,6 +1,6 @@
 //! The progress of the deployment that changes an app: its steps, and which instance of the app replaces which.
 
-use super::app_states::{AppRow, AppStates, last_failure};
+use super::app_states::{AppRow, AppStates};
 use super::closest_match::ClosestMatch;
 use super::words;
 use crate::http::listing::{Listed, count};
@@ -39,12 +39,12 @@ pub(super) fn rollout(states: &AppStates<'_>, row: &AppRow<'_>, restart_pause: M
     let replacements = replacements(states.state, row.record, restart_pause, states.now);
     let first_open = replacements.iter().position(|replacement| replacement.waits_for.is_some()).unwrap_or(0);
     let skipped = first_open.min(replacements.len().saturating_sub(REPLACEMENTS_MAX));
-    let mut failed = last_failure(row.record);
+    let mut failed = row.record.current_failure();
     let to_api = |replacement: &InstanceReplacement<'_>| {
         let mut new = replacement.new.map(instance);
         if let (None, Some(WaitsFor::BackOff { .. })) = (&new, replacement.waits_for) {
             let failure = failed.take();
-            new = failure.map(|last| Instance { task: last.task.to_string(), node: last.host.clone(), state: "failed".into() });
+            new = failure.map(|last| Instance { task: last.task.to_string(), node: last.host, state: "failed".into() });
         }
         let waits_for = replacement.waits_for.map(|what| describe_wait(states, row, replacement, what));
         Replacement { old: replacement.old.map(instance), new, waits_for }
@@ -112,6 +112,7 @@ fn instance(instance: instance::Instance<'_>) -> Instance {
 fn describe_wait(states: &AppStates<'_>, row: &AppRow<'_>, replacement: &InstanceReplacement<'_>, what: WaitsFor) -> String {
     let (now, new_task) = (states.now, replacement.new.map(instance::Instance::task));
     match what {
+        _ if new_task.is_none() && row.record.given_up() > 0 => "a restart of the app".to_owned(),
         WaitsFor::EarlierStep => {
             let others = states.held_back_by(&row.record.app.id);
             let named: Vec<&str> = others.iter().take(NAMED_MAX).map(|app| app.as_str()).collect_vec();

@@ -31,6 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+mod ends;
 mod recovery;
 
 /// Nodes with 4 CPUs and 8 GiB. The program `false` fails immediately, every other one runs.
@@ -302,8 +303,8 @@ fn an_app_has_a_state_and_a_reason() {
             "/shop/web does not get past 0 of 2\n\
              new version, 2 of 2 fail their health checks\n\
              shop_web.t4 on n2: connection refused.\n\
-             They are replaced one at a time. Or go back to the version before.\n\
-             drover apps rollback /shop/web\n",
+             They are replaced one at a time.\n\
+             drover logs /shop/web\n",
         ),
         (
             |cluster| {
@@ -317,8 +318,8 @@ fn an_app_has_a_state_and_a_reason() {
             "/shop/web does not get past 0 of 2\n\
              new version, 2 of 2 fail their health checks\n\
              shop_web.t4 on n2: connection refused.\n\
-             They are not replaced: maxConsecutiveFailures is 0. Or go back to the version before.\n\
-             drover apps rollback /shop/web\n",
+             They are not replaced: maxConsecutiveFailures is 0.\n\
+             drover logs /shop/web\n",
         ),
         (
             |cluster| {
@@ -405,7 +406,11 @@ fn a_waiting_canary_and_a_rollback_lead_to_warnings() {
     cluster.run(120);
     assert_eq!(messages(&cluster), ["/web was rolled back"]);
     cluster.put("/web", |_| {});
-    assert!(text(&cluster.warnings()[0]).contains("ends when another one is applied, or in 23 h"), "{:?}", cluster.warnings());
+    assert!(
+        text(&cluster.warnings()[0]).contains("ends when that or another one is applied, or in 23 h"),
+        "{:?}",
+        cluster.warnings()
+    );
     cluster.pass(86_400_000);
     assert!(messages(&cluster).is_empty());
 }
@@ -698,6 +703,7 @@ fn what_agents_measure_leads_to_problems() {
         (disk(0, 0, true), 100, false, "volume /db:data:0 is full"),
         (disk(100, 0, false), 90, false, "the disk of node n1 is full; volume /db:data:0 is nearly full"),
         (json!({"cutOff": ["a", "b"]}), 0, false, "the tasks of node n1 have no way out"),
+        (json!({"unmeasured": "a"}), 0, false, "node n1 cannot measure a disk or a volume"),
         (json!({"takenPorts": "80"}), 0, false, "node n1 does not publish ports of its tasks: 80"),
         (json!({"memoryShortage": "a"}), 0, false, "node n1 has less memory than its tasks have reserved"),
     ] {
@@ -707,11 +713,11 @@ fn what_agents_measure_leads_to_problems() {
         }
         let find = || {
             let mut problems = Problems::default();
-            usage_warnings::add(&state, &reports.now(), 90, &mut problems);
+            usage_warnings::add(&state, &reports.now(), &[], 90, &mut problems);
             let messages: Vec<_> = problems.to_api().into_iter().map(|warning| warning.message).collect();
             (messages.join("; "), keys.map(|key| problems.is_kept_open(key)))
         };
-        assert_eq!(find(), (String::new(), [true; 2]), "a new leader has no report");
+        assert_eq!(find(), ("node n1 has not reported any measurements yet".to_owned(), [true; 2]), "for a new leader");
         let volume = json!([state.volumes.keys().next(), {"usedBytes": used, "isEnforced": true}]);
         let report = serde_json::from_value(json!({"condition": condition, "volumes": [volume]})).unwrap();
         reports.record(&AgentId::new("n1"), 1, report, &state);

@@ -1,14 +1,19 @@
-//! Problems with data that is not where the next task looks for it, or that no task needs any more.
+//! Problems with data that is not where the next task looks for it, that no task needs any more, or whose writer was killed.
 
 use super::closest_match::way_out_of;
 use super::problem_list::{Kind, Problems, warning};
-use drover_api::drover::{Severity, SubjectKind, Warning};
-use drover_core::model::volumes::volume::{Volume, VolumeOwner};
-use drover_core::state::ClusterState;
+use super::words;
+use drover_api::drover::{End, Severity, SubjectKind, Warning};
+use drover_core::model::cluster::agent::Agent;
+use drover_core::model::volumes::volume::{Volume, VolumeOwner, VolumeRequest};
+use drover_core::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 
 /// This many superseded copies of one volume are a problem.
 const PILE: usize = 3;
+
+/// Most volumes that a sentence names.
+const NAMED_MAX: usize = 10;
 
 pub(super) fn add(state: &ClusterState, problems: &mut Problems) {
     for copy in state.copies.found.values() {
@@ -25,6 +30,7 @@ pub(super) fn add(state: &ClusterState, problems: &mut Problems) {
         problems.add_named(Kind::VolumeFound, copy.id.as_str(), found);
     }
     add_piles(state, problems);
+    problems.add(Kind::StopForced, state.apps.values().filter_map(forced_stop).collect_vec(), Some);
     for (id, _) in state.apps.iter().filter(|(_, record)| record.app.has_own_volumes()) {
         let Some(paths) = state.tasks_of_app(id).find_map(|task| task.health.unkept_paths.as_deref()) else { continue };
         let unkept = Warning {
@@ -36,6 +42,32 @@ pub(super) fn add(state: &ClusterState, problems: &mut Problems) {
         };
         problems.add_named(Kind::DataNotKept, id.as_str(), unkept);
     }
+}
+
+/// The hint that an app with data was killed before it had stopped.
+pub(crate) fn forced_stop(record: &AppRecord) -> Option<Warning> {
+    let (app, end) = (&record.app, record.forced_stop()?);
+    let has_data = app.options.volumes.iter().any(VolumeRequest::may_write) || app.is_exclusive();
+    has_data.then(|| Warning {
+        since: Some(end.at.into()),
+        because: Some(format!("{} on {}: {}.", end.task, end.host, end.message)),
+        next: Some(format!(
+            "For its data, that is like a crash. {} This hint ends when the app has more time, or has stopped in time.",
+            words::sentence(End::ADVICE)
+        )),
+        remedy: Some(format!("drover logs {}", end.task)),
+        ..warning(SubjectKind::App, app.id.as_str(), Severity::Warning, format!("the last stop of {} ended in SIGKILL", app.id))
+    })
+}
+
+/// Names the volumes of an app whose nodes are not up, if there are several. The way out is written for one volume.
+pub(crate) fn lost_volumes(state: &ClusterState, record: &AppRecord) -> Option<String> {
+    let is_lost =
+        |volume: &&Volume| state.is_volume_named(volume) && !state.agents.get(&volume.agent).is_some_and(Agent::is_up);
+    let lost = state.volumes_of(&VolumeOwner::App(record.app.id.clone())).filter(is_lost).collect_vec();
+    let named = lost.iter().take(NAMED_MAX).map(|volume| format!("{volume} on {}", volume.host)).join(", ");
+    let more = if lost.len() > NAMED_MAX { ", …" } else { "" };
+    (lost.len() > 1).then(|| format!("{} of its volumes are out of reach: {named}{more}", lost.len()))
 }
 
 /// Copies on removed nodes do not count, because they fill no disk of the cluster.

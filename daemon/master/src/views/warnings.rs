@@ -1,16 +1,17 @@
 //! Warnings for operators: the problem (`message`), a few more words about it (`detail`), its cause (`because`), what happens
 //! next (`next`), and a command that helps (`remedy`).
 
-use super::app_states::{AppRow, AppStates, last_termination};
+use super::app_states::{AppRow, AppStates, given_up};
 use super::closest_match::{ClosestMatch, DATA_WAY_OUT, way_out_of};
 use super::job_notes;
 use super::job_states::awaited;
 use super::problem_list::{Kind, Problems, warning};
 use super::routing_errors::routing_errors;
+use super::volume_warnings::lost_volumes;
 use super::words::{self, sentence};
 use drover_api::drover::{AppState, JobState, Master, NotServed, Severity, SubjectKind, Warning, health_cause};
 use drover_core::decide::runs::{self, Wait};
-use drover_core::decide::{alarms, scaling};
+use drover_core::decide::{alarms, scaling, ways_back};
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch, drains};
 use drover_core::model::apps::deployment::ActionKind;
@@ -329,6 +330,7 @@ pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], problems: &m
         problems.add(Kind::AppDegraded, Vec::from_iter(shortfall(states, row)), Some);
         let kind = match row.state {
             _ if is_down(states, row) => Kind::AppDown,
+            AppState::Failing if record.given_up() > 0 && tasks.up() < record.wanted() => Kind::AppDegraded,
             AppState::Failing if record.has_failed_rollout() => Kind::RolloutFailed,
             AppState::Failing if tasks.are_all(record.wanted()) && !has_adopted(states, row) => Kind::AppRecovering,
             AppState::Failing | AppState::Waiting => Kind::AppDegraded,
@@ -347,8 +349,9 @@ fn shortfall(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Warning> {
             states.state.instances_of_app(id).filter(|instance| !(instance.is_running() && instance.passes_checks()));
         starting.any(|instance| !instance.is_being_killed() && states.now.since(instance.task().staged_at) >= SHORTFALL_WARNING)
     };
-    let is_short =
-        (1..wanted).contains(&up) && (row.record.has_failed_rollout() || (row.state == AppState::Deploying && is_stuck()));
+    let is_short = (1..wanted).contains(&up)
+        && row.record.given_up() == 0
+        && (row.record.has_failed_rollout() || (row.state == AppState::Deploying && is_stuck()));
     is_short.then(|| Warning {
         remedy: Some(format!("drover why {id}")),
         ..warning(SubjectKind::App, id.as_str(), Severity::Warning, format!("{id} has only {up} of {wanted} instances up"))
@@ -372,7 +375,21 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
     let build =
         |severity, message: String| warning(SubjectKind::App, id, if is_down { Severity::Error } else { severity }, message);
     let since = states.since(row).map(Into::into);
+    let with_lost_volumes = |next: String| match lost_volumes(states.state, row.record) {
+        Some(volumes) => format!("{next} {}", sentence(&volumes)),
+        None => next,
+    };
     match row.state {
+        AppState::Failing if let Some(given_up) = given_up(row.record) => {
+            let failure = row.record.current_failure();
+            Some(Warning {
+                since: failure.as_ref().map(|end| end.at.into()),
+                because: failure.map(|end| format!("{end}.")),
+                next: Some("A restart, a change, or applying its definition again starts it.".to_owned()),
+                remedy: Some(format!("drover apps restart {id}")),
+                ..build(Severity::Error, format!("{id}: {given_up}"))
+            })
+        }
         AppState::Failing
             if let Some(failure) = row.record.failed_rollout.as_ref().filter(|_| row.record.has_failed_rollout()) =>
         {
@@ -404,7 +421,7 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
                 since,
                 detail: is_down.then(|| "it is down".to_owned()),
                 because: closest.as_ref().map(ClosestMatch::explanation),
-                next: closest.as_ref().map(ClosestMatch::next_step),
+                next: closest.as_ref().map(ClosestMatch::next_step).map(with_lost_volumes),
                 remedy: Some(format!("drover why {id}")),
                 ..build(Severity::Warning, message)
             })
@@ -422,7 +439,9 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
                 since,
                 because: Some(format!("{former}{} does not answer.", first.host)),
                 next: Some(match row.record.app.is_exclusive() {
-                    _ if let Some(wait) = &wait => way_out_of(wait).unwrap_or_else(|| sentence(&wait.to_string())),
+                    _ if let Some(wait) = &wait => {
+                        with_lost_volumes(way_out_of(wait).unwrap_or_else(|| sentence(&wait.to_string())))
+                    }
                     _ if row.record.app.every_node => "No other node takes over the instance.".to_owned(),
                     true => format!("Its data is there. {DATA_WAY_OUT}"),
                     false => next_start(states.state, &[first], states.now),
@@ -495,7 +514,7 @@ fn failing_app(states: &AppStates<'_>, row: &AppRow<'_>) -> Warning {
     let because = if fails_checks {
         worst.and_then(|task| Some(format!("{} on {}: {}.", task.id, task.host, health_cause(task)?)))
     } else {
-        last_termination(record).as_deref().map(sentence)
+        record.current_failure().map(|end| sentence(&end.to_string()))
     };
     let mut next = match states.next_attempt(row) {
         Some(wait) => format!("Tried again in {}.", words::span(wait)),
@@ -511,7 +530,7 @@ fn failing_app(states: &AppStates<'_>, row: &AppRow<'_>) -> Warning {
         }
         None => "The next attempt is in progress.".to_owned(),
     };
-    let can_roll_back = is_rolling_out && record.versions.len() > 1;
+    let can_roll_back = is_rolling_out && ways_back::way_back(states.state, record).is_some_and(|way| way.version.is_some());
     let remedy = if can_roll_back {
         next.push_str(" Or go back to the version before.");
         format!("drover apps rollback {id}")
@@ -552,7 +571,8 @@ fn job_warning(state: &ClusterState, JobEntry { job, record }: &JobEntry, waitin
         1 => " One dependent job is waiting.".to_owned(),
         n => format!(" {n} dependent jobs are waiting."),
     };
-    let cause = failed.filter(|run| !run.message.is_empty()).map(|run| sentence(&run.message)).unwrap_or_default();
+    let cause =
+        failed.filter(|run| !run.message.is_empty()).map(|run| sentence(&job_notes::result_of(run))).unwrap_or_default();
     let runs = match record.errors_since_success {
         0 | 1 => failed.map(|run| format!("after {}", words::count(u64::from(run.attempt) + 1, "attempt"))),
         n => Some(format!("{n} runs in a row")),

@@ -78,7 +78,7 @@ impl Sightings {
         for (key, start) in state.problems.iter() {
             let (_, last) = self.0.entry(key.clone()).or_insert((clock, clock));
             // The list has only the worst problem of what is down, late or lost.
-            if problems.is_kept_open(key) || state.alarm(&start.subject).is_some() {
+            if problems.is_kept_open(key) || (!Kind::is_measured(key) && state.alarm(&start.subject).is_some()) {
                 *last = clock;
             } else if clock >= *last + CALM {
                 commands.push(command(key, Notice { cause: Cause::Resolved, at: now.time, ..start.clone().because("") }));
@@ -112,10 +112,11 @@ fn delay_of(state: &ClusterState, subject: &Subject) -> Millis {
 mod tests {
     use super::*;
     use drover_api::drover::Severity;
+    use drover_core::model::cluster::notice::Alarm;
     use drover_core::model::time::Timestamp;
 
     /// Each letter of `story` takes 30 s: the problem is there (`x`), absent (`.`), not reported (`?`), or beyond the limit of the list
-    /// (`>`); or it is absent for a new leader (`L`). `writes` has its start (`+`) and its end (`-`).
+    /// (`>`); or it is absent for a new leader (`L`), or from now on while its subject has an alarm (`A`). `writes` has its start (`+`) and its end (`-`).
     fn check(kind: Kind, covers: &str, story: &str, writes: &str) {
         let (mut state, mut sightings, mut written) = (ClusterState::at_newest_version(), Sightings::default(), String::new());
         let definition = serde_json::json!({"name": "ops", "webhook": "http://chat", "covers": [covers]});
@@ -129,6 +130,10 @@ mod tests {
                 }
                 '?' => problems.keep_open(kind, Some("n1")),
                 'L' => sightings = Sightings::default(),
+                'A' => {
+                    let alarm = Alarm { since: Timestamp(0), is_notified: true, calm_since: None };
+                    state.alarms.insert(Subject::Node("n1".into()).to_string(), alarm);
+                }
                 _ => {}
             }
             let now = Now { time: Timestamp(0) + Millis::from_secs(30 * step), monotonic: Duration::from_secs(30 * step) };
@@ -150,6 +155,8 @@ mod tests {
         check(Kind::DiskFull, "/", "x.x.x.x", "+");
         check(Kind::DiskFull, "/", "x.L???x>>>x", "+");
         check(Kind::DiskFull, "/", "x.L..", "+   -");
+        check(Kind::DiskFull, "/", "xA.x", "+ -+");
+        check(Kind::DataNotKept, "/", "xA.x", "+");
         check(Kind::DiskFull, "/shop", "xxx...", "");
         check(Kind::NodeCutOff, "/", "xx..xx..", "");
         check(Kind::NodeCutOff, "/", "x.x..", "  + -");

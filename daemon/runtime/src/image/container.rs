@@ -24,7 +24,7 @@ use super::own_volumes;
 use super::rescue;
 use super::system;
 use super::volumes::OpenVolume;
-use super::warnings::{mounts, warnings};
+use super::warnings::{as_status_text, mounts, warnings};
 use crate::volume::{host_name, quota};
 use anyhow::{Context, bail, ensure};
 use drover_agent::{DIGEST_FILE, Execution, NodeImages};
@@ -127,7 +127,8 @@ fn create(node: &NodeImages, mut plan: ContainerPlan) -> anyhow::Result<Created>
         }
         return Ok(Created::Volumes);
     }
-    warnings(&bundle, &image).iter().chain(&notices).for_each(|warning| eprintln!("drover: warning: {warning}"));
+    let of_image = warnings(&bundle, &image);
+    of_image.iter().chain(&notices).for_each(|warning| eprintln!("drover: warning: {warning}"));
     let name = container_name(&plan.task);
     let sandbox = create_sandbox(&plan, bundle.owner()).context("cannot create its directory")?;
     create_layer(&node.layers().join(&name), &image).context("cannot create its layer")?;
@@ -148,8 +149,10 @@ fn create(node: &NodeImages, mut plan: ContainerPlan) -> anyhow::Result<Created>
         notices.extend(warning.inspect(|warning| eprintln!("drover: warning: {warning}")));
         volumes.push(MountedVolume { volume, source, maps_ids: false, has_devices: false });
     }
+    // The text of a system is its condition.
+    notices.extend(of_image.into_iter().filter(|_| !is_system));
     if !notices.is_empty() {
-        main_process::set_status(&notices.join("; ")).context("cannot notify systemd")?;
+        main_process::set_status(&as_status_text(&notices)).context("cannot notify systemd")?;
     }
     let mut scratch = mount_scratch(&bundle).context("cannot mount its scratch directories")?;
     if is_system {

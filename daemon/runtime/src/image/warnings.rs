@@ -1,6 +1,8 @@
-//! What a container gets differently from what the author of its image expects. These lines start the log of its task.
+//! What a container gets differently from what the author of its image expects. These lines start the log of its task, and are the
+//! notes of its start.
 
 use super::oci::Bundle;
+use drover_core::model::tasks::health::{CAUSE_BYTES_MAX, cut};
 use drover_core::model::tasks::sandbox::parse_signal;
 use drover_core::node::unit::uncovered_volumes;
 use drover_images::Image;
@@ -15,7 +17,7 @@ const USUAL_SETUID: &str = "chage chfn chsh dbus-daemon-launch-helper expiry gpa
 
 /// They quote no value of the task's environment, which may be secret.
 pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
-    let mut all = Vec::new();
+    let mut all = Vec::from_iter(unlisted_volumes(&image.config.volumes, &mounts(bundle)));
     let is_not_root = |user: &&String| image.resolve_user(user).is_ok_and(|user| user.uid != 0);
     if let Some(user) = image.config.user.as_ref().filter(is_not_root).filter(|_| bundle.user.uid == 0) {
         all.push(format!(
@@ -26,8 +28,14 @@ pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
         all.push(format!("the image's stop signal {signal:.64} is unknown, so it gets SIGTERM unless `unit` has a KillSignal"));
     }
     all.extend(without_setuid(&image.setuid_programs, bundle.user.uid));
-    all.extend(unlisted_volumes(&image.config.volumes, &mounts(bundle)));
     all
+}
+
+/// As many of these warnings as the masters keep.
+pub(super) fn as_status_text(warnings: &[String]) -> String {
+    const MORE: &str = "… (its log has the rest)";
+    let all = warnings.join("; ");
+    if all.len() <= CAUSE_BYTES_MAX { all } else { format!("{}{MORE}", cut(&all, CAUSE_BYTES_MAX - MORE.len())) }
 }
 
 /// The paths of a container that are not in its layer.
@@ -48,12 +56,12 @@ fn without_setuid(programs: &[String], uid: u32) -> Option<String> {
     })
 }
 
-/// A warning for each `VOLUME` of the image that none of the task's mounts covers. Docker would keep its data.
-fn unlisted_volumes(of_image: &[String], mounts: &[&str]) -> Vec<String> {
-    let warning = |path: &str| {
-        format!("data in the image's VOLUME {path:.200} is lost when the task stops: to keep it, list that path in `volumes`")
-    };
-    uncovered_volumes(of_image, mounts).into_iter().map(warning).collect()
+/// A warning about the `VOLUME`s of the image that none of the task's mounts covers. Docker would keep their data.
+fn unlisted_volumes(of_image: &[String], mounts: &[&str]) -> Option<String> {
+    let paths = uncovered_volumes(of_image, mounts).join(", ");
+    (!paths.is_empty()).then(|| {
+        format!("data in the image's VOLUME {paths:.400} is lost when the task stops: to keep it, list that path in `volumes`")
+    })
 }
 
 #[cfg(test)]
@@ -70,8 +78,15 @@ mod tests {
             ("/var/db", "/var/d", 1),
             ("/data", "data", 1),
         ] {
-            assert_eq!(unlisted_volumes(&[volume.to_owned()], &["/other", mount]).len(), warnings, "{volume} {mount}");
+            assert_eq!(unlisted_volumes(&[volume.to_owned()], &["/other", mount]).iter().count(), warnings, "{volume} {mount}");
         }
+    }
+
+    #[test]
+    fn a_text_that_is_cut_says_so() {
+        assert_eq!(as_status_text(&["a".to_owned(), "b".to_owned()]), "a; b");
+        let text = as_status_text(&["é".repeat(200)]);
+        assert!(text.len() <= CAUSE_BYTES_MAX && text.ends_with("é… (its log has the rest)"), "{text}");
     }
 
     #[test]

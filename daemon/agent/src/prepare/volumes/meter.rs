@@ -9,7 +9,6 @@ use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
-use tracing::debug;
 
 /// Shortest time between two measurements of a volume.
 const INTERVAL_MIN: Duration = Duration::from_secs(10);
@@ -26,7 +25,8 @@ pub(super) struct Meter(HashMap<VolumeId, Measurement>);
 
 #[derive(Debug)]
 struct Measurement {
-    usage: Option<VolumeUsage>,
+    /// The result, or why there is none. `None` before the first attempt.
+    usage: Option<Result<VolumeUsage, String>>,
     next_at: Instant,
     /// Whether a task may have written the volume since.
     is_outdated: bool,
@@ -45,14 +45,21 @@ impl Meter {
             let last = self.0.entry(id).or_insert(Measurement { usage: None, next_at: started, is_outdated: true });
             last.is_outdated |= is_written;
             if last.is_outdated && last.next_at <= started {
-                let usage = usage_of(&path).inspect_err(|error| debug!(%error, "cannot measure {}", path.display())).ok();
+                let usage = usage_of(&path).map_err(|error| format!("{}: {error}", path.display()));
                 let next_at = Instant::now() + INTERVAL_MIN.max(started.elapsed() * PAUSE_FACTOR);
-                *last = Measurement { usage, next_at, is_outdated: is_written };
+                // A failed measurement is repeated also if no task writes the volume.
+                *last = Measurement { is_outdated: is_written || usage.is_err(), usage: Some(usage), next_at };
             }
         }
-        let mut all = self.0.iter().filter_map(|(id, last)| Some((id.clone(), last.usage?))).collect_vec();
+        let mut all =
+            self.0.iter().filter_map(|(id, last)| Some((id.clone(), *last.usage.as_ref()?.as_ref().ok()?))).collect_vec();
         all.sort_by(|a, b| a.0.cmp(&b.0));
         all
+    }
+
+    /// Why a volume has no measurement.
+    pub(super) fn failure(&self) -> Option<String> {
+        self.0.values().filter_map(|last| last.usage.clone()?.err()).min()
     }
 }
 
@@ -89,6 +96,18 @@ fn usage_of(volume: &Path) -> io::Result<VolumeUsage> {
 mod tests {
     use super::*;
     use std::fs;
+
+    #[test]
+    fn a_failed_measurement_is_named_and_repeated() {
+        let (volumes, mut meter) = (tempfile::tempdir().unwrap(), Meter::default());
+        let path = volumes.path().join("a");
+        fs::write(&path, "no directory").unwrap();
+        assert_eq!(meter.measure(volumes.path(), &HashSet::new()), []);
+        assert!(meter.failure().unwrap().starts_with(&format!("{}: ", path.display())));
+        fs::remove_file(&path).and_then(|()| fs::create_dir(&path)).unwrap();
+        meter.0.values_mut().for_each(|last| last.next_at = Instant::now());
+        assert_eq!((meter.measure(volumes.path(), &HashSet::new()).len(), meter.failure()), (1, None));
+    }
 
     #[test]
     fn only_the_blocks_of_its_own_files_count() {

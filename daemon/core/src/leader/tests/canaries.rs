@@ -147,6 +147,36 @@ fn the_promotion_waits_a_while_for_an_edge_that_has_disconnected() {
 }
 
 #[test]
+fn an_edge_without_a_report_holds_the_promotion() {
+    let mut sim = with_limit(500);
+    sim.connect("e0");
+    let edge = sim.state.agents.get_mut("e0").unwrap();
+    (Arc::make_mut(&mut edge.info).is_edge, edge.may_be_edge) = (true, Some(true));
+    sim.state.rebuild_indexes();
+    wait(&mut sim, 60);
+    assert_eq!(programs(&sim, "/web"), "v1 v1 v1 v2");
+    let edge = AgentId::new("e0");
+    sim.edges.sent(&edge, 1, 1, u64::MAX);
+    sim.edges.received(&edge, 1, EdgeReport { revision: 1, error: Some("stuck".into()), ..EdgeReport::default() });
+    wait(&mut sim, 40);
+    assert_eq!(programs(&sim, "/web"), "v1 v1 v1 v2");
+    count(&mut sim, "v2", &[(0, 9)]);
+    wait(&mut sim, 60);
+    assert_eq!(programs(&sim, "/web"), "v2 v2 v2");
+}
+
+#[test]
+fn the_errors_of_a_canary_count_after_it_was_replaced() {
+    let mut sim = with_limit(500);
+    count(&mut sim, "v2", &[(5, 5)]);
+    let canary = sim.state.tasks.values().find(|task| task.spec.program == Program::Shell("v2".into())).unwrap().clone();
+    sim.report(&canary.agent, &canary.id, canary.seq + 1, TaskState::Failed);
+    wait(&mut sim, 60);
+    let failure = sim.state.apps["/web"].failed_rollout.as_ref().unwrap();
+    assert_eq!((programs(&sim, "/web").as_str(), failure.task.as_ref()), ("v1 v1 v1", Some(&canary.id)));
+}
+
+#[test]
 fn errors_also_fail_a_paused_rollout() {
     let mut sim = with_limit(500);
     request(&mut sim, RolloutStep::Pause);

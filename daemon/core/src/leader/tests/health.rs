@@ -360,6 +360,7 @@ fn a_node_that_lies_cannot_fill_the_masters_memory() {
         status_check: None,
         status_text: long.as_str().into(),
         unkept_paths: None,
+        ..Health::default()
     };
     let status = TaskStatus { health, message: long, ..sim.status(&task.id, 9, TaskState::Running) };
     let mut session = Session::new(task.agent, Millis(1000), sim.clock());

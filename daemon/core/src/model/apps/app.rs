@@ -102,12 +102,25 @@ pub struct Backoff {
     /// Whether an instance that exits successfully by itself has [finished](crate::state::AppRecord::finished). Otherwise it has failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_success_final: bool,
+    /// How often a failed instance is started again before it is [given up](crate::state::AppRecord::given_up). `None`: always.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts_max: Option<u32>,
 }
 
 impl Backoff {
     /// For an app that is restarted after every exit.
     pub fn new(initial: Millis, factor_milli: u64, max: Millis) -> Self {
-        Self { initial, factor_milli, max, is_success_final: false }
+        Self { initial, factor_milli, max, is_success_final: false, restarts_max: None }
+    }
+
+    /// The value of `restart` in a definition.
+    pub fn restart(self) -> String {
+        let when = if self.is_success_final { "on-failure" } else { "always" };
+        match self.restarts_max {
+            None => when.to_owned(),
+            Some(0) => "never".to_owned(),
+            Some(count) => format!("{when}:{count}"),
+        }
     }
 
     /// The delay after `count` consecutive failures: `initial × factor^(count - 1)`, at most `max`.

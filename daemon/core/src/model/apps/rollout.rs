@@ -164,6 +164,8 @@ pub enum RolloutStep {
     },
     /// All instances have come up, and its deployment is held, has failed or was cancelled.
     Finish,
+    /// The definition to which it was rolled back has been applied, so its failure is no longer reported.
+    AcceptRollback,
 }
 
 impl std::fmt::Display for BasisPoints {

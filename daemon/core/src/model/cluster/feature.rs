@@ -228,6 +228,12 @@ pub enum Feature {
     PromptBackups,
     /// A failed rollout records whether it has only waited for another app.
     FailureCauses,
+    /// Apps record how their instances have ended, and tasks and runs have the notes of their start.
+    Ends,
+    /// `restart = "never"`, and a number of restarts.
+    RestartLimits,
+    /// The `beforeDeploy` of an app without instances runs again when the data of one of its volumes was replaced.
+    Reruns,
     /// A transfer names the backup that it reads, so a restore survives an election and stops its tasks only for the switch.
     Restores,
 }
@@ -268,6 +274,7 @@ impl Feature {
             EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | ErrorLimits | EarlyRunNumbers | Prefetches
             | RuledOutJobs => 13,
             AppAddresses | Systems | Closures | SecretTemplates => 13,
+            Ends | RestartLimits | Reruns => 14,
             PromptBackups | FailureCauses | Restores => 14,
         }
     }

@@ -405,6 +405,9 @@ pub struct Run {
     /// How many of its attempts, including the current one, were stopped for a change of a volume. Each gives it one more retry.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub interrupted: u32,
+    /// The [notes of the start](crate::model::tasks::health::Health::start_notes) of its last attempt that has terminated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// Its state.
     pub state: RunState,
     /// When it was added to the launch queue.
@@ -588,6 +591,7 @@ impl Run {
             attempt: 0,
             unexecuted: 0,
             interrupted: 0,
+            notes: Vec::new(),
             state: RunState::Queued { not_before: now },
             queued_at: now,
             started_at: None,

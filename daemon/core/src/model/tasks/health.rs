@@ -39,6 +39,9 @@ pub const INTERVAL_MIN: Millis = Millis::from_secs(1);
 /// Maximum length of the reason of a failure. Longer ones are cut.
 pub const CAUSE_BYTES_MAX: usize = 256;
 
+/// Most [notes](Health::start_notes) of a task.
+pub const START_NOTES_MAX: usize = 4;
+
 /// How much of a response is kept for a readiness check that preserves it. The prober does not read more.
 pub const BODY_BYTES_MAX: usize = 1024;
 
@@ -253,6 +256,13 @@ pub struct Health {
     /// For a task with volumes of its own: the `VOLUME`s of its image that nothing covers, with commas between them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unkept_paths: Option<Box<str>>,
+    /// What the containers of the task have got differently from what their images or its definition ask for, such as another user. One
+    /// text for each container, and at most [`START_NOTES_MAX`]. Every later status repeats them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub start_notes: Vec<String>,
+    /// In a terminal status: whether processes were killed, because they had not exited in the time that a stop gives them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stop_forced: bool,
 }
 
 /// The result of a probe, without a verdict. `None`: it had no response or exit status.
@@ -418,6 +428,14 @@ impl Health {
     /// Whether there are no results.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Adds a note, unless it has that one or enough others.
+    pub(crate) fn add_start_note(&mut self, note: &str) {
+        let note = cut(note, CAUSE_BYTES_MAX);
+        if !note.is_empty() && self.start_notes.len() < START_NOTES_MAX && !self.start_notes.iter().any(|known| known == note) {
+            self.start_notes.push(note.to_owned());
+        }
     }
 
     /// The worst result of all health checks; [`Verdict::Healthy`] if there are none.

@@ -60,6 +60,13 @@ pub fn is_variable_name(name: &str) -> bool {
     !name.starts_with(|first: char| first.is_ascii_digit()) && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
+/// The unit of a system that has failed its task, from the message of that task. The reason of [`Condition::Fails`] starts with it.
+pub fn failed_unit(message: &str) -> Option<&str> {
+    let (first, _) = message.split_once(' ')?;
+    let (_, kind) = first.rsplit_once('.')?;
+    ["service", "socket", "mount", "path", "timer"].contains(&kind).then_some(first)
+}
+
 /// What a system reports as the `STATUS=` text of its unit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Condition {
@@ -118,6 +125,13 @@ mod tests {
         for text in ["", ".service", "-H", "a b", "a*", "b@", "dump.timer", "reboot.target", &"a".repeat(248)] {
             assert!(service_name(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn only_the_failure_of_a_unit_names_one() {
+        let messages =
+            ["db.service has failed: FATAL", "its init has exited with status 1: a.service b", "exited with status 1"];
+        assert_eq!(messages.map(failed_unit), [Some("db.service"), None, None]);
     }
 
     #[test]

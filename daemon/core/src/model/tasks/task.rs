@@ -422,6 +422,11 @@ impl TaskSpec {
         }
     }
 
+    /// Whether the `STATUS=` text of its unit has the notes of its start. The program in a container cannot notify systemd.
+    pub(crate) fn has_notes_as_text(&self) -> bool {
+        self.image.as_ref().is_some_and(|image| !image.source.is_system)
+    }
+
     /// Whether its agent runs any check for it.
     pub fn is_probed(&self) -> bool {
         !self.checks.is_empty() || self.options.status_check.is_some()
@@ -601,6 +606,31 @@ impl Task {
     /// What its system reports; `None`: it has none.
     pub fn condition(&self) -> Option<Condition> {
         self.spec.image.as_ref().filter(|image| image.source.is_system).map(|_| Condition::parse(&self.health.status_text))
+    }
+
+    /// The [notes of its start](Health::start_notes).
+    pub fn start_notes(&self) -> Vec<String> {
+        let Health { start_notes, status_text, .. } = &self.health;
+        // That is all that agents of 0.2.0 report, and all that a cluster below version 14 keeps.
+        let is_only_text = start_notes.is_empty() && self.started_at.is_some() && self.spec.has_notes_as_text();
+        if is_only_text && !status_text.is_empty() { vec![status_text.to_string()] } else { start_notes.clone() }
+    }
+
+    /// Whether it is an instance that has exited without an error and without a request. That is a failure, unless it is final.
+    pub fn has_quit(&self) -> bool {
+        self.spec.instance_of().is_some()
+            && self.state == TaskState::Finished
+            && self.kill.is_none()
+            && self.reason != Reason::FinalExit
+    }
+
+    /// Its message after it has terminated. Agents report an exit with status 0 as a success, which it is not for an app.
+    pub fn termination_message(&self) -> String {
+        match self.exit {
+            _ if !self.has_quit() => self.message.clone(),
+            Some(Exit::Code(code)) => format!("exited with status {code}, but an app must keep running"),
+            Some(Exit::Signal(_)) | None => "exited, but an app must keep running".to_owned(),
+        }
     }
 
     /// Whether its message names the entry of `init` or `sidecars` that it waits for.

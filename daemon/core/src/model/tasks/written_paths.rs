@@ -50,6 +50,11 @@ impl WrittenPaths {
         Self::new(&job.properties, options, &job.options, &|| Some(DEVICES))
     }
 
+    /// The same for a task.
+    pub fn with_data_of_task(spec: &TaskSpec) -> Self {
+        Self::new(&spec.properties, spec.image.as_ref().map(|image| &image.options), &spec.options, &|| Some(DEVICES))
+    }
+
     /// Those of a task.
     pub fn of_task(spec: &TaskSpec) -> Self {
         // The volumes of such a task are shared directories.

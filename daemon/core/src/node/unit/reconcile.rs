@@ -622,6 +622,13 @@ impl<'a> TaskInput<'a> {
         if matches!(derived.state, TaskState::Starting | TaskState::Running) {
             health.status_text = unit.map(|unit| unit.status_text.as_str().into()).unwrap_or_default();
         }
+        health.start_notes = last.map(|last| last.health.start_notes.clone()).unwrap_or_default();
+        // Until its program is executed, the text of a container may become the error of its start.
+        let was_executed = !matches!(derived.state, TaskState::Staging | TaskState::Starting) && derived.reason != Reason::Exec;
+        if let Some(unit) = unit.filter(|_| was_executed && self.task.spec.has_notes_as_text()) {
+            health.add_start_note(&unit.status_text);
+        }
+        health.is_stop_forced = derived.is_stop_forced;
         let has_progress =
             derived.state == TaskState::Staging || (derived.state == TaskState::Starting && self.task.spec.options.has_steps());
         let is_last = |last: &TaskStatus| {

@@ -29,11 +29,13 @@ pub struct DerivedStatus {
     pub exit: Option<Exit>,
     /// When the task entered this state, if systemd knows it. The agent may have been stopped at that time.
     pub at: Option<Timestamp>,
+    /// Whether its stop has ended in SIGKILL.
+    pub is_stop_forced: bool,
 }
 
 impl DerivedStatus {
     pub(super) fn new(state: TaskState, reason: Reason, message: impl Into<String>) -> Self {
-        Self { state, reason, message: message.into(), exit: None, at: None }
+        Self { state, reason, message: message.into(), exit: None, at: None, is_stop_forced: false }
     }
 
     /// Converts a kill that the node itself decided. For the masters the attempt is lost, and is repeated.
@@ -124,7 +126,7 @@ pub(super) fn reported_exit(last: &TaskStatus) -> Option<DerivedStatus> {
         Reason::Reboot => TaskState::Gone,
         _ => TaskState::Failed,
     };
-    Some(DerivedStatus { state, reason: last.reason, message: last.message.clone(), exit: last.exit, at: Some(last.at) })
+    Some(DerivedStatus { exit: last.exit, at: Some(last.at), ..DerivedStatus::new(state, last.reason, &last.message) })
 }
 
 /// Derives the status of a task whose unit no longer exists, from the journal and from drover's own request to stop it.
@@ -230,11 +232,15 @@ fn stopped_on_node() -> DerivedStatus {
 }
 
 fn killed_after_timeout(unit: &ObservedUnit, spec: &TaskSpec, why: &str) -> DerivedStatus {
-    let message = match unit.result.as_str() {
-        "timeout" => format!("{why}; it did not exit within {} and was killed", format_duration(spec.kill_grace)),
-        _ => why.to_owned(),
+    // A program that notifies systemd can extend its timeout, so the agent kills it in the end.
+    let is_killed_by_agent =
+        unit.result == "signal" && exit_of(unit) == Some(Exit::Signal(9)) && sandbox::may_notify(&spec.properties);
+    let is_stop_forced = unit.result == "timeout" || is_killed_by_agent;
+    let message = match is_stop_forced {
+        true => format!("{why}; it did not exit within {} and was killed", format_duration(spec.kill_grace)),
+        false => why.to_owned(),
     };
-    DerivedStatus::new(TaskState::Killed, Reason::KillRequested, message)
+    DerivedStatus { is_stop_forced, ..DerivedStatus::new(TaskState::Killed, Reason::KillRequested, message) }
 }
 
 fn after_failure(unit: &ObservedUnit, spec: &TaskSpec) -> DerivedStatus {
@@ -275,11 +281,11 @@ fn after_failure(unit: &ObservedUnit, spec: &TaskSpec) -> DerivedStatus {
         "timeout" => match spec.run_time_max {
             Some(limit) => failed(Reason::Timeout, format!("it ran longer than {} and was stopped", format_duration(limit))),
             // No other timeout applies.
-            None => DerivedStatus::new(
-                TaskState::Killed,
-                Reason::StoppedOnNode,
-                format!("it was stopped on the node, did not exit within {} and was killed", format_duration(spec.kill_grace)),
-            ),
+            None => {
+                let grace = format_duration(spec.kill_grace);
+                let message = format!("it was stopped on the node, did not exit within {grace} and was killed");
+                DerivedStatus { is_stop_forced: true, ..DerivedStatus::new(TaskState::Killed, Reason::StoppedOnNode, message) }
+            }
         },
         "start-limit-hit" => failed(Reason::StartLimit, "systemd's limit on starts of its unit was reached".into()),
         "resources" => {

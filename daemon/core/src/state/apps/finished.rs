@@ -20,6 +20,11 @@ impl AppRecord {
         !self.finished.is_empty() && self.wanted() == 0
     }
 
+    /// Whether the instance with this number has finished or is given up.
+    pub(in crate::state) fn is_over(&self, number: u32) -> bool {
+        self.finished.contains(&number) || self.is_given_up(number)
+    }
+
     /// The instances that stay finished with a new definition: those that would keep running.
     pub fn finished_with(&self, app: &App) -> BTreeSet<u32> {
         let keeps_instances = || {
@@ -37,10 +42,10 @@ impl ClusterState {
         self.apps.get(&app.id).map_or(app.instances, AppRecord::wanted)
     }
 
-    /// Whether the next launch leaves out this instance. If all have finished, that is the launch of a new version.
+    /// Whether the next launch leaves out this instance. If all have finished or are given up, that is the launch of a new version.
     pub(crate) fn skips_instance(&self, owner: &VolumeOwner, number: u32) -> bool {
         let VolumeOwner::App(id) = owner else { return false };
-        self.apps.get(id).is_some_and(|record| record.finished.contains(&number) && !record.has_finished())
+        self.apps.get(id).is_some_and(|record| record.is_over(number) && record.launchable() > 0)
     }
 
     /// Records the successful exit of a task, which still has its status from before. Returns whether that is final for an instance.
@@ -64,7 +69,7 @@ impl ClusterState {
         }
         if task.app_version() >= Some(record.app.last_config_change_at) || task.app_version() == record.equal_version() {
             // One without a number takes the highest, so that scaling down removes it before one that runs.
-            let free = || (0..record.app.instances).rev().find(|number| !record.finished.contains(number));
+            let free = || (0..record.app.instances).rev().find(|number| !record.is_over(*number));
             let number = task.spec.instance_number().or_else(free).filter(|number| *number < record.app.instances);
             record.finished.extend(number);
         }

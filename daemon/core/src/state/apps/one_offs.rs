@@ -7,6 +7,7 @@ use crate::model::cluster::feature::Feature;
 use crate::model::event::EventKind;
 use crate::model::ids::{AgentId, AppId, TaskId};
 use crate::model::tasks::task::{Task, TaskState, Workload};
+use crate::model::volumes::volume::{Volume, VolumeOwner};
 use crate::state::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
 use itertools::Itertools;
 
@@ -45,10 +46,14 @@ impl AppRecord {
     /// migrated beyond what the earlier version knows.
     fn needs_preparation(&self, state: &ClusterState, app: &App, is_rollback: bool) -> bool {
         let is_prepared = |other: &App| !self.unprepared.contains(&other.version);
+        if self.is_rerun_due {
+            return true;
+        }
         // A restart repeats a command that is all that its app runs. Undoing the restart does not.
         if state.has(Feature::RepeatedCommands)
             && app.last_config_change_at != self.app.last_config_change_at
-            && self.versions.values().chain([app]).all(|other| other.instances == 0 && !other.every_node)
+            && self.has_never_had_instances()
+            && app.instances == 0
             && app.same_config(&self.app)
         {
             return !self
@@ -61,6 +66,10 @@ impl AppRecord {
             return same().next().is_some() && !same().any(is_prepared);
         }
         ![&self.app].into_iter().chain(self.healthy_version()).any(|other| is_prepared(other) && app.prepares_like(other))
+    }
+
+    fn has_never_had_instances(&self) -> bool {
+        self.versions.values().all(|app| app.instances == 0 && !app.every_node)
     }
 
     /// Whether the `beforeDeploy` that is queued or runs also counts for `app`.
@@ -141,7 +150,7 @@ impl ClusterState {
     }
 
     fn define_one_off(&self, app: &App, kind: OneOffKind, command: &OneOffCommand) -> App {
-        let owner = crate::model::volumes::volume::VolumeOwner::App(app.id.clone());
+        let owner = VolumeOwner::App(app.id.clone());
         app.for_one_off(kind, &command.program, &|name| self.volume_of(&owner, 0, name).is_some_and(|volume| !volume.is_new))
     }
 
@@ -181,6 +190,25 @@ impl ClusterState {
         for task in cancelled {
             // It may have a kill request already.
             _ = self.cancel_one_off(id, &task, "its version is no longer rolled out", events);
+        }
+    }
+
+    /// Must be called before a volume is deleted, or gets the data of a backup or an archive. What the apps that only run a command
+    /// have written there is then lost.
+    pub(in crate::state) fn request_reruns(&mut self, volume: &Volume) {
+        let writes = |app: &App| {
+            let user = VolumeOwner::App(app.id.clone());
+            app.options.volumes.iter().filter(|request| !request.is_read_only).any(|request| {
+                (volume.owner == user && request.names(volume))
+                    || self.borrowed_volume(&user, request).is_some_and(|found| found.id == volume.id)
+            })
+        };
+        let has_run = |record: &&AppRecord| {
+            record.app.before_deploy.is_some() && record.preparation().is_none() && record.has_never_had_instances()
+        };
+        let due = self.apps.values().filter(|record| self.has(Feature::Reruns) && has_run(record) && writes(&record.app));
+        for id in due.map(|record| record.app.id.clone()).collect_vec() {
+            self.apps.get_mut(&id).into_iter().for_each(|record| record.is_rerun_due = true);
         }
     }
 

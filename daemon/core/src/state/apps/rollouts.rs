@@ -73,6 +73,11 @@ impl AppRecord {
         self.rollout.as_ref().is_some_and(|rollout| rollout.phase == RolloutPhase::Failed)
     }
 
+    /// Whether it has returned to an earlier definition because a rollout has failed, and has got no other since.
+    pub(crate) fn is_rolled_back(&self) -> bool {
+        !self.has_failed_rollout() && self.failed_rollout.as_ref().is_some_and(|failure| failure.restored.is_some())
+    }
+
     /// Consecutive failures of instances of earlier configurations during the rollout.
     pub fn old_failures(&self) -> Failures {
         let failures = |rollout: &Rollout| Failures { count: rollout.old_failures, last_at: rollout.old_failed_at };
@@ -231,6 +236,11 @@ impl ClusterState {
     ) -> Result<(), Rejection> {
         let stale = || Rejection::Stale(format!("the rollout of {id}"));
         let record = self.apps.get(id).filter(|record| record.app.version == version).ok_or_else(stale)?;
+        if *step == RolloutStep::AcceptRollback {
+            let is_rolled_back = record.is_rolled_back();
+            self.apps.get_mut(id).filter(|_| is_rolled_back).ok_or_else(stale)?.failed_rollout = None;
+            return Ok(());
+        }
         let mut rollout = record.rollout.clone().ok_or_else(stale)?;
         let deployment = self.deployments_of(id).next().map(|deployment| deployment.id.clone());
         let (phase, is_paused) = (rollout.phase, rollout.paused.is_some());

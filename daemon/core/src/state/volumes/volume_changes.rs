@@ -122,6 +122,7 @@ impl ClusterState {
                     ids_in(self, &transfer.id).iter().for_each(|id| self.abort_transfer(id, "a volume was wiped", events));
                 }
                 self.kill_users(id, "its volume is deleted", events);
+                self.volumes.share(id).iter().for_each(|volume| self.request_reruns(volume));
                 if let Some(volume) = self.take_volume(id) {
                     report(&volume, VolumeEvent::Deleted, events);
                     self.discard(volume);
@@ -303,6 +304,7 @@ impl ClusterState {
     }
 
     fn switch_volume(&mut self, id: &VolumeId, events: &mut EventSink) {
+        self.volumes.share(id).iter().filter(|old| old.phase.is_being_replaced()).for_each(|old| self.request_reruns(old));
         let Some(old) = self.take_volume(id) else { return };
         let Some((mut new, is_first)) = copy_of(&old) else { return };
         let is_imported = old.phase.is_being_replaced();

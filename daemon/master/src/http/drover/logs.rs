@@ -25,9 +25,10 @@ use drover_api::drover::{LogItem, LogPosition, Missing, NDJSON, Time};
 use drover_consensus::Leadership;
 use drover_core::model::ids::{AgentId, AppId, JobName, RunId, TaskId};
 use drover_core::model::jobs::job::Run;
+use drover_core::model::tasks::run_spec;
 use drover_core::model::time::Timestamp;
 use drover_core::node::unit::{FIELD_APP, FIELD_JOB, FIELD_RUN, FIELD_TASK};
-use drover_core::state::ClusterState;
+use drover_core::state::{AppRecord, ClusterState};
 use drover_transport::batch::{BATCH_BYTES, write_line};
 use drover_transport::client::{Body, BodyError};
 use futures_util::StreamExt;
@@ -214,6 +215,9 @@ impl LogStream {
         let followed = if self.request.query.follow { self.request.until_terminated.clone() } else { Vec::new() };
         let mut termination = TerminationWatch::new(&self.api.consensus, followed);
         let mut pending = FuturesUnordered::new();
+        for missing in self.api.read(|state| on_removed_nodes(state, &self.request.query.matches)) {
+            self.put(&LogItem::Missing { missing }).await?;
+        }
         self.add_nodes();
         loop {
             let now = clock::time_and_monotonic();
@@ -342,6 +346,40 @@ fn use_executors(state: &ClusterState, matches: &mut [(String, String)]) {
             *task = executor.to_string();
         }
     }
+}
+
+/// The removed nodes on which the requested tasks have run, as far as the state has them. For an app or a job, that is a gap at the time of
+/// its last task there. For a task or a run, the whole log is missing.
+pub(crate) fn on_removed_nodes(state: &ClusterState, matches: &[(String, String)]) -> Vec<Missing> {
+    let mut nodes: BTreeMap<&String, Option<Timestamp>> = BTreeMap::new();
+    for (field, value) in matches {
+        let is_whole = field == FIELD_TASK || field == FIELD_RUN;
+        let apps: Vec<&AppRecord> = match field.as_str() {
+            FIELD_APP => state.apps.get(value.as_str()).into_iter().collect_vec(),
+            FIELD_TASK => state.apps.values().collect_vec(),
+            _ => Vec::new(),
+        };
+        let ends = apps.into_iter().flat_map(|record| &record.ends).filter(|end| !is_whole || end.task.as_str() == value);
+        let ends = ends.filter(|end| !state.agents.contains_key(&end.agent));
+        nodes.extend(ends.map(|end| (&end.host, (!is_whole).then_some(end.at))));
+        let is_requested = |run: &&Run| match field.as_str() {
+            FIELD_JOB => run.job.as_str() == value,
+            FIELD_RUN => run.id.as_str() == value,
+            _ => field == FIELD_TASK && run_spec::task_id(run).as_str() == value,
+        };
+        let jobs = state.jobs.values().filter(|entry| value.contains(entry.job.name.as_str()));
+        let runs = jobs.flat_map(|entry| entry.record.history.iter()).filter(is_requested);
+        let hosts = runs.filter_map(|run| Some((run.host.as_ref()?, (!is_whole).then_some(run.queued_at))));
+        nodes.extend(hosts.filter(|(host, _)| !state.agents.values().any(|agent| agent.info.host == **host)));
+    }
+    let because = "the node was removed from the cluster, and the log is in its journal";
+    let missing = |(node, at): (&String, Option<Timestamp>)| Missing {
+        node: node.clone(),
+        because: because.to_owned(),
+        at: at.map(Into::into),
+        cursor: None,
+    };
+    nodes.into_iter().map(missing).collect_vec()
 }
 
 /// When the first of the requested tasks started on each node, as far as the state has it. A journal that begins later is incomplete.

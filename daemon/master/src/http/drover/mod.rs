@@ -12,7 +12,7 @@ mod graph;
 mod history;
 mod images;
 mod join_tokens;
-mod logs;
+pub(crate) mod logs;
 mod network_test;
 mod notice_details;
 mod notifiers;

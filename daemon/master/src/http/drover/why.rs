@@ -8,11 +8,11 @@ use crate::http::api::Api;
 use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
 use crate::views::{
-    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, certificate_warnings, job_notes, last_termination, routing_errors,
-    way_out_of,
+    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, certificate_warnings, forced_stop, given_up, job_notes,
+    lost_volumes, routing_errors, way_out_of,
 };
 use drover_api::drover::{
-    ApiVersion, NodeReason, NodeReasons, RolloutStatus, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause,
+    ApiVersion, End, NodeReason, NodeReasons, RolloutStatus, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause,
 };
 use drover_core::decide::canary_errors::CanaryErrors;
 use drover_core::decide::every_node;
@@ -31,7 +31,7 @@ use drover_core::model::tasks::health::Verdict;
 use drover_core::model::tasks::resources::Scalars;
 use drover_core::model::tasks::run_spec;
 use drover_core::model::tasks::system::Condition;
-use drover_core::model::tasks::task::{Task, Workload};
+use drover_core::model::tasks::task::{Task, TaskState, Workload};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::requests::job_change::parents_of;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
@@ -57,9 +57,10 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
         let record = state.apps.get(&id)?;
         let reports = edges.reports().map(|(edge, applied, _)| (edge, applied)).collect_vec();
         let mut why = of_app(state, &queue, record, clock::now(), &mut staging_task);
-        why.summary
-            .extend(CanaryErrors::of(state, record, &|task| edges.requests(task)).map(|errors| format!("; so far {errors}")));
-        Some(Why { not_served: routing_errors(state, &record.app, &reports), warnings: certificate_warnings(api, &id), ..why })
+        let errors = CanaryErrors::of(state, record, &|task| edges.requests(task), &|edge| edges.is_counting(edge));
+        why.summary.extend(errors.map(|errors| format!("; so far {errors}")));
+        why.warnings.extend(certificate_warnings(api, &id));
+        Some(Why { not_served: routing_errors(state, &record.app, &reports), ..why })
     });
     Ok(with_progress(api, why.ok_or_else(missing)?, staging_task, parameters).await)
 }
@@ -76,10 +77,14 @@ pub(crate) fn of_app(
     let running = count(state.instances_of_app(id).filter(|instance| instance.is_running()));
     let up = settling::count_up(state, app, now);
     let launch = ExplainedLaunch::find(state, queue, LaunchKey::App(id.clone()), now);
-    let requirements = requirements(&app.template().room(), app.ports.len(), &app.constraints);
+    let lost = ExplainedLaunch::find(state, queue, LaunchKey::Lost(id.clone()), now).zip(state.definition_of_lost(id));
+    let needs = |app: &App| requirements(&app.template().room(), app.ports.len(), &app.constraints);
     let held = state.deployments_of(id).find(|deployment| deployment.waiting_apps().contains(id));
     let summary = if let Some(deployment) = held {
         format!("deployment {} has not reached this app yet: other apps must be up first", deployment.id)
+    } else if let Some(given_up) = given_up(record) {
+        let restart = format!("`drover apps restart {id}` starts it again");
+        [Some(given_up), last_failure(record), Some(restart)].into_iter().flatten().join("; ")
     } else if let Some(volume) = state.restored_volume_of(id) {
         format!(
             "the volume {volume} {}. Its instances start again when all data has arrived; until then no task starts with it, and changes \
@@ -123,6 +128,9 @@ pub(crate) fn of_app(
             n if app.every_node => format!("it runs on every node that fits its constraints ({n})"),
             _ if record.has_finished() => format!("it has finished; `drover apps restart {id}` runs it again"),
             n if n > record.wanted() => format!("{} of its {n} instances finished, and the rest run", record.finished.len()),
+            0 if record.is_rerun_due => {
+                "its volume has other data, so its beforeDeploy runs again when the apps around it run".to_owned()
+            }
             0 => "it is scaled to 0 instances".to_owned(),
             1 => "its instance runs".to_owned(),
             n => format!("all {n} instances run"),
@@ -138,12 +146,18 @@ pub(crate) fn of_app(
     // A held rollout is the whole reason, unless one of its instances is missing.
     let is_idle = record.held().is_some_and(|held| state.present_instances(record) == held);
     let summary = match RolloutStatus::of(record) {
+        // It would repeat the failure.
+        Some(_) if record.given_up() > 0 => summary,
         Some(RolloutStatus { summary, continue_with: Some(command), .. }) if is_idle => format!("{summary}: `{command}`"),
         Some(status) if is_idle && !matches!(status.state.as_str(), "canary" | "waiting") => status.summary,
         Some(status) => format!("{}; {}", summary.trim_end_matches('.'), status.summary),
         None => summary,
     };
     let notes = [
+        lost.as_ref().map(|(launch, _)| {
+            format!("a lost instance of the old version waits for its replacement: {}", launch.explanation())
+        }),
+        lost_volumes(state, record),
         one_off_wait(state, queue, record, now),
         state.tasks_of_app(id).find_map(|task| container_warning(&app.routes, task)),
         new_secret(state, record),
@@ -155,9 +169,15 @@ pub(crate) fn of_app(
         wanted: record.wanted(),
         running,
         up,
-        waiting: launch.iter().map(|launch| launch.to_api(requirements.clone())).collect_vec(),
+        waiting: launch
+            .map(|launch| (launch, app))
+            .into_iter()
+            .chain(lost)
+            .map(|(launch, app)| launch.to_api(needs(app)))
+            .collect_vec(),
         not_served: Vec::new(),
-        warnings: Vec::new(),
+        warnings: Vec::from_iter(forced_stop(record)),
+        ends: End::of_app(record).collect_vec(),
         summary,
     }
 }
@@ -170,12 +190,10 @@ fn new_secret(state: &ClusterState, record: &AppRecord) -> Option<String> {
     Some(format!("the secret {name} has a new value, which `drover secrets rollback {name}` undoes"))
 }
 
-/// What a container has got differently: its user or its `PORT`. It has no other status text, because it cannot notify systemd.
-/// For a system, what keeps it from serving.
+/// The notes of the start of a running task. For a system, what keeps it from serving.
 fn container_warning(routes: &[Route], task: &Task) -> Option<String> {
-    let text = &task.health.status_text;
     match task.condition() {
-        None => (task.spec.image.is_some() && task.is_running() && !text.is_empty()).then(|| text.to_string()),
+        None => Some(task.start_notes().join("; ")).filter(|notes| task.is_running() && !notes.is_empty()),
         Some(Condition::Runs(on_loopback)) => {
             let routed = routes.iter().filter_map(|route| match route.port {
                 Some(RoutePort::Number(port)) => Some(port),
@@ -271,7 +289,7 @@ fn last_restart(state: &ClusterState, app: &App) -> Option<String> {
 }
 
 fn last_failure(record: &AppRecord) -> Option<String> {
-    Some(format!("the last failure: {}", last_termination(record)?))
+    Some(format!("the last failure: {}", record.current_failure()?))
 }
 
 /// What happens to an app without a problem, of which `up` instances are up.
@@ -313,14 +331,19 @@ fn of_job(state: &ClusterState, queue: &LaunchQueue, entry: &JobEntry, now: Time
     let launches: Vec<ExplainedLaunch<'_>> = live.iter().filter_map(find).take(LAUNCHES_MAX).collect_vec();
     let requirements = requirements(&job.template().room(), 0, &job.constraints);
     let has_failed = live.is_empty() && entry.record.errors_since_success > 0;
+    let is_no_failure = |run: &Run| matches!(run.state, RunState::Done { state: TaskState::Finished | TaskState::Killed, .. });
     let on_nodes = live.iter().filter(|run| run.node.is_some()).count();
     let queued = live.iter().find(|run| matches!(run.state, RunState::Queued { .. }));
     let deadline = queued.filter(|run| run.cause == Cause::Slot && run.attempt == 0).zip(job.policies.start_deadline);
     let parts = [
-        has_failed.then(|| match entry.record.history.last().filter(|_| job.options.service.is_some()) {
-            Some(run) => format!("its last run failed: {}", run.message),
-            None => "its last run failed".to_owned(),
-        }),
+        match entry.record.history.last().filter(|_| live.is_empty()) {
+            Some(run) if has_failed && !run.message.is_empty() && !is_no_failure(run) => {
+                Some(format!("its last run failed: {}", job_notes::result_of(run)))
+            }
+            _ if has_failed => Some("its last run failed".to_owned()),
+            Some(run) if !run.notes.is_empty() => Some(format!("its last run: {}", job_notes::result_of(run))),
+            _ => None,
+        },
         (on_nodes > 0).then(|| format!("it runs on every node, and {on_nodes} of these runs are not over")),
         Some(launches.first().map_or_else(|| job_summary(state, entry, &live, now, named), ExplainedLaunch::explanation)),
         deadline.map(|(run, deadline)| format!("its slot is skipped unless it is launched by {}", run.due() + deadline)),
@@ -339,6 +362,7 @@ fn of_job(state: &ClusterState, queue: &LaunchQueue, entry: &JobEntry, now: Time
         waiting: launches.iter().map(|launch| launch.to_api(requirements.clone())).collect_vec(),
         not_served: Vec::new(),
         warnings: Vec::new(),
+        ends: Vec::new(),
         summary: others.iter().map(|part| part.trim_end_matches('.')).chain([last.as_str()]).collect_vec().join("; "),
     }
 }
@@ -431,6 +455,7 @@ pub(super) async fn task(api: &Api, id: &str, parameters: &[(String, String)]) -
             waiting: Vec::new(),
             not_served: Vec::new(),
             warnings: Vec::new(),
+            ends: Vec::new(),
             summary,
         })
     });

@@ -10,7 +10,6 @@ use drover_api::routes::Marathon;
 use drover_api::v2::Error;
 use drover_api::v2::info::Info;
 use drover_api::v2::queue::{Queue, QueueEmbed};
-use drover_core::leader::LaunchKey;
 use drover_core::model::ids::{AppId, GroupId, TaskId};
 use drover_core::state::Command;
 use hyper::StatusCode;
@@ -114,7 +113,7 @@ fn queue(request: &ParsedRequest, context: &RequestContext<'_>) -> HandlerResult
 fn reset_delay(context: &RequestContext<'_>, path: &str) -> HandlerResult {
     let unknown = || Error::NotFound(format!("Application /{} not found in tasks queue.", path.trim_start_matches('/')));
     let id = AppId::parse(path).map_err(|_| unknown())?;
-    if context.launch_queue.get(&LaunchKey::App(id.clone())).is_none() || !context.state.apps.contains_key(&id) {
+    if context.launch_queue.instances_of(&id).next().is_none() || !context.state.apps.contains_key(&id) {
         return Err(unknown());
     }
     let commands = vec![Command::ResetFailures { app: id, at: context.now }];

@@ -245,6 +245,20 @@ fn the_next_writer_of_a_volume_waits_for_every_step() {
 }
 
 #[test]
+fn the_end_of_an_instance_says_that_a_sidecar_was_killed() {
+    let mut node = Node::new(false);
+    [Exits("one", 0), Exits("two", 0), Kill, Stops("a"), Stops("logs")].into_iter().for_each(|event| node.play(event));
+    let proxy = node.units.get_mut("proxy").unwrap();
+    (proxy.active, proxy.result, proxy.exec_main_code, proxy.exec_main_status) = (ActiveState::Failed, "timeout".into(), 2, 9);
+    let unit = node.stopping.pop_first().unwrap();
+    node.handle(Input::Completed(Completion::Stopped { unit, outcome: Ok(()) }));
+    node.settle();
+    let last = node.statuses.last().unwrap();
+    assert_eq!(last.message, "it is scaled down; sidecar proxy did not exit in time and was killed");
+    assert!(last.state == TaskState::Killed && last.health.is_stop_forced);
+}
+
+#[test]
 fn no_step_starts_unless_the_node_grants_all() {
     let mut node = Node::new(false);
     node.task = instance("b", false);

@@ -44,7 +44,7 @@ impl<'a> Instance<'a> {
             && !is_killing(main.task)
         {
             let TaskStatus { reason, message, exit, at, .. } = *status;
-            let held = DerivedStatus { state: TaskState::Killing, reason, message, exit, at: Some(at) };
+            let held = DerivedStatus { exit, at: Some(at), ..DerivedStatus::new(TaskState::Killing, reason, message) };
             actions.extend(main.report(&held, main.unit));
         }
         let is_waiting = main.task.phase == Phase::NotStarted && !is_ending;
@@ -52,7 +52,7 @@ impl<'a> Instance<'a> {
             match action {
                 // Only the steps report progress from then on.
                 UnitAction::Report { status } if status.state == TaskState::Staging && self.has_begun() => {}
-                action => actions.push(self.with_invocation(action)),
+                action => actions.push(self.with_steps(action)),
             }
         }
         if has_stopped {
@@ -155,18 +155,25 @@ impl<'a> Instance<'a> {
     }
 
     fn report(&self, derived: &DerivedStatus, actions: &mut Vec<UnitAction>) {
-        actions.extend(self.main.report(derived, None).map(|action| self.with_invocation(action)));
+        actions.extend(self.main.report(derived, None).map(|action| self.with_steps(action)));
     }
 
-    /// An invocation shows the masters that the volumes may have been written. Until the app's program has one, that of a step does.
-    fn with_invocation(&self, mut action: UnitAction) -> UnitAction {
-        if let UnitAction::Report { status } = &mut action
-            && status.invocation.is_none()
-        {
+    /// Adds to a status of the instance what only its steps have.
+    fn with_steps(&self, mut action: UnitAction) -> UnitAction {
+        let UnitAction::Report { status } = &mut action else { return action };
+        // An invocation shows the masters that the volumes may have been written. Until the app's program has one, that of a step does.
+        if status.invocation.is_none() {
             // Only the last preparation shows that all directories exist.
             let last = self.steps.iter().rfind(|(of, _)| of.kind == StepKind::Volumes);
             let succeeded = last.or(self.steps.first()).filter(|(of, step)| is_ready(of.kind, step.task));
             status.invocation = succeeded.and_then(|(_, step)| step.task.phase.invocation()).map(str::to_owned);
+        }
+        for (of, own) in self.steps.iter().filter_map(|(of, step)| Some((of, step.task.status.as_ref()?))) {
+            own.health.start_notes.iter().for_each(|note| status.health.add_start_note(&format!("{}: {note}", of.label())));
+            if own.health.is_stop_forced && status.state.is_terminal() && !status.health.is_stop_forced {
+                status.health.is_stop_forced = true;
+                status.message = format!("{}; {} did not exit in time and was killed", status.message, of.label());
+            }
         }
         action
     }

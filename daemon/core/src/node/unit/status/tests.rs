@@ -43,6 +43,8 @@ fn check(row: &str, kill: Option<&str>, expect: &str) {
         };
         format!("{:?} {:?}{exit}: {}", derived.state, derived.reason, derived.message)
     });
+    let is_forced = status_of(&unit(row), &spec(), kill).is_some_and(|derived| derived.is_stop_forced);
+    assert_eq!(is_forced, expect.contains("did not exit within"), "{row} kill={kill:?}");
     assert_eq!(actual, expect, "{row} kill={kill:?}");
 }
 

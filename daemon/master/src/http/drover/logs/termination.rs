@@ -107,7 +107,7 @@ fn termination_in_event(event: &EventKind, followed: &Followed) -> Option<Ended>
         (EventKind::TaskChanged(task), Followed::Task(id)) if task.id == *id && task.state.is_terminal() => Some(Ended {
             task: task.id.to_string(),
             state: task.state.into(),
-            message: drover_api::drover::termination_message(task),
+            message: task.termination_message(),
             exit: task.exit.into(),
         }),
         (EventKind::RunChanged(run), Followed::Run(id)) if run.id == *id => run_termination(run),

@@ -145,6 +145,9 @@ impl<'a> Effects<'a> {
         if self.state.apps.get(id).is_some_and(|it| it.finished.range(..app.instances).count() > it.finished_with(app).len()) {
             effect.push("what has finished runs again".to_owned());
         }
+        if self.state.apps.get(id).is_some_and(|it| it.given_up() > 0) && app.instances > 0 {
+            effect.push("what has failed is started again".to_owned());
+        }
         effect.extend(network_change(before.map(|before| &before.options), &app.options));
         let (had, has) = (before.map_or(0, |before| before.instances as usize), app.instances as usize);
         match before {
