@@ -46,6 +46,7 @@ export function factsOf(app) {
     ...init.map((one) => [`Init ${one.name}`, programOf(one), `before each instance starts, for at most ${period(one.timeout ?? "1h")}`]),
     ...sidecars.map((one) => [`Sidecar ${one.name}`, programOf(one), `beside each instance, with ${one.cpus} CPUs and ${one.mem} MiB more`]),
     ["User", user],
+    ["Start again", app.restart],
     ...(container?.volumes ?? []).map((/** @type {{ containerPath: string, hostPath?: string, mode?: string }} */ { hostPath, containerPath, mode }) =>
       // A relative path is the name of one of Marathon's persistent volumes.
       ["Mount", hostPath, `${hostPath?.startsWith("/") ? "on its node" : "a volume"}, ${mode === "RW" ? "writable" : "read-only"} as ${containerPath}`]),

@@ -6,6 +6,7 @@ import { Ago, Button, Command, Empty, Head, Icon, Loaded, Loading, mayWrite, Mem
 import { bytes, clock, count, cpus, day, moment, number, shortTask, span } from "../lib/format.js";
 import { differences, fieldsOf, isDefault, valueText } from "../lib/definition.js";
 import { Delete, LastChange, Rebalance, Restart, RollBack, Scale, Stop, endBackoff, Undo } from "./app-changes.js";
+import { Ends } from "./app-ends.js";
 import { OneOffs } from "./app-one-offs.js";
 import { RolloutControl } from "./app-rollout.js";
 import { now, problemsOf, useLive } from "../lib/live.js";
@@ -30,7 +31,7 @@ const INSTANCES_MAX = 50, VERSIONS_MAX = 8;
 /** @param {{ id: string, query: URLSearchParams }} props */
 export default function App({ id, query }) {
   const concerns = (/** @type {Api["Event"]} */ event) => event.app === id || event.type.startsWith("deployment") || event.type === "node-changed";
-  const app = useLive(pathTo("/drover/v1/apps/{id}", { id }), {}, { every: 5000, concerns });
+  const app = useLive(pathTo("/drover/v1/apps/{id}", { id }), { progress: true }, { every: 5000, concerns });
   const listed = useLive(pathTo("/v2/apps/{id}/versions", { id }), {}, { every: 60_000, concerns: ({ type, app }) => app === id && type === "app-changed" });
   const changes = useChanges({ app: id });
   const [Asked, ask] = useState(/** @type {any} */ (null));
@@ -38,7 +39,7 @@ export default function App({ id, query }) {
   return html`<${Loaded} of=${app}>${(/** @type {Data<typeof app>} */ data) => {
     const versions = listed.data?.versions ?? [];
     // The response for the app has those of its instances and its rollout.
-    const others = problemsOf("app", id).filter(({ code = "" }) => !/^(app|rollout)_/.test(code));
+    const others = problemsOf("app", id).filter(({ code = "" }) => !/^(app_|rollout_|stop_forced)/.test(code));
     const close = () => {
       ask(null);
       app.reload();
@@ -49,13 +50,15 @@ export default function App({ id, query }) {
       <${Headline} data=${data} />
       <${LastChange} id=${id} data=${data} />
       <${Reasons} warnings=${[...data.warnings, ...others]} actions=${(/** @type {Api["Warning"]} */ { state, code }) => !code && html`
-        ${state === "bad" && data.app.state === "failing" && versions.length > 1 && html`<${Button} kind="main" allowed=${mayWrite(id)} onClick=${open(RollBack, { versions })}>Roll back<//>`}
+        ${state === "bad" && data.app.state === "failing" && data.app.progress?.wayBack?.version && html`<${Button} kind="main" allowed=${mayWrite(id)} onClick=${open(RollBack, { versions })}>Roll back<//>`}
+        ${state === "bad" && Boolean(data.app.progress?.givenUp) && html`<${Button} allowed=${mayWrite(id)} onClick=${open(Restart)}>Start again<//>`}
         ${isDelayed(data) && html`<${Button} allowed=${mayWrite(id)} onClick=${() => endBackoff(id).then(app.reload)}>Try now<//>`}
         ${mayWrite(id) && html`<a class="btn" href=${href("edit", id)}>Edit</a>`}`} />
       ${data.app.cells.waiting > 0 && html`<${Why} app=${id} command=${`drover why ${id}`} />`}
       ${(data.rollout || data.rolloutStatus) && html`<${RolloutControl} id=${id} status=${data.rolloutStatus} />`}
       ${data.rollout && html`<${Rollout} id=${id} data=${data} versions=${versions} undo=${open(Undo)} />`}
       <${Instances} data=${data} versions=${versions} open=${open} />
+      <${Ends} id=${id} ends=${data.ends} />
       <${OneOffs} id=${id} oneOffs=${data.oneOffs} />
       <${VolumesOf} of=${{ app: id }} />
       <${Certificates} app=${id} />
@@ -69,7 +72,7 @@ export default function App({ id, query }) {
 }
 
 /** Whether instances are delayed by a back-off: more are failing than there are failing tasks. @param {Api["AppDetail"]} data */
-const isDelayed = ({ app, tasks }) => app.cells.failing > tasks.filter((task) => taskState(task).word === "failing").length;
+const isDelayed = ({ app, tasks }) => app.cells.failing - (app.progress?.givenUp ?? 0) > tasks.filter((task) => taskState(task).word === "failing").length;
 
 /** The screen if there is no app at this address. There may be a group. @param {{ id: string }} props */
 function Missing({ id }) {
@@ -90,6 +93,7 @@ function Headline({ data: { app, rollout } }) {
   const title = isStuck ? `The deployment is stuck: ${number(up)} of ${number(instances)} are up`
     : state === "healthy" && up >= instances ? `${all} ${instances === 1 ? "is" : "are"} up`
     : state === "deploying" ? `Deployment in progress: ${number(up)} of ${number(instances)} are up`
+    : app.progress?.givenUp ? some(app.progress.givenUp, "has failed, and is not started again", "have failed, and are not started again")
     : state === "failing" ? cells.failing ? some(cells.failing, "keeps failing", "keep failing") : "Its instances keep failing"
     : app.everyNode && (state === "waiting" || state === "unreachable") ? "Not every node runs it"
     : state === "waiting" ? some(cells.waiting, "is waiting for a node", "are waiting for a node")

@@ -93,6 +93,14 @@ const NOTIFY = {
 };
 
 /** @type {Field} */
+const RESTART = {
+  id: "restart", member: "restart", label: "Start again",
+  show: (app) => String(app.restart ?? ""),
+  read: (text, app) => set(app, "restart", text.trim() || undefined),
+  hint: () => "always if empty; on-failure, never, or a limit such as on-failure:3",
+};
+
+/** @type {Field} */
 const INSTANCES = {
   ...numeric("instances", "Instances", "4"),
   show: (app) => (app.everyNode ? "every node" : String(app.instances ?? "")),
@@ -469,7 +477,7 @@ export const PARTS = [
   ]],
   ["Before deployment", "once for each new version", (app) => [app.beforeDeploy?.args?.length && !app.beforeDeploy.cmd ? BEFORE_ARGUMENTS : BEFORE_COMMAND, BEFORE_TIMEOUT]],
   ["Rollout", "canaries and failure", () => ROLLOUT],
-  ["Failures", "", () => [NOTIFY]],
+  ["Failures", "", () => [RESTART, NOTIFY]],
 ];
 
 const OVERLAPS = choice("overlap", "While a run is active", { wait: "wait for it", skip: "skip the slot", replace: "replace it", allow: "run too" });

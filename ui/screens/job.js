@@ -238,6 +238,7 @@ function Run({ run, group, name, attempt }) {
       ${isActive && html`<div class="btns"><a class="btn" href=${href("task", task)}>Resource usage</a><${Button} allowed=${mayWrite(group)} onClick=${() => ask(true)}>Stop<//></div>`}</div>
     ${isAsking && html`<${StopTask} task=${{ id: task, job: run.job, node: run.node }} close=${() => ask(false)} />`}
     ${run.arguments && run.arguments.length > 0 && html`<p>With <code>${run.arguments.map(shell).join(" ")}</code></p>`}
+    ${run.notes?.map((text) => html`<p class="dim">At its start: ${text}.</p>`)}
     ${run.attempts && html`<${Attempts} attempts=${run.attempts} />`}
     <div class="sec">${run.attempt > 0 && html`<${Chips} items=${chips} label="Attempts" />`}<${Command} command=${`drover logs ${run.id}`} /></div>
     <${Log} key=${task} query=${{ task }} follows=${!isOver && shown === run.attempt} one=${true} label=${`Log of attempt ${shown + 1}`} />

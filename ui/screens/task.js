@@ -182,11 +182,13 @@ function TerminatedTask({ id, last }) {
   const app = last?.app ?? ofApp, job = last?.job ?? ofRun;
   const ownApp = useLive(app ? pathTo("/v2/apps/{id}", { id: app }) : null), ownJob = useLive(!app && job ? pathTo("/drover/v1/jobs/{name}", { name: job }) : null);
   const owner = app ? ownApp : ownJob, failure = ownApp.data?.app.lastTaskFailure;
-  const recorded = useLive(app ? pathTo("/drover/v1/apps/{id}", { id: app }) : null).data?.oneOffs?.find(({ task }) => task === id);
+  const detail = useLive(app ? pathTo("/drover/v1/apps/{id}", { id: app }) : null).data;
+  const recorded = detail?.oneOffs?.find(({ task }) => task === id), ended = detail?.ends?.find(({ task }) => task === id);
   const oneOff = last?.oneOff ?? event?.oneOff ?? recorded?.kind;
   const run = ownJob.data?.runs.find((one) => one.id === `${job}@${slot}`);
   const end = event ? { state: event.state, message: event.message, at: event.at, node: event.node }
     : recorded?.state && recorded.state in TERMINAL_TEXTS ? { state: recorded.state, message: recorded.message, at: undefined, node: undefined }
+    : ended ? { state: ended.state, message: ended.message, at: ended.at, node: ended.node }
     : failure?.taskId === id ? { state: failure.state.replace("TASK_", "").toLowerCase(), message: failure.message, at: failure.timestamp, node: failure.host }
     : run?.state === "done" && run.attempt === Number(attempt) ? { state: run.result, message: run.message, at: run.endedAt, node: run.node } : null;
   if (!end && !owner.data && !owner.problem && (app || job)) return html`<${Loading} />`;
@@ -197,6 +199,7 @@ function TerminatedTask({ id, last }) {
   return html`
     <${Head} mark=${mark} title=${`${what({ app, job, oneOff, frameworkName: last?.frameworkName ?? framework })} ${hasExited ? "exited" : end ? TERMINAL_TEXTS[end.state ?? ""] ?? "has terminated" : "has terminated"}`} crumbs=${crumbs(id, { app, job, framework, frameworkName: last?.frameworkName })}>
       ${end?.at ? html`${moment(end.at)} on <a href=${href("node", node)}>${node}</a>${took}${end.message && `: ${end.message}`}.` : end?.message ? `Its result: ${end.message}.` : "Its log shows the result."}
+      ${ended?.notes?.map((note) => ` At its start: ${note}.`)}
       ${run && run.attempt > Number(attempt) && " It was retried."}${" "}
       ${app && html`<a href=${href("app", app)}>Current instances of ${app}</a>`}${job && html`<a href=${href("job", job)}>All runs of ${job}</a>`}
     <//>
