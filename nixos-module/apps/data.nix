@@ -51,6 +51,9 @@ let
         example = "uploads";
         description = "With {option}`image`: the file or directory in the volume that is mounted. If `null`, it is the whole volume.";
       };
+      nocopy = mkMember types.bool {
+        description = "With {option}`image`: whether a new volume starts without the files that the image has at its path.";
+      };
     };
   };
 
@@ -100,7 +103,7 @@ let
       };
       template = mkTemplate;
       writable = mkMember types.bool {
-        description = "With {option}`image`: whether it is copied into the volume that contains it, until a task changes that volume.";
+        description = "With {option}`image`: whether it is copied into the volume that contains it, where the task can change it.";
       };
       owner = mkMember (types.strMatching "[^: ]+(:[^: ]+)?") {
         example = "forgejo";

@@ -16,8 +16,8 @@ const FILES_MAX = 10;
 
 /** @param {Definition} definition @returns {Fact[]} */
 export function volumeFacts({ volumes = [] }) {
-  return volumes.map((/** @type {any} */ { name, path, size, of, readOnly, shared, subPath }) =>
-    ["Volume", path, [`${name}${of ? ` of ${of}` : ""}`, size && bytes(size * 2 ** 20), shared && "shared", subPath && `only ${subPath}`, readOnly && "read-only"].filter(Boolean).join(", ")]);
+  return volumes.map((/** @type {any} */ { name, path, size, of, readOnly, shared, subPath, nocopy }) =>
+    ["Volume", path, [`${name}${of ? ` of ${of}` : ""}`, size && bytes(size * 2 ** 20), shared && "shared", subPath && `only ${subPath}`, nocopy && "without the image’s files", readOnly && "read-only"].filter(Boolean).join(", ")]);
 }
 
 /** What the definition changes about the backups of its volumes. @param {Definition} definition @returns {Fact[]} */

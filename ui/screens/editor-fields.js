@@ -162,12 +162,12 @@ const WRITES = {
 /** `data:/var/lib/db size=10G`, `dumps:/dumps of=backup readOnly`. @type {Field} */
 const VOLUMES = {
   id: "volumes", member: "volumes", label: "Volumes", unit: "one per line", isCode: true, rows: 1,
-  show: (app) => (app.volumes ?? []).map((/** @type {any} */ { name, path, size, of, readOnly, shared, subPath }) =>
-    [`${name}:${path}`, size && `size=${size}`, of && `of=${of}`, subPath && `subPath=${subPath}`, shared && "shared", readOnly && "readOnly"].filter(Boolean).join(" ")).join("\n"),
+  show: (app) => (app.volumes ?? []).map((/** @type {any} */ { name, path, size, of, readOnly, shared, subPath, nocopy }) =>
+    [`${name}:${path}`, size && `size=${size}`, of && `of=${of}`, subPath && `subPath=${subPath}`, shared && "shared", nocopy && "nocopy", readOnly && "readOnly"].filter(Boolean).join(" ")).join("\n"),
   read: (text, app) => set(app, "volumes", text.split("\n").filter((line) => line.trim()).map((line) => {
     const [first, ...words] = line.trim().split(/\s+/), [, name, path] = first.match(/^([^:]+):(.+)$/) ?? [];
-    const options = words.map((word) => word.match(/^(size|of|subPath)=(.+)$|^(?:readOnly|shared)$/));
-    if (!name || options.includes(null)) throw `must be NAME:PATH, and perhaps size=10G, of=OWNER, subPath=PATH, shared or readOnly, but “${line.slice(0, 40)}” is not`;
+    const options = words.map((word) => word.match(/^(size|of|subPath)=(.+)$|^(?:readOnly|shared|nocopy)$/));
+    if (!name || options.includes(null)) throw `must be NAME:PATH, and perhaps size=10G, of=OWNER, subPath=PATH, shared, nocopy or readOnly, but “${line.slice(0, 40)}” is not`;
     const members = options.map((option) => (option?.[1] ? [option[1], option[1] === "size" ? Number(option[2]) || option[2] : option[2]] : [option?.[0], true]));
     return { name, path, ...Object.fromEntries(members) };
   })),

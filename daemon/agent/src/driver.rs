@@ -443,6 +443,9 @@ impl Driver {
                 MasterMessage::Query { stream, query: NodeQuery::DeleteVolume { volume } } if self.state.has_reconciled() => {
                     return self.queries.delete_volume(stream, volume, &self.volumes, &self.state);
                 }
+                MasterMessage::Query { stream, query: NodeQuery::VolumeFiles { volume, query } } => {
+                    return self.queries.volume_files(stream, volume, query, &self.volumes);
+                }
                 MasterMessage::Query { stream, query: NodeQuery::Backup(backup) } => {
                     let command = self.execs.unit_of_backup(&stream, &backup.order, &self.state, *self.address.borrow());
                     return self.queries.back_up(stream, *backup, command, self.state.ledger());

@@ -84,6 +84,7 @@ pub use prepare::downloads::DownloadsConfig;
 pub use prepare::executable::Execution;
 pub use prepare::images::{DIGEST_FILE, IMAGES_FILE, ImagesConfig, NodeImages, PROGRESS_FILE};
 pub use prepare::transfers::{TransferJob, TransferWork};
+pub use prepare::volumes::{CopiedFiles, FILES_MARK, VolumeFiles, content_of};
 pub use prepare::volumes::{STARTED_SUFFIX, TreeEntry, VOLUME_SUFFIXES, VolumeOrder, VolumeUser, walk_tree};
 #[doc(hidden)]
 pub use prober::check_tasks;

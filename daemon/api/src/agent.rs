@@ -33,6 +33,7 @@ mod files;
 mod services;
 mod transfers;
 mod usage;
+mod volume_files;
 
 pub use backups::{BackupOrder, BackupSource, BackupTarget, NodeBackup};
 pub use contents::{CONTENTS_PATH, content_head, contents_of, split_contents};
@@ -42,6 +43,7 @@ pub use transfers::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferProgres
 pub use usage::{
     CgroupUsage, NodeCondition, NodeQuery, NodeReply, PROBED_ROUTERS_MAX, PeerProbe, TaskCounters, UsageReport, VolumeUsage,
 };
+pub use volume_files::{FileComparison, VolumeFilesQuery};
 
 use drover_core::decide::services::{EdgeReport, Inventory, ServiceChange, Topic};
 use drover_core::model::apps::app::Backoff;

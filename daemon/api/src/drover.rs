@@ -121,7 +121,8 @@ pub use timeline::{Slot, Timeline};
 pub use upgrade::{REBOOTS, Upgrade, UpgradeCancellation, UpgradeRequest, UpgradeStatus, UpgradedNode};
 pub use usage::{Amounts, FileSystem, Pressure, UsageHistory, UsageSeries, Use};
 pub use volume::{
-    ARCHIVE_START_BYTES, CONSISTENCY_HEADER, MoveRequest, TAR, Volume, VolumeDetail, VolumeState, VolumeTransfer, Volumes,
+    ARCHIVE_START_BYTES, CONSISTENCY_HEADER, MoveRequest, OnlyFile, TAR, Volume, VolumeDetail, VolumeState, VolumeTransfer,
+    Volumes,
 };
 pub use warning::{Severity, Subject, SubjectKind, Warning};
 pub use why::{NodeReason, NodeReasons, NotServed, Waiting, Why};

@@ -13,6 +13,7 @@ use drover_core::model::jobs::job::Job;
 use drover_core::model::tasks::file::{Content, Contents, FileContent, TaskFile};
 pub use drover_core::model::tasks::file::{FILE_BYTES_MAX, FILES_BYTES_MAX, FILES_MAX};
 use drover_core::model::tasks::task_options::TaskOptions;
+pub use drover_core::model::volumes::writable_files::NOT_COPIED;
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use serde_json::Value;
@@ -98,6 +99,21 @@ impl Given {
 /// The SHA-256 of a content.
 pub fn hash_of(bytes: &[u8]) -> ContentHash {
     ContentHash::new(HEXLOWER.encode(ring::digest::digest(&ring::digest::SHA256, bytes).as_ref()))
+}
+
+/// What a volume keeps of the files that were copied into it, from their paths, contents and modes: a digest of the contents, and one of the
+/// modes. Volumes of 0.2.0 have it, so it must not change.
+pub fn mark_of<'a>(files: impl Iterator<Item = (&'a str, &'a [u8], u32)>) -> String {
+    let (mut contents, mut modes) = (Vec::new(), Vec::new());
+    for (path, bytes, mode) in files.sorted_by_key(|(path, ..)| std::path::Path::new(*path)) {
+        let mode = mode.to_string();
+        modes.extend(format!("{path}\0{}\0{mode}", mode.len()).bytes());
+        // Empty files may be mount points.
+        if !bytes.is_empty() {
+            contents.extend(format!("{path}\0{}\0", bytes.len()).bytes().chain(bytes.iter().copied()));
+        }
+    }
+    format!("{}{}", hash_of(&contents), hash_of(&modes))
 }
 
 /// The content as text, unless it is binary.

@@ -491,6 +491,8 @@ table! {
         CancelMove DELETE "/drover/v1/volumes/{id}/move" WriteApps, (id) () => d::VolumeDetail;
         /// The content of a volume as a tar archive, for callers that may write its owner. `Drover-Consistency` says how consistent it is.
         ExportVolume GET "/drover/v1/volumes/{id}/export" WriteApps, (id) () => String { kind: Kind::Stream, content_type: d::TAR };
+        /// Whether a volume contains just one file, and its name, for callers that may write its owner.
+        ShowOnlyFile GET "/drover/v1/volumes/{id}/only-file" WriteApps, (id) () => d::OnlyFile;
         /// Creates a volume from the tar archive in the body, or replaces its content. The tasks that mount it are stopped meanwhile.
         ImportVolume PUT "/drover/v1/volumes/{id}/import" WriteApps, (id) () => d::VolumeDetail { kind: Kind::Upload, query: &[
             one("replace", Flag, "Replaces what the volume contains now, which stays as a superseded copy."),

@@ -48,7 +48,12 @@ pub struct Listed {
     pub references: Vec<Reference>,
     /// When it was last pulled, found, or in use during a collection.
     pub last_used: SystemTime,
+    /// The first TCP ports that it exposes.
+    pub ports: Vec<u16>,
 }
+
+/// Most ports of a [`Listed`] image.
+const LISTED_PORTS_MAX: usize = 16;
 
 /// Which images [`Store::collect`] removes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -187,7 +192,9 @@ impl Store {
         for (last_used, digest) in self.uses()? {
             if let Some(image) = self.load(&digest)? {
                 let references = records.iter().filter(|record| record.digest == digest).map(|record| record.reference.clone());
-                all.push(Listed { digest: image.digest, size: image.size, references: references.collect(), last_used });
+                let ports = image.config.exposed_ports.iter().filter_map(|port| port.trim_end_matches("/tcp").parse().ok());
+                let ports = ports.take(LISTED_PORTS_MAX).collect();
+                all.push(Listed { digest: image.digest, size: image.size, references: references.collect(), last_used, ports });
             }
         }
         Ok(all)

@@ -8,7 +8,7 @@ pub(crate) mod quota;
 pub(crate) mod view;
 
 use anyhow::{Context, bail, ensure};
-use drover_agent::{STARTED_SUFFIX, VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
+use drover_agent::{CopiedFiles, STARTED_SUFFIX, VOLUME_SUFFIXES, VolumeFiles, VolumeOrder, VolumeUser};
 use drover_core::node::unit::{PlannedVolume, VolumeRecord};
 use drover_files::Durability;
 use nix::mount::{MntFlags, umount2};
@@ -43,6 +43,9 @@ pub fn main(Options { order }: Options) -> ExitCode {
         Ok(VolumeOrder::KeepNames(started)) => {
             host_name::keep(&started);
             Ok(())
+        }
+        Ok(VolumeOrder::RecordFiles { directory, copied }) => {
+            VolumeFiles::of(&directory).and_then(|volume| record_files(&volume, &copied)).context("it cannot write the record")
         }
         Ok(VolumeOrder::Release(all)) => all.iter().map(|views| release(views)).fold(Ok(()), Result::and),
         Ok(VolumeOrder::Delete { directory, rm }) => delete(&directory, &rm),
@@ -165,6 +168,12 @@ pub(crate) fn write_record(directory: &Path, record: &VolumeRecord) {
     }
 }
 
+/// Replaces the record of the files that were copied into a volume.
+pub(crate) fn record_files(volume: &VolumeFiles, copied: &CopiedFiles) -> io::Result<()> {
+    let content = serde_json::to_vec(copied).expect("it is plain data");
+    drover_files::replace(&volume.record, &beside(&volume.record, "-draft"), 0o600, Durability::Content, &content)
+}
+
 /// Makes a task's directory with the modes that systemd would use. systemd then gives it to the task's user.
 fn create_sandbox(sandbox: &Path) -> io::Result<()> {
     let private = sandbox.ancestors().nth(2).filter(|path| path.ends_with("private"));
@@ -252,6 +261,7 @@ mod tests {
             is_new,
             is_shared: false,
             sub_path: None,
+            omits_image: false,
         }
     }
 

@@ -13,7 +13,7 @@ use crate::prepare::images::Images;
 use crate::prepare::transfers::Transfers;
 use crate::prepare::volumes::Volumes;
 use crate::streams::StreamOpener;
-use drover_api::agent::{FileError, NodeBackup, NodeQuery, NodeReply};
+use drover_api::agent::{FileError, NodeBackup, NodeQuery, NodeReply, VolumeFilesQuery};
 use drover_api::drover::{TaskProcess, TaskUnit};
 use drover_core::model::ids::{TaskId, VolumeId};
 use drover_core::node::AgentState;
@@ -113,6 +113,13 @@ impl NodeQueries {
         send(self.opener.clone(), name, reply);
     }
 
+    /// Replies to a query about the writable files in a volume, as stream `name`.
+    pub(crate) fn volume_files(&self, name: String, volume: VolumeId, query: VolumeFilesQuery, volumes: &Volumes) {
+        let (volumes, systemd) = (volumes.clone(), self.systemd.clone().ok_or("its systemd does not respond"));
+        let reply = async move { volumes.files(volume, query, systemd?).await };
+        send(self.opener.clone(), name, reply.map(|reply| reply.unwrap_or_else(|reason| NodeReply::Failed { reason })));
+    }
+
     /// Starts a step of a backup, whose streams have this name. `command`: the unit of its `cmd`.
     pub(crate) fn back_up(
         &self,
@@ -161,7 +168,7 @@ impl NodeQueries {
             NodeQuery::ProbeNetwork { routers } => {
                 return send(self.opener.clone(), name, self.network.clone().probe(routers));
             }
-            NodeQuery::Exec(_) | NodeQuery::Backup(_) | NodeQuery::Unknown => {
+            NodeQuery::Exec(_) | NodeQuery::Backup(_) | NodeQuery::VolumeFiles { .. } | NodeQuery::Unknown => {
                 failed("its version of drover does not support this query")
             }
             NodeQuery::Unit { task, arguments } => match &self.systemd {

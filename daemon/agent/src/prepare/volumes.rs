@@ -9,12 +9,14 @@
 //!  some time after a task ─▶ its views are released, and its user
 //! ```
 
+mod files;
 mod host_names;
 mod listing;
 mod meter;
 mod order;
 mod tree;
 
+pub use files::{CopiedFiles, FILES_MARK, VolumeFiles, content_of};
 pub(crate) use listing::list_directories;
 pub(crate) use meter::has_project_quotas;
 pub use order::{STARTED_SUFFIX, VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
@@ -22,7 +24,7 @@ pub use tree::{TreeEntry, walk_tree};
 
 use crate::freezes::Freezes;
 use crate::prepare::programs;
-use drover_api::agent::{NodeReply, VolumeUsage};
+use drover_api::agent::{NodeReply, VolumeFilesQuery, VolumeUsage};
 use drover_core::model::ids::{TaskId, VolumeId};
 use drover_core::model::tasks::sandbox::Manager;
 use drover_core::model::tasks::task::TaskSpec;
@@ -203,6 +205,30 @@ impl Volumes {
             tokio::time::timeout(DELETE_REPLY_TIMEOUT, deletion).await.ok().and_then(Result::ok).unwrap_or_else(unfinished)
         };
         result.map_or_else(|reason| NodeReply::Failed { reason }, |()| NodeReply::VolumeDeleted)
+    }
+
+    /// Replies to a query about the writable files in a volume.
+    pub(crate) async fn files(self, id: VolumeId, query: VolumeFilesQuery, systemd: Systemd) -> Result<NodeReply, String> {
+        if !is_volume_id(&id) {
+            return Err("that is not the id of a volume".to_owned());
+        }
+        let directory = PathBuf::from(volume_path(&self.0.facts.data_dir, &id));
+        let read = |reply: &dyn Fn(VolumeFiles) -> std::io::Result<NodeReply>| {
+            let reply = tokio::task::block_in_place(|| VolumeFiles::of(&directory).and_then(reply));
+            reply.map_err(|error| format!("it cannot read the volume: {error}"))
+        };
+        match query {
+            VolumeFilesQuery::Compare { wanted, assumed, is_shared } => {
+                read(&|volume| Ok(NodeReply::FileComparison(volume.compare(&wanted, assumed.clone(), is_shared))))
+            }
+            VolumeFilesQuery::OnlyFile => read(&|volume| Ok(NodeReply::OnlyFile { name: volume.only_file()? })),
+            VolumeFilesQuery::Record { mark, files } => {
+                let order = VolumeOrder::RecordFiles { directory: directory.clone(), copied: CopiedFiles { mark, files } };
+                self.run(&format!("droverd-prepare-files-{id}.service"), &order, &systemd)
+                    .await
+                    .map(|_| NodeReply::FilesRecorded)
+            }
+        }
     }
 
     /// Starts a round if one is due. It releases what no task needs, and measures the volumes.

@@ -2,6 +2,7 @@
 
 use super::files::{FileError, FileList, FilePage, FileQuery};
 use super::transfers::NodeTransfer;
+use super::volume_files::{FileComparison, VolumeFilesQuery};
 use crate::drover::{FileSystem, ImageOperation, Images, Pressure, PullProgress, TaskProcess, TaskUnit, UsageSeries, Use};
 use crate::exec::NodeExec;
 use drover_core::model::cluster::assignment::AssignedInstance;
@@ -181,6 +182,13 @@ pub enum NodeQuery {
         /// The volume.
         volume: VolumeId,
     },
+    /// The writable files in a volume.
+    VolumeFiles {
+        /// The volume.
+        volume: VolumeId,
+        /// What to do.
+        query: VolumeFilesQuery,
+    },
     /// Upgrades or reboots the machine, if its configuration allows that. The reply does not wait for the end.
     Upgrade {
         /// The order.
@@ -261,6 +269,15 @@ pub enum NodeReply {
     },
     /// The node has nothing of the volume.
     VolumeDeleted,
+    /// What a start would do with the files of a volume.
+    FileComparison(FileComparison),
+    /// The versions of its files are recorded.
+    FilesRecorded,
+    /// The only entry of a volume.
+    OnlyFile {
+        /// `None` unless the volume has exactly one entry, which is a regular file.
+        name: Option<String>,
+    },
     /// How far the upgrade of the machine is.
     Upgrade {
         /// The report.

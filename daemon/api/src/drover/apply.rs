@@ -49,6 +49,13 @@ pub struct ApplyRequest {
     /// change something, and newer definitions of the same owner have been applied since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waited_ms: Option<u64>,
+    /// Writable files that stay as a task has changed them, although the definitions change them too. Each entry is the path of a file or a
+    /// directory in the task, perhaps after `APP:` or `JOB:`. Without a choice for such a file, the request is rejected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keep_files: Vec<String>,
+    /// The same, for files that get the version of the definitions, and lose what a task has written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overwrite_files: Vec<String>,
     /// Only validate, and return the changes. [`Plan`](super::Plan) is more detailed.
     #[serde(default)]
     pub dry_run: bool,

@@ -1,6 +1,7 @@
 //! The OCI images of a node: its list, pulls and prunes.
 
 use super::{ApiVersion, Time, is_zero};
+use drover_core::model::tasks::image::ImageName;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -33,6 +34,16 @@ pub struct Image {
     pub last_used: Time,
     /// Whether a task runs in it or is about to.
     pub in_use: bool,
+    /// The first TCP ports that its author has exposed; `None` if the agent is too old to send them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ports: Option<Vec<u16>>,
+}
+
+impl Image {
+    /// Whether a reference, which may be a short one such as `nginx`, leads to it.
+    pub fn is_named(&self, reference: &str) -> bool {
+        reference.parse::<ImageName>().is_ok_and(|name| self.references.contains(&name.to_string()))
+    }
 }
 
 /// Body of a request for a pull.

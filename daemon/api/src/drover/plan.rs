@@ -31,6 +31,9 @@ pub struct Plan {
     /// The name of the node that each new volume of an app would get, by `APP:NAME:INSTANCE`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub new_volumes: BTreeMap<String, String>,
+    /// For each app of the request that has written paths of nodes, also before it was deleted, the names of these nodes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub data_on_nodes: BTreeMap<String, Vec<String>>,
 }
 
 /// An image that nodes need for a planned change. They may have it already.

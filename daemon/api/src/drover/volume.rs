@@ -37,6 +37,17 @@ pub struct VolumeDetail {
     pub volume: Volume,
 }
 
+/// Response about a volume that may be mounted as one file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct OnlyFile {
+    /// Always `drover/v1`.
+    pub api_version: ApiVersion,
+    /// The name of the file; `None` unless the volume has exactly one entry, which is a regular file.
+    pub name: Option<String>,
+}
+
 /// A volume of an app or a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -32,7 +32,7 @@ pub(crate) fn text() -> Value {
     json!({ "type": "string" })
 }
 
-/// Text that needs no quotes in TOML and YAML.
+/// Text that may be a number or a boolean in JSON too. The client reads a value without quotes as the first type of its schema.
 pub(crate) fn word() -> Value {
     json!({ "type": ["string", "number", "boolean"] })
 }

@@ -82,7 +82,7 @@ const FIELDS: &[Field<TaskFile>] = &[
         Any(|at, file, errors| set(&mut file.mode, mode_of(at.value).map_err(|why| at.error(errors, why)).ok()))),
     ("owner", text, "With system: USER or USER:GROUP in it. Default: root.",
         Any(|at, file, errors| file.owner = read_owner(at, errors))),
-    ("writable", boolean, "With an image: it is copied into the volume that contains its path, until a task changes that volume.",
+    ("writable", boolean, "With an image: it is copied into the volume that contains its path, where the task can change it.",
         Any(|at, file, errors| set(&mut file.is_writable, at.boolean(errors)))),
 ];
 

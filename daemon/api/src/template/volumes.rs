@@ -41,6 +41,8 @@ pub(crate) struct RequestView<'a> {
     shared: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     sub_path: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nocopy: Option<bool>,
 }
 
 impl<'a> RequestView<'a> {
@@ -54,6 +56,7 @@ impl<'a> RequestView<'a> {
             read_only: request.is_read_only.then_some(true),
             shared: request.is_shared.then_some(true),
             sub_path: request.sub_path.as_deref(),
+            nocopy: request.omits_image.then_some(true),
         };
         requests.iter().filter(|request| !request.is_persistent).map(view).collect_vec()
     }
@@ -70,6 +73,8 @@ const FIELDS: &[Field<VolumeRequest>] = &[
         Any(|at, request, errors| set(&mut request.is_shared, at.boolean(errors)))),
     ("subPath", text, "With an image: the file or directory in the volume that is mounted. Default: the whole volume.",
         Any(|at, request, errors| request.sub_path = read_sub_path(at, errors))),
+    ("nocopy", boolean, "With an image: whether a new volume starts without the files that the image has at its path.",
+        Any(|at, request, errors| set(&mut request.omits_image, at.boolean(errors)))),
 ];
 
 /// The schema of one volume.

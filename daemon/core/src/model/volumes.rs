@@ -9,3 +9,4 @@ pub mod volume_copy;
 mod volume_owner;
 pub mod volume_transfer;
 pub(crate) mod volume_use;
+pub mod writable_files;

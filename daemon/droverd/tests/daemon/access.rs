@@ -253,6 +253,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /drover/v1/volumes/*/adopt", " dra"),
     ("DELETE /drover/v1/volumes/*/move", " dra"),
     ("GET /drover/v1/volumes/*/export", " dra"),
+    ("GET /drover/v1/volumes/*/only-file", " dra"),
     ("PUT /drover/v1/volumes/*/import", " dra"),
     ("POST /drover/v1/frameworks/*/remove", "   a"),
     ("POST /drover/v1/version/raise", "   a"),

@@ -33,6 +33,7 @@ kinds! {
     AppDown "app_down" Never,
     VolumeFound "volume_found" IfItLasts,
     DataNotKept "data_not_kept" Immediately,
+    FilesNotCopied "files_not_copied" Immediately,
     VolumeFull "volume_full" Immediately,
     DiskFull "disk_full" Immediately,
     NotMeasured "not_measured" IfItLasts,

@@ -6,6 +6,7 @@ use super::words;
 use drover_api::drover::{End, Severity, SubjectKind, Warning};
 use drover_core::model::cluster::agent::Agent;
 use drover_core::model::volumes::volume::{Volume, VolumeOwner, VolumeRequest};
+use drover_core::model::volumes::writable_files::NOT_COPIED;
 use drover_core::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 
@@ -31,6 +32,7 @@ pub(super) fn add(state: &ClusterState, problems: &mut Problems) {
     }
     add_piles(state, problems);
     problems.add(Kind::StopForced, state.apps.values().filter_map(forced_stop).collect_vec(), Some);
+    add_uncopied_files(state, problems);
     for (id, _) in state.apps.iter().filter(|(_, record)| record.app.has_own_volumes()) {
         let Some(paths) = state.tasks_of_app(id).find_map(|task| task.health.unkept_paths.as_deref()) else { continue };
         let unkept = Warning {
@@ -68,6 +70,22 @@ pub(crate) fn lost_volumes(state: &ClusterState, record: &AppRecord) -> Option<S
     let named = lost.iter().take(NAMED_MAX).map(|volume| format!("{volume} on {}", volume.host)).join(", ");
     let more = if lost.len() > NAMED_MAX { ", …" } else { "" };
     (lost.len() > 1).then(|| format!("{} of its volumes are out of reach: {named}{more}", lost.len()))
+}
+
+fn add_uncopied_files(state: &ClusterState, problems: &mut Problems) {
+    for (id, _) in state.apps.iter().filter(|(_, record)| record.app.options.files.iter().any(|file| file.is_writable)) {
+        let mut texts = state.tasks_of_app(id).filter(|task| task.is_running()).map(|task| &task.health.status_text);
+        let Some(text) = texts.find(|text| text.contains(NOT_COPIED)) else { continue };
+        let uncopied = Warning {
+            because: Some(format!("Its node reports: {text}.")),
+            next: Some(
+                "Apply its definition again, which names the files and offers both versions. Then restart it.".to_owned(),
+            ),
+            remedy: Some(format!("drover apps show {id}")),
+            ..warning(SubjectKind::App, id.as_str(), Severity::Warning, format!("{id} runs without the changes of its files"))
+        };
+        problems.add_named(Kind::FilesNotCopied, id.as_str(), uncopied);
+    }
 }
 
 /// Copies on removed nodes do not count, because they fill no disk of the cluster.

@@ -8,6 +8,7 @@ use crate::volume::{beside, take_turn, view};
 use anyhow::{Context, ensure};
 use drover_agent::NodeImages;
 use drover_core::model::tasks::container::HostVolume;
+use drover_core::model::volumes::writable_files::NOT_COPIED;
 use drover_core::node::unit::PlannedVolume;
 use drover_images::Image;
 use std::fs::{self, File};
@@ -56,7 +57,7 @@ pub(super) fn prepare(
     let is_alone = !volume.is_shared || owners::is_unclaimed(directory)?;
     let files = volume_files::writable_in(bundle.plan, volume)?;
     if volume.sub_path.is_none() {
-        seed(node, image, volume, files.is_empty()).context("cannot copy the directory of the image")?;
+        seed(node, image, volume, files.is_empty() && !volume.omits_image).context("cannot copy the directory of the image")?;
     }
     if is_alone || owners::has_other_range(directory, base)? {
         // Root can use the files of all users, so for it their owners are only shifted.
@@ -64,10 +65,14 @@ pub(super) fn prepare(
         let owner = if keeps_owners { Owner { uid: base, gid: base, ..user } } else { user };
         owners::give(directory, &owner).context("cannot change the owner of its files")?;
     }
-    let has_files =
-        files.is_empty() || volume_files::copy(directory, &files, volume.is_shared).context("cannot copy its files")?;
-    Ok((!has_files)
-        .then(|| format!("{} has data of its own or is in use, so the changed files are not copied there", volume.path)))
+    let obstacles = volume_files::copy(directory, &files, volume.is_shared).context("cannot copy its files")?;
+    Ok((!obstacles.is_empty()).then(|| {
+        format!(
+            "the changed {NOT_COPIED} to {}, because a task has changed or keeps open {}",
+            volume.path,
+            obstacles.join(", ")
+        )
+    }))
 }
 
 fn owner(node: &NodeImages, bundle: &Bundle<'_>) -> Owner {
@@ -76,7 +81,7 @@ fn owner(node: &NodeImages, bundle: &Bundle<'_>) -> Owner {
 }
 
 /// As in Docker, a new volume gets the owner, the mode and the content of the directory that it covers. A shared one gets those of
-/// the first image that has any content there.
+/// the first image that has any content there. It gets no content if the definition has `nocopy` or files for it.
 fn seed(node: &NodeImages, image: &Image, volume: &PlannedVolume, takes_content: bool) -> anyhow::Result<()> {
     let directory = Path::new(&volume.directory);
     // It exists until the copy is whole.

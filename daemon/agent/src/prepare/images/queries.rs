@@ -129,11 +129,12 @@ fn stored(node: &NodeImages) -> anyhow::Result<Vec<Listed>> {
 /// `needed`: the references of the tasks that are to start.
 fn list(node: &NodeImages, needed: &[Reference]) -> anyhow::Result<api::Images> {
     let (all, running) = (stored(node)?, node.images_of_layers()?);
-    let describe = |Listed { digest, size, references, last_used }: &Listed| api::Image {
+    let describe = |Listed { digest, size, references, last_used, ports }: &Listed| api::Image {
         digest: digest.to_string(),
         references: references.iter().take(REFERENCES_MAX).map(ToString::to_string).collect_vec(),
         size_bytes: *size,
         last_used: to_time(*last_used),
+        ports: Some(ports.clone()),
         in_use: running.contains(digest) || references.iter().any(|reference| needed.contains(reference)),
     };
     let more = u32::try_from(all.len().saturating_sub(IMAGES_MAX))?;

@@ -1,5 +1,6 @@
 //! What the agent has `droverd volume` do. It passes the order as JSON on the command line.
 
+use super::files::{CopiedFiles, FILES_SUFFIX};
 use drover_core::node::unit::{LastingName, PlannedVolume};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -31,6 +32,13 @@ pub enum VolumeOrder {
     },
     /// Records the host names that these containers have, if 0.1.0 has started them.
     KeepNames(Vec<LastingName>),
+    /// Replaces the record of the files that were copied into a volume.
+    RecordFiles {
+        /// Its directory.
+        directory: PathBuf,
+        /// The new record.
+        copied: CopiedFiles,
+    },
     /// Unmounts and removes these directories of views.
     Release(Vec<PathBuf>),
     /// Deletes a volume.
@@ -56,8 +64,19 @@ pub enum VolumeUser {
 }
 
 /// Suffixes of all files and directories that can belong to a volume, after the name of its own directory.
-pub const VOLUME_SUFFIXES: [&str; 9] =
-    ["", ".deleted", ".partial", ".export", ".backup", ".seeding", STARTED_SUFFIX, ".draft", ".json"];
+pub const VOLUME_SUFFIXES: [&str; 11] = [
+    "",
+    ".deleted",
+    ".partial",
+    ".export",
+    ".backup",
+    ".seeding",
+    STARTED_SUFFIX,
+    FILES_SUFFIX,
+    ".files-draft",
+    ".draft",
+    ".json",
+];
 
 /// That of the file which the starts of the tasks of a shared volume lock.
 pub const STARTED_SUFFIX: &str = ".started";

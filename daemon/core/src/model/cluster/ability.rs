@@ -36,6 +36,8 @@ pub enum Ability {
     Volumes,
     /// It supports `shared` and `subPath` of volumes, and `writable` of files.
     SharedVolumes,
+    /// It supports `nocopy` of volumes.
+    EmptyVolumes,
     /// It saves and restores volumes with restic. No task needs this.
     Backups,
     /// It only creates a repository of restic that is missing. No task needs this.
@@ -102,7 +104,7 @@ macro_rules! named {
     };
 }
 
-named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
+named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -141,6 +143,7 @@ impl fmt::Display for Ability {
             Self::Devices => ("devices", "them"),
             Self::Volumes => ("volumes", "them"),
             Self::SharedVolumes => ("shared, subPath and writable", "them"),
+            Self::EmptyVolumes => ("nocopy", "it"),
             Self::Rotations => ("rotations", "them"),
             Self::Backups | Self::SafeRepositories => ("backups", "them"),
             Self::SharedDirectories => ("volumes without an image", "them"),

@@ -124,6 +124,8 @@ pub enum Feature {
     Volumes,
     /// Volumes with several writers, mounts of a part of a volume, and files that are copied into one.
     SharedVolumes,
+    /// `nocopy` of volumes.
+    EmptyVolumes,
     /// Directories of volumes that were replaced, or that agents have found.
     VolumeCopies,
     /// Tasks report the `VOLUME`s of their image that nothing covers.
@@ -256,6 +258,7 @@ impl Feature {
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ImageArchives => 12,
+            EmptyVolumes => 14,
             BridgeSizes => 13,
             Maintenance | RepeatedCommands | UnitParameters => 13,
             FinalExits | OmittedVariables | PortsOnRequest => 13,

@@ -140,6 +140,7 @@ impl TaskOptions {
             (!devices.is_empty(), Feature::Devices, Ability::Devices),
             (!volumes.is_empty() || *is_disk_enforced, Feature::Volumes, Ability::Volumes),
             (shares || files.iter().any(|file| file.is_writable), Feature::SharedVolumes, Ability::SharedVolumes),
+            (volumes.iter().any(|volume| volume.omits_image), Feature::EmptyVolumes, Ability::EmptyVolumes),
             (!host_volumes.is_empty(), Feature::SharedDirectories, Ability::SharedDirectories),
             (self.secrets().next().is_some(), Feature::Secrets, Ability::Secrets),
             (self.templates().next().is_some(), Feature::SecretTemplates, Ability::SecretTemplates),

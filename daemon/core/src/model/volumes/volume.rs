@@ -51,6 +51,9 @@ pub struct VolumeRequest {
     /// The file or directory in the volume that a container mounts; `None`: the whole volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sub_path: Option<String>,
+    /// Whether a new volume lacks what the image has at its path.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub omits_image: bool,
     /// Whether the definition has it as one of Marathon's persistent volumes, and so shows it in that form.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_persistent: bool,

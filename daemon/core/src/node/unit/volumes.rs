@@ -58,6 +58,9 @@ pub struct PlannedVolume {
     /// The part of it that a container mounts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sub_path: Option<String>,
+    /// Whether it gets none of the image's files.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub omits_image: bool,
 }
 
 /// The file beside a volume, for operators who have no masters to ask, and for masters that have lost its record.
@@ -147,6 +150,7 @@ pub fn planned_volumes(spec: &TaskSpec, facts: &NodeFacts) -> Vec<PlannedVolume>
             is_new: bound.is_new,
             is_shared: request.is_shared,
             sub_path: request.sub_path.clone(),
+            omits_image: request.omits_image,
         })
     };
     spec.options.volumes.iter().filter_map(plan).collect_vec()

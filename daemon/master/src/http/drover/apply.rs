@@ -14,6 +14,7 @@ mod partial;
 mod tests;
 
 use super::secrets::{PreparedKey, Values};
+use super::writable_files;
 use crate::clock;
 use crate::config::Limits;
 use crate::http::api::Api;
@@ -56,8 +57,15 @@ pub(super) async fn apply(
     body: &[u8],
 ) -> Result<Applied, ProblemResponse> {
     let mut request: ApplyRequest = parse(body)?;
-    if request.dry_run {
-        return Ok(api.read(|state| preview(api, caller, &request, preconditions, state))?.response);
+    let mut warnings = Vec::new();
+    if request.dry_run || writable_files::are_in(&request) {
+        let (_, state) = api.consensus.copy();
+        let ApplyPlan { commands, mut response, .. } = preview(api, caller, &request, preconditions, &state)?;
+        warnings = writable_files::check(api, &state, &request, (&commands, &response), !request.dry_run).await?;
+        if request.dry_run {
+            response.warnings.extend(warnings);
+            return Ok(response);
+        }
     }
     let limits = api.config.limits;
     let values = Values::read(&request.secrets, Some((api, caller)))?;
@@ -96,7 +104,9 @@ pub(super) async fn apply(
         }
         Ok::<_, ProblemResponse>(Decision::Propose { commands, response })
     };
-    Ok(api.decide_exclusively(caller, decide).await?)
+    let mut applied = api.decide_exclusively(caller, decide).await?;
+    applied.warnings.extend(warnings);
+    Ok(applied)
 }
 
 /// Plans a request and makes all checks of its proposal, but proposes nothing.

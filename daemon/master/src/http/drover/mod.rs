@@ -36,6 +36,7 @@ mod upgrades;
 mod volumes;
 pub(crate) mod why;
 mod why_framework;
+mod writable_files;
 
 #[cfg(test)]
 pub(crate) mod tests;

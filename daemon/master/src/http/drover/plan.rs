@@ -8,6 +8,7 @@ mod pulls;
 mod tests;
 
 use super::apply::{self, ApplyPlan};
+use super::writable_files;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::preconditions::Preconditions;
@@ -15,15 +16,27 @@ use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{
     ApiVersion, Change, ChangeKind, FieldChange, OwnerChange, Plan, PlannedChange, SubjectKind, changed_fields,
 };
+use drover_consensus::computing;
+use drover_core::decide::data_nodes::with_data;
+use drover_core::model::tasks::written_paths::WrittenPaths;
+use drover_core::model::volumes::volume::VolumeOwner;
 use drover_core::requests::definition_change::losses;
 use drover_core::state::{ClusterState, Command};
 use effect::Effects;
 use itertools::Itertools;
 use std::collections::BTreeSet;
 
-pub(super) fn plan(api: &Api, caller: &Caller, body: &[u8]) -> Result<Plan, ProblemResponse> {
-    let request = parse(body)?;
-    api.read(|state| Ok(describe(state, &apply::preview(api, caller, &request, &Preconditions::default(), state)?)))
+pub(super) async fn plan(api: &Api, caller: &Caller, body: &[u8]) -> Result<Plan, ProblemResponse> {
+    let (_, state) = api.consensus.copy();
+    // Its time also grows with the cluster.
+    let (request, planned, mut plan) = computing(usize::MAX, || {
+        let request = parse(body)?;
+        let planned = apply::preview(api, caller, &request, &Preconditions::default(), &state)?;
+        let plan = describe(&state, &planned);
+        Ok::<_, ProblemResponse>((request, planned, plan))
+    })?;
+    plan.warnings.extend(writable_files::check(api, &state, &request, (&planned.commands, &planned.response), false).await?);
+    Ok(plan)
 }
 
 /// Describes the effects of a plan on the state that it was made on.
@@ -66,7 +79,22 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
     let (secrets, pulls) = (response.secrets.clone(), pulls::of_commands(state, commands));
     let warnings = response.warnings.iter().cloned().chain(effects.warning()).collect_vec();
     let new_volumes = effects.new_volumes();
-    Plan { api_version: ApiVersion, changes, secrets, pulls, warnings, new_volumes, to_confirm: losses(state, commands) }
+    let data_on_nodes =
+        response.apps.iter().filter_map(|app| Some((app.name.clone(), nodes_with_data(state, &app.name)?))).collect();
+    let to_confirm = losses(state, commands);
+    Plan { api_version: ApiVersion, changes, secrets, pulls, warnings, new_volumes, data_on_nodes, to_confirm }
+}
+
+/// The nodes on which an app has written paths, if there are any.
+fn nodes_with_data(state: &ClusterState, id: &str) -> Option<Vec<String>> {
+    let left = state.left_data.get(id).into_iter().flat_map(|(_, nodes)| nodes).filter_map(|node| state.agents.get(node));
+    let mut names: BTreeSet<&String> = left.map(|agent| &agent.info.host).collect();
+    if let Some(app) = state.apps.get(id).map(|record| &record.app).filter(|app| !WrittenPaths::of_app(app).is_empty()) {
+        names.extend(with_data(state, app).into_iter().map(|agent| &agent.info.host));
+        let (owner, ties) = (VolumeOwner::App(app.id.clone()), app.options.volumes.iter().filter(|it| it.is_for_placement()));
+        names.extend(ties.filter_map(|tie| state.volume_of(&owner, 0, &tie.name)).map(|volume| &volume.host));
+    }
+    (!names.is_empty()).then(|| names.into_iter().cloned().collect_vec())
 }
 
 /// The apps and jobs that a command changes. They cannot be confused: the id of an app begins with a slash.

@@ -97,8 +97,7 @@ async fn respond(
             ok::<r::Apply>(&if prefers(&head.headers, "return=minimal") { apply::without_unchanged(applied) } else { applied })
         }
         Drover::ShowFiles => ok::<r::ShowFiles>(&api.read(|state| files::show(state, &caller.grant, &parameters))?),
-        // Its time also grows with the cluster.
-        Drover::Plan => ok::<r::Plan>(&computing(usize::MAX, || plan::plan(api, caller, &body))?),
+        Drover::Plan => ok::<r::Plan>(&plan::plan(api, caller, &body).await?),
         Drover::ListJobs => ok::<r::ListJobs>(&run_blocking(api, move |api| views::jobs(api, &parameters)).await?),
         Drover::ShowJob => ok::<r::ShowJob>(&views::job(api, id)?),
         Drover::ShowHistory => {
@@ -195,6 +194,7 @@ async fn respond(
         Drover::MoveVolume => ok::<r::MoveVolume>(&volumes::start_move(api, caller, id, &body).await?),
         Drover::AdoptVolume => ok::<r::AdoptVolume>(&volumes::adopt(api, caller, id).await?),
         Drover::CancelMove => ok::<r::CancelMove>(&volumes::cancel(api, caller, id).await?),
+        Drover::ShowOnlyFile => ok::<r::ShowOnlyFile>(&volumes::only_file(api, caller, id).await?),
         Drover::ExportVolume => volumes::export(api, caller, id).await,
         Drover::ImportVolume | Drover::UploadClosures => Err(ProblemResponse::internal("an upload is not read into memory")),
         Drover::ListClosures => ok::<r::ListClosures>(&closures::list(api).await?),
@@ -318,7 +318,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ShowRotation | Drover::RemoveCompromised | Drover::TakeRecoveryKey
         | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups | Drover::CancelBackups
         | Drover::ListClosures | Drover::UploadClosures
-        | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
+        | Drover::ShowOnlyFile | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier
         | Drover::WhyApp | Drover::WhyJob | Drover::WhyTask | Drover::WhyFramework | Drover::ListTokens | Drover::RevokeToken

@@ -8,6 +8,7 @@ use crate::http::caller::Caller;
 use crate::http::listing::ListQuery;
 use crate::http::problem::{ProblemResponse, parse};
 use crate::work::volume_transfers::{ImportError, place_of, place_of_copy};
+use drover_api::agent::{NodeReply, VolumeFilesQuery};
 use drover_api::drover::{self as api, ApiVersion, CONSISTENCY_HEADER, MoveRequest, TAR, VolumeDetail, Volumes, code};
 use drover_consensus::ProposeError;
 use drover_core::decide::transfers::start_import;
@@ -64,6 +65,14 @@ pub(super) fn list(api: &Api, parameters: &Parameters) -> Result<Volumes, Proble
 
 pub(super) fn show(api: &Api, text: &str) -> Result<VolumeDetail, ProblemResponse> {
     api.read(|state| Ok(detail(api, state, names::find(state, text)?)))
+}
+
+pub(super) async fn only_file(api: &Api, caller: &Caller, text: &str) -> Result<api::OnlyFile, ProblemResponse> {
+    let volume = api.read(|state| plan::writable(state, &caller.grant, text).cloned())?;
+    match super::writable_files::ask(api, &volume, VolumeFilesQuery::OnlyFile).await.map_err(ProblemResponse::conflict)? {
+        NodeReply::OnlyFile { name } => Ok(api::OnlyFile { api_version: ApiVersion, name }),
+        _ => Err(ProblemResponse::internal(format!("node {} sent an invalid reply", volume.host))),
+    }
 }
 
 pub(super) async fn delete(

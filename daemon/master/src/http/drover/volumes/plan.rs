@@ -134,6 +134,7 @@ pub(super) fn start_import(
             .remedy("the same command with --replace"));
     }
     let up = |id: &AgentId| state.agents.get(id).filter(|agent| agent.is_up());
+    let takes_volumes = |agent: &Agent| agent.is_up() && agent.cordon.is_none() && agent.info.can(Ability::Volumes);
     let wanted = request.node.map(|node| find_node(state, node)).transpose()?;
     let companions = companions(state, &volume.owner, volume.instance);
     let beside = companions.iter().filter(|other| other.id != volume.id).find_map(|other| Some((other, up(&other.agent)?)));
@@ -149,6 +150,8 @@ pub(super) fn start_import(
             return Err(cannot(format!("it is on {}, which is not up", volume.host))
                 .remedy("start that node; if it is lost, the same command with --node NODE"));
         }
+        // The definition is about to change, and the present one may fit no node.
+        (Some(wanted), None, _) if is_first && !state.is_volume_named(&volume) && takes_volumes(wanted) => wanted,
         (wanted, None, _) => choose_node(state, &[&volume], &room(state, &[&volume], &|_| 0), wanted, None).map_err(cannot)?,
     };
     let transfer = request.transfer(to, is_first);
