@@ -28,6 +28,8 @@ pub struct Input {
     pub env_files: Vec<PathBuf>,
     /// The variables of the process.
     pub environment: BTreeMap<String, String>,
+    /// Whether absolute paths with the data of an app become volumes.
+    pub paths_as_volumes: bool,
     /// Reads and decodes a further file of the project.
     pub read_text: fn(&Path) -> io::Result<String>,
 }

@@ -81,9 +81,8 @@ const MOUNT: Table = &[
     ("consistency", MOUNT_OPTION),
     ("bind", Keys(&[("create_host_path", Translated), ("propagation selinux recursive", MOUNT_OPTION)])),
     ("volume", Keys(&[
-        ("nocopy", Reported("a new volume gets the content of the directory that it covers")),
         ("labels", DOCKER_ONLY),
-        ("subpath", Translated),
+        ("subpath nocopy", Translated),
     ])),
     ("tmpfs", Keys(&[("size mode", Translated)])),
     ("image", Refused("an image cannot be mounted")),

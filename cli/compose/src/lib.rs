@@ -19,8 +19,11 @@ mod keys;
 mod load;
 mod merge;
 mod mounts;
+mod names;
 mod network;
+mod node_paths;
 mod program;
+mod protections;
 mod restart;
 mod service;
 mod services;
@@ -36,8 +39,9 @@ pub use find::{Found, find, override_of};
 pub use findings::Finding;
 pub use input::{Input, Source};
 pub use mounts::{Origin, Secret};
+pub use names::{PATH_PREFIX, are_nested, is_system_path, volume_for_path};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 pub use volumes::{Stored, keep_volumes};
 
@@ -53,8 +57,14 @@ pub struct Translation {
     /// The names of the volumes that belong to the project, and not to one service. Each has the file or directory that must be imported
     /// before its first use, if definitions cannot carry that.
     pub volumes: BTreeMap<String, Option<PathBuf>>,
-    /// Those that stand for a path which does not exist, and so is taken for a directory.
-    pub missing: BTreeSet<String>,
+    /// Those that stand for a path which does not exist, and so is taken for a directory. Each has the last name of its path.
+    pub missing: BTreeMap<String, String>,
+    /// Those that stand for an absolute path.
+    pub paths: BTreeMap<String, PathBuf>,
+    /// What the nodes must grant, in several lines, if services mount their paths.
+    pub grant: Option<String>,
+    /// By the ids of apps, how many of their first routes lead to the only port of the image. Until that is known they have port 80.
+    pub portless_routes: BTreeMap<String, usize>,
     /// What differs from Compose.
     pub reports: Vec<Finding>,
     /// With any of these the project must not be applied.
@@ -67,7 +77,7 @@ pub struct Translation {
 /// All its mistakes, also a `$` whose variable the file does not set.
 pub fn read_variables(text: &str, file: &str) -> Result<variables::Variables, Vec<Finding>> {
     let (findings, mut own) = (findings::Findings::default(), variables::Variables::new());
-    variables::read_file(text, file, false, &variables::Variables::new(), &mut own, &findings);
+    variables::read_file(text, file, false, &[], &mut own, &findings);
     let unset = findings.reports.take().into_iter().filter(|report| report.key.starts_with('$'));
     let mistakes: Vec<Finding> = findings.refusals.take().into_iter().chain(unset).collect();
     if mistakes.is_empty() { Ok(own) } else { Err(mistakes) }
@@ -105,7 +115,9 @@ pub fn translate(input: &Input) -> Translation {
         keys::check(&project, keys::PROJECT);
         aliases::check_addresses(&project);
         let mut mounts = mounts::Mounts::new(project.clone(), &group, input, &model.variables);
-        translation.apps = services::translate(&project, &mut mounts);
+        translation.apps = services::translate(&project, &mut mounts, &mut translation.portless_routes);
+        translation.grant = mounts.grant(translation.apps.values());
+        translation.paths = mounts.directories.into_iter().filter(|(_, path)| path.is_absolute()).collect();
         (translation.secrets, translation.volumes, translation.missing) = (mounts.secrets, mounts.volumes, mounts.missing);
     }
     translation.reports = findings.reports.take().into_iter().collect();
@@ -114,6 +126,6 @@ pub fn translate(input: &Input) -> Translation {
 }
 
 fn has_only_sections(document: &Value) -> bool {
-    let is_section = |key: &str| load::SECTIONS.contains(&key) || ["name", "version"].contains(&key);
+    let is_section = |key: &str| load::SECTIONS.contains(&key) || ["name", "version", syntax::ONE_NETWORK].contains(&key);
     document.as_object().is_some_and(|members| members.keys().all(|key| is_section(key)))
 }

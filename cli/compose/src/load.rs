@@ -120,7 +120,7 @@ impl Loader<'_> {
         for path in files.iter().chain(&default) {
             let file = path.display().to_string();
             let text = self.read("the file of variables", path).unwrap_or_default();
-            variables::read_file(&text, &file, false, outer, &mut own, self.findings);
+            variables::read_file(&text, &file, false, &[outer], &mut own, self.findings);
         }
         self.findings.spend("the variables", outer.iter().map(|(name, value)| name.len() + value.len()).sum());
         own.extend(outer.clone());
@@ -253,11 +253,10 @@ impl Loader<'_> {
         for (list, map) in [("env_file", "environment"), ("label_file", "labels")] {
             let Some(files) = service.as_object_mut().and_then(|members| members.remove(list)) else { continue };
             // Files of variables can use the variables of the service.
-            let mut outer: Variables = members(service, "environment")
+            let of_service: Variables = members(service, "environment")
                 .filter(|_| list == "env_file")
                 .filter_map(|(name, value)| Some((name.clone(), text_of(value)?)))
                 .collect();
-            outer.extend(variables.clone());
             let mut own = Variables::new();
             for file in (Field { value: &files, path: format!("{key}.{list}"), findings: self.findings }).items() {
                 if file.member(READ).is_set() {
@@ -274,7 +273,7 @@ impl Loader<'_> {
                         &text.unwrap_or_default(),
                         &path.display().to_string(),
                         is_raw,
-                        &outer,
+                        &[variables, &of_service],
                         &mut own,
                         self.findings,
                     );

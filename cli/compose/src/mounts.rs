@@ -5,14 +5,15 @@ use crate::content::Content;
 use crate::field::Field;
 use crate::forms::clean;
 use crate::input::Input;
+use crate::names::{name_of, volume_for_path, within};
+use crate::node_paths::{self, Fate};
 use crate::variables::Variables;
 use crate::volumes_from;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 const SECRET_BYTES_MAX: usize = 64 << 10;
-const VOLUME_NAME_BYTES_MAX: usize = 63;
 
 /// A secret that must be set before the apps are applied.
 #[derive(Clone, PartialEq, Eq)]
@@ -47,6 +48,8 @@ pub(crate) struct Mount<'a> {
     pub(crate) sub_path: Option<String>,
     /// Whether each instance has its own, also in Compose.
     pub(crate) is_anonymous: bool,
+    /// Whether the definition must say that the image does not fill it.
+    pub(crate) omits_image: bool,
     pub(crate) at: Field<'a>,
 }
 
@@ -60,12 +63,14 @@ pub(crate) struct Mounts<'a> {
     directory: PathBuf,
     /// The paths of the project that a service binds without `read_only`, by their absolute forms.
     written: BTreeMap<PathBuf, PathBuf>,
+    /// What the absolute paths become with `--paths-as-volumes`.
+    fates: BTreeMap<PathBuf, Fate>,
     /// The directory that each volume stands for.
-    directories: BTreeMap<String, PathBuf>,
+    pub(crate) directories: BTreeMap<String, PathBuf>,
     /// The mounted files of the current service so far.
     content: Content,
     pub(crate) volumes: BTreeMap<String, Option<PathBuf>>,
-    pub(crate) missing: BTreeSet<String>,
+    pub(crate) missing: BTreeMap<String, String>,
     pub(crate) secrets: BTreeMap<String, Secret>,
 }
 
@@ -77,7 +82,20 @@ impl<'a> Mounts<'a> {
         let sources = binds.filter_map(|at| Some(within(&directory, Path::new(&at.member("source").word()?))));
         let written = sources.filter(|path| path.is_relative()).map(|path| (clean(&directory.join(&path)), path)).collect();
         let (directories, content, volumes, missing, secrets) = Default::default();
-        Self { project, group, input, variables, directory, written, directories, content, volumes, missing, secrets }
+        let fates = node_paths::fates(&project, &directory);
+        Self { project, group, input, variables, directory, written, fates, directories, content, volumes, missing, secrets }
+    }
+
+    /// How the apps get the paths of the node that they mount.
+    pub(crate) fn grant<'b>(&self, apps: impl Iterator<Item = &'b Value>) -> Option<String> {
+        let lines = Some(node_paths::grant(self.group, apps).join("\n")).filter(|lines| !lines.is_empty())?;
+        let may_convert = !self.input.paths_as_volumes && self.fates.values().any(|fate| matches!(fate, Fate::Volume { .. }));
+        let offer = "\nIf no node has data there yet, add --paths-as-volumes instead: the app's own paths then become volumes, which \
+                     move and are backed up";
+        Some(format!(
+            "services wait for a node that grants their paths. Add this to its drover.toml, and restart droverd-agent:\n[agent.tasks]\n{lines}{}",
+            if may_convert { offer } else { "" }
+        ))
     }
 
     pub(crate) fn translate(&mut self, service: &Field<'a>, app: &mut App) -> Vec<Mount<'a>> {
@@ -107,6 +125,7 @@ impl<'a> Mounts<'a> {
             is_read_only,
             sub_path: at.at("volume.subpath").word(),
             is_anonymous: source.is_none(),
+            omits_image: at.value["type"] == "bind" || at.at("volume.nocopy").is_true(),
             at: at.clone(),
         };
         match (at.member("type").choice(&["volume", "bind", "tmpfs"]), source) {
@@ -150,13 +169,12 @@ impl<'a> Mounts<'a> {
         Some(mount)
     }
 
-    /// What is beside the project travels with it. Any other absolute path is one of the node.
+    /// What is beside the project travels with it. Any other path is absolute.
     fn bind(&mut self, source: &Path, mount: Mount<'a>, app: &mut App, may_be_volume: bool) -> Option<Mount<'a>> {
         let source = within(&self.directory, &source.join(mount.sub_path.as_deref().unwrap_or_default()));
         let (at, text) = (&mount.at, source.to_string_lossy());
         if source.is_absolute() {
-            path_of_node(&text, &mount, app);
-            return None;
+            return self.absolute(&source, mount, app);
         }
         let (place, name) = (self.input.locate(&source), name_of(&text));
         let exists = place.exists() && !place.read_dir().is_ok_and(|mut entries| entries.next().is_none());
@@ -186,22 +204,63 @@ impl<'a> Mounts<'a> {
             }
             _ if !exists => at.report(format!("{text} is empty or missing, and becomes the volume {name} on the node")),
             _ if mount.is_read_only => {}
-            None => at.report(format!("{text} is only imported if the volume {name} is new; otherwise no change here reaches it")),
+            None => {
+                at.report(format!("{text} is only imported if the volume {name} is new; otherwise no change here reaches it"))
+            }
             Some(_) => at.report(format!(
-                "{text} becomes the volume {name}, which keeps the service on one node. Changes here reach it until a task writes \
-                 it; add :ro if tasks only read it"
+                "{text} becomes the volume {name}, which keeps the service on one node. Changed files reach it with each \
+                 apply; add :ro if tasks only read it"
             )),
         }
-        let first = self.directories.entry(name.clone()).or_insert(source.clone());
-        if *first != source {
-            at.refuse(format!("{text} and {} would be the same volume, {name}; use a named volume for one", first.display()));
-        }
-        let sub_path = place.file_name().filter(|_| place.is_file()).map(|name| name.to_string_lossy().into_owned());
-        self.missing.extend((!place.exists()).then(|| name.clone()));
+        let sub_path = self.claim(&name, &source, at);
         if exists && content.is_none_or(|content| content.is_incomplete) {
             self.volumes.insert(name.clone(), Some(place));
         }
-        Some(Mount { name, sub_path, ..mount })
+        // A volume with files gets none of the image.
+        Some(Mount { name, sub_path, omits_image: mount.omits_image && content.is_none(), ..mount })
+    }
+
+    fn absolute(&mut self, source: &Path, mount: Mount<'a>, app: &mut App) -> Option<Mount<'a>> {
+        let (at, text) = (&mount.at, source.to_string_lossy());
+        match self.fates.get(source).filter(|_| self.input.paths_as_volumes).cloned() {
+            Some(Fate::Volume { root, has_parts }) => {
+                let name = volume_for_path(&root.to_string_lossy());
+                let file = self.claim(&name, &root, at);
+                let exists = root.exists() && !root.read_dir().is_ok_and(|mut entries| entries.next().is_none());
+                let start = if exists { "with what this machine has there" } else { "empty" };
+                at.report(format!("{} becomes the volume {name}, which starts {start} if it is new", root.display()));
+                let part = source.strip_prefix(&root).ok().map(|part| part.to_string_lossy().into_owned());
+                if has_parts {
+                    self.missing.remove(&name);
+                }
+                self.volumes.insert(name.clone(), exists.then_some(root));
+                return Some(Mount { name, sub_path: part.filter(|part| !part.is_empty()).or(file), ..mount });
+            }
+            Some(Fate::Read) if let Some(content) = self.content.with(source) => {
+                self.content = content;
+                self.check_copy(source, at);
+                app.push("files", json!({"path": mount.path, "source": text}));
+            }
+            Some(Fate::Read) => {
+                path_of_node(&text, &mount, app, Some("no service writes it, and this machine has no small files there"));
+            }
+            Some(Fate::Stays(why)) => path_of_node(&text, &mount, app, Some(why)),
+            None => path_of_node(&text, &mount, app, None),
+        }
+        None
+    }
+
+    /// Notes that a volume stands for a path. Returns the name of the file, if the path is one.
+    fn claim(&mut self, name: &str, source: &Path, at: &Field<'_>) -> Option<String> {
+        let first = self.directories.entry(name.to_owned()).or_insert(source.to_owned());
+        if first != source {
+            let (source, first) = (source.display(), first.display());
+            at.refuse(format!("{source} and {first} would be the same volume, {name}; use a named volume for one"));
+        }
+        let place = self.input.locate(source);
+        let file = place.file_name()?.to_string_lossy().into_owned();
+        self.missing.extend((!place.exists()).then(|| (name.to_owned(), file.clone())));
+        place.is_file().then_some(file)
     }
 
     /// Each written directory is a volume of its own, so a directory above or below it lacks its data.
@@ -226,7 +285,7 @@ impl<'a> Mounts<'a> {
                 ));
             }
         }
-        let is_outside = source.starts_with("..") || source.starts_with("~");
+        let is_outside = source.is_absolute() || source.starts_with("..") || source.starts_with("~");
         if is_outside || place.ends_with(".env") || place.join(".env").exists() {
             let what = if is_outside { "is outside the project" } else { "has a .env" };
             at.report(format!(
@@ -295,12 +354,8 @@ impl<'a> Mounts<'a> {
     }
 }
 
-/// A path, which is relative if it is in the project's `directory`.
-fn within(directory: &Path, path: &Path) -> PathBuf {
-    clean(path.strip_prefix(directory).ok().filter(|_| directory.parent().is_some()).unwrap_or(path))
-}
-
-fn path_of_node(source: &str, Mount { at, path, is_read_only, .. }: &Mount<'_>, app: &mut App) {
+/// `why`: the reason that `--paths-as-volumes` makes no volume of it.
+fn path_of_node(source: &str, Mount { at, path, is_read_only, .. }: &Mount<'_>, app: &mut App, why: Option<&str>) {
     let is_hidden = ["/", "/etc", "/run", "/var", "/var/run", "/var/lib"].contains(&source);
     if ["/docker.sock", "/podman.sock", "/containerd.sock"].iter().any(|name| source.ends_with(name) || path.ends_with(name)) {
         at.refuse("drover's nodes have no Docker daemon for the service to talk to");
@@ -310,8 +365,9 @@ fn path_of_node(source: &str, Mount { at, path, is_read_only, .. }: &Mount<'_>, 
         at.refuse("contains drover's own directories, so only a privileged service can mount it");
     } else {
         let (mode, grant) = if *is_read_only { ("RO", "volumes") } else { ("RW", "writable_volumes") };
+        let why = why.map(|why| format!("; it is no volume, because {why}")).unwrap_or_default();
         at.report(format!(
-            "{source} is a path of the node, so only nodes that list it in [agent.tasks] {grant} run the service"
+            "{source} is a path of the node, so only nodes that list it in [agent.tasks] {grant} run the service{why}"
         ));
         app.push("container.volumes", json!({"containerPath": path, "hostPath": source, "mode": mode}));
     }
@@ -331,18 +387,4 @@ fn is_external(declared: &Field<'_>) -> bool {
 fn mode(at: &Field<'_>) -> Option<u32> {
     let radix = if at.value.is_string() { 8 } else { 10 };
     at.parsed("a mode such as 0440", |text| u32::from_str_radix(text.trim_start_matches("0o"), radix).ok())
-}
-
-/// The name of the volume for a path. It must never change, or data would be left behind.
-pub(crate) fn name_of(path: &str) -> String {
-    let words: Vec<&str> =
-        path.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').filter(|word| !word.is_empty()).collect();
-    let name = format!("dir.{}", words.join("-"));
-    let name = name.trim_end_matches('.');
-    if name.len() <= VOLUME_NAME_BYTES_MAX {
-        return name.to_owned();
-    }
-    // FNV-1a.
-    let hash = name.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
-    format!("{}.{hash:08x}", &name[..VOLUME_NAME_BYTES_MAX - 9])
 }

@@ -118,13 +118,6 @@ fn rights(service: &Field<'_>, app: &mut App) {
             }
         }
     }
-    // No container can gain privileges.
-    let is_default = |option: &str| ["no-new-privileges", "no-new-privileges:true", "no-new-privileges=true"].contains(&option);
-    for option in
-        service.member("security_opt").items().iter().filter(|option| !option.text().is_some_and(|text| is_default(&text)))
-    {
-        option.report("has no effect: all containers that are not privileged have the same sandbox");
-    }
     for (name, value) in service.member("sysctls").members() {
         app.parameter("sysctl", Some(format!("{name}={}", value.text().unwrap_or_default())));
     }

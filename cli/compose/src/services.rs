@@ -7,30 +7,38 @@ use crate::merge::merge;
 use crate::mounts::Mounts;
 use crate::restart::{COMPLETED, find_one_offs, run_once};
 use crate::service::{Service, Services, start_order};
-use crate::{aliases, deploy, network, program, traefik, volumes};
+use crate::{aliases, deploy, network, program, protections, traefik, volumes};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The apps, by the names of their services.
-pub(crate) fn translate<'a>(project: &Field<'a>, mounts: &mut Mounts<'a>) -> BTreeMap<String, Value> {
+pub(crate) fn translate<'a>(
+    project: &Field<'a>,
+    mounts: &mut Mounts<'a>,
+    portless_routes: &mut BTreeMap<String, usize>,
+) -> BTreeMap<String, Value> {
     let middlewares = traefik::middlewares(project);
     let (mut services, mut names) = (Services::new(), BTreeMap::new());
     for (name, at) in project.member("services").members() {
         if let Some(other) = names.insert(segment(name), name) {
             at.refuse(format!("would be the same app as the service {other}; rename one of them"));
         }
-        let mut app = App(json!({ "id": format!("{}/{}", mounts.group, segment(name)) }));
+        let id = format!("{}/{}", mounts.group, segment(name));
+        let mut app = App(json!({ "id": id }));
+        protections::check_sandbox(&at);
         program::translate(&at, &mut app);
         deploy::translate(&at, &mut app);
         network::translate(&at, &mut app);
-        traefik::translate(&at, &middlewares, &mut app);
+        if traefik::translate(&at, &middlewares, &mut app) {
+            portless_routes.insert(id, app.0["routes"].as_array().map_or(0, Vec::len));
+        }
         let (mounts, needs) = (mounts.translate(&at, &mut app), needs(&at, project));
         services.insert(name.to_owned(), Service { at, app, mounts, needs, runs_once: false });
     }
     if services.is_empty() {
         project.member("services").refuse("there is no service, or each needs a --profile");
     }
-    check_networks(project, &services);
+    protections::check_networks(project, &services);
     aliases::assign(&mut services);
     if services.values().any(|service| !service.app.0["routes"].is_null()) {
         services.values().for_each(|service| traefik::check_entry_points(&service.at, &service.app));
@@ -66,20 +74,6 @@ fn check_order(services: &Services<'_>) {
     let order: BTreeSet<String> = start_order(services).into_iter().collect();
     for (_, service) in services.iter().filter(|(name, _)| !order.contains(*name)) {
         service.at.member("depends_on").refuse("waits for itself, or for services that wait for each other");
-    }
-}
-
-fn check_networks(project: &Field<'_>, services: &Services<'_>) {
-    let mut all: BTreeSet<BTreeSet<&str>> = BTreeSet::new();
-    for service in services.values().filter(|service| !service.at.member("network_mode").is_set()) {
-        let own = service.at.member("networks").members();
-        for (_, at) in own.iter().filter(|(name, _)| *name != "default" && project.value["networks"].get(name).is_none()) {
-            at.refuse("is not declared in networks");
-        }
-        all.insert(own.iter().map(|(name, _)| *name).chain(own.is_empty().then_some("default")).collect());
-    }
-    if all.iter().any(|one| all.iter().any(|other| one.is_disjoint(other))) {
-        project.member("networks").report("do not separate services: all services of a project reach each other");
     }
 }
 

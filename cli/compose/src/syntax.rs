@@ -18,6 +18,9 @@ const INDENTATION: &str = "                                ";
 
 const TAGS: [&str; 6] = ["reset", "override", "int", "float", "bool", "null"];
 
+/// The key at the top by which a project accepts that all its services reach each other.
+pub(crate) const ONE_NETWORK: &str = "x-drover-one-network";
+
 /// The documents of a text, without the place for anchors, `x-…`.
 pub(crate) fn parse(text: &str, findings: &Findings) -> Result<Vec<Value>, String> {
     if text.len() > FILE_BYTES_MAX {
@@ -25,7 +28,7 @@ pub(crate) fn parse(text: &str, findings: &Findings) -> Result<Vec<Value>, Strin
     }
     let document = |mut node| {
         if let Node::Map(members) = &mut node {
-            members.retain(|key, _| !key.starts_with("x-"));
+            members.retain(|key, _| !key.starts_with("x-") || key == ONE_NETWORK);
         }
         value_of(node, &mut Vec::new(), findings)
     };

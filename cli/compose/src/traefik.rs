@@ -21,8 +21,8 @@ const SECURE_ENTRY_POINTS: [&str; 3] = ["websecure", "https", "web-secure"];
 const TLS_OPTIONS: &str = "TLS options can demand client certificates, which edges do not check; if these do, give the routers a basicauth \
                            middleware. Then replace this with tls=true in the routers";
 
-/// Parts of the usual names of TLS options that demand them. Only Traefik's own files define the options, and most just choose ciphers.
-const CLIENT_CERTIFICATES: [&str; 5] = ["auth", "cert", "client", "mtls", "mutual"];
+/// What a route has until the port of the image is known.
+const PORT_ASSUMED: u16 = 80;
 
 /// The labels that start with `traefik.`, by the rest of their names in lower case.
 type Labels<'a> = BTreeMap<String, Field<'a>>;
@@ -68,13 +68,14 @@ pub(crate) fn check_entry_points(service: &Field<'_>, app: &App) {
     }
 }
 
-pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app: &mut App) {
+/// Returns whether the routes lead to the only port of the image, because the service names none.
+pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app: &mut App) -> bool {
     let (labels, others) = labels(service);
     for (name, value) in others {
         app.0["labels"][name] = value.text().unwrap_or_default().into();
     }
     if labels.get("enable").and_then(Field::boolean) == Some(false) {
-        return;
+        return false;
     }
     let ports: BTreeMap<&str, &Field<'_>> = labels
         .iter()
@@ -84,6 +85,7 @@ pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app:
         .collect();
     let mut routes: BTreeMap<(String, String), Route> = BTreeMap::new();
     let listening = listening(service);
+    let is_portless = listening.is_empty() && ports.is_empty();
     for (name, label) in &labels {
         match name.split('.').collect::<Vec<_>>()[..] {
             ["http", "routers", router, "rule"] => {
@@ -93,13 +95,24 @@ pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app:
                     None => ports.values().next().filter(|_| ports.len() == 1),
                 };
                 let only = listening.first().copied().filter(|_| listening.len() == 1 && ports.is_empty());
+                // Another provider defines where that service leads.
+                let is_foreign = option("service").and_then(Field::word).is_some_and(|name| {
+                    name.split_once('@').is_some_and(|(_, provider)| !["docker", "swarm"].contains(&provider))
+                });
+                let only = only.or((is_portless && !is_foreign).then_some(PORT_ASSUMED));
+                if is_portless && !is_foreign {
+                    label.report(
+                        "names no port, so drover apply takes the only one that the image exposes; a conversion assumes 80",
+                    );
+                }
                 let Some(port) = port.and_then(|port| port.parsed("a port", |text| text.parse().ok())).or(only) else {
                     label.refuse("needs a port: add the label traefik.http.services.NAME.loadbalancer.server.port");
                     continue;
                 };
                 let is_secure = |name: &str| SECURE_ENTRY_POINTS.contains(&name.trim());
+                let of_tls = format!("http.routers.{router}.tls.");
                 let has_tls = option("tls").is_some_and(Field::is_true)
-                    || option("tls.certresolver").is_some()
+                    || labels.range(of_tls.clone()..).next().is_some_and(|(name, _)| name.starts_with(&of_tls))
                     || option("entrypoints").and_then(Field::word).is_some_and(|all| all.split(',').any(is_secure));
                 let effects = option("middlewares").map(|list| middlewares.effects(list)).unwrap_or_default();
                 let length = || label.text().and_then(|rule| rule.len().try_into().ok()).unwrap_or_default();
@@ -120,7 +133,8 @@ pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app:
                     }
                     (route.port, route.priority) = (port, route.priority.max(priority));
                     if routes.len() > ROUTES_MAX {
-                        return label.refuse(format!("a service may have {ROUTES_MAX} host names with paths; split it"));
+                        label.refuse(format!("a service may have {ROUTES_MAX} host names with paths; split it"));
+                        return false;
                     }
                 }
             }
@@ -131,12 +145,13 @@ pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app:
                     label.refuse("every edge serves a route, on its ports 80 and 443; if that is right, name web or websecure");
                 }
             }
-            ["http", "routers", _, "tls", "options"] => {
-                let name = label.text().unwrap_or_default().to_ascii_lowercase();
-                match CLIENT_CERTIFICATES.iter().any(|word| name.contains(word)) {
-                    true => label.refuse(TLS_OPTIONS),
-                    false => label.report(TLS_OPTIONS),
-                }
+            // Only Traefik's own files define the options. A router without the label has the default ones too.
+            ["http", "routers", _, "tls", "options"] if label.word().is_some_and(|name| name != "default") => {
+                label.refuse(TLS_OPTIONS);
+            }
+            ["tls", "options", _, "clientauth", ..] => label.refuse(TLS_OPTIONS),
+            ["http", "routers", _, parents, ..] if parents.starts_with("parentrefs") => {
+                label.refuse("a route does not get the middlewares of another router; list them in this one, and remove this");
             }
             ["enable"]
             | ["docker" | "swarm", "network"]
@@ -160,6 +175,7 @@ pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app:
         enable.report("has no effect without a rule such as Host(`shop.example.org`)");
     }
     check_passwords(&service.member("labels"), &routes);
+    let has_routes = !routes.is_empty();
     for ((host, path), Route { port, tls, options, .. }) in routes {
         let mut route = App(json!({"host": host, "port": port}));
         unite(&mut route.0, options);
@@ -170,6 +186,7 @@ pub(crate) fn translate(service: &Field<'_>, middlewares: &Middlewares<'_>, app:
         );
         app.push("routes", route.0);
     }
+    is_portless && has_routes
 }
 
 /// The labels of Traefik, and the others.

@@ -90,7 +90,7 @@ impl Interpolation<'_> {
 }
 
 /// Adds the lines of a file such as `.env` to `own`. In its values, `outer` takes precedence over earlier lines.
-pub(crate) fn read_file(text: &str, file: &str, is_raw: bool, outer: &Variables, own: &mut Variables, findings: &Findings) {
+pub(crate) fn read_file(text: &str, file: &str, is_raw: bool, outer: &[&Variables], own: &mut Variables, findings: &Findings) {
     let has_crlf = text.contains("\r\n");
     let text = text.replace(if text.contains('\n') { "\r\n" } else { "\r" }, "\n");
     let (mut rest, mut number) = (text.as_str(), 1);
@@ -110,11 +110,11 @@ pub(crate) fn read_file(text: &str, file: &str, is_raw: bool, outer: &Variables,
         } else if name.is_empty() || !name.chars().all(is_of_name) {
             findings.refuse(&key, "must be NAME=VALUE, or a comment");
         } else {
-            let interpolate = |text: &str| Interpolation { layers: &[outer, own], findings }.text(text, &key);
+            let interpolate = |text: &str| Interpolation { layers: &[outer, &[&*own]].concat(), findings }.text(text, &key);
             let value = match written
                 .map(|text| text.trim_start_matches(|letter: char| letter.is_whitespace() && letter <= '\u{a0}'))
             {
-                None => outer.get(name).cloned(),
+                None => outer.iter().find_map(|layer| layer.get(name)).cloned(),
                 Some(_) if is_raw => written.map(str::to_owned),
                 // A value in quotes can have several lines.
                 Some(written) if written.starts_with(['"', '\'']) => {

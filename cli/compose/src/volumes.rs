@@ -1,7 +1,8 @@
 //! Gives each volume an owner among the services that mount it. One that several tasks mount is `shared`, which keeps them on one node.
 
 use crate::app::{App, segment};
-use crate::mounts::{Mount, name_of};
+use crate::mounts::Mount;
+use crate::names::name_of;
 use crate::service::{Service, Services};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -25,7 +26,7 @@ pub(crate) fn assign(services: &mut Services<'_>) -> Vec<String> {
     users.values_mut().for_each(|users| users.sort());
     for (name, service) in services {
         let mut seen = BTreeSet::new();
-        for Mount { name: volume, path, sub_path, is_read_only, is_anonymous, at } in &service.mounts {
+        for Mount { name: volume, path, sub_path, is_read_only, is_anonymous, omits_image, at } in &service.mounts {
             if !seen.insert(volume) {
                 at.refuse(format!("a task mounts a volume once; use another one than {volume} for this path"));
             } else if *is_anonymous && service.runs_once {
@@ -44,6 +45,7 @@ pub(crate) fn assign(services: &mut Services<'_>) -> Vec<String> {
                 entry.set("shared", (!others.is_empty() || has_replicas || service.runs_once).then_some(true));
             }
             entry.set("subPath", sub_path.clone());
+            entry.set("nocopy", (*omits_image && sub_path.is_none()).then_some(true));
             entry.set("readOnly", is_read_only.then_some(true));
             service.app.push("volumes", entry.0);
         }
@@ -85,7 +87,15 @@ fn tie_users_of_paths(services: &mut Services<'_>) {
                 );
             } else {
                 let (name, is_read_only) = (volume.clone(), !writes);
-                service.mounts.push(Mount { name, path, sub_path: None, is_read_only, is_anonymous: false, at });
+                service.mounts.push(Mount {
+                    name,
+                    path,
+                    sub_path: None,
+                    is_read_only,
+                    is_anonymous: false,
+                    omits_image: false,
+                    at,
+                });
             }
         }
     }

@@ -5,11 +5,11 @@ use crate::definitions::apply_request::{OwnerArgs, request_of, send};
 use crate::definitions::changes::{kind_of, print_change};
 use crate::definitions::closures;
 use crate::definitions::copy_to::{self, CopyArgs};
-use crate::definitions::documents::Documents;
+use crate::definitions::documents::{Documents, FileChoices};
 use crate::definitions::plan;
-use crate::definitions::project_volumes;
 use crate::definitions::record::Attempt;
 use crate::definitions::sources::SourceArgs;
+use crate::definitions::{project_ports, project_volumes};
 use crate::exit::{Exit, Failure};
 use crate::operate::images;
 use crate::setup::service;
@@ -17,6 +17,7 @@ use crate::text;
 use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
 use drover_api::drover::{self, ApplyRequest, ChangeKind, Plan, code};
+use drover_api::files::NOT_COPIED;
 use drover_api::routes;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -56,6 +57,8 @@ pub(crate) struct ApplyArgs {
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
+    choices: FileChoices,
+    #[command(flatten)]
     copy: CopyArgs,
     #[command(flatten)]
     options: ApplyOptions,
@@ -88,7 +91,11 @@ pub(crate) struct ApplyOptions {
 /// `drover apply -f …`.
 pub(crate) async fn run(context: &CommandContext, args: ApplyArgs) -> Result<Exit, Failure> {
     context.name_cluster();
-    let (documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
+    let (mut documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
+    documents.choices = args.choices;
+    if errors.is_empty() {
+        project_ports::complete(context, &mut documents, (!args.options.dry_run).then_some(args.wait.timeout)).await?;
+    }
     let asks = context.screen.interactive
         && !args.yes
         && (!documents.jobs.is_empty() || documents.apps.values().any(has_image_and_volumes));
@@ -242,7 +249,7 @@ pub(crate) async fn apply_documents(
     let exit = finish(context, watch, change, &wait).await?;
     if !wait.no_block && documents.apps.values().any(has_image_and_volumes) {
         warn_of_unkept_data(context, documents).await;
-        warn_of_uncopied_files(context, documents).await;
+        check_files_were_copied(context, documents, &changed).await?;
     }
     Ok(exit)
 }
@@ -288,17 +295,27 @@ async fn warn_of_unkept_data(context: &CommandContext, documents: &Documents) {
     }
 }
 
-/// Only a node knows whether a volume takes new `writable` files. A container's status text has such warnings. Errors are ignored too.
-async fn warn_of_uncopied_files(context: &CommandContext, documents: &Documents) {
+/// A task can change a `writable` file after the masters' check, and a node of 0.2.0 is not asked before. The new instance then says so.
+async fn check_files_were_copied(
+    context: &CommandContext,
+    documents: &Documents,
+    changed: &BTreeSet<&String>,
+) -> Result<(), Failure> {
     let has_writable =
         |app: &Value| app["files"].as_array().is_some_and(|files| files.iter().any(|file| file["writable"] == true));
-    for (id, _) in documents.apps.iter().filter(|(_, app)| has_writable(app) && app["system"].is_null()) {
-        let Ok(listed) = context.client.read(routes::ListTasks::at().with("app", id)).await else { return };
-        let mut texts = listed.tasks.into_iter().map(|task| task.status_text);
-        if let Some(text) = texts.find(|text| !text.is_empty()) {
-            warn(&context.screen, &[format!("{id}: {text}")]);
-        }
+    let mut because = Vec::new();
+    for (id, _) in documents.apps.iter().filter(|(id, app)| has_writable(app) && changed.contains(id)) {
+        let mut texts =
+            context.client.read(routes::ListTasks::at().with("app", id)).await?.tasks.into_iter().map(|it| it.status_text);
+        because.extend(texts.find(|text| text.contains(NOT_COPIED)).map(|text| format!("{id}: {text}")));
     }
+    if because.is_empty() {
+        return Ok(());
+    }
+    let failure = Failure::new(Exit::Failed, "the definitions are applied, but instances run without the changed files");
+    Err(Failure { because, ..failure }.remedy(
+        "apply again, which offers both versions of a file; then restart the app. A node of 0.2.0 needs its upgrade first",
+    ))
 }
 
 /// The same definition of an app gets a new version if its rollout has failed, or if one of its secrets has a new value.

@@ -13,11 +13,11 @@ use std::collections::BTreeSet;
 pub(crate) const TOO_LARGE_REMEDY: &str =
     "raise [master.limits] proposal on all masters, or divide the files among several owners (--owner)";
 
-/// The cluster version that has all fields of the services of Compose.
+/// The cluster version that has the fields which every service of Compose gets.
 const COMPOSE_VERSION: u32 = 13;
 
-/// The first cluster version with `restart = "never"` and a number of restarts.
-const RESTART_LIMITS_VERSION: u32 = 14;
+/// The first cluster version with `restart = "never"`, a number of restarts, and `nocopy`.
+const ALL_FIELDS_VERSION: u32 = 14;
 
 /// The owner of the apps and jobs in the files.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -55,6 +55,8 @@ pub(crate) fn request_of(documents: &Documents, force: bool, owner: &OwnerArgs) 
         force,
         owner: owner.owner.clone(),
         take_over: owner.take_over,
+        keep_files: documents.choices.keep_file.clone(),
+        overwrite_files: documents.choices.overwrite_file.clone(),
         ..ApplyRequest::default()
     }
 }
@@ -93,10 +95,10 @@ pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOw
     let mut result = context.client.send(target.clone(), request).await.and_then(|reply| reply.decode());
     let is_rejected =
         result.as_ref().is_err_and(|failure| matches!(failure.code.as_deref(), Some(code::BAD_REQUEST | code::VERSION)));
-    // Every service of Compose has fields that need cluster version 13. Without a status, the rejection is reported.
+    // Without a status, the rejection is reported.
     if let Some(project) = documents.project.as_ref().filter(|_| is_rejected)
         && let Ok(status) = context.client.read(routes::ShowStatus::at()).await
-        && status.version < RESTART_LIMITS_VERSION
+        && status.version < ALL_FIELDS_VERSION
     {
         let (convert, notice): (fn(&mut Value), _) = match status.version < COMPOSE_VERSION {
             true => {
@@ -106,9 +108,18 @@ pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOw
         };
         let mut earlier = request.clone();
         let ids: BTreeSet<_> = project.translation.apps.values().filter_map(|app| app["id"].as_str()).collect();
-        earlier.apps.iter_mut().filter(|app| app["id"].as_str().is_some_and(|id| ids.contains(id))).for_each(convert);
-        if earlier.apps != request.apps {
-            context.screen.notice(notice);
+        let mut notices = BTreeSet::new();
+        for app in earlier.apps.iter_mut().filter(|app| app["id"].as_str().is_some_and(|id| ids.contains(id))) {
+            let volumes = app.get_mut("volumes").and_then(Value::as_array_mut).into_iter().flatten();
+            if volumes.filter_map(|volume| volume.as_object_mut()?.remove("nocopy")).count() > 0 {
+                notices.insert("below cluster version 14, an empty volume gets the files that the image has at its path");
+            }
+            let before = app.clone();
+            convert(app);
+            notices.extend((*app != before).then_some(notice));
+        }
+        if !notices.is_empty() {
+            notices.into_iter().for_each(|notice| context.screen.notice(notice));
             result = context.client.send(target, &earlier).await.and_then(|reply| reply.decode());
         }
     }

@@ -4,10 +4,10 @@
 mod compose;
 mod file_sources;
 mod format;
+mod shape;
 mod skipped;
 #[cfg(test)]
 mod tests;
-mod texts;
 mod units;
 mod variables;
 mod varying;
@@ -46,6 +46,17 @@ const USEFUL_MEMORY_MIN: f64 = 4.0;
 /// The reading stops after this many errors.
 const ERRORS_MAX: usize = 500;
 
+/// The choice between the two versions of writable files.
+#[derive(Debug, Clone, Default, PartialEq, clap::Args)]
+pub(crate) struct FileChoices {
+    /// If both you and a task have changed this writable file, or one in this directory, keep the task's version; may be repeated
+    #[arg(long, value_name = "[APP:]PATH")]
+    pub(crate) keep_file: Vec<String>,
+    /// The same, but take your version, and lose what the task has written there
+    #[arg(long, value_name = "[APP:]PATH")]
+    pub(crate) overwrite_file: Vec<String>,
+}
+
 /// The definitions in the files.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Documents {
@@ -59,6 +70,8 @@ pub(crate) struct Documents {
     pub(crate) project: Option<Project>,
     /// `None`: no file has variables.
     pub(crate) varying: Option<Varying>,
+    /// Which version a file gets that a task has changed too.
+    pub(crate) choices: FileChoices,
     /// The file of each, by `app /id`, `job NAME` and `notifier NAME`.
     sources: BTreeMap<String, String>,
     /// Entries of directories that were not read.
@@ -343,6 +356,7 @@ impl Reader {
             false => format!("{source}: {finding}"),
         };
         self.found.warnings.extend(translation.reports.iter().map(line));
+        self.found.warnings.extend(translation.grant.clone());
         self.errors.extend(translation.refusals.iter().map(line));
         self.origin = Some(directory.join("compose.yaml"));
         for (service, app) in &translation.apps {
@@ -472,7 +486,7 @@ impl Reader {
             self.origin.iter().for_each(|origin| self.seen_sources.add(&definition, origin));
             return None;
         }
-        units::convert(&mut definition);
+        units::convert(&mut definition, shape::Shape::of_file());
         let errors = file_sources::replace(&mut definition, self.origin.as_deref());
         self.errors.extend(errors.iter().map(|why| format!("{source}: {what}: {why}")));
         let mut warn = |why: &str| self.found.warnings.push(format!("{source}: {what}: {why}"));

@@ -3,10 +3,10 @@
 use crate::context::CommandContext;
 use crate::definitions::apply_request::{OwnerArgs, request_of, send};
 use crate::definitions::changes::{field_line, paint, without_variables};
-use crate::definitions::documents::{self, Documents, Protected};
+use crate::definitions::documents::{self, Documents, FileChoices, Protected};
 use crate::definitions::project_volumes;
 use crate::definitions::sources::SourceArgs;
-use crate::definitions::{copy_guard, project_guard, spelling};
+use crate::definitions::{copy_guard, path_guard, project_guard, project_ports, spelling};
 use crate::exit::{Exit, Failure};
 use crate::screen::{Color, Style};
 use crate::text;
@@ -35,13 +35,19 @@ pub(crate) struct PlanArgs {
     /// As if applied with --force
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    choices: FileChoices,
 }
 
 /// `drover plan -f …`.
 pub(crate) async fn run(context: &CommandContext, args: PlanArgs) -> Result<Exit, Failure> {
     context.name_cluster();
     let shown = async {
-        let (documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
+        let (mut documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
+        documents.choices = args.choices;
+        if errors.is_empty() {
+            project_ports::complete(context, &mut documents, None).await?;
+        }
         let documents = project_volumes::keep(context, &documents, &errors).await?;
         let plan = request(context, &documents, errors, args.force, &args.owner.clone().or_of(&documents)).await?;
         show(context, &plan, &documents)?;
@@ -90,6 +96,7 @@ pub(crate) async fn guarded(
 ) -> Result<Plan, Failure> {
     let plan = send(context, routes::Plan::at(), documents, request).await?;
     project_guard::check(context, documents, &plan, owner.is_implied).await?;
+    path_guard::check(context, documents, &plan).await?;
     copy_guard::check(documents, &plan, request.force)?;
     protected.check(&plan).map(|()| plan)
 }

@@ -4,6 +4,7 @@ use crate::client::own_code;
 use crate::context::CommandContext;
 use crate::definitions::documents::Documents;
 use crate::exit::{Exit, Failure};
+use crate::warning::warn;
 use crate::workloads::volumes::archives::{ImportArgs, upload};
 use drover_api::drover::{Volume, VolumeState};
 use drover_api::routes;
@@ -42,18 +43,42 @@ pub(super) async fn keep<'a>(
     let (mut documents, group) = (documents.clone(), format!("/{}", project.name));
     let apps = documents.apps.iter_mut().filter(|(id, _)| id.rsplit_once('/').is_some_and(|(parent, _)| parent == group));
     keep_volumes(&mut apps.map(|(id, app)| (id.as_str(), app)).collect(), &|name| project.volumes.contains_key(name), &stored);
-    for Stored { app: owner, name, .. } in stored.iter().filter(|volume| project.missing.contains(volume.name)) {
-        let Some(present) = context.client.find(routes::GetApp::at(owner)).await? else { continue };
-        let Some(file) = entries(&present.json["app"]).find(|entry| entry["name"] == *name).and_then(|it| it.get("subPath"))
-        else {
-            continue;
+    for (id, app) in documents.apps.iter_mut().filter(|(id, _)| id.starts_with(&format!("{group}/"))) {
+        let volume_of = |entry: &Value| volumes.iter().find(|volume| entry["name"] == volume.name);
+        let is_in_doubt = |entry: &Value| {
+            volume_of(entry).is_some_and(|it| entry["nocopy"] == true || project.missing.contains_key(&it.name))
         };
-        // The project had a file there when it was applied.
-        let apps = documents.apps.iter_mut().filter(|(id, _)| id.starts_with(&format!("{group}/")));
-        let mounts = apps.filter_map(|(_, app)| app.get_mut("volumes")?.as_array_mut()).flatten();
-        mounts.filter(|entry| entry["name"] == *name).for_each(|entry| entry["subPath"] = file.clone());
+        if !entries(app).any(is_in_doubt) {
+            continue;
+        }
+        let present =
+            context.client.find(routes::GetApp::at(id)).await?.map(|reply| reply.json["app"].clone()).unwrap_or_default();
+        for entry in app["volumes"].as_array_mut().into_iter().flatten().filter(|entry| is_in_doubt(entry)) {
+            let Some(volume) = volume_of(entry) else { continue };
+            let before = entries(&present).find(|before| before["name"] == volume.name);
+            let file = match (project.missing.get(&volume.name), before) {
+                (Some(_), Some(before)) => before["subPath"].as_str().map(str::to_owned),
+                (Some(name), None) => only_file(context, volume).await.filter(|only| only == name),
+                (None, _) => None,
+            };
+            // An instance is not replaced for a setting that only concerns new volumes.
+            if file.is_some() || before.is_some_and(|before| before["nocopy"] != true) {
+                entry.as_object_mut().into_iter().for_each(|members| _ = members.remove("nocopy"));
+            }
+            // The project had a file there when it was applied.
+            file.into_iter().for_each(|file| entry["subPath"] = file.into());
+        }
     }
     Ok(Cow::Owned(documents))
+}
+
+/// The name of the file, if a volume has nothing else. The node may be down, which must not hold up the other services.
+async fn only_file(context: &CommandContext, volume: &Volume) -> Option<String> {
+    let unknown = |failure: Failure| {
+        let warning = format!("{} is mounted as a directory, although it may be that of one file", volume.reference);
+        warn(&context.screen, &[format!("{warning}: {}", failure.error)]);
+    };
+    context.client.read(routes::ShowOnlyFile::at(&volume.id)).await.map_err(unknown).ok()?.name
 }
 
 /// Imports the directories that definitions cannot carry, unless their volumes exist. `planned`: the nodes of new volumes.
@@ -107,7 +132,7 @@ pub(super) fn by_hand(source: &Path, volume: &str) -> String {
     format!("tar -c -C '{directory}' -- '{member}' | drover volumes import {volume}")
 }
 
-fn entries(app: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn entries(app: &Value) -> impl Iterator<Item = &Value> {
     app["volumes"].as_array().into_iter().flatten()
 }
 

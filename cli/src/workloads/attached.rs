@@ -124,7 +124,8 @@ fn volume(volume: &Value) -> String {
     let read_only = (volume["readOnly"] == true).then(|| "read-only".to_owned());
     let shared = (volume["shared"] == true).then(|| "shared".to_owned());
     let part = volume["subPath"].as_str().map(|part| format!("only {part}"));
-    let notes: Vec<String> = [size(&volume["size"]), of, shared, part, read_only].into_iter().flatten().collect();
+    let empty = (volume["nocopy"] == true).then(|| "nocopy".to_owned());
+    let notes: Vec<String> = [size(&volume["size"]), of, shared, part, empty, read_only].into_iter().flatten().collect();
     let notes = if notes.is_empty() { String::new() } else { format!(" ({})", notes.join(", ")) };
     format!("{} at {}{notes}", word(&volume["name"]), word(&volume["path"]))
 }

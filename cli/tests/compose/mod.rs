@@ -168,3 +168,118 @@ fn the_values_of_variables_are_not_printed() {
     outcome.expect(0, &[" env.PASSWORD (hidden)→(hidden)", "sidecars.0.env.PASSWORD (hidden)", r#""name":"a""#]);
     assert!(!format!("{outcome:?}").contains("s3cret"), "{outcome:?}");
 }
+
+fn volumes(all: &[(&str, &str)]) -> Answer {
+    let volume = |(app, name): &(&str, &str)| {
+        json!({
+            "id": "1", "reference": format!("{app}:{name}:0"), "app": app, "name": name, "instance": 0, "node": "n1", "nodeId": "1",
+            "directory": "1", "state": "unused", "createdAt": V1,
+        })
+    };
+    let (volumes, count) = (Vec::from_iter(all.iter().map(volume)), all.len());
+    ok(json!({"apiVersion": "drover/v1", "volumes": volumes, "total": count, "matched": count, "states": {}}))
+}
+
+#[test]
+fn the_data_of_a_path_is_never_in_two_places() {
+    let (_dir, path) = file("compose.yaml", "name: shop\nservices: {db: {image: db, volumes: ['/opt/shop/db:/d']}}");
+    let (option, own) = ("--paths-as-volumes", ("/shop/db", "path.opt.shop.db"));
+    // The volumes and the app with that path that the cluster has, and whether the project's app has run.
+    for (option, stored, user, has_run, code, text) in [
+        ("-y", &[][..], "", false, 0, "writable_volumes.\"/shop\" = [\"/opt/shop/db\"]"),
+        (option, &[], "", false, 0, "becomes the volume path.opt.shop.db"),
+        (option, &[], "/shop/db", false, 0, ""),
+        (option, &[], "/shop/db", true, 2, "| drover volumes import /shop/db:path.opt.shop.db"),
+        (option, &[own], "/shop/db", true, 0, ""),
+        (option, &[], "/blog/db", false, 2, "/blog/db has /opt/shop/db too"),
+        (option, &[("/blog/db", "path.opt.shop")], "", false, 2, "/blog/db:path.opt.shop:0 has /opt/shop/db too"),
+        (option, &[("/blog/db", "path.opt.shop.db2")], "", false, 0, ""),
+        (option, &[("/shop/db", "path.opt.shop.db.data")], "", false, 2, "would lack the data of"),
+        ("-y", &[own], "", false, 2, "add --paths-as-volumes;"),
+    ] {
+        let server = server();
+        let nodes = if has_run { json!({"/shop/db": ["n1"]}) } else { json!({}) };
+        let app = json!({"id": user, "container": {"volumes": [{"hostPath": "/opt/shop/db"}]}});
+        server.on(PLAN, [ok(json!({"apiVersion": "drover/v1", "changes": [], "dataOnNodes": nodes}))]);
+        server.on("GET /drover/v1/volumes", [volumes(stored)]);
+        server.on("GET /v2/apps", [ok(json!({"apps": Vec::from_iter((!user.is_empty()).then_some(&app))}))]);
+        server.on("GET /v2/apps/shop/db", [ok(json!({ "app": app }))]);
+        run(&server, &["apply", "--no-block", "-f", &path, option]).expect(code, &[text]);
+        assert_eq!(server.asked_of(APPLY).is_empty(), code == 2);
+    }
+}
+
+#[test]
+fn a_missing_path_is_mounted_as_it_was() {
+    let (_dir, path) = file("compose.yaml", "name: shop\nservices: {db: {image: db, volumes: ['./a.db:/a']}}");
+    let entry = |more: &str| {
+        serde_json::from_str::<serde_json::Value>(&format!(r#"{{"name": "dir.a-db", "path": "/a"{more}}}"#)).unwrap()
+    };
+    let (as_file, as_directory) = (r#", "subPath": "a.db""#, r#", "nocopy": true"#);
+    for (before, only, expect) in
+        [(Some(as_file), "", as_file), (Some(""), "a.db", ""), (None, "a.db", as_file), (None, "other", as_directory)]
+    {
+        let server = server();
+        let deleted = Answer::problem(404, json!({"error": "there is no such app"}));
+        server.on("GET /drover/v1/volumes", [volumes(&[("/shop/db", "dir.a-db")])]);
+        server.on("GET /v2/apps/shop/db", [before.map_or(deleted, |more| ok(json!({"app": {"volumes": [entry(more)]}})))]);
+        server.on("GET /drover/v1/volumes/1/only-file", [ok(json!({"apiVersion": "drover/v1", "name": only}))]);
+        run(&server, &["apply", "--no-block", "-f", &path]).expect(0, &[]);
+        assert_eq!(server.asked_of(APPLY)[0].body["apps"][0]["volumes"], json!([entry(expect)]), "{before:?} {only}");
+    }
+}
+
+#[test]
+fn a_router_without_a_port_gets_the_only_one_of_the_image() {
+    let project = "name: site\nservices: {web: {image: grafana, labels: ['traefik.http.routers.a.rule=Host(`a.org`)']}}";
+    let (_dir, path) = file("compose.yaml", project);
+    for (ports, code, text) in
+        [(json!([3000]), 0, "pulling"), (json!([80, 443]), 2, "[80, 443]"), (json!(null), 2, "no node could")]
+    {
+        let server = server();
+        let node = json!({
+            "id": "a1", "name": "n1", "state": "up", "resources": {}, "used": {}, "tasks": 1, "systemd": 252, "bootId": "b",
+            "seenAgoMs": null,
+        });
+        let references = ["docker.io/library/grafana:latest"];
+        let image =
+            json!({"digest": "5d", "references": references, "sizeBytes": 1, "lastUsed": V1, "inUse": true, "ports": ports});
+        server.on("GET /drover/v1/nodes", [ok(json!({"apiVersion": "drover/v1", "nodes": [node]}))]);
+        server.on(
+            "GET /drover/v1/tasks",
+            [ok(json!({"apiVersion": "drover/v1", "tasks": [], "total": 0, "matched": 0, "states": {}}))],
+        );
+        server.on(
+            "GET /drover/v1/nodes/a1/images",
+            [json!([]), json!([image])].map(|all| ok(json!({"apiVersion": "drover/v1", "images": all}))),
+        );
+        server.on("POST /drover/v1/nodes/a1/images/pull", [ok(json!({"apiVersion": "drover/v1", "id": "o", "done": true}))]);
+        run(&server, &["apply", "--no-block", "-f", &path]).expect(code, &[text]);
+        let sent = server.asked_of(APPLY).first().map(|apply| apply.body["apps"][0]["routes"][0]["port"].clone());
+        assert_eq!(sent, (code == 0).then(|| json!(3000)));
+    }
+}
+
+#[test]
+fn every_conversion_is_valid_and_defines_the_same_apps() {
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let in_lab = root.join("tests/vm/projects").read_dir().unwrap().map(|entry| entry.unwrap().path());
+    for source in in_lab.chain(["examples/compose", "tests/compose/forms", "tests/compose/layers"].map(|path| root.join(path)))
+    {
+        let (copy, server) = (tempfile::tempdir().unwrap(), server());
+        server.on("GET /drover/v1/volumes", [volumes(&[])]);
+        assert!(std::process::Command::new("cp").arg("-R").arg(source.join(".")).arg(copy.path()).status().unwrap().success());
+        let client = |words: &[&str]| {
+            let mut command = server.drover(words);
+            command.current_dir(copy.path()).env("IMAGE", "busybox").env("DB_PASSWORD", "s3cret");
+            finish(command).expect(0, &[]).out.clone()
+        };
+        for (name, format) in [("out.toml", "table"), ("out.json", "json")] {
+            std::fs::write(copy.path().join(name), client(&["convert", "compose", "-p", "shop", "-o", format])).unwrap();
+            client(&["validate", "-f", name]);
+            client(&["plan", "-f", name]);
+        }
+        let plans = server.asked_of(PLAN);
+        assert_eq!(plans[0].body["apps"], plans[1].body["apps"], "{}", source.display());
+    }
+}

@@ -78,7 +78,7 @@ n1.copy_from_host(str(REPO / "tests/vm/projects"), "/root/projects")
 n1.succeed(f"cd /root/projects/notes && python3 -c {shlex.quote(MAKE_DATABASES)}")
 client(f"images pull {IMAGE}")
 
-with project("site", "nginx before PHP, on files that follow the project until PHP writes"):
+with project("site", "nginx before PHP, on files that follow the project"):
 
     def visit(path):
         return n1.wait_until_succeeds(f"curl --silent --fail {running('/site/nginx')[0]['node']}:8080/{path}", timeout=SOON).split()
@@ -104,8 +104,9 @@ with project("notes", "databases beside the Compose file are writable, and no la
     for so_far in rounds("/notes/app:dir.small", ["/notes/app"]):
         for directory in ["tmp", "small", "large"]:
             t.assertEqual(add_row("/notes/app", f"/{directory}/app.db", so_far[-1]), ["brought", *so_far])
-        n1.succeed("cd /root/projects/notes && echo other | tee app.db small/app.db large/new")
-        assert "/small has data of its own" in apply("notes")
+        n1.succeed(f"cd /root/projects/notes && echo {so_far[-1]} | tee app.db small/app.db large/new")
+        assert "/notes/app:/small/app.db" in client("apply -f notes/compose.yaml", 1)
+        client("apply -f notes/compose.yaml --keep-file / --timeout 3min")
 
 with project("queue", "two servers with the same scripts keep their names"):
     for so_far in rounds("/queue/queue:data", ["/queue/queue", "/queue/cache"]):

@@ -15,6 +15,7 @@ fn web(keys: &str, other: &str) -> Translation {
         profiles: Vec::new(),
         env_files: Vec::new(),
         environment: [].into(),
+        paths_as_volumes: false,
         read_text: |path| std::fs::read_to_string(path),
     })
 }

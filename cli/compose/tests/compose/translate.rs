@@ -6,6 +6,10 @@ use std::time::{Duration, Instant};
 
 /// Translates the project `shop`, which has these files besides its Compose file.
 fn project(text: &str, files: &[(&str, &str)]) -> Translation {
+    project_with(text, files, false)
+}
+
+fn project_with(text: &str, files: &[(&str, &str)], paths_as_volumes: bool) -> Translation {
     let directory = tempfile::tempdir().unwrap();
     for (name, content) in [("compose.yaml", text)].iter().chain(files) {
         let path = directory.path().join(name);
@@ -18,6 +22,7 @@ fn project(text: &str, files: &[(&str, &str)]) -> Translation {
         profiles: Vec::new(),
         env_files: Vec::new(),
         environment: [("KEY".to_owned(), "s3cret".to_owned())].into(),
+        paths_as_volumes,
         read_text: |path| std::fs::read_to_string(path),
     })
 }
@@ -173,12 +178,18 @@ fn keys_are_translated() {
             "volumes: ['./conf:/a', './new/db:/b']",
             json!({
                 "files": [{"path": "/a", "source": "conf", "writable": true}],
-                "volumes": [{"name": "dir.conf", "path": "/a"}, {"name": "dir.new-db", "path": "/b"}],
+                "volumes": [{"name": "dir.conf", "path": "/a"}, {"name": "dir.new-db", "path": "/b", "nocopy": true}],
             }),
         ),
+        ("volumes: ['data:/a:nocopy']", json!({"volumes": [{"name": "data", "path": "/a", "nocopy": true}]})),
+        ("volumes: ['data:/a']", json!({"volumes": [{"name": "data", "path": "/a"}]})),
         ("secrets: [key]", json!({"files": [{"path": "/run/secrets/key", "secret": "/shop/key", "mode": "0444"}]})),
         ("x-drover: {mem: 1G, notify: [ops]}", json!({"mem": "1G", "notify": ["ops"]})),
         (&rule("Host(`A.org`)", ""), json!({"routes": [{"host": "a.org", "port": 80, "https": false}], "labels": null})),
+        (
+            &rule("Host(`a.org`)", "'traefik.http.routers.a.tls.domains[0].main': a.org"),
+            json!({"routes": [{"host": "a.org", "port": 80}]}),
+        ),
         (&rule("Host(`a.org`)", "traefik.enable: false"), json!({"routes": null})),
         (
             &rule("(Host(`a.org`) || Host(`b.org`)) && PathPrefix(`/api/`)", "traefik.http.routers.a.tls: true"),
@@ -205,11 +216,11 @@ fn no_key_is_dropped_silently() {
         ("container_name: other.example", "container_name"),
         ("hostname: other.example", "hostname"),
         ("command: a && b", "command"),
-        ("labels: [traefik.http.routers.a.tls.options=modern@file]", "labels.traefik.http.routers.a.tls.options"),
+        ("labels: [traefik.http.routers.a.tls.options=default]", "labels.traefik.http.routers.a.tls.options"),
+        ("security_opt: ['no-new-privileges:true', 'seccomp:unconfined']", "security_opt[1]"),
         ("ports: ['127.0.0.1:80:80']", "ports[0]"),
         ("volumes: ['./conf/a.ini:/a']", "volumes[0]"),
         ("volumes: ['/srv:/srv']", "volumes[0]"),
-        ("volumes: ['data:/a:nocopy']", "volumes[0].volume.nocopy"),
         ("ulimits: {nproc: 5}", "ulimits.nproc"),
         ("deploy: {update_config: {delay: 5s}}", "deploy.update_config.delay"),
     ] {
@@ -233,13 +244,20 @@ fn no_key_is_dropped_silently() {
         ("env_file: /dev/zero", "env_file[0]: /dev/zero: it is not a file"),
         ("extends: web", "extends: leads back to itself"),
         ("labels: [traefik.http.routers.a.entrypoints=vpn]", "labels.traefik.http.routers.a.entrypoints: every edge"),
-        ("labels: [traefik.http.routers.a.tls.options=mTLS@file]", "labels.traefik.http.routers.a.tls.options: TLS options"),
+        ("labels: [traefik.http.routers.a.tls.options=modern@file]", "labels.traefik.http.routers.a.tls.options: TLS options"),
+        ("labels: [traefik.http.routers.a.parentRefs=b]", "labels.traefik.http.routers.a.parentRefs: a route does not get"),
+        ("security_opt: [seccomp=strict.json]", "security_opt[0]: drover applies no profile"),
+        ("security_opt: ['apparmor:shop']", "security_opt[0]: drover applies no profile"),
+        ("isolation: hyperv", "isolation: a container shares"),
         ("depends_on: [db]", "depends_on.db: there is no service db"),
         ("depends_on: [web]", "depends_on: waits for itself"),
         ("volumes: ['other:/a']", "volumes[0]: the volume other is not declared"),
         ("volumes: ['data:/a', 'data:/b']", "volumes[1]: a task mounts a volume once"),
         ("volumes: ['/var/run/docker.sock:/var/run/docker.sock']", "volumes[0]: drover's nodes have no Docker"),
-        ("labels: ['traefik.http.routers.a.rule=Host(`a`)']", "labels.traefik.http.routers.a.rule: needs a port"),
+        (
+            "expose: [80, 81], labels: ['traefik.http.routers.a.rule=Host(`a`)']",
+            "labels.traefik.http.routers.a.rule: needs a port",
+        ),
         (
             "expose: [80], labels: ['traefik.http.routers.a.rule=Host(`a`) && !Path(`/a`)']",
             "labels.traefik.http.routers.a.rule",
@@ -261,6 +279,87 @@ fn no_route_loses_what_protects_its_entry_point() {
             lines(&web(&format!("{setting}, expose: [80], labels: ['traefik.http.routers.a.rule=Host(`a`)']")).refusals);
         assert!(refusals.to_lowercase().contains(": entrypoints"), "{refusals}");
     }
+}
+
+#[test]
+fn a_router_without_a_port_gets_that_of_the_service_or_of_its_image() {
+    let rule = "labels: ['traefik.http.routers.a.rule=Host(`a`)'";
+    for (keys, port, routes) in [(format!("{rule}]"), 80, Some(&1)), (format!("ports: ['1:81'], {rule}]"), 81, None)] {
+        let translation = web(&keys);
+        check(&translation, "web", &json!({"routes": [{"host": "a", "port": port, "https": false}]}));
+        assert_eq!(translation.portless_routes.get("/shop/web"), routes);
+    }
+    assert!(lines(&web(&format!("{rule}, traefik.http.routers.a.service=api@internal]")).refusals).contains("needs a port"));
+}
+
+#[test]
+fn a_network_that_protects_a_service_is_refused() {
+    let option = |option: &str| format!("driver_opts: {{com.docker.network.bridge.{option}}}");
+    for (web, db, back, top, refusal) in [
+        ("networks: [front]", "", "", "", "keep web from reaching db"),
+        ("networks: [front]", "", "", "x-drover-one-network: true", ""),
+        ("networks: [front]", "ports: ['1:1']", "", "", ""),
+        ("networks: [front]", "", "external: true", "", ""),
+        ("networks: [front, back]", "", "internal: true", "", ""),
+        ("networks: [back]", "", &option("enable_icc: 'false'"), "", "enable_icc: all services"),
+        ("networks: [back]", "", &option("host_binding_ipv4: 127.0.0.1"), "", "host_binding_ipv4: a port is published"),
+        ("networks: [front], ", "", &option("host_binding_ipv4: 127.0.0.1"), "x-drover-one-network: true", ""),
+    ] {
+        let services = format!("web: {{image: a, ports: ['80:80'], {web}}}, db: {{image: a, networks: [back], {db}}}");
+        let refusals =
+            lines(&project(&format!("services: {{{services}}}\nnetworks: {{front: , back: {{{back}}}}}\n{top}"), &[]).refusals);
+        assert!(refusals.contains(refusal) && refusals.is_empty() == refusal.is_empty(), "{web} {db} {back}: {refusals}");
+    }
+}
+
+#[test]
+fn the_paths_of_an_app_become_volumes_on_request() {
+    let two = |a: &str, b: &str, more: &str, paths_as_volumes| {
+        let text = format!("services: {{a: {{image: a, volumes: ['{a}']}}, b: {{image: b, volumes: ['{b}'], {more}}}}}");
+        project_with(&text, &[], paths_as_volumes)
+    };
+    let without = two("/opt/notes/db:/a", "/var/log/x:/b:ro", "", false);
+    check(&without, "a", &json!({"volumes": null}));
+    let grant = "[agent.tasks]\nvolumes.\"/shop\" = [\"/var/log/x\"]\nwritable_volumes.\"/shop\" = [\"/opt/notes/db\"]\n";
+    assert!(
+        without.grant.as_ref().is_some_and(|text| text.contains(grant) && text.contains("--paths-as-volumes")),
+        "{without:?}"
+    );
+    assert!(!two("/var/log/x:/a", "/etc/x:/b", "", false).grant.unwrap().contains("--paths-as-volumes"));
+
+    let with = two("/opt/notes/db:/a", "/opt/notes/db/dumps:/b:ro", "", true);
+    let (name, of) = ("path.opt.notes.db", "a");
+    check(&with, "a", &json!({"container": null, "volumes": [{"name": name, "path": "/a", "shared": true, "nocopy": true}]}));
+    let part = json!({"name": name, "path": "/b", "of": of, "shared": true, "subPath": "dumps", "readOnly": true});
+    check(&with, "b", &json!({"container": null, "volumes": [part]}));
+    assert_eq!((with.grant, with.paths), (None, [(name.to_owned(), "/opt/notes/db".into())].into()));
+
+    for (a, b, more) in [
+        ("/etc/notes:/a", "/b", ""),
+        ("/var/lib/docker/volumes:/a", "/b", ""),
+        ("/home/me:/a", "/b", ""),
+        ("/home/me/.ssh/x:/a", "/b", ""),
+        ("/opt/notes/../../usr/x:/a", "/b", ""),
+        ("/opt/notes/db.sock:/a", "/b", ""),
+        ("/opt/notes/missing:/a:ro", "/b", ""),
+        ("/opt/notes:/a", "/opt:/b:ro", ""),
+        ("/opt/notes:/a", "/opt/notes:/b", "labels: [DROVER_SHARED_PATHS=/opt]"),
+        ("/opt/notes:/a", "/opt/notes:/b", "deploy: {mode: global}"),
+    ] {
+        let translation = two(a, b, more, true);
+        assert!(translation.paths.is_empty() && translation.apps["a"]["container"]["volumes"].is_array(), "{a} {b} {more}");
+    }
+    assert!(lines(&two("/opt/a b:/a", "/opt/a-b:/b", "", true).refusals).contains("would be the same volume"));
+}
+
+#[test]
+fn the_variables_of_the_project_are_not_copied_for_each_service() {
+    let services: String = (0..1000).map(|n| format!("  s{n}: {{image: a, env_file: a.env}}\n")).collect();
+    let variables: String = (0..50_000).map(|n| format!("A{n}=1\n")).collect();
+    let start = Instant::now();
+    let translation = project(&format!("services:\n{services}"), &[(".env", &variables), ("a.env", "B=$A7")]);
+    check(&translation, "s999", &json!({"env": {"B": "1"}}));
+    assert!(start.elapsed() < Duration::from_secs(10));
 }
 
 #[test]
@@ -364,7 +463,7 @@ fn a_writable_mount_starts_with_the_content_beside_the_file() {
     check(&web("volumes: ['./conf/a.ini:/a']"), "web", &members);
     check(&web("volumes: ['./conf/a.ini:/a'], scale: 2"), "web", &json!({"volumes": null}));
     let large = project("services: {web: {image: a, volumes: ['./data:/a']}}", &[("data/db", &"x".repeat(2 << 20))]);
-    check(&large, "web", &json!({"files": null}));
+    check(&large, "web", &json!({"files": null, "volumes": [{"name": "dir.data", "path": "/a", "nocopy": true}]}));
     assert!(large.volumes["dir.data"].as_ref().unwrap().ends_with("data"));
 }
 

@@ -91,6 +91,7 @@ fn render(project: &Project, definition: &dyn Fn(&Value) -> String) -> String {
             text += &comment(&format!("First: {}", by_hand(source, &format!("{owner}:{name}"))));
         }
     }
+    text.extend(translation.grant.iter().flat_map(|grant| grant.lines()).map(comment));
     let differences = |belongs: &dyn Fn(&str) -> bool| -> String {
         let reports = translation.reports.iter().filter(|report| belongs(&report.key));
         reports.map(|report| comment(&format!("Differs: {report}"))).collect()

@@ -22,6 +22,9 @@ pub(crate) struct ComposeArgs {
     /// Where relative paths start [default: the directory of the first file]
     #[arg(long, value_name = "DIR", help_heading = "Compose files")]
     project_directory: Option<PathBuf>,
+    /// Make volumes of the absolute paths that services write, except those of the system; data on the nodes is not taken over
+    #[arg(long, help_heading = "Compose files")]
+    paths_as_volumes: bool,
     #[arg(skip)]
     found: Option<Found>,
 }
@@ -70,12 +73,14 @@ impl ComposeArgs {
             profiles: self.profile.clone(),
             env_files: self.env_file.clone(),
             environment: self.found.as_ref().map_or_else(|| of_process.collect(), |found| found.environment.clone()),
+            paths_as_volumes: self.paths_as_volumes,
             read_text: encoding::read_file,
         }
     }
 
     pub(super) fn is_used(&self) -> bool {
-        self.project_name.is_some() || self.project_directory.is_some() || !self.profile.is_empty() || !self.env_file.is_empty()
+        let has_lists = !self.profile.is_empty() || !self.env_file.is_empty();
+        self.project_name.is_some() || self.project_directory.is_some() || has_lists || self.paths_as_volumes
     }
 }
 

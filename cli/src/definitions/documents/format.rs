@@ -1,6 +1,6 @@
 //! Parses JSON, TOML and YAML into JSON values.
 
-use super::texts::TEXTS;
+use super::shape::Shape;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
@@ -44,18 +44,18 @@ impl Format {
 
     /// Returns the documents in a text; none if it has only comments.
     pub(crate) fn parse(self, text: &str) -> Result<Vec<Value>, String> {
-        self.parse_as(text, false)
+        self.parse_as(text, Shape::of_file())
     }
 
-    /// `is_text`: all values stay as they are written.
-    pub(super) fn parse_as(self, text: &str, is_text: bool) -> Result<Vec<Value>, String> {
+    /// `shape` says which values stay as they are written.
+    pub(super) fn parse_as(self, text: &str, shape: &'static Shape) -> Result<Vec<Value>, String> {
         // Otherwise the carriage returns in a command of several lines would reach the shell.
         let text = text.replace("\r\n", "\n");
         match self {
             Self::Json => match serde_json::from_str(&text) {
                 Ok(UniqueKeys(mut value)) => {
-                    if is_text || value.get("vars").is_some() {
-                        keep_numbers_of_variables(&mut value, &text, is_text);
+                    if shape.is_text() || value.get("vars").is_some() {
+                        keep_numbers_of_variables(&mut value, &text, shape.is_text());
                     }
                     Ok(vec![value])
                 }
@@ -67,9 +67,9 @@ impl Format {
             },
             Self::Toml => {
                 let table = DeTable::parse(&text).map_err(|error| error.to_string())?.into_inner();
-                Ok((!table.is_empty()).then(|| from_toml(DeValue::Table(table), "", &text, is_text)).into_iter().collect())
+                Ok((!table.is_empty()).then(|| from_toml(DeValue::Table(table), "", &text, shape)).into_iter().collect())
             }
-            Self::Yaml => super::yaml::parse(&text, is_text),
+            Self::Yaml => super::yaml::parse(&text, shape),
         }
     }
 }
@@ -87,21 +87,21 @@ fn keep_numbers_of_variables(value: &mut Value, written: &str, is_text: bool) {
 }
 
 /// Converts a value of the file `text` that is `written` so. Dates, and numbers that JSON does not have, become strings.
-fn from_toml(value: DeValue<'_>, written: &str, text: &str, is_text: bool) -> Value {
-    let inner = |value: toml::Spanned<DeValue<'_>>, is_text| {
+fn from_toml(value: DeValue<'_>, written: &str, text: &str, shape: &'static Shape) -> Value {
+    let inner = |value: toml::Spanned<DeValue<'_>>, shape| {
         let written = text.get(value.span()).unwrap_or_default();
-        from_toml(value.into_inner(), written, text, is_text)
+        from_toml(value.into_inner(), written, text, shape)
     };
     let converted = match value {
         DeValue::String(text) => Some(text.into()),
-        DeValue::Array(items) => Some(items.into_iter().map(|item| inner(item, is_text)).collect()),
+        DeValue::Array(items) => Some(items.into_iter().map(|item| inner(item, shape)).collect()),
         DeValue::Table(table) => {
             let members = table.into_iter().map(|(key, value)| (key.into_inner(), value));
-            Some(members.map(|(key, value)| (key.to_string(), inner(value, is_text || TEXTS.contains(&&*key)))).collect())
+            Some(members.map(|(key, value)| (key.to_string(), inner(value, shape.member(&key)))).collect())
         }
         DeValue::Datetime(at) => Some(at.to_string().into()),
-        DeValue::Integer(_) if is_text => Some(written.replace('_', "").into()),
-        _ if is_text => None,
+        DeValue::Integer(_) if shape.is_text() => Some(written.replace('_', "").into()),
+        _ if shape.is_text() => None,
         DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix()).ok().map(Value::from),
         DeValue::Float(number) => number.as_str().parse().ok().and_then(serde_json::Number::from_f64).map(Value::Number),
         DeValue::Boolean(truth) => Some(truth.into()),

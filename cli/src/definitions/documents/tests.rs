@@ -145,6 +145,56 @@ fn a_job_has_units_and_keeps_its_words() {
     assert_eq!(read_one("a.toml", "id = 'a'\nmem = inf").0.apps["/a"]["mem"], "inf", "the masters reject it");
 }
 
+/// For each field below a schema: what contains it, with `@` for its value, and the schema of that value.
+fn fields<'a>(schema: &'a Value, around: &str, found: &mut Vec<(String, &'a Value)>) {
+    let properties = schema["properties"].as_object().into_iter().flatten().map(|(name, member)| (name.as_str(), member));
+    // A name of the user may be that of a field.
+    for (name, member) in properties.chain(schema.get("additionalProperties").map(|other| ("mem", other))) {
+        fields(member, &around.replace('@', &format!("{{{name} = @}}")), found);
+    }
+    let items = schema["prefixItems"].as_array().into_iter().flatten().chain(schema.get("items"));
+    items.for_each(|item| fields(item, &around.replace('@', "[@]"), found));
+    schema["anyOf"].as_array().into_iter().flatten().for_each(|other| fields(other, around, found));
+    if !schema["type"].is_null() && schema["type"] != "object" && schema["type"] != "array" {
+        found.push((around.to_owned(), schema));
+    }
+}
+
+#[test]
+fn every_field_has_its_type_in_every_format_and_as_a_variable() {
+    let (schema, mut all) = (drover_api::schema::file(), Vec::new());
+    fields(&schema["$defs"]["app"], "apps = [@]", &mut all);
+    fields(&schema["$defs"]["job"], "jobs = [@]", &mut all);
+    fields(&schema["properties"]["notifiers"], "notifiers = @", &mut all);
+    assert!(all.len() > 400 && all.iter().any(|(around, _)| around == "apps = [{files = [{writable = @}]}]"));
+    for (around, schema) in all {
+        // As it is written in TOML and YAML, and in JSON.
+        let (plain, json) = match schema["type"].get(0).unwrap_or(&schema["type"]).as_str().unwrap() {
+            "boolean" => ("true".to_owned(), "true".to_owned()),
+            "integer" => ("7".to_owned(), "7".to_owned()),
+            "number" => ("1.50".to_owned(), "1.5".to_owned()),
+            _ if schema["enum"].is_array() => (schema["enum"][0].to_string(), schema["enum"][0].to_string()),
+            _ if schema["pattern"].is_string() => ("\"5%\"".to_owned(), "\"5%\"".to_owned()),
+            _ => ("1.10".to_owned(), "\"1.10\"".to_owned()),
+        };
+        let in_json = format!("{{{around}}}").replace('{', "{\"").replace(" = ", "\": ");
+        let expect: Value = serde_json::from_str(&in_json.replace('@', &json)).unwrap();
+        let in_yaml = around.replace(" = ", ": ");
+        let with_variable = format!("vars.v = {plain}\n{}", around.replace('@', "'${var.v}'"));
+        for (format, text) in [
+            (Format::Json, in_json.replace('@', &json)),
+            (Format::Toml, around.replace('@', &plain)),
+            (Format::Yaml, in_yaml.replace('@', &plain)),
+            (Format::Toml, with_variable),
+        ] {
+            let mut documents = format.parse(&text).unwrap();
+            assert_eq!(Variables::default().substitute(&mut documents).unwrap_or_default(), [""; 0]);
+            units::convert(&mut documents[0], shape::Shape::of_file());
+            assert_eq!(documents, [expect.clone()], "{text}");
+        }
+    }
+}
+
 #[test]
 fn an_error_names_its_cause() {
     let laughs: String = (1..40).map(|n| format!("x-{n}: &a{n} [*a{0}, *a{0}]\n", n - 1)).collect();
@@ -156,7 +206,7 @@ fn an_error_names_its_cause() {
             "[apps.web]\ncmd = 'x'",
             "must be a list ([[apps]] in TOML) whose items have \"id\", not a table with \"web\"",
         ),
-        ("a.toml", "id = 7", "\"id\" must be a string, and is 7"),
+        ("a.json", r#"{"id": 7}"#, "\"id\" must be a string, and is 7"),
         ("a.json", r#"{"app": {"id": "/a"}}"#, "\"app\" is unknown"),
         ("a.json", "{\"id\": \"a\", \"env\": {\"A\": \"1\"},\n\"env\": {}}", "\"env\" is given twice at line 2"),
         ("a.json", "{\n// web\n\"id\": \"a\"}", "JSON has no comments"),

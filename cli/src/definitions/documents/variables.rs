@@ -2,14 +2,13 @@
 //! cannot change the structure of a file.
 
 use super::format::Format;
-use super::texts::TEXTS;
+use super::shape::{Shape, TEXT};
 use super::varying::{Pattern, Varying};
 use drover_api::references::{Piece, pieces};
-use drover_api::{SECRET_OPENING, encoding, schema};
+use drover_api::{SECRET_OPENING, encoding};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 
 /// What follows the `$` of a reference.
 const OPENING: &str = "{var.";
@@ -101,7 +100,7 @@ impl Variables {
             varying: self.varying.get_or_insert_default(),
             used: None,
         };
-        documents.iter_mut().for_each(|document| file.replace(document, &mut String::new(), "", false));
+        documents.iter_mut().for_each(|document| file.replace(document, &mut String::new(), "", Shape::of_file()));
         Some(file.errors)
     }
 
@@ -151,7 +150,7 @@ fn listed(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
 fn read_values(path: &Path) -> Result<Vec<(String, Value)>, String> {
     let text = encoding::read_file(path).map_err(|error| error.to_string())?;
     let mut values = Vec::new();
-    for document in Format::of_path(path).unwrap_or_else(|| Format::of_text(&text)).parse_as(&text, true)? {
+    for document in Format::of_path(path).unwrap_or_else(|| Format::of_text(&text)).parse_as(&text, &TEXT)? {
         let members = document.as_object().ok_or("must be a table of NAME = VALUE")?;
         values.extend(document["vars"].as_object().filter(|_| members.len() == 1).unwrap_or(members).clone());
     }
@@ -180,38 +179,40 @@ struct File<'a> {
 }
 
 impl File<'_> {
-    /// `member`: the name of `value`, or of its list. `is_text`: it is in a member that has only texts.
-    fn replace(&mut self, value: &mut Value, path: &mut String, member: &str, is_text: bool) {
+    /// `member`: the name of `value`, or of its list.
+    fn replace(&mut self, value: &mut Value, path: &mut String, member: &str, shape: &'static Shape) {
         if self.used.is_none()
             && let Some(key) = ["id", "name"].into_iter().find(|key| value[key].is_string())
         {
             let written = value[key].as_str().unwrap_or_default().to_owned();
             self.used = Some(BTreeSet::new());
-            self.replace(value, path, member, is_text);
+            self.replace(value, path, member, shape);
             return self.record_definition(key == "id", &written, value[key].as_str().unwrap_or_default());
         }
-        let mut descend = |this: &mut Self, value: &mut Value, step: &str, member: &str| {
+        let mut descend = |this: &mut Self, value: &mut Value, step: &str, member: &str, shape| {
             let length = path.len();
             path.extend(["/", step]);
             if is_mentioned(step) {
                 this.errors.push(format!("{}: a key cannot contain a variable", &path[1..]));
             }
-            this.replace(value, path, member, is_text || TEXTS.contains(&member));
+            this.replace(value, path, member, shape);
             path.truncate(length);
         };
         match value {
             Value::Array(items) => {
-                items.iter_mut().enumerate().for_each(|(at, item)| descend(self, item, &at.to_string(), member))
+                items.iter_mut().enumerate().for_each(|(at, item)| descend(self, item, &at.to_string(), member, shape))
             }
             // The keys of these are the user's: a label may be called `template`.
             Value::Object(members) if ["env", "labels"].contains(&member) => {
-                members.iter_mut().for_each(|(key, item)| descend(self, item, key, ""))
+                members.iter_mut().for_each(|(key, item)| descend(self, item, key, "", shape.member(key)))
             }
-            Value::Object(members) => members.iter_mut().for_each(|(key, item)| descend(self, item, key, key)),
+            Value::Object(members) => {
+                members.iter_mut().for_each(|(key, item)| descend(self, item, key, key, shape.member(key)))
+            }
             Value::String(text) if let Some(name) = self.misspelt(text) => {
                 self.errors.push(format!("{:.200}: has ${{vars.{name}}}; write ${{var.{name}}}", path.trim_start_matches('/')));
             }
-            Value::String(text) if text.contains(OPENING) => match self.expand(text, member, is_text) {
+            Value::String(text) if text.contains(OPENING) => match self.expand(text, member, shape) {
                 Ok(new) => *value = new,
                 Err(all) => self.errors.extend(all.iter().map(|why| format!("{:.200}: {why}", path.trim_start_matches('/')))),
             },
@@ -253,7 +254,7 @@ impl File<'_> {
             .extend(variables.into_iter().map(|(variable, value)| (variable, format!("{value:.NAME_CHARS_MAX$}"))));
     }
 
-    fn expand(&mut self, text: &str, member: &str, is_text: bool) -> Result<Value, Vec<String>> {
+    fn expand(&mut self, text: &str, member: &str, shape: &'static Shape) -> Result<Value, Vec<String>> {
         let pieces = pieces(text, OPENING).map_err(|why| vec![why])?;
         let is_template = member == "template" && !text.contains(DOLLAR);
         let (mut new, mut errors) = (String::new(), Vec::new());
@@ -279,7 +280,7 @@ impl File<'_> {
         }
         Ok(match serde_json::from_str(&new) {
             _ if is_template => keep_dollars_as_text(&new).into(),
-            Ok(typed @ (Value::Number(_) | Value::Bool(_))) if !is_text && TYPED.contains(member) => typed,
+            Ok(typed @ (Value::Number(_) | Value::Bool(_))) if shape.is_typed() => typed,
             _ => new.into(),
         })
     }
@@ -296,25 +297,6 @@ fn keep_dollars_as_text(template: &str) -> String {
     });
     restored.collect()
 }
-
-/// The members of definitions that take a number or a boolean, and not just any word.
-static TYPED: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
-    fn collect(schema: &Value, member: &str, found: &mut BTreeSet<String>) {
-        let takes =
-            |kind: &str| schema["type"] == kind || schema["type"].as_array().is_some_and(|all| all.contains(&kind.into()));
-        if (takes("integer") || takes("number") || takes("boolean"))
-            && !(takes("string") && takes("number") && takes("boolean"))
-        {
-            found.insert(member.to_owned());
-        }
-        schema["properties"].as_object().into_iter().flatten().for_each(|(name, inner)| collect(inner, name, found));
-        let alternatives = schema["anyOf"].as_array().into_iter().flatten();
-        alternatives.chain(schema.get("items")).for_each(|inner| collect(inner, member, found));
-    }
-    let mut found = BTreeSet::new();
-    [schema::app(), schema::job(), schema::notifier()].iter().for_each(|schema| collect(schema, "", &mut found));
-    found
-});
 
 #[cfg(test)]
 mod tests;

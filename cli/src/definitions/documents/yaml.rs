@@ -1,28 +1,24 @@
 //! Converts YAML 1.2 to JSON values, with anchors and merge keys. Whether a scalar without quotes is a text depends on its member, so
 //! that `VERSION: 1.10` and `UMask: 0027` stay as they are written.
 
-use super::texts::TEXTS;
+use super::shape::Shape;
 use drover_compose::yaml::{self, Node};
 use serde_json::Value;
-
-/// Members that are one text.
-const WORDS: [&str; 11] =
-    ["cmd", "command", "description", "group", "id", "image", "owner", "ownerName", "role", "runAsUser", "user"];
 
 /// Most memory for the copies that anchors and aliases make, in bytes.
 const COPIED_BYTES_MAX: usize = 64 << 20;
 
 /// Returns the documents that are not empty.
-pub(super) fn parse(text: &str, is_text: bool) -> Result<Vec<Value>, String> {
+pub(super) fn parse(text: &str, shape: &'static Shape) -> Result<Vec<Value>, String> {
     let documents = yaml::load(text, &[], COPIED_BYTES_MAX).map_err(|error| error.to_string())?;
-    Ok(documents.into_iter().map(|node| into_value(node, is_text)).filter(|value| !value.is_null()).collect())
+    Ok(documents.into_iter().map(|node| into_value(node, shape)).filter(|value| !value.is_null()).collect())
 }
 
-fn into_value(node: Node, is_text: bool) -> Value {
+fn into_value(node: Node, shape: &'static Shape) -> Value {
     match node {
         Node::Plain(text) => match text.as_str() {
             "" | "~" | "null" | "Null" | "NULL" => Value::Null,
-            _ if is_text => text.into(),
+            _ if shape.is_text() => text.into(),
             "true" | "True" | "TRUE" => true.into(),
             "false" | "False" | "FALSE" => false.into(),
             number => {
@@ -31,12 +27,12 @@ fn into_value(node: Node, is_text: bool) -> Value {
             }
         },
         Node::Quoted(text) => text.into(),
-        Node::Tagged(_, inner) => into_value(*inner, is_text),
-        Node::List(items) => items.into_iter().map(|item| into_value(item, is_text)).collect(),
+        Node::Tagged(_, inner) => into_value(*inner, shape),
+        Node::List(items) => items.into_iter().map(|item| into_value(item, shape)).collect(),
         Node::Map(members) => {
             let member = |(key, value): (String, Node)| {
-                let is_text = is_text || TEXTS.contains(&key.as_str()) || WORDS.contains(&key.as_str());
-                (key, into_value(value, is_text))
+                let shape = shape.member(&key);
+                (key, into_value(value, shape))
             };
             members.into_iter().map(member).collect()
         }

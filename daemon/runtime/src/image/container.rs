@@ -146,7 +146,8 @@ fn create(node: &NodeImages, mut plan: ContainerPlan) -> anyhow::Result<Created>
         let source = format!("{MOUNTS}/volume-{}", volumes.len());
         let warning = own_volumes::mount(node, &image, &bundle, planned, Path::new(&source))
             .with_context(|| format!("the volume {} cannot be used", planned.record.volume))?;
-        notices.extend(warning.inspect(|warning| eprintln!("drover: warning: {warning}")));
+        // The masters look for it, and only get the start of the text.
+        notices.splice(..0, warning.inspect(|warning| eprintln!("drover: warning: {warning}")));
         volumes.push(MountedVolume { volume, source, maps_ids: false, has_devices: false });
     }
     // The text of a system is its condition.
