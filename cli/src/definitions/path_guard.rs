@@ -56,13 +56,15 @@ pub(crate) async fn check(context: &CommandContext, documents: &Documents, plan:
             let remedy = "copy it first with drover volumes export and drover volumes import";
             return Err(refusal(format!("{volume} would lack the data of {}", other.reference), remedy));
         }
-        for (id, app) in apps() {
-            let before = present().find(|(other, _)| other == id).map(|(_, app)| app);
-            let had_path = before.map_or_else(|| entries(app).any(|entry| entry["name"] == *name), mounts);
+        // A service may have been renamed, or deleted before.
+        let writers = present().filter(|(id, app)| id.starts_with(&group) && mounts(app)).map(|(id, app)| (id, Some(app)));
+        let is_created = |id: &str| present().all(|(other, _)| other != id);
+        let created = apps().filter(|(id, app)| entries(app).any(|entry| entry["name"] == *name) && is_created(id));
+        for (id, before) in writers.chain(created.map(|(id, _)| (id.as_str(), None))) {
             // Masters of 0.2.0 name no nodes.
             let is_running = before.is_some_and(|app| app["tasksRunning"].as_u64() > Some(0));
             let nodes = plan.data_on_nodes.get(id).map(|nodes| nodes.join(", ")).or(is_running.then(|| "its node".to_owned()));
-            if let Some(nodes) = nodes.filter(|_| had_path) {
+            if let Some(nodes) = nodes {
                 let remedy = format!("stop the app, run this on that node, and apply again: {}", by_hand(path, &volume));
                 return Err(refusal(format!("{id} may have data in {shown} on {nodes}, which {volume} would lack"), &remedy));
             }
