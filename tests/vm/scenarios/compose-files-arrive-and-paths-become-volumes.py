@@ -88,4 +88,5 @@ with subtest("an absolute path waits for its grant, or becomes a volume with wha
     t.assertEqual(run("cat /data/rows", "/notes/web"), ["brought"])
     t.assertEqual(ask("GET", "/v2/apps/notes/web")["app"]["routes"][0]["port"], 8000)
     assert "add --paths-as-volumes;" in compose(code=2, name="notes")
-    assert "has /opt/notes/db too" in compose("--paths-as-volumes -p copy", 2, "notes")
+    define("other", volumes=["/opt/notes/db:/data"])
+    t.assertIn("has /opt/notes/db too", compose("--paths-as-volumes", 2, "other"))
