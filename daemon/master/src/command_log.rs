@@ -68,7 +68,7 @@ impl CommandLog {
                     log.app_id = Some(change.id.to_string());
                 }
             }
-            Command::AdvanceDeployment { id, .. } | Command::CancelDeployment { id, .. } => {
+            Command::AdvanceDeployment { id, .. } | Command::CompleteActions { id, .. } | Command::CancelDeployment { id, .. } => {
                 log.deployment_id = Some(id.to_string());
             }
             Command::QueueOneOff { app, .. }
@@ -255,6 +255,10 @@ fn describe(command: &Command) -> String {
             format!("the rollout of {app} has failed: {}", failure.summary())
         }
         Command::ChangeRollout { app, step, .. } => format!("the rollout of {app} makes the step {step:?}"),
+        Command::CompleteActions { id, apps, .. } => match apps.as_slice() {
+            [app] => format!("deployment {id}: the action of {app} is complete"),
+            _ => format!("deployment {id}: the actions of {} apps are complete", apps.len()),
+        },
         Command::CancelDeployment { id, .. } => format!("deployment {id} is cancelled"),
         Command::PutJob { job, .. } => format!("job {} is defined", job.name),
         Command::RemoveJob { name, .. } => format!("job {name} is removed"),

@@ -158,7 +158,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::ChangeApps { .. } => "change-apps",
         Command::ChangeGroups { .. } => "change-groups",
         Command::PutContents { .. } => "put-contents",
-        Command::AdvanceDeployment { .. } => "advance-deployment",
+        Command::AdvanceDeployment { .. } | Command::CompleteActions { .. } => "advance-deployment",
         Command::CancelDeployment { .. } => "cancel-deployment",
         Command::ChangeRollout { .. } => "change-rollout",
         Command::ResetFailures { .. } => "reset-failures",

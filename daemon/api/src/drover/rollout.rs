@@ -49,7 +49,7 @@ pub struct RolloutChanged {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RolloutStatus {
-    /// `waiting` (for an earlier step), `before-deploy-queued`, `before-deploy` (it runs), `replacing`, `canary` (not all are up), `canary-up`, `paused`, `failed` or `rolled-back`.
+    /// `waiting` (for other apps), `before-deploy-queued`, `before-deploy` (it runs), `replacing`, `canary` (not all are up), `canary-up`, `paused`, `failed` or `rolled-back`.
     pub state: String,
     /// The state as text, with the reason of a failure.
     pub summary: String,
@@ -147,7 +147,7 @@ impl RolloutStatus {
             _ => record.keeps_old().then(|| {
                 status(
                     "waiting",
-                    "it keeps its old version until an earlier step or the beforeDeploy of a dependency has finished"
+                    "it keeps its old version until the apps that it waits for are deployed"
                         .to_owned(),
                 )
             }),

@@ -71,7 +71,7 @@ pub struct Empty {}
 impl<'a> Progress<'a> {
     /// Converts a deployment in progress.
     pub fn of(state: &'a ClusterState, deployment: &'a Deployment) -> Self {
-        let current = deployment.current_actions().iter();
+        let current = deployment.current_actions().iter().chain(deployment.early_actions());
         let is_pod = |id: &&AppId| {
             let original = || deployment.originals.get(*id)?.as_ref();
             state.apps.get(*id).map(|record| &record.app).or_else(original).is_some_and(|app| app.pod.is_some())

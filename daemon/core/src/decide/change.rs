@@ -7,18 +7,21 @@ use crate::decide::settling::is_current;
 use crate::model::apps::app::App;
 use crate::model::apps::deployment::{Action, ActionKind, Deployment, Steps};
 use crate::model::apps::instance::Instance;
+use crate::model::apps::order::Order;
 use crate::model::cluster::feature::Feature;
 use crate::model::cluster::notice::Subject;
 use crate::model::cluster::secret::SecretError;
 use crate::model::ids::{AppId, DeploymentId, GroupId, TaskId};
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{AppChange, AppRecord, ClusterState, Command};
+use dependencies::{Actions, Graph};
 use itertools::Itertools;
 use overlay::Overlay;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 mod claims;
+mod dependencies;
 mod limits;
 mod overlay;
 #[cfg(test)]
@@ -202,25 +205,60 @@ impl Plan {
             && let Ok(steps) = steps(&Overlay { state, after: &after }, &remaining)
         {
             self.deployment.steps = only_of(steps, |app| with_steps.contains(app));
-            self.stop_dependents_first(state);
+            self.arrange(state, state);
         }
+    }
+
+    /// Orders the actions of the steps. `regrouped` is `state` with the groups after the change.
+    pub(crate) fn arrange(&mut self, state: &ClusterState, regrouped: &ClusterState) {
+        self.stop_dependents_first(state);
+        let takes_time = |step: &&Vec<Action>| step.iter().any(|action| action.kind != ActionKind::StartApplication);
+        let needs_order = state.has(Feature::OwnDependencies) && self.deployment.steps.iter().filter(takes_time).count() > 1;
+        self.deployment.order = needs_order.then(|| self.order(state, regrouped)).flatten();
+    }
+
+    /// `None` if the dependencies have a cycle.
+    fn order(&self, state: &ClusterState, regrouped: &ClusterState) -> Option<Order> {
+        let (unchanged, after) = (BTreeMap::new(), self.after());
+        let (before, after) = (Overlay { state, after: &unchanged }, Overlay { state: regrouped, after: &after });
+        let (stops, starts): (Vec<&Action>, Vec<&Action>) = self.actions().partition(|action| self.is_stop(state, action));
+        let stops: BTreeSet<&AppId> = stops.into_iter().map(|action| &action.app).collect();
+        let starts: BTreeSet<&AppId> = starts.into_iter().map(|action| &action.app).collect();
+        // An app may be a deleted one under another name. If neither runs beside its own replacement, they must not run together either.
+        let runs_alone = |app: &App| app.stops_first() || app.upgrade.max_over_milli == 0;
+        let is_predecessor = |id: &&&AppId| after.get(id.as_str()).is_none() && before.get(id.as_str()).is_some_and(runs_alone);
+        let predecessors = stops.iter().filter(is_predecessor).map(|id| AppId::clone(id)).collect();
+        let successors = starts.iter().copied().filter(|id| after.get(id.as_str()).is_some_and(runs_alone)).collect();
+        let stops = Actions { graph: Graph::of(&before, stops.iter().copied()).ok()?, apps: stops };
+        let starts = Actions { graph: Graph::of(&after, starts.iter().copied()).ok()?, apps: starts };
+        Some(dependencies::order(&stops, &starts, predecessors, &successors))
+    }
+
+    /// The actions that launch or kill instances.
+    fn actions(&self) -> impl Iterator<Item = &Action> {
+        self.deployment.steps.iter().flatten().filter(|action| action.kind != ActionKind::StartApplication)
+    }
+
+    /// Whether an action stops all instances of its app, and does nothing else.
+    fn is_stop(&self, state: &ClusterState, action: &Action) -> bool {
+        let only_stops = |record: &AppRecord| {
+            let to = self.app(&action.app).unwrap_or(&record.app);
+            let is_running = record.app.instances > 0 || state.instance_count_of_app(&to.id) > 0;
+            // It would also wait for a rollout, or for a command that needs the dependencies.
+            let may_wait = || record.held().is_some() || (to.before_deploy.is_some() && !to.same_config(&record.app));
+            to.instances == 0 && is_running && !may_wait()
+        };
+        action.kind == ActionKind::StopApplication || state.apps.get(&action.app).is_some_and(only_stops)
     }
 
     /// Moves the stops of apps that depend on others in `state` before all other steps, highest layer first. So they precede the stops
     /// of their dependencies, and wait for nothing that has to come up.
-    pub(crate) fn stop_dependents_first(&mut self, state: &ClusterState) {
-        let stops = |action: &&Action| {
-            let Some(record) = state.apps.get(&action.app) else { return false };
-            let to = self.app(&action.app).unwrap_or(&record.app);
-            let is_running = record.app.instances > 0 || state.instance_count_of_app(&to.id) > 0;
-            // Its step would also wait for a rollout, or for a command that needs the dependencies.
-            let may_wait = || record.held().is_some() || (to.before_deploy.is_some() && !to.same_config(&record.app));
-            action.kind == ActionKind::StopApplication || (to.instances == 0 && is_running && !may_wait())
-        };
-        let stops = self.deployment.remaining_actions().filter(stops).collect_vec();
+    fn stop_dependents_first(&mut self, state: &ClusterState) {
+        let stops = self.actions().filter(|action| self.is_stop(state, action)).collect_vec();
         let before = Overlay { state, after: &BTreeMap::new() };
         let Ok(mut layers) = layers(&before, stops.iter().map(|action| &action.app)) else { return };
-        layers.retain(|_, layer| *layer > 0);
+        let stopped: BTreeSet<&str> = stops.iter().map(|action| action.app.as_str()).collect();
+        layers.retain(|path, layer| *layer > 0 && stopped.contains(path));
         if layers.is_empty() {
             return;
         }
@@ -317,6 +355,7 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
         started_at: request.now,
         steps: only_of(steps, |app| !without_steps.contains(app)),
         current: 0,
+        order: None,
         originals: after
             .keys()
             .map(|id| (id.clone(), state.apps.get(id).map(|record| record.app.clone())))
@@ -333,7 +372,7 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
         AppChange { id, based_on: before.map(|app| app.version), to, ownership: None, notifies_rollback }
     });
     let mut plan = Plan { changes: changes.collect(), deployment, joined, force: request.force, at: request.now };
-    plan.stop_dependents_first(state);
+    plan.arrange(state, state);
     Ok(plan)
 }
 
@@ -345,8 +384,7 @@ fn stays_held(state: &ClusterState, record: &AppRecord, to: &App) -> bool {
 
 /// Whether the deployment that has locked an app can make this change too.
 fn joins(state: &ClusterState, record: &AppRecord, to: &App) -> bool {
-    let is_awaited = |action: &Action| action.app == to.id && action.kind != ActionKind::StartApplication;
-    let may_grow = |other: &Deployment| other.current_actions().iter().any(is_awaited) && only_settles(state, record);
+    let may_grow = |other: &Deployment| other.begun_action(&to.id).is_some() && only_settles(state, record);
     to.only_scales(&record.app)
         && state.locks_of([&to.id]).into_iter().any(|it| to.instances < record.app.instances || may_grow(it))
 }
@@ -551,53 +589,7 @@ fn only_of(mut steps: Vec<Vec<Action>>, has_steps: impl Fn(&AppId) -> bool) -> S
     steps.into()
 }
 
-/// The layer of each app in the graph of dependencies: 0 if it depends on nothing, else one more than the highest layer that it
-/// depends on. The layer of a group is the highest of its apps. Uses an explicit stack instead of recursion, because users
-/// determine the length of a chain.
-fn layers<'a>(
-    apps: &Overlay<'a>,
-    ids: impl Iterator<Item = &'a AppId> + Clone,
-) -> Result<BTreeMap<&'a str, usize>, ChangeError> {
-    struct Frame<'a> {
-        path: &'a str,
-        is_app: bool,
-        dependencies: Vec<&'a str>,
-        layer: Option<usize>,
-    }
-    let frame = |path: &'a str| match apps.get(path) {
-        Some(app) => {
-            let dependencies = apps.state.dependencies_of(app).collect_vec();
-            Frame { path, is_app: true, dependencies, layer: Some(0) }
-        }
-        None => {
-            Frame { path, is_app: false, dependencies: apps.below(path).map(|app| app.id.as_str()).collect_vec(), layer: None }
-        }
-    };
-    // `None` for a path that is neither an app nor a group with apps. Such a dependency has no effect.
-    let mut done: BTreeMap<&str, Option<usize>> = BTreeMap::new();
-    for id in ids.clone() {
-        if done.contains_key(id.as_str()) {
-            continue;
-        }
-        let mut on_path = [id.as_str()].into_iter().collect::<BTreeSet<_>>();
-        let mut stack = vec![frame(id.as_str())];
-        while let Some(top) = stack.last_mut() {
-            let Some(next) = top.dependencies.last().copied() else {
-                let finished = stack.pop().expect("the stack is not empty");
-                on_path.remove(finished.path);
-                done.insert(finished.path, finished.layer);
-                continue;
-            };
-            if let Some(layer) = done.get(next) {
-                let above = usize::from(top.is_app);
-                top.layer = top.layer.max(layer.map(|layer| layer + above));
-                top.dependencies.pop();
-            } else if on_path.insert(next) {
-                stack.push(frame(next));
-            } else {
-                return Err(ChangeError::Cycle(id.clone()));
-            }
-        }
-    }
-    Ok(ids.map(|id| (id.as_str(), done[id.as_str()].unwrap_or(0))).collect::<BTreeMap<_, _>>())
+/// The layers of these apps and of their dependencies.
+fn layers<'a>(apps: &Overlay<'a>, ids: impl Iterator<Item = &'a AppId>) -> Result<BTreeMap<&'a str, usize>, ChangeError> {
+    Ok(Graph::of(apps, ids).map_err(|id| ChangeError::Cycle(id.clone()))?.layers())
 }

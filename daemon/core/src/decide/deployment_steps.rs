@@ -1,9 +1,9 @@
-//! Decides whether the current step of a deployment is complete.
+//! Decides which actions of a deployment are complete.
 
 use crate::decide::every_node::is_deployed;
 use crate::decide::settling::{Settling, is_current};
 use crate::model::apps::app::App;
-use crate::model::apps::deployment::{Action, ActionKind, Deployment};
+use crate::model::apps::deployment::{ActionKind, Deployment};
 use crate::model::apps::instance::Instance;
 use crate::model::clock::Clock;
 use crate::model::ids::AppId;
@@ -16,18 +16,25 @@ use std::cell::LazyCell;
 pub(crate) fn incomplete_action(state: &ClusterState, deployment: &Deployment, last: usize, clock: Clock<'_>) -> Option<usize> {
     let actions = deployment.current_actions();
     let last = last.min(actions.len());
-    (last..actions.len()).chain(0..last).find(|at| !is_complete(state, &actions[*at], clock))
+    (last..actions.len()).chain(0..last).find(|at| !is_complete(state, actions[*at].kind, &actions[*at].app, clock))
+}
+
+/// Whether the action of an app is to be recorded as complete before its step is. That ends the rollout of the app, so it is repeated
+/// if a later scaling has started another one.
+pub(crate) fn completes_early(state: &ClusterState, deployment: &Deployment, app: &AppId, clock: Clock<'_>) -> bool {
+    let has_rollout = || state.apps.get(app).is_some_and(|record| record.rollout.is_some());
+    deployment.order.is_some()
+        && (!deployment.has_completed(app) || has_rollout())
+        && deployment.begun_action(app).is_some_and(|kind| is_complete(state, kind, app, clock))
 }
 
 /// Whether an action is complete.
-fn is_complete(state: &ClusterState, action: &Action, clock: Clock<'_>) -> bool {
-    match action.kind {
+fn is_complete(state: &ClusterState, kind: ActionKind, app: &AppId, clock: Clock<'_>) -> bool {
+    match kind {
         ActionKind::StartApplication => true,
         // An unreachable instance that holds a volume stays until its node is back.
-        ActionKind::StopApplication => {
-            state.tasks_of_app(&action.app).all(|task| task.unreachable_since.is_some() && state.holds_volume(task))
-        }
-        ActionKind::ScaleApplication | ActionKind::RestartApplication => has_come_up(state, &action.app, clock),
+        ActionKind::StopApplication => state.tasks_of_app(app).all(|task| task.unreachable_since.is_some() && state.holds_volume(task)),
+        ActionKind::ScaleApplication | ActionKind::RestartApplication => has_come_up(state, app, clock),
     }
 }
 

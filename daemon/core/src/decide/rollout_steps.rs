@@ -96,10 +96,11 @@ pub(crate) fn decide(
     (Some(fail(state, record, &cause, restore, DeploymentId::new(new_id()), clock.now)), None)
 }
 
-/// Finishes the rollouts that only wait for the step of a held deployment, so that their apps can be changed again.
+/// Finishes the rollouts that only wait for the step of a held deployment, so that their apps can be changed again. In a
+/// deployment with an order, the completion of their actions does that.
 pub(crate) fn finish_early(state: &ClusterState, deployment: &Deployment, clock: Clock<'_>) -> Vec<Command> {
     let records = deployment.current_actions().iter().filter_map(|action| state.apps.get(&action.app));
-    if !state.has(Feature::FirmHolds) || records.clone().all(|record| record.held().is_none()) {
+    if !state.has(Feature::FirmHolds) || deployment.order.is_some() || records.clone().all(|record| record.held().is_none()) {
         return Vec::new();
     }
     let finished = records.filter(|record| record.rollout.is_some() && has_come_up(state, &record.app.id, clock));
@@ -337,7 +338,7 @@ pub(super) fn restoring(state: &ClusterState, record: &AppRecord) -> Option<Edit
     Some(if is_restart { Edit::UndoRestart(healthy.last_config_change_at) } else { Edit::Put(Box::new(restored)) })
 }
 
-/// The apps of later steps that depend on one of these, also through groups and other apps.
+/// The waiting apps that depend on one of these, also through groups and other apps.
 pub(super) fn dependents<'a>(state: &'a ClusterState, deployment: &Deployment, apps: &[&AppId]) -> Vec<&'a AppRecord> {
     let waiting = deployment.waiting_apps();
     let mut found: BTreeSet<&str> = BTreeSet::new();

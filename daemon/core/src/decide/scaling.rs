@@ -178,7 +178,7 @@ impl<'a> Group<'a> {
 }
 
 impl<'a> Plan<'a> {
-    /// Stops the instances of a deleted app, unless it waits for an earlier step.
+    /// Stops the instances of a deleted app, unless it waits for others.
     pub(crate) fn of_deleted(state: &'a ClusterState, id: &AppId, clock: Clock<'_>) -> Self {
         let is_left = |it: &Instance<'_>| !it.is_being_killed() && !draining::is_overdue(state, it.task(), clock);
         let mut group = Group::default();
@@ -207,7 +207,7 @@ impl<'a> Planner<'a, '_> {
         let mut fates = resizable.into_iter().filter_map(resized).collect_vec();
         // A stop only waits for other stops, because an app may never come up.
         let only_stops = |deployment: &Deployment| {
-            let mut records = deployment.current_actions().iter().filter_map(|action| state.apps.get(&action.app));
+            let mut records = deployment.awaited_by(&app.id).filter_map(|other| state.apps.get(other));
             records.all(|other| other.app.instances == 0)
         };
         // If the stop is newer than the deployment, the steps are in the order of a start.
@@ -232,7 +232,7 @@ impl<'a> Planner<'a, '_> {
         match held {
             // Which instances are old is known after these commands.
             _ if !fates.is_empty() => plan.groups.push(Group { fates, ..Group::default() }),
-            // A later step of its deployment launches and kills its instances.
+            // Its action has not begun.
             None if is_waiting() => {
                 let instances = Instances::of(state, app, self.clock);
                 self.replace_lost(&mut plan, &instances, self.old_needed(&instances));

@@ -11,13 +11,13 @@ use crate::decide::{alarms, deployment_steps, one_off_steps, reruns, rollout_ste
 use crate::model::apps::app::App;
 use crate::model::clock::Clock;
 use crate::model::cluster::notice::Subject;
-use crate::model::ids::{AppId, JobName, Role, TaskId};
+use crate::model::ids::{AppId, DeploymentId, JobName, Role, TaskId};
 use crate::model::tasks::resources::Scalars;
 use crate::model::time::Timestamp;
 use crate::state::{AppRecord, ClusterState, Command};
 use itertools::Itertools;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What the examined apps, jobs and deployments need. The commands are kept apart, because others come between them.
 #[derive(Default)]
@@ -45,12 +45,23 @@ impl Scheduler {
             self.examine_app(state, id, clock, new_id, &mut examined);
         }
         self.examine_jobs(state, &changes.jobs, clock, &mut examined);
+        let is_early = |app: &AppId, deployment| deployment_steps::completes_early(state, deployment, app, clock);
+        let mut completed: BTreeMap<&DeploymentId, Vec<AppId>> = BTreeMap::new();
+        for app in &changes.apps {
+            for deployment in state.deployments_of(app).filter(|deployment| is_early(app, deployment)) {
+                completed.entry(&deployment.id).or_default().push(app.clone());
+            }
+        }
         for id in &changes.deployments {
             let last = self.unfinished.remove(id).unwrap_or(0);
             let Some(deployment) = state.deployments.get(id) else { continue };
             if let Some(action) = deployment_steps::incomplete_action(state, deployment, last, clock) {
                 self.unfinished.insert(id.clone(), action);
                 examined.rollouts.extend(rollout_steps::finish_early(state, deployment, clock));
+                if let Some(apps) = completed.remove(id) {
+                    self.recheck.apps.extend(apps.iter().cloned());
+                    examined.steps.push(Command::CompleteActions { id: id.clone(), apps, at: clock.now });
+                }
             } else {
                 examined.steps.push(Command::AdvanceDeployment {
                     id: id.clone(),

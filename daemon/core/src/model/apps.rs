@@ -9,6 +9,7 @@ pub mod group;
 pub mod instance;
 pub mod one_off;
 pub(crate) mod one_off_definition;
+pub mod order;
 pub mod restarts;
 pub mod rollout;
 pub mod route;

@@ -225,6 +225,7 @@ mod tests {
                 started_at: Timestamp(1),
                 steps: Vec::new().into(),
                 current: 0,
+                order: None,
                 originals: std::sync::Arc::new([(app.id.clone(), Some(app.clone()))].into()),
                 kill_first: [].into(),
                 completes: Default::default(),

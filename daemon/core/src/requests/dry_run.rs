@@ -160,6 +160,7 @@ impl DryRun {
                     | Command::KillDrained { task, .. }
                     | Command::KillUnhealthy { task, .. } => tasks.push(task),
                     Command::AdvanceDeployment { .. }
+                    | Command::CompleteActions { .. }
                     | Command::ChangeRollout { .. }
                     | Command::ResizeTask { .. }
                     | Command::SetNetwork { .. }

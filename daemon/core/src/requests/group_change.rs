@@ -114,7 +114,7 @@ pub fn plan(state: &ClusterState, limits: Limits, request: Request) -> Result<Pl
     let (mut plan, regrouped) = plan_together(state, limits, groups, request)?;
     plan.apps.take_over_steps(&regrouped, |app| id.contains(app));
     // The dependencies of deleted groups count too.
-    plan.apps.stop_dependents_first(state);
+    plan.apps.arrange(state, &regrouped);
     Ok(plan)
 }
 
@@ -142,8 +142,8 @@ pub fn plan_revert(
             groups.insert(group.id.clone(), Some(group.dependencies.clone()));
         }
     }
-    let (mut plan, _) = plan_together(state, limits, groups, request)?;
-    plan.apps.stop_dependents_first(state);
+    let (mut plan, regrouped) = plan_together(state, limits, groups, request)?;
+    plan.apps.arrange(state, &regrouped);
     Ok(plan)
 }
 

@@ -76,7 +76,7 @@ impl ClusterState {
             self.end_waits(&settling, events.at);
             self.complete_deployment(&settling.id, events);
         }
-        self.leave_deployments(&deployed);
+        self.leave_deployments(&deployed, events.at);
         changes.iter().filter(|change| change.to.is_none()).for_each(|change| self.record_deleted_dependency(&change.id));
         for (change, bytes) in measured {
             self.kill_prefetches(&change.id, events);
@@ -208,13 +208,27 @@ impl ClusterState {
         }
         events.push(EventKind::DeploymentStepSucceeded(Box::new(deployment.clone())));
         let completed = deployment.current_actions().to_vec();
-        deployment.current += 1;
+        let released = deployment.advance();
         let is_done = deployment.current >= deployment.steps.len();
-        self.end_waits_of_step(id, events.at);
+        self.release(&released, events.at);
         self.finish_rollouts(&completed);
         if is_done {
             self.complete_deployment(id, events);
         }
+        Ok(())
+    }
+
+    pub(super) fn complete_actions(&mut self, id: &DeploymentId, apps: &[AppId], at: Timestamp) -> Result<(), Rejection> {
+        let deployment = self.deployments.get(id).ok_or_else(|| Rejection::NotFound(format!("deployment {id}")))?;
+        let may_complete = |app: &AppId| {
+            deployment.begun_action(app).is_some() && self.apps.get(app).is_none_or(|record| record.held().is_none())
+        };
+        if deployment.order.is_none() || !apps.iter().all(may_complete) {
+            return Err(Rejection::Stale(format!("deployment {id}")));
+        }
+        let released = self.deployments.get_mut(id).map(|deployment| deployment.complete(apps.iter())).unwrap_or_default();
+        self.release(&released, at);
+        apps.iter().for_each(|app| self.finish_rollout(app));
         Ok(())
     }
 

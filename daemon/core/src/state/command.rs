@@ -101,6 +101,8 @@ pub enum Command {
     PutContents { contents: Contents, at: Timestamp },
     /// The current step of a deployment is complete.
     AdvanceDeployment { id: DeploymentId, from_step: usize, at: Timestamp },
+    /// The actions of these apps are complete, while the current step of their deployment is not.
+    CompleteActions { id: DeploymentId, apps: Vec<AppId>, at: Timestamp },
     /// Cancels a deployment at its current step.
     CancelDeployment { id: DeploymentId, at: Timestamp },
     /// Makes a step of the rollout of an app. Rejected unless the app has this version, and its rollout allows the step.
@@ -327,6 +329,7 @@ impl Command {
             | Self::ChangeGroups { at, .. }
             | Self::PutContents { at, .. }
             | Self::AdvanceDeployment { at, .. }
+            | Self::CompleteActions { at, .. }
             | Self::CancelDeployment { at, .. }
             | Self::ChangeRollout { at, .. }
             | Self::QueueOneOff { at, .. }

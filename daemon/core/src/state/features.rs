@@ -82,6 +82,7 @@ impl Command {
             Self::SetBounds { bounds, .. } => used.add_if(bounds.state_bytes.is_some(), Feature::StateSizeLimit),
             Self::ChangeApps { changes, deployment, .. } => {
                 used.add_if(!deployment.completes.is_empty(), Feature::EarlyCompletion);
+                used.add_if(deployment.order.is_some(), Feature::OwnDependencies);
                 used.add_if(deployment.failure.is_some(), Feature::Rollouts);
                 used.add_if(changes.iter().any(|change| change.ownership.is_some()), Feature::Owners);
                 used.add_if(changes.iter().any(|change| change.notifies_rollback), Feature::Notifiers);
@@ -107,6 +108,7 @@ impl Command {
                 }
             }
             Self::QueueOneOff { .. } | Self::CancelOneOff { .. } => used.add(Feature::OneOffs),
+            Self::CompleteActions { .. } => used.add(Feature::OwnDependencies),
             Self::ChangeGroups { .. } => used.add(Feature::Groups),
             Self::ChangeRollout { step: RolloutStep::AcceptRollback, .. } => used.add(Feature::Ends),
             Self::ChangeRollout { step: RolloutStep::EndWait, .. } => used.add(Feature::FirmHolds),

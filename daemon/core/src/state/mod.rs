@@ -430,6 +430,7 @@ impl ClusterState {
                 Ok(())
             }
             Command::AdvanceDeployment { id, from_step, at: _ } => self.advance_deployment(id, *from_step, events),
+            Command::CompleteActions { id, apps, at: _ } => self.complete_actions(id, apps, events.at),
             Command::CancelDeployment { id, at: _ } => self.cancel_deployment(id, |_| false, events),
             Command::ChangeRollout { app, version, step, at: _ } => self.change_rollout(app, *version, step, events),
             Command::QueueOneOff { app, task, command, at: _ } => self.queue_one_off(app, task, command, events),

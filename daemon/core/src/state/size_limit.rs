@@ -108,6 +108,7 @@ impl ClusterState {
             | Command::SetBounds { .. }
             | Command::RaiseVersion { .. }
             | Command::AdvanceDeployment { .. }
+            | Command::CompleteActions { .. }
             | Command::CancelDeployment { .. }
             | Command::ChangeRollout { .. }
             | Command::QueueOneOff { .. }

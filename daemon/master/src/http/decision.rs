@@ -245,6 +245,7 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::ChangeGroups { .. }
         | Command::PutContents { .. }
         | Command::AdvanceDeployment { .. }
+        | Command::CompleteActions { .. }
         | Command::CancelDeployment { .. }
         | Command::ChangeRollout { .. }
         | Command::ResetFailures { .. }
@@ -317,6 +318,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::ChangeGroups { .. }
         | Command::PutContents { .. }
         | Command::AdvanceDeployment { .. }
+        | Command::CompleteActions { .. }
         | Command::ChangeRollout { .. }
         | Command::ResetFailures { .. }
         | Command::MoveInstances { .. }

@@ -323,6 +323,7 @@ fn a_cluster_of_an_older_version_gets_no_checks_in_its_log() {
         started_at: sim.now,
         steps: vec![].into(),
         current: 0,
+        order: None,
         originals: BTreeMap::new().into(),
         kill_first: BTreeSet::new(),
         completes: Default::default(),

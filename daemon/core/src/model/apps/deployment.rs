@@ -1,7 +1,11 @@
-//! Deployments: the ordered steps of a change of apps. [`crate::decide::change`] plans them; [`crate::decide::scaling`] decides whether the
-//! current step is complete.
+//! Deployments: the actions of a change of apps. [`crate::decide::change`] plans them; [`crate::decide::deployment_steps`] decides which
+//! are complete.
+//!
+//! The [`Order`] says what each action waits for. The steps are Marathon's view of it: an action only waits for actions of earlier steps,
+//! and the current step is the first that is not complete. Without an order, an action waits for all earlier steps.
 
 use crate::model::apps::app::App;
+use crate::model::apps::order::Order;
 use crate::model::ids::{AppId, DeploymentId, TaskId};
 use crate::model::time::Timestamp;
 use itertools::Itertools;
@@ -40,11 +44,11 @@ pub struct Steps(Arc<IndexedSteps>);
 #[derive(Debug, Default, PartialEq, Eq)]
 struct IndexedSteps {
     steps: Vec<Vec<Action>>,
-    /// For each app, the index of the first step that launches or kills its instances, and whether any step replaces them.
-    by_app: BTreeMap<AppId, (usize, bool)>,
+    /// For each app, the action that launches or kills its instances, and the index of its step.
+    by_app: BTreeMap<AppId, (usize, ActionKind)>,
 }
 
-/// A change of apps in progress. Its steps follow one another; the actions of a step run in parallel.
+/// A change of apps in progress.
 ///
 /// It can have as many steps as apps, and each step makes a copy for the state and one for its event. So copies share what is large.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,6 +63,10 @@ pub struct Deployment {
     pub steps: Steps,
     /// Index of the current step.
     pub current: usize,
+    /// `None` if only one step launches or kills instances, or if the cluster has lacked
+    /// [`Feature::OwnDependencies`](crate::model::cluster::feature::Feature::OwnDependencies) at its start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub order: Option<Order>,
     /// The previous definitions, which a rollback restores; `None` for new apps.
     pub originals: Arc<BTreeMap<AppId, Option<App>>>,
     /// Instances to kill first when scaling down, selected by a client.
@@ -77,7 +85,7 @@ impl From<Vec<Vec<Action>>> for Steps {
         let mut by_app = BTreeMap::new();
         for index in 0..steps.len() {
             for Action { kind, app } in instance_actions(&steps[index..=index]) {
-                by_app.entry(app.clone()).or_insert((index, false)).1 |= *kind == ActionKind::RestartApplication;
+                by_app.entry(app.clone()).or_insert((index, *kind));
             }
         }
         Self(Arc::new(IndexedSteps { steps, by_app }))
@@ -105,34 +113,86 @@ impl Deployment {
         self.steps.iter().flatten().map(|action| &action.app).collect()
     }
 
-    /// The apps that wait for an earlier step.
+    /// The apps that wait for others.
     pub fn waiting_apps(&self) -> BTreeSet<&AppId> {
         self.steps.0.by_app.keys().filter(|app| self.is_waiting(app)).collect()
     }
 
-    /// Whether an app waits for an earlier step.
+    /// Whether an app waits for others.
     pub fn is_waiting(&self, app: &AppId) -> bool {
         self.steps.0.by_app.get(app).is_some_and(|(step, _)| *step > self.current)
+            && self.order.as_ref().is_none_or(|order| order.is_waiting(app))
+    }
+
+    /// Whether an action of the current or a later step is known to be complete.
+    pub fn has_completed(&self, app: &AppId) -> bool {
+        self.order.as_ref().is_some_and(|order| !order.unfinished.contains_key(app))
+    }
+
+    /// The action of an app that no longer waits, until its step is over.
+    pub fn begun_action(&self, app: &AppId) -> Option<ActionKind> {
+        let (step, kind) = self.steps.0.by_app.get(app)?;
+        (*step >= self.current && !self.is_waiting(app)).then_some(*kind)
+    }
+
+    /// The apps that an app waits for. They may wait for others themselves.
+    pub fn awaited_by<'a>(&'a self, app: &AppId) -> impl Iterator<Item = &'a AppId> + use<'a> {
+        let is_waiting = self.is_waiting(app);
+        let of_order = self.order.as_ref().filter(|_| is_waiting).map(|order| order.awaited_by(app));
+        let step = self.steps.get(self.current..=self.current).filter(|_| is_waiting && self.order.is_none());
+        of_order.into_iter().flatten().chain(instance_actions(step.unwrap_or_default()).map(|action| &action.app))
+    }
+
+    /// The apps that wait, also through others, for one whose action has begun and `is_stuck`. Each has that app as its value.
+    pub fn held_up(&self, is_stuck: &dyn Fn(&AppId) -> bool) -> BTreeMap<&AppId, &AppId> {
+        if let Some(order) = &self.order {
+            return order.held_up(is_stuck);
+        }
+        let waiting = self.waiting_apps();
+        let cause = waiting.first().and_then(|first| self.awaited_by(first).find(|app| is_stuck(app)));
+        waiting.into_iter().filter_map(|app| Some((app, cause?))).collect()
     }
 
     /// Whether one of its steps replaces the instances of an app.
     pub fn restarts(&self, app: &AppId) -> bool {
-        self.steps.0.by_app.get(app).is_some_and(|(_, is_restarted)| *is_restarted)
+        self.steps.0.by_app.get(app).is_some_and(|(_, kind)| *kind == ActionKind::RestartApplication)
     }
 
-    /// The apps that are affected when a deployment starts, advances or is removed. If it has advanced, these are only the apps of the
-    /// steps that it has completed or started.
-    pub fn affected_apps<'a>(before: Option<&'a Self>, after: Option<&'a Self>) -> Vec<&'a AppId> {
-        let passed = before.zip(after).filter(|(before, after)| before.steps == after.steps && before.current < after.current);
-        match passed.and_then(|(before, after)| after.steps.get(before.current..=after.current)) {
-            Some(steps) => steps.iter().flatten().map(|action| &action.app).collect_vec(),
-            None => before.into_iter().chain(after).flat_map(Self::apps).collect_vec(),
+    /// Makes the next step the current one. Returns the apps that no longer wait.
+    pub(crate) fn advance(&mut self) -> Vec<AppId> {
+        let step = |index| instance_actions(self.steps.get(index..=index).unwrap_or_default()).map(|action| &action.app);
+        self.current += 1;
+        match &mut self.order {
+            Some(order) => order.complete(step(self.current - 1)),
+            None => step(self.current).cloned().collect_vec(),
         }
     }
 
-    /// The actions of the current and later steps that launch or kill instances.
+    /// Records that the actions of these apps are complete before their step is. Returns the apps that no longer wait.
+    pub(crate) fn complete<'a>(&mut self, apps: impl Iterator<Item = &'a AppId>) -> Vec<AppId> {
+        self.order.as_mut().map(|order| order.complete(apps)).unwrap_or_default()
+    }
+
+    /// The apps that are affected when a deployment starts, advances or is removed. If it has advanced, these are only the apps of the
+    /// steps and the actions that it has completed or started.
+    pub fn affected_apps<'a>(before: Option<&'a Self>, after: Option<&'a Self>) -> Vec<&'a AppId> {
+        let Some((before, after)) = before.zip(after).filter(|(before, after)| before.steps == after.steps) else {
+            return before.into_iter().chain(after).flat_map(Self::apps).collect_vec();
+        };
+        let passed = after.steps.get(before.current..=after.current).filter(|steps| steps.len() > 1).unwrap_or_default();
+        let of_order = after.order.iter().zip(&before.order).flat_map(|(after, before)| after.changed_since(before));
+        passed.iter().flatten().map(|action| &action.app).chain(of_order).collect_vec()
+    }
+
+    /// The actions that launch or kill instances, and are not known to be complete.
     pub fn remaining_actions(&self) -> impl Iterator<Item = &Action> {
-        instance_actions(self.steps.get(self.current..).unwrap_or_default())
+        instance_actions(self.steps.get(self.current..).unwrap_or_default()).filter(|action| !self.has_completed(&action.app))
+    }
+
+    /// The actions of later steps that have begun, and are not complete.
+    pub fn early_actions(&self) -> impl Iterator<Item = &Action> {
+        let later = instance_actions(self.steps.get(self.current + 1..).unwrap_or_default());
+        later.filter(|action| !self.is_waiting(&action.app) && !self.has_completed(&action.app))
     }
 
     /// The actions of the current step.
@@ -168,6 +228,7 @@ mod tests {
             ]
             .into(),
             current: 0,
+            order: None,
             originals: Arc::default(),
             kill_first: BTreeSet::new(),
             completes: Default::default(),

@@ -198,6 +198,8 @@ pub enum Feature {
     OptionalUsers,
     /// Apps in drover's own formats have other defaults than Marathon's. An older master would undo them when it reads the same file.
     OwnDefaults,
+    /// An action of a deployment waits only for the actions of its own dependencies, and not for all earlier steps.
+    OwnDependencies,
     /// A held rollout stays held when its app is scaled, or its deployment cancelled. Apps record which versions have never come up.
     FirmHolds,
     /// `rollout.maxErrors`.
@@ -260,6 +262,7 @@ impl Feature {
             ImageArchives => 12,
             EmptyVolumes => 14,
             BridgeSizes => 13,
+            OwnDependencies => 14,
             Maintenance | RepeatedCommands | UnitParameters => 13,
             FinalExits | OmittedVariables | PortsOnRequest => 13,
             LeftData | SharedVolumes | VolumeCopies | UnkeptPaths | Backups | Rotations => 13,

@@ -68,6 +68,7 @@ fn deployment(id: &str, apps: &[&str]) -> Deployment {
         started_at: Timestamp(1),
         steps: vec![apps.iter().map(action).collect()].into(),
         current: 0,
+        order: None,
         originals: BTreeMap::new().into(),
         kill_first: BTreeSet::new(),
         completes: Default::default(),

@@ -208,7 +208,7 @@ impl ClusterState {
         }
     }
 
-    fn finish_rollout(&mut self, id: &AppId) {
+    pub(super) fn finish_rollout(&mut self, id: &AppId) {
         if self.apps.get(id).is_none_or(|record| record.rollout.is_none()) {
             return;
         }

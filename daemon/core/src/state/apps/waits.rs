@@ -1,5 +1,5 @@
-//! Held deployments. While an earlier step may take any time, the apps of later steps keep their instances, and their deadlines do not run.
-//! Only the end of that step releases them: a deployment that replaces theirs continues the wait, and otherwise their rollouts fail.
+//! Held deployments. While an action may take any time, the apps that wait for it keep their instances, and their deadlines do not run.
+//! Only the end of that action releases them: a deployment that replaces theirs continues the wait, and otherwise their rollouts fail.
 //!
 //! New code waits in the same way for the `beforeDeploy` of a dependency that an earlier request has started.
 //!
@@ -39,7 +39,7 @@ impl ClusterState {
     }
 
     /// Takes apps out of the deployments that no longer [lock](Self::locks_of) them.
-    pub(in crate::state) fn leave_deployments(&mut self, apps: &BTreeSet<&AppId>) {
+    pub(in crate::state) fn leave_deployments(&mut self, apps: &BTreeSet<&AppId>, at: Timestamp) {
         let ids: BTreeSet<_> = apps.iter().filter_map(|app| self.index.locked_by.remove(*app)).collect();
         for id in ids {
             let Some(deployment) = self.deployments.get_mut(&*id) else { continue };
@@ -49,6 +49,8 @@ impl ClusterState {
             deployment.steps = steps.into();
             Arc::make_mut(&mut deployment.originals).retain(|app, _| !apps.contains(app));
             self.index.byte_counts.add_deployment(deployment);
+            let released = deployment.complete(apps.iter().copied());
+            self.release(&released, at);
         }
     }
 
@@ -189,11 +191,9 @@ impl ClusterState {
             && self.unprepared_dependency(record).is_none()
     }
 
-    /// Must be called when a deployment has made a step.
-    pub(in crate::state) fn end_waits_of_step(&mut self, id: &DeploymentId, at: Timestamp) {
-        let Some(deployment) = self.deployments.share(id) else { return };
-        let started = deployment.current_actions().iter().filter(|action| !deployment.is_waiting(&action.app));
-        started.for_each(|action| self.set_waits(&action.app, self.awaits_preparation(&action.app), at));
+    /// Must be called with the apps that no longer wait in their deployment.
+    pub(in crate::state) fn release(&mut self, apps: &[AppId], at: Timestamp) {
+        apps.iter().for_each(|app| self.set_waits(app, self.awaits_preparation(app), at));
     }
 
     /// Must be called when a deployment is cancelled.

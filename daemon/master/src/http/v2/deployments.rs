@@ -49,7 +49,7 @@ pub(super) fn cancel(request: &ParsedRequest, context: &RequestContext<'_>, id: 
     };
     if is_stop {
         let mut plan = plan_change(context.state, context.limits, change, &|_| String::new())?;
-        plan.deployment.steps = Vec::new().into();
+        (plan.deployment.steps, plan.deployment.order) = (Vec::new().into(), None);
         return Ok(Decision::Propose {
             commands: vec![stop, plan.command()],
             response: ApiResponse::empty(StatusCode::ACCEPTED),

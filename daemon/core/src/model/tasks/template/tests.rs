@@ -121,6 +121,7 @@ fn what_the_first_release_stored_with_a_watchdog_still_runs_and_can_be_removed()
         started_at: at,
         steps: Vec::new().into(),
         current: 0,
+        order: None,
         originals: std::sync::Arc::new([(id.clone(), Some(app))].into()),
         kill_first: Default::default(),
         completes: Default::default(),
