@@ -337,7 +337,8 @@ class NixFiles(unittest.TestCase):
             self.assertIn("\nType=exec\n", unit)
             subprocess.run(command_of(unit), env={"PATH": f"{programs}:{os.environ['PATH']}"}, check=True, timeout=60)
             lines = calls.read_text().splitlines()
-        self.assertEqual(lines[::2], ["7: backups init /mnt/100% of $HOME --env-file /run/env --key-file /run/key"] * 9)
+        record = "--record /var/lib/droverd-backups/destination"
+        self.assertEqual(lines[::2], [f"9: backups init /mnt/100% of $HOME --env-file /run/env --key-file /run/key {record}"] * 9)
         self.assertEqual(lines[1::2], ["5", "10", "20", "40", "80", "160", "300", "300"])
 
     def test_the_first_master_restores_instead_of_creating_a_cluster(self):

@@ -22,6 +22,7 @@ use hyper::header::{self, HeaderValue};
 use hyper::upgrade::Upgraded;
 use hyper::{Method, Request, Response, StatusCode};
 use nix::unistd::{Uid, geteuid};
+pub(crate) use releases::PREVIOUS_VERSION;
 use releases::Releases;
 use request::{JSON, RequestTemplate, Timeouts, WEBSOCKET};
 use std::os::unix::fs::MetadataExt;

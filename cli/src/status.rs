@@ -172,7 +172,10 @@ fn page(status: &Status, style: Style, now: Timestamp) -> String {
     out.push_str(&format!("  jobs  {}", status.jobs.total));
     let mut about = Vec::new();
     if let Some(next) = &status.jobs.next {
-        about.push(format!("next {} {}", next.job, text::relative(next.at, now)));
+        about.push(match next.at.millis() <= now.as_millisecond() {
+            true => format!("{} is due, and waits", next.job),
+            false => format!("next {} {}", next.job, text::relative(next.at, now)),
+        });
     }
     if status.jobs.failing > 0 {
         about.push(format!("{} failing", status.jobs.failing));

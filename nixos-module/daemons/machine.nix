@@ -168,6 +168,7 @@ let
     unitConfig = { };
     serviceConfig = {
       SupplementaryGroups = "drover";
+      StateDirectory = "droverd-backups";
       ProtectHome = "read-only";
       PrivateTmp = "no";
       ExecStart = "/bin/sh ${
@@ -181,6 +182,7 @@ let
             "init"
           ]
           ++ destination
+          ++ flag "--record" "/var/lib/droverd-backups/destination"
         )
       }";
     };

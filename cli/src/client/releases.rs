@@ -12,7 +12,7 @@ use tokio::sync::OnceCell;
 
 /// The previous release, and the newest cluster version that it supports.
 const PREVIOUS_RELEASE: &str = "0.2.0";
-const PREVIOUS_VERSION: u32 = 13;
+pub(crate) const PREVIOUS_VERSION: u32 = 13;
 
 /// What the client has learned about the release of the masters.
 #[derive(Debug, Default)]

@@ -189,9 +189,7 @@ pub(crate) async fn apply_documents(
     if asks {
         context.confirm(&plan.to_confirm.join(".\n"), false)?;
     }
-    for pull in plan.pulls {
-        images::pull_before_change(context, pull, wait.timeout).await?;
-    }
+    images::pull_before_change(context, &plan.pulls, wait.timeout).await?;
     project_volumes::fill(context, documents, &plan.new_volumes).await?;
     request.attempt.as_ref().map_or(Ok(()), Attempt::begin)?;
     let (watch, applied) = loop {

@@ -11,8 +11,11 @@ use crate::warning::warn;
 use drover_api::drover::{ImageOperation, Images, Node, NodeState, PlannedPull, PullRequest, code};
 use drover_api::routes;
 use futures_util::{StreamExt, stream};
+use itertools::Itertools;
 use serde::Serialize;
 use serde_json::{Value, json};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -25,6 +28,9 @@ const UNAVAILABLE_MAX: Duration = Duration::from_secs(30);
 
 /// How many nodes get requests at a time, by default.
 const PARALLEL_DEFAULT: u8 = 16;
+
+/// How many images a node pulls at a time before a change.
+const PULLS_PER_NODE: usize = 4;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ImagesCommand {
@@ -100,35 +106,57 @@ pub(crate) async fn run(context: &CommandContext, command: ImagesCommand) -> Res
     }
 }
 
-/// Has nodes pull an image of a plan, unless they have it. If a node cannot be asked, the change continues: it may be the repair.
-pub(crate) async fn pull_before_change(context: &CommandContext, pull: PlannedPull, timeout: Duration) -> Result<(), Failure> {
-    let PlannedPull { image, nodes, force } = pull;
-    let (client, request) = (&context.client, PullRequest { image });
-    let image = &request.image;
-    let start = async |node: &Node| -> Result<Option<ImageOperation>, Failure> {
-        if !force && client.read(routes::ListImages::at(&node.id)).await?.images.iter().any(|it| it.references.contains(image))
-        {
-            return Ok(None);
-        }
-        client.send(routes::PullImage::at(&node.id), &request).await?.decode().map(Some)
+/// Has nodes pull the images of a plan side by side, unless they have them. If a node cannot be asked, the change continues: it may be
+/// the repair.
+pub(crate) async fn pull_before_change(
+    context: &CommandContext,
+    pulls: &[PlannedPull],
+    timeout: Duration,
+) -> Result<(), Failure> {
+    let (client, failed) = (&context.client, RefCell::new(BTreeSet::new()));
+    let not_asked = |node: &Node, what: &str, Failure { error, .. }| {
+        warn(&context.screen, &[format!("{} was not asked for {what} before the change: {error}", node.name)]);
     };
-    let run = async |node: &Node| {
-        match start(node).await {
-            Ok(Some(started)) => {
+    let pull = async |node: &Node, image: &String| {
+        let started = client.send(routes::PullImage::at(&node.id), &PullRequest { image: image.clone() }).await;
+        match started.and_then(|reply| reply.decode()) {
+            Ok(started) => {
                 context.screen.notice(&format!("{}: pulling {image}", node.name));
-                wait_at_most(context, node, started, "pull", timeout).await?;
+                wait_at_most(context, node, started, "pull", timeout)
+                    .await
+                    .inspect_err(|_| _ = failed.borrow_mut().insert(image.clone()))?;
             }
-            Ok(None) => {}
-            Err(Failure { error, .. }) => {
-                warn(&context.screen, &[format!("{} was not asked for {image} before the change: {error}", node.name)]);
-            }
+            Err(failure) => not_asked(node, image, failure),
         }
         Ok::<_, Failure>(())
     };
+    let run = async |node: &Node| {
+        let mut own: Vec<&PlannedPull> = pulls.iter().filter(|pull| pull.nodes.contains(&node.id)).collect();
+        if own.iter().any(|pull| !pull.force) {
+            match client.read(routes::ListImages::at(&node.id)).await {
+                Ok(listed) => {
+                    own.retain(|pull| pull.force || !listed.images.iter().any(|it| it.references.contains(&pull.image)))
+                }
+                Err(failure) => {
+                    not_asked(node, &own.extract_if(.., |pull| !pull.force).map(|pull| &pull.image).join(", "), failure)
+                }
+            }
+        }
+        let results: Vec<_> = stream::iter(own).map(|own| pull(node, &own.image)).buffered(PULLS_PER_NODE).collect().await;
+        results.into_iter().collect::<Result<(), Failure>>()
+    };
+    let nodes: Vec<String> = pulls.iter().flat_map(|pull| &pull.nodes).unique().cloned().collect();
+    if nodes.is_empty() {
+        return Ok(());
+    }
     let results = on_nodes(context, &Selection { nodes, parallel: PARALLEL_DEFAULT }, run).await;
     results.and_then(|(_, exit)| exit).map(drop).map_err(|failure| {
-        let error = format!("{image} was not pulled: {}; nothing was changed", failure.error);
-        Failure { error, ..failure }
+        let images = match failed.borrow().iter().collect_vec().as_slice() {
+            [] => "the images were".to_owned(),
+            [image] => format!("{image} was"),
+            several => format!("{} were", several.iter().join(", ")),
+        };
+        Failure { error: format!("{images} not pulled: {}; nothing was changed", failure.error), ..failure }
     })
 }
 

@@ -11,6 +11,7 @@ use init::InitArgs;
 use restore::RestoreArgs;
 use std::path::PathBuf;
 
+mod comeback;
 mod deletion;
 mod follow;
 mod init;

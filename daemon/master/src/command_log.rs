@@ -68,7 +68,9 @@ impl CommandLog {
                     log.app_id = Some(change.id.to_string());
                 }
             }
-            Command::AdvanceDeployment { id, .. } | Command::CompleteActions { id, .. } | Command::CancelDeployment { id, .. } => {
+            Command::AdvanceDeployment { id, .. }
+            | Command::CompleteActions { id, .. }
+            | Command::CancelDeployment { id, .. } => {
                 log.deployment_id = Some(id.to_string());
             }
             Command::QueueOneOff { app, .. }

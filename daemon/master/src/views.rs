@@ -27,8 +27,10 @@ pub(crate) mod rotation;
 mod routing_errors;
 mod status;
 mod tasks;
+mod unmatched;
 mod usage_warnings;
 mod volume_warnings;
+mod waits;
 mod warnings;
 
 #[cfg(test)]

@@ -259,7 +259,7 @@ pub struct Release {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the fields say themselves what they are; each variant is documented")]
 pub enum GroupAction {
-    /// Defines it, with these numbers of apps in its subgroups. Another `release` is another program.
+    /// Defines it, with these numbers of apps in its subgroups. Another `release` is another program, and 2 adds the group `side`.
     Define { data: u8, front: u8, instances: u32, release: u8 },
     /// Restores one of its versions.
     Restore { nth: usize },

@@ -9,6 +9,7 @@ pub(crate) mod every_node;
 mod frameworks;
 mod groups;
 mod notices;
+mod order;
 mod policies;
 mod rollouts;
 mod steps;
@@ -102,6 +103,7 @@ pub(crate) struct Reference {
     pub(crate) volumes: Volumes,
     pub(crate) backups: backups::Backups,
     group_versions: groups::Versions,
+    order: order::Order,
     pub(crate) rollouts: Rollouts,
     pub(crate) before_deploys: BeforeDeploys,
     pub(crate) slots_fired: u64,
@@ -190,6 +192,7 @@ impl Reference {
         }
         command.members().iter().try_for_each(|command| self.writers.committed(command, &self.state))?;
         for command in command.members() {
+            self.order.committed(command, &state_before, &self.state)?;
             self.before_deploys.committed(command, &state_before, &self.state);
             self.rollouts.committed(command, &state_before, &self.state, &self.before_deploys);
         }

@@ -92,7 +92,7 @@ with subtest("a job gets the backups from its former group, also after its delet
     ask("POST", "/drover/v1/apply", {"jobs": [{**job, "group": "/old", "cmd": "echo old > out/text"}]})
     n1.succeed("drover jobs run dump --wait")
     backups("create dump")
-    ask("POST", "/drover/v1/apply", {"jobs": [{**job, "group": "/new", "cmd": "grep old out/text"}]})
+    ask("POST", "/drover/v1/apply", {"jobs": [{**job, "group": "/new", "cmd": "grep old out/text"}], "force": True})
     restore("dump", "another group")
     n1.succeed("drover jobs run dump --wait", "drover jobs delete dump --yes")
     restore("dump", "stays unused")

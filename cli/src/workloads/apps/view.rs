@@ -133,7 +133,7 @@ pub(super) fn page(
     } else if let Ok(AppUpdate::Definition(app)) = &definition
         && app.stops_first()
     {
-        let why = if app.is_exclusive() { "it writes a path of its node" } else { "a volume has one writer" };
+        let why = if app.is_exclusive() { "it writes a path of its node" } else { app.volume_rule() };
         list.line("Upgrade", format!("an instance stops before its replacement starts, because {why}"));
     } else if let (Some(minimum), Some(over)) =
         (upgrade["minimumHealthCapacity"].as_f64(), upgrade["maximumOverCapacity"].as_f64())

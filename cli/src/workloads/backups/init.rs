@@ -6,7 +6,8 @@ use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::setup::from_backups::{read_env_file, read_key_file};
 use crate::setup::key_file;
-use drover_api::drover::DestinationRequest;
+use crate::warning::warn;
+use drover_api::drover::{BackupDestination, DestinationRequest};
 use drover_api::restic::Access;
 use drover_api::routes;
 use drover_pki::recovery::RecoveryKey;
@@ -27,21 +28,37 @@ pub(crate) struct InitArgs {
     /// Use this recovery key, in place of a new one
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
+    /// Remember the destination in FILE, for a unit that runs at boot: if it was set before, and the cluster has got another one since, that stays
+    #[arg(long, value_name = "FILE")]
+    record: Option<PathBuf>,
 }
 
 pub(super) async fn run(
     context: &CommandContext,
-    InitArgs { repository, env_file, save_key, key_file }: InitArgs,
+    InitArgs { repository, env_file, save_key, key_file, record }: InitArgs,
 ) -> Result<(), Failure> {
     let mut request = DestinationRequest { repository, env: read_env_file(env_file.as_deref())?, key: None };
+    let present = context.client.read(routes::ListBackups::at().with("name", "@masters")).await?.destination;
+    let meant = addresses_of(&request);
+    let other = present.as_ref().map(|present| &present.repository).filter(|present| !meant.contains(present));
+    if let Some((other, file)) = other.zip(record.as_deref())
+        && read_record(file)?.is_some_and(|recorded| meant.contains(&recorded))
+    {
+        let again = format!("remove {} and repeat this command to set it again", file.display());
+        warn(&context.screen, &[format!("the destination stays {other}, which has replaced the one of this command; {again}")]);
+        return Ok(());
+    }
     let given = match &save_key {
-        Some(file) => saved_key(context, file, &request).await?,
+        Some(file) => saved_key(file, present.as_ref(), &meant)?,
         None => key_file.as_deref().map(read_key_file).transpose()?,
     };
     request.key = given.map(|key| key.to_text());
     let mut reply = context.client.send(routes::SetDestination::at(), &request).await?;
     let (mut set, screen) = (reply.decode()?, &context.screen);
     screen.notice(&format!("every volume and the masters are backed up to {}", set.destination.repository));
+    if let Some(other) = other {
+        warn(screen, &[format!("this replaces the destination {other}, which gets no further backups")]);
+    }
     let saved = save_key.as_deref().filter(|_| request.key.is_none()).map(|file| match &set.key {
         Some(key) => key_file::save(file, key).map(|()| file),
         // The first response was lost, and the request was repeated.
@@ -62,31 +79,44 @@ pub(super) async fn run(
     if let (Some(Ok(_)), Some(members)) = (&saved, reply.json.as_object_mut()) {
         (set.key, _) = (None, members.remove("key"));
     }
-    let key = set.key.unwrap_or_default();
+    let key = set.key.take().unwrap_or_default();
     screen.object(&reply.json, &key, || key.lines().map(|key| format!("{key}\n")).collect())?;
     saved.transpose()?;
+    if let Some(file) = &record {
+        std::fs::write(file, &set.destination.repository).map_err(|error| bad_record(file, &error))?;
+    }
     view::warn_of_unsaved(context).await;
     screen.hint("next: drover backups list");
     Ok(())
 }
 
+/// The addresses that the cluster may show for the destination of a request.
+fn addresses_of(request: &DestinationRequest) -> Vec<String> {
+    let meant =
+        Access::new(&request.repository, request.env.clone()).map(|access| [access.at_home(&request.repository), Some(access)]);
+    meant.iter().flatten().flatten().map(Access::shown).collect()
+}
+
+/// The destination that this command has set last.
+fn read_record(file: &Path) -> Result<Option<String>, Failure> {
+    match std::fs::read_to_string(file) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(|error| bad_record(file, &error)),
+    }
+}
+
+fn bad_record(file: &Path, error: &std::io::Error) -> Failure {
+    Failure::new(Exit::Failed, format!("cannot use {}: {error}", file.display())).code(own_code::BAD_FILE)
+}
+
 /// The present key, if the file of `--save-key` has it. Otherwise it fails unless the request makes a key, and the file can get it.
-async fn saved_key(
-    context: &CommandContext,
-    file: &Path,
-    request: &DestinationRequest,
-) -> Result<Option<RecoveryKey>, Failure> {
-    let present = context.client.read(routes::ListBackups::at().with("name", "@masters")).await?.destination;
-    let is_present = |key: &RecoveryKey| present.as_ref().is_some_and(|present| present.key_id == key.id());
+fn saved_key(file: &Path, present: Option<&BackupDestination>, meant: &[String]) -> Result<Option<RecoveryKey>, Failure> {
+    let is_present = |key: &RecoveryKey| present.is_some_and(|present| present.key_id == key.id());
     // Whatever else is there, the next check reports it.
     if let Some(key) = file.is_file().then(|| read_key_file(file).ok()).flatten().filter(is_present) {
         return Ok(Some(key));
     }
-    let meant =
-        Access::new(&request.repository, request.env.clone()).map(|access| [access.at_home(&request.repository), Some(access)]);
-    if let Some(present) =
-        present.filter(|present| meant.iter().flatten().flatten().any(|access| access.shown() == present.repository))
-    {
+    if let Some(present) = present.filter(|present| meant.contains(&present.repository)) {
         return Err(Failure::new(Exit::Failed, format!("{} does not have the present recovery key", file.display()))
             .because(format!("the key does not change, and cannot be shown again; its text contains {}", present.key_id))
             .remedy(format!(

@@ -1,6 +1,7 @@
 //! `drover backups restore`: shows what would be restored, and restores exactly that.
 
-use super::follow;
+use super::{comeback, follow};
+use crate::client::PREVIOUS_VERSION;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::follow::poll;
@@ -8,12 +9,19 @@ use crate::setup::from_backups::time;
 use crate::text;
 use drover_api::drover::{BackupOperation, BackupState, Node, NodeRemoval, NodeState, RestoreRequest};
 use drover_api::routes;
+use futures_util::{StreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// How long `--all` waits until each node has connected to the leader or is unreachable, and how often it asks.
 const NODES_TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// After this time it says what it waits for.
+const NOTICE_AFTER: Duration = Duration::from_secs(5);
+
+/// How many apps and jobs `--all` restores at a time.
+const PARALLEL: usize = 4;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RestoreArgs {
@@ -41,6 +49,12 @@ pub(crate) struct RestoreArgs {
     /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
+    /// Return when the volumes are switched, without waiting until their instances are up
+    #[arg(long)]
+    no_wait: bool,
+    /// How long to wait for the instances after the switch
+    #[arg(long, value_name = "SPAN", default_value = "5min", value_parser = text::parse_span, conflicts_with = "no_wait")]
+    timeout: Duration,
 }
 
 /// What `--all` stands for.
@@ -64,9 +78,22 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
     let (mut requests, mut planned, mut failures) = (Vec::new(), Vec::new(), Vec::new());
     // A plan takes seconds, in which restic lists the backups.
     let needs_plan = args.dry_run || args.all || !args.yes;
+    // Masters of 0.2.0 reject the nodes of a plan.
+    let keeps_nodes = needs_plan && client.read(routes::ShowStatus::at()).await?.version > PREVIOUS_VERSION;
+    let nodes_of = |operations: &[BackupOperation]| -> BTreeMap<String, String> {
+        operations.iter().filter(|_| keeps_nodes).filter_map(|one| Some((one.name.clone(), one.node.clone()?))).collect()
+    };
     for name in names {
         let (into, node) = (args.into.clone(), args.node.clone());
-        let request = RestoreRequest { name, into, at, node, of_any_cluster: args.of_any_cluster, dry_run: needs_plan };
+        let request = RestoreRequest {
+            name,
+            into,
+            at,
+            node,
+            planned: nodes_of(&planned),
+            of_any_cluster: args.of_any_cluster,
+            dry_run: needs_plan,
+        };
         if !needs_plan {
             requests.push(request);
             continue;
@@ -75,7 +102,7 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
             Ok(plan) => {
                 // A backup that is made while the user reads may have what they want to undo.
                 let at = plan.operations.iter().filter_map(|operation| Some(operation.backup?.at)).max();
-                requests.push(RestoreRequest { at, dry_run: false, ..request });
+                requests.push(RestoreRequest { at, planned: nodes_of(&plan.operations), dry_run: false, ..request });
                 planned.extend(plan.operations);
             }
             Err(failure) if args.all => failures.push(failure),
@@ -105,21 +132,32 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
             args.yes,
         )?;
     }
+    let restore = async |request: &RestoreRequest| {
+        let started = match client.send(routes::RestoreBackup::at(), request).await.and_then(|reply| reply.decode()) {
+            Ok(started) => started.operations,
+            Err(failure) => return Ok(Err(failure)),
+        };
+        started.iter().filter(|_| !needs_plan).for_each(|one| screen.notice(&describe(context, one)));
+        follow::wait(context, started).await.map(Ok)
+    };
+    // Without the nodes of the plan, each must be placed beside the data of those before it.
+    let mut results =
+        stream::iter(&requests).map(|request| restore(request)).buffer_unordered(if keeps_nodes { PARALLEL } else { 1 });
     let mut finished = Vec::new();
-    // One after the other, so that each is placed beside the data of those before it.
-    for request in &requests {
-        match client.send(routes::RestoreBackup::at(), request).await.and_then(|reply| reply.decode()) {
-            Ok(started) => {
-                started.operations.iter().filter(|_| !needs_plan).for_each(|one| screen.notice(&describe(context, one)));
-                finished.extend(follow::wait(context, started.operations).await?);
-            }
+    while let Some(result) = results.next().await {
+        match result? {
+            Ok(operations) => finished.extend(operations),
             Err(failure) => failures.push(failure),
         }
     }
+    finished.sort_by(|a: &BackupOperation, b| a.name.cmp(&b.name));
     for node in &replaced_nodes {
         failures.extend(client.send(routes::RemoveNode::at(&node.id), &NodeRemoval { force: true }).await.err());
     }
     failures.extend(follow::report(context, &finished).err());
+    if !args.no_wait {
+        failures.extend(comeback::wait(context, &finished, args.timeout).await.err());
+    }
     if !finished.is_empty() {
         screen.hint("next: drover volumes list   # delete the superseded copies when you no longer need them");
     }
@@ -127,14 +165,16 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
 }
 
 async fn lost(context: &CommandContext) -> Result<Lost, Failure> {
-    let (deadline, mut has_waited) = (Instant::now() + NODES_TIMEOUT, false);
+    let (started, mut has_waited) = (Instant::now(), false);
     let nodes = poll(&context.screen, POLL_INTERVAL, async || {
         let nodes = context.client.read(routes::ListNodes::at()).await?.nodes;
-        // A new leader first takes all nodes for up. That includes those that restored masters await.
-        let is_unknown = |node: &Node| node.state == NodeState::Up && node.seen_ago_ms.is_none();
-        let is_known = !nodes.iter().any(is_unknown) || Instant::now() > deadline;
-        if !is_known && !std::mem::replace(&mut has_waited, true) {
-            context.screen.notice("waiting until the former nodes have connected or are unreachable");
+        // A node that has just crashed still counts as up, and a new leader first takes all nodes for up. So each has to show that it lives.
+        let waited = started.elapsed();
+        let is_unknown =
+            |node: &Node| node.state == NodeState::Up && node.seen_ago_ms.is_none_or(|ms| Duration::from_millis(ms) >= waited);
+        let is_known = !nodes.iter().any(is_unknown) || waited > NODES_TIMEOUT;
+        if !is_known && waited > NOTICE_AFTER && !std::mem::replace(&mut has_waited, true) {
+            context.screen.notice("waiting until all nodes have responded or are unreachable");
         }
         Ok(is_known.then_some(nodes))
     });

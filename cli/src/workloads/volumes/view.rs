@@ -69,6 +69,7 @@ pub(crate) fn listed(volumes: &[Volume]) -> String {
 /// `copying 1G of 2G`.
 pub(super) fn step(transfer: &VolumeTransfer) -> String {
     match transfer.bytes {
+        _ if transfer.step == "fetching" => format!("{} fetches the image or the programs", transfer.to),
         0 => transfer.step.clone(),
         bytes => format!("{} {}", transfer.step, amount(bytes, transfer.total_bytes)),
     }

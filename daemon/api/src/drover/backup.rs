@@ -234,6 +234,10 @@ pub struct RestoreRequest {
     /// The name or id of a node. Default: that of the volumes if it is up, otherwise the best one that fits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
+    /// The nodes that earlier plans have chosen, by the `name` of their operations. The instances of this request get exactly these, and
+    /// a dry run leaves room for the others.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub planned: std::collections::BTreeMap<String, String>,
     /// Whether it may be a backup that another copy of this cluster has made meanwhile.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub of_any_cluster: bool,

@@ -145,11 +145,7 @@ impl RolloutStatus {
                 Some(status("replacing", format!("its rollout is in progress{deadline}")))
             }
             _ => record.keeps_old().then(|| {
-                status(
-                    "waiting",
-                    "it keeps its old version until the apps that it waits for are deployed"
-                        .to_owned(),
-                )
+                status("waiting", "it keeps its old version until the apps that it waits for are deployed".to_owned())
             }),
         }
     }

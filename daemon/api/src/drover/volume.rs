@@ -167,7 +167,7 @@ pub struct VolumeTransfer {
     /// `node` for a move, `archive` for an import, `backup` for a restore. Masters of 0.2.0 leave it out.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub source: String,
-    /// Of a move: `copying` while the tasks run, `stopping` them, `finishing` the copy. Of an import: `receiving`.
+    /// Of a move: `fetching` images and programs, `copying` while the tasks run, `stopping` them, `finishing` the copy. Of an import: `receiving`.
     /// Of a restore: `receiving`, and then `stopping` and `finishing`.
     pub step: String,
     /// When it was requested.

@@ -3,16 +3,18 @@
 use super::secrets::{FILE_MODE, read_ref, read_template};
 use crate::field::Read::{Any, Joint};
 use crate::field::{self, Field};
-use crate::files::{FILES_MAX, MODE_DEFAULT, check_sum, decode, hash_of, mode_of};
+use crate::files::{FILES_MAX, MODE_DEFAULT, as_text, check_sum, decode, hash_of, mode_of};
 use crate::read::{JsonField, set};
 use crate::schema::parts::{boolean, required, text, word};
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
+use drover_core::model::cluster::feature::Feature;
 use drover_core::model::cluster::permissions::is_within;
 use drover_core::model::ids::ContentHash;
 use drover_core::model::tasks::file::{FileContent, PATH_BYTES_MAX, TaskFile};
 use drover_core::model::tasks::image::Container;
 use drover_core::model::tasks::secret_template::TEMPLATE_BYTES_MAX;
+use drover_core::model::tasks::store_paths::{PATHS_MAX, in_text};
 use drover_core::model::tasks::task_options::TaskOptions;
 use drover_core::node::unit::check_file_path;
 use itertools::Itertools;
@@ -51,7 +53,7 @@ pub(crate) struct FileView<'a> {
 }
 
 impl<'a> FileView<'a> {
-    pub(crate) fn of(TaskFile { path, content, mode, owner, is_writable }: &'a TaskFile) -> Self {
+    pub(crate) fn of(TaskFile { path, content, mode, owner, is_writable, .. }: &'a TaskFile) -> Self {
         let (sha256, secret, template) = match content {
             FileContent::Stored(hash) => (Some(Secret(hash.as_str())), None, None),
             FileContent::Secret(secret) => (None, Some(secret.name.as_str()), None),
@@ -168,7 +170,14 @@ fn read_file(at: &JsonField<'_>, sum: &mut usize, errors: &mut ValidationErrors)
     };
     let content = content.unwrap_or_else(|| FileContent::Stored(hash_of(b"")));
     let mode = if matches!(content, FileContent::Stored(_)) { MODE_DEFAULT } else { FILE_MODE };
-    let mut file = TaskFile { path: String::new(), content, mode, owner: None, is_writable: false };
+    let mut file = TaskFile { path: String::new(), content, mode, owner: None, is_writable: false, store_paths: Vec::new() };
+    if at.cluster_has(Feature::PathsInFiles) {
+        let bytes =
+            given.iter().filter(|it| ["text", "base64"].contains(&it.name())).find_map(|it| decode(it.name(), it.value).ok());
+        let paths = in_text(bytes.as_deref().and_then(as_text).unwrap_or_default()).unique();
+        // One more than the limit is enough for its error.
+        file.store_paths = paths.take(PATHS_MAX + 1).map(|path| path.to_string()).collect_vec();
+    }
     field::read(FIELDS, at, &mut file, errors);
     let Some(path) = at.get("path") else {
         at.error(errors, "must have a path, where the task sees the file");

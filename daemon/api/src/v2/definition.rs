@@ -285,9 +285,8 @@ pub(crate) const FIELDS: &[Field<App>] = &[
         Any(|at, app, errors| set(&mut app.require_ports, at.boolean(errors)))),
     ("aliases", || list(word()), "Up to 16 further DNS names of the app within its group. The app must be on the cluster network.",
         Any(|at, app, errors| set(&mut app.aliases, network::aliases(at, &app.id.group(), errors)))),
-    // Every Compose file has it, and must also work at an earlier cluster version.
     ("stableAddress", boolean, "If true, the app's DNS name resolves to one lasting address on the cluster network, even if the app has several instances.",
-        Any(|at, app, errors| set(&mut app.has_stable_address, at.boolean(errors).filter(|_| at.cluster_has(Feature::AppAddresses))))),
+        Any(|at, app, errors| set(&mut app.has_stable_address, at.boolean(errors).map(|is_set| is_set && is_supported(at, Feature::AppAddresses, errors))))),
     ("portVariables", boolean, "Whether its tasks get HOST, PORT and the other variables of their ports. Default: true.",
         Any(|at, app, errors| app.omits_port_variables = at.boolean(errors) == Some(false) && is_supported(at, Feature::OmittedVariables, errors))),
     ("restart", || json!({ "type": "string", "pattern": "^(never|(always|on-failure)(:[1-9][0-9]*)?)$" }), "Whether an instance that exits is started again: always, on-failure (not after an exit with 0) or never. A number, as in on-failure:3, limits the restarts. Default: always.",

@@ -71,7 +71,10 @@ pub struct Empty {}
 impl<'a> Progress<'a> {
     /// Converts a deployment in progress.
     pub fn of(state: &'a ClusterState, deployment: &'a Deployment) -> Self {
-        let current = deployment.current_actions().iter().chain(deployment.early_actions());
+        let current = deployment.current_actions();
+        // As in Marathon, the step that registers new apps is shown alone. It is over with the leader's next decision.
+        let takes_time = current.iter().any(|action| action.kind != ActionKind::StartApplication);
+        let current = current.iter().chain(deployment.early_actions().filter(|_| takes_time));
         let is_pod = |id: &&AppId| {
             let original = || deployment.originals.get(*id)?.as_ref();
             state.apps.get(*id).map(|record| &record.app).or_else(original).is_some_and(|app| app.pod.is_some())

@@ -76,7 +76,12 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
 /// Rejects canaries of an app that cannot have an additional instance.
 pub(super) fn check(app: &App, path: &str, errors: &mut ValidationErrors) {
     if app.rollout.canary > 0 && app.stops_first() {
-        let cause = if app.every_node { "each node has one instance" } else { "its data has one writer" };
+        let is_shared = !app.is_exclusive() && app.options.volumes.iter().all(|volume| volume.is_shared);
+        let cause = match () {
+            () if app.every_node => "each node has one instance",
+            () if is_shared => "an instance with a shared volume stops before its replacement starts",
+            () => "its data has one writer",
+        };
         let why =
             format!("must be 0, because a canary is an additional instance, and {cause}; use deadline and rollback instead");
         errors.push(&format!("{path}/rollout/canary"), why);

@@ -66,6 +66,7 @@ pub(super) fn add_volumes(app: &mut App, volumes: Vec<(String, SecretRef)>) {
             mode: FILE_MODE,
             owner: None,
             is_writable: false,
+            store_paths: Vec::new(),
         });
     }
     app.options.files.sort_by(|a, b| a.path.cmp(&b.path));

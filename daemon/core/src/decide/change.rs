@@ -302,6 +302,8 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
                     rolled_back.insert(id.clone(), matters);
                 }
                 limit_user(state, &mut app, current);
+                let versions = state.apps.get(&id).into_iter().flat_map(|record| record.versions.values().rev());
+                app.options.keep_store_paths(versions.map(|version| &version.options));
                 bad_secrets.extend(state.fill_in_secrets(&mut app.options).into_iter().map(|error| (id.clone(), error)));
                 if app.every_node {
                     app.instances = u32::try_from(state.nodes_for(&app).count()).unwrap_or(u32::MAX);

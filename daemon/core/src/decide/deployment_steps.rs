@@ -33,7 +33,9 @@ fn is_complete(state: &ClusterState, kind: ActionKind, app: &AppId, clock: Clock
     match kind {
         ActionKind::StartApplication => true,
         // An unreachable instance that holds a volume stays until its node is back.
-        ActionKind::StopApplication => state.tasks_of_app(app).all(|task| task.unreachable_since.is_some() && state.holds_volume(task)),
+        ActionKind::StopApplication => {
+            state.tasks_of_app(app).all(|task| task.unreachable_since.is_some() && state.holds_volume(task))
+        }
         ActionKind::ScaleApplication | ActionKind::RestartApplication => has_come_up(state, app, clock),
     }
 }

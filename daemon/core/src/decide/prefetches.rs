@@ -6,7 +6,7 @@ use crate::model::apps::app_spec::task_spec;
 use crate::model::apps::one_off::OneOffKind;
 use crate::model::cluster::ability::Ability;
 use crate::model::cluster::feature::Feature;
-use crate::model::ids::{AgentId, SecretName};
+use crate::model::ids::{AgentId, SecretName, TaskId};
 use crate::model::jobs::job::LEASE_DEFAULT;
 use crate::model::tasks::container::ContainerOptions;
 use crate::model::tasks::image::{Container, ImageSource};
@@ -27,32 +27,32 @@ pub(crate) fn missing(state: &ClusterState, record: &AppRecord, old: &Task, agen
     if !is_supported || !serves || !record.may_prefetch() {
         return None;
     }
-    let mut all = of_app(&record.app, old, false).into_iter();
+    let mut all = of_app(&record.app, Some(old)).into_iter();
     all.find(|spec| spec.prefetched().is_some_and(|what| !record.prefetched.contains(&(agent.clone(), what.to_owned()))))
 }
 
-/// The prefetches for the instance that follows `old`. `is_moved`: it follows its volumes to a node that may have nothing.
-pub(super) fn of_app(app: &App, old: &Task, is_moved: bool) -> Vec<TaskSpec> {
+/// The prefetches for the instance that follows `old`. Without that, it follows its volumes to a node that may have nothing.
+pub(super) fn of_app(app: &App, old: Option<&Task>) -> Vec<TaskSpec> {
+    let (id, host) = old.map_or_else(|| (TaskId::of_app(&app.id, "prefetch"), ""), |old| (old.id.clone(), old.host.as_str()));
     let prefetch = |line: String, container: Option<&Container>, pull_secret| {
         let container = container.map(|it| Box::new(Container { options: ContainerOptions::default(), ..it.clone() }));
         let mut bare =
             App { container, resources: Scalars::ZERO, version: app.version, ..App::new(app.id.clone(), Program::Shell(line)) };
         (bare.options.one_off, bare.options.pull_secret) = (Some(OneOffKind::Prefetch), pull_secret);
-        if is_moved {
+        if old.is_none() {
             bare.env.insert(MOVE_VARIABLE.to_owned(), String::new());
         }
-        TaskSpec { lease: Some(LEASE_DEFAULT), ..task_spec(&bare, &old.id, &[], &old.host) }
+        TaskSpec { lease: Some(LEASE_DEFAULT), ..task_spec(&bare, &id, &[], host) }
     };
-    let present = if is_moved { BTreeSet::new() } else { store_paths::of_task(&old.spec) };
+    let present = old.map(|old| store_paths::of_task(&old.spec)).unwrap_or_default();
     let paths = store_paths::of_app(app).difference(&present).join(" ");
     let of_paths = (!paths.is_empty()).then(|| prefetch(format!(": {paths}"), None, None));
     let others = app.options.all_sidecars().filter_map(|one| Some((one.container.as_ref()?, &one.pull_secret)));
     let images = app.container.as_deref().map(|own| (own, &app.options.pull_secret)).into_iter().chain(others);
     // A node keeps an image for the secret that has pulled it.
-    let has_same_secrets = pull_secrets(&app.options).eq(pull_secrets(&old.spec.options));
-    let new = images.filter(|(it, _)| {
-        is_moved || it.source.force_pull || !has_same_secrets || !old.spec.template().images().contains(&it.source)
-    });
+    let old = old.filter(|old| pull_secrets(&app.options).eq(pull_secrets(&old.spec.options)));
+    let new = images
+        .filter(|(it, _)| it.source.force_pull || old.is_none_or(|old| !old.spec.template().images().contains(&it.source)));
     of_paths.into_iter().chain(new.map(|(it, secret)| prefetch(":".to_owned(), Some(it), secret.clone()))).collect_vec()
 }
 

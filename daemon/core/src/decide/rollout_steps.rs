@@ -266,6 +266,9 @@ fn next(
     if !has_canaries && up >= wanted && preparation.is_none() {
         return Next::Wait(None);
     }
+    if !is_canary_up && state.awaits_transfer(record) {
+        return Next::Wait(None);
+    }
     let due = (clock.start(app.id.as_str(), rollout.since) + time).max(informed_at);
     match is_canary_up {
         _ if now < due => Next::Wait(Some(due)),

@@ -18,6 +18,7 @@ use crate::decide::settling::{Settling, is_current};
 use crate::model::apps::app::{Backoff, Failures};
 use crate::model::apps::deployment::Deployment;
 use crate::model::apps::instance::Instance;
+use crate::model::apps::rollout::{Held, Rollout};
 use crate::model::clock::Clock;
 use crate::model::cluster::agent::Agent;
 use crate::model::ids::{AgentId, AppId};
@@ -202,7 +203,7 @@ impl<'a> Planner<'a, '_> {
         if state.awaits_nodes() && state.tasks_of_app(&app.id).any(|task| task.spec.is_adopted()) {
             return Plan { wake_at: Some(self.clock.now + Millis::from_secs(1)), ..Plan::default() };
         }
-        let resizable = if held.is_none() { state.instances_to_resize(record, app) } else { Vec::new() };
+        let resizable = held.map_or_else(|| state.instances_to_resize(record, app), |held| self.canaries_to_resize(held));
         let resized = |task: &'a Task| Some((Instance::of(task), Fate::Resize(Box::new(resize(task)?))));
         let mut fates = resizable.into_iter().filter_map(resized).collect_vec();
         // A stop only waits for other stops, because an app may never come up.
@@ -261,6 +262,17 @@ impl<'a> Planner<'a, '_> {
             }
         }
         plan
+    }
+
+    /// The canaries of an earlier version that can take the place of missing ones.
+    fn canaries_to_resize(self, held: Held) -> Vec<&'a Task> {
+        let Self { state, record, .. } = self;
+        let starts_canaries =
+            |it: &&Rollout| it.phase.has_canaries() && it.paused.is_none() && !it.waits && record.preparation().is_none();
+        let Some(rollout) = record.rollout.as_deref().filter(starts_canaries) else { return Vec::new() };
+        let missing = held.new.saturating_sub(state.present_instances(record).new);
+        let resizable = state.instances_to_resize(record, &record.app).into_iter();
+        resizable.filter(|task| task.app_version() > rollout.healthy).take(missing as usize).collect_vec()
     }
 
     /// Whether a change has stopped the app together with one that depends on it and still runs, and has no steps that order them.

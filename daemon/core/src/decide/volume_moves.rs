@@ -77,20 +77,31 @@ pub fn room(state: &ClusterState, volumes: &[&Volume], used: &dyn Fn(&Volume) ->
     instances.iter().filter_map(of_task).fold(Scalars { disk_bytes, ..Scalars::default() }, |sum, task| sum.plus(&task))
 }
 
-/// The prefetches that the target of a move must complete before the running instances of its volumes are stopped, each with its app.
+/// The prefetches that the target of a transfer must complete before the running instances of its volumes are stopped, each with its app.
+/// For a restore, also those of the instances that will start there.
 pub fn prefetches<'a>(state: &'a ClusterState, volumes: &[Volume], to: &AgentId) -> Vec<(&'a App, TaskSpec)> {
-    let is_supported =
-        state.has(Feature::Prefetches) && state.agents.get(to).is_some_and(|it| it.info.can(Ability::Prefetches));
-    let running =
-        volumes.iter().flat_map(|volume| state.tasks_of_volume(&volume.id)).filter(|task| is_supported && task.is_running());
-    let of_tasks = running.filter_map(|task| {
+    if !state.has(Feature::Prefetches) || !state.agents.get(to).is_some_and(|it| it.info.can(Ability::Prefetches)) {
+        return Vec::new();
+    }
+    let running = volumes.iter().flat_map(|volume| state.tasks_of_volume(&volume.id)).filter(|task| task.is_running());
+    // In a held rollout it returns with its own version.
+    let of_running = running.filter_map(|task| {
         let record = state.apps.get(task.spec.instance_of()?)?;
-        // In a held rollout it returns with its own version. `apply` only launches a prefetch under the current one.
-        let own = record.versions.get(&task.app_version()?).unwrap_or(&record.app);
-        let all = prefetches::of_app(&App { version: record.app.version, ..own.clone() }, task, true);
-        Some(all.into_iter().map(|spec| (&record.app, spec)))
+        Some(record.versions.get(&task.app_version()?).unwrap_or(&record.app))
     });
-    of_tasks.flatten().collect_vec()
+    let restored = volumes.iter().filter(|volume| volume.phase.is_being_replaced()).collect_vec();
+    let of_restored = instances_with(state, &restored).into_iter().filter_map(|(owner, number)| match owner {
+        VolumeOwner::App(id) => state.definition_to_launch(&id).filter(|app| number < app.instances),
+        VolumeOwner::Job { .. } => None,
+    });
+    let definitions: BTreeMap<_, &App> = of_running.chain(of_restored).map(|app| ((&app.id, app.version), app)).collect();
+    let of_apps = definitions.into_values().filter_map(|own| {
+        // `apply` only launches a prefetch under the current version.
+        let current = &state.apps.get(&own.id)?.app;
+        let all = prefetches::of_app(&App { version: current.version, ..own.clone() }, None);
+        Some(all.into_iter().map(move |spec| (current, spec)))
+    });
+    of_apps.flatten().collect_vec()
 }
 
 /// Whether another pass while the tasks run would shorten the last one. `sent`: the bytes that each pass so far has sent.

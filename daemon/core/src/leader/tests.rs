@@ -44,6 +44,7 @@ mod network;
 mod notices;
 mod one_offs;
 mod one_writer;
+mod order;
 mod placement;
 mod placement_preview;
 mod policies;

@@ -99,7 +99,7 @@ pub enum Error {
     Volume(volumes::BadLoan),
     /// This job runs a service of this app, which is no system.
     NoSystem(JobName, AppId),
-    /// The request is a copy of the files of other apps, and would change their job. With the group that the job would leave.
+    /// The request may be a copy of other files, and would change their job. With the group that the job would leave.
     TakenJob(JobName, Option<GroupId>),
     /// A job of the owner cannot be removed.
     Removal(JobChangeError),

@@ -116,7 +116,7 @@ pub fn plan_put(state: &ClusterState, mut job: Job, rules: DefinitionRules, now:
             return Err(JobChangeError::UnknownParents(unknown));
         }
     }
-    fill_in_secrets(state, &mut job)?;
+    fill_in(state, &mut job)?;
     check_notifiers(state, define(before, job, rules.past_start, version(state, now), now))
 }
 
@@ -125,7 +125,11 @@ fn check_notifiers(state: &ClusterState, command: Command) -> Result<Command, Jo
     conflict.map_or(Ok(command), |conflict| Err(JobChangeError::Notifier(conflict)))
 }
 
-fn fill_in_secrets(state: &ClusterState, job: &mut Job) -> Result<(), JobChangeError> {
+/// Adds what a definition does not say: the versions of its secrets, and the store paths of files that the job has already.
+fn fill_in(state: &ClusterState, job: &mut Job) -> Result<(), JobChangeError> {
+    if !job.options.files.is_empty() {
+        job.options.keep_store_paths(state.jobs.get(&job.name).into_iter().map(|entry| &*entry.job.options));
+    }
     if job.options.secrets().next().is_none() {
         return Ok(());
     }

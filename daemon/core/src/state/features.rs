@@ -99,6 +99,7 @@ impl Command {
                     used.add_if(app.every_node, Feature::EveryNode);
                     used.add_if(app.backoff.is_success_final, Feature::FinalExits);
                     used.add_if(app.backoff.restarts_max.is_some(), Feature::RestartLimits);
+                    used.add_if(!crate::is_default(&app.named_defaults), Feature::NamedDefaults);
                     used.add_if(app.omits_port_variables, Feature::OmittedVariables);
                     used.add_if(app.has_stable_address || !app.aliases.is_empty(), Feature::AppAddresses);
                     used.add_if(!crate::is_default(&app.backup), Feature::Backups);

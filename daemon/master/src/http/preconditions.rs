@@ -20,6 +20,11 @@ impl Preconditions {
         Self { if_match, if_none_match: versions(headers, IF_NONE_MATCH) }
     }
 
+    /// Whether the client has read what it changes.
+    pub(super) fn name_versions(&self) -> bool {
+        self.if_match.as_ref().is_some_and(|tags| tags.iter().all(|tag| tag != "*"))
+    }
+
     /// Whether the request may change something with this version; `None` if it does not exist.
     pub(super) fn allow(&self, version: Option<Timestamp>) -> bool {
         let is_among =

@@ -10,13 +10,12 @@ use drover_core::decide::every_node::{LeftOut, left_out};
 use drover_core::decide::matcher::NoMatchReason;
 use drover_core::decide::scaling;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch};
-use drover_core::model::apps::deployment::{ActionKind, Deployment};
-use drover_core::model::ids::{AgentId, AppId, DeploymentId};
+use drover_core::model::ids::{AgentId, AppId};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// How long an instance may be queued before the app counts as waiting: the leader launches most with its next decision.
 const LAUNCH_TIMEOUT: Millis = Millis::from_secs(10);
@@ -32,8 +31,6 @@ pub(super) struct AppStates<'a> {
     pub(super) state: &'a ClusterState,
     pub(super) now: Timestamp,
     queue: &'a LaunchQueue,
-    /// For each deployment, the apps of later steps.
-    held_back: BTreeMap<&'a DeploymentId, BTreeSet<&'a AppId>>,
     /// Whether restored masters wait for a node. Usually not, and then no task has to be examined.
     awaits_nodes: bool,
 }
@@ -49,8 +46,7 @@ pub(super) struct AppRow<'a> {
 
 impl<'a> AppStates<'a> {
     pub(super) fn new(state: &'a ClusterState, queue: &'a LaunchQueue, now: Timestamp) -> Self {
-        let held_back = state.deployments.values().map(|deployment| (&deployment.id, deployment.waiting_apps()));
-        Self { state, now, queue, held_back: held_back.collect(), awaits_nodes: state.awaited_agents().next().is_some() }
+        Self { state, now, queue, awaits_nodes: state.awaited_agents().next().is_some() }
     }
 
     /// All apps, in the order of their ids.
@@ -84,9 +80,12 @@ impl<'a> AppStates<'a> {
                 true => AppState::Waiting,
                 false => AppState::Unreachable,
             },
-            () if waiting.is_some_and(is_waiting) => AppState::Waiting,
+            () if waiting.is_some_and(is_waiting) && self.state.restored_volume_of(&record.app.id).is_none() => {
+                AppState::Waiting
+            }
             () if tasks.unreachable > 0 && tasks.up() < wanted => AppState::Unreachable,
             () if self.awaits_nodes && self.state.awaited_tasks_of(&record.app.id).next().is_some() => AppState::Unreachable,
+            () if self.state.restored_volume_of(&record.app.id).is_some() => AppState::Deploying,
             () if self.state.deployments_of(&record.app.id).next().is_some() || !tasks.are_all(wanted) => AppState::Deploying,
             () => AppState::Healthy,
         }
@@ -176,6 +175,9 @@ impl<'a> AppStates<'a> {
                 None if tasks.failing > 0 => format!("{} of {} fail their health checks", tasks.failing, tasks.running),
                 None => in_short(record),
             }),
+            AppState::Deploying if let Some(volume) = self.state.restored_volume_of(&record.app.id) => {
+                Some(format!("it {}", volume.phase))
+            }
             AppState::Suspended if record.app.every_node => Some("no node fits its constraints".to_owned()),
             AppState::Healthy if !record.finished.is_empty() => Some(format!("{} finished", record.finished.len())),
             _ if let Some(node) = self.left_out(record) => Some(node.to_string()),
@@ -194,9 +196,8 @@ impl<'a> AppStates<'a> {
                 Some(format!("{} on {}{}", tasks.unreachable, first.host, then.unwrap_or_default()))
             }
             AppState::Deploying => {
-                let others = self.held_back_by(&record.app.id);
                 let is_changed = self.state.deployments_of(&record.app.id).next().is_some();
-                Some(match others.first() {
+                Some(match self.state.awaited_by(&record.app.id).next() {
                     Some(first) => format!("waits for {first}"),
                     // Usually its node is drained.
                     None if tasks.up_old > 0 && !is_changed => {
@@ -218,17 +219,6 @@ impl<'a> AppStates<'a> {
     /// The time until the next attempt, if the app is in back-off after failures.
     pub(super) fn next_attempt(&self, row: &AppRow<'_>) -> Option<Millis> {
         row.waiting?.delayed_until.filter(|until| *until > self.now).map(|until| until.since(self.now))
-    }
-
-    /// The apps that must be healthy before the deployment continues with this one.
-    pub(super) fn held_back_by(&self, app: &AppId) -> Vec<&'a AppId> {
-        let is_held = |deployment: &&Deployment| self.held_back.get(&deployment.id).is_some_and(|held| held.contains(app));
-        let held = self.state.deployments_of(app).filter(is_held);
-        held.flat_map(|deployment| deployment.current_actions())
-            .filter(|action| action.kind != ActionKind::StartApplication)
-            .map(|action| &action.app)
-            .filter(|other| *other != app)
-            .collect_vec()
     }
 }
 

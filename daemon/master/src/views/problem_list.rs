@@ -43,6 +43,8 @@ kinds! {
     EdgeBroken "edge_broken" IfItLasts,
     EdgeNotAdmitted "edge_not_admitted" IfItLasts,
     AppDegraded "app_degraded" IfItLasts,
+    AppHeldUp "app_held_up" IfItLasts,
+    RestoreRunning "restore_running" Never,
     AppRecovering "app_recovering" Never,
     AppNotServed "app_not_served" IfItLasts,
     RecoveryKeyUnsaved "recovery_key_unsaved" IfItLasts,
@@ -73,6 +75,7 @@ kinds! {
     KeyMissing "key_missing" IfItLasts,
     RotationPending "rotation_pending" IfItLasts,
     SecretsExposed "secrets_exposed" IfItLasts,
+    MatchesNothing "matches_nothing" IfItLasts,
     NotifierFailing "notifier_failing" IfItLasts,
     NetworkBroken "network_broken" IfItLasts,
 }

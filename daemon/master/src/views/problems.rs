@@ -5,6 +5,7 @@ use super::job_states::JobStates;
 use super::problem_list::{Kind, Problems};
 use super::{backups, certificates, grants, job_warnings, key_warnings, masters, network, notifier_warnings};
 use super::{operator_warnings, rotation, usage_warnings, volume_warnings, warnings};
+use super::{unmatched, waits};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::task_index::TaskIndex;
@@ -45,6 +46,8 @@ pub(super) fn add_of_state<'a>(
     };
     warnings::add_cluster(state, problems);
     warnings::add_apps(&apps, &survey.apps, problems);
+    waits::add(&apps, &survey.apps, problems);
+    unmatched::add(state, problems);
     warnings::add_jobs(state, &survey.jobs, waiting_dependents, now, problems);
     warnings::add_runs(state, queue, now, problems);
     warnings::add_nodes(state, now, problems);

@@ -66,18 +66,20 @@ fn step(
     mut actions: Vec<&Action>,
     requested: &AppId,
 ) -> RolloutStep {
-    let is_now = index == deployment.current;
+    let is_running = |action: &Action| deployment.begun_action(&action.app).is_some() && !deployment.has_completed(&action.app);
+    let is_now = index == deployment.current || actions.iter().any(|action| is_running(action));
     let is_stuck = |action: &&Action| {
         let row = states.state.apps.get(&action.app).map(|record| states.one(record));
         row.is_some_and(|row| matches!(row.state, AppState::Failing | AppState::Waiting))
     };
     let stuck: BTreeSet<&AppId> =
-        actions.iter().filter(|action| is_now && is_stuck(action)).map(|action| &action.app).collect();
+        actions.iter().filter(|action| is_running(action) && is_stuck(action)).map(|action| &action.app).collect();
     actions.sort_by_key(|action| Reverse((action.app == *requested, stuck.contains(&action.app))));
     let more = u32::try_from(actions.len().saturating_sub(APPS_MAX)).unwrap_or(u32::MAX);
     RolloutStep {
         state: match () {
             () if index < deployment.current => StepState::Done,
+            () if !is_now && actions.iter().all(|action| deployment.has_completed(&action.app)) => StepState::Done,
             () if !is_now => StepState::Later,
             () if stuck.is_empty() => StepState::Now,
             () => StepState::Stuck,
@@ -114,13 +116,13 @@ fn describe_wait(states: &AppStates<'_>, row: &AppRow<'_>, replacement: &Instanc
     match what {
         _ if new_task.is_none() && row.record.given_up() > 0 => "a restart of the app".to_owned(),
         WaitsFor::EarlierStep => {
-            let others = states.held_back_by(&row.record.app.id);
+            let others = states.state.awaited_by(&row.record.app.id).collect_vec();
             let named: Vec<&str> = others.iter().take(NAMED_MAX).map(|app| app.as_str()).collect_vec();
             let more = others.len().saturating_sub(NAMED_MAX);
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };
             let are_removed = others.iter().all(|app| !states.state.apps.contains_key(*app));
             match others.is_empty() {
-                true => "an earlier step".to_owned(),
+                true => "other apps".to_owned(),
                 false => format!("{}{more} to {}", named.join(", "), if are_removed { "end" } else { "be up" }),
             }
         }

@@ -22,8 +22,13 @@ pub(super) fn plan(state: &ClusterState, action: GroupAction, now: Timestamp, nu
         _ if !state.has(Feature::Groups) => return None,
         GroupAction::Define { data, front, instances, release } => {
             let paths = (0..data).map(|n| format!("/shop/data/db{n}")).chain((0..front).map(|n| format!("/shop/front/web{n}")));
+            // A second chain, which is slower than the first.
+            let paths =
+                paths.chain(["/shop/side/queue", "/shop/side/worker"].into_iter().filter(|_| release == 2).map(str::to_owned));
             let app = |path: String| App {
                 instances,
+                dependencies: path.ends_with("/worker").then(|| "/shop/side/queue".to_owned()).into_iter().collect(),
+                settling: path.ends_with("/queue").then_some(Millis::from_secs(8)),
                 resources: Scalars { cpus_milli: 10, mem_bytes: 8 << 20, ..Scalars::default() },
                 kill_grace: Some(KILL_GRACE),
                 env: BTreeMap::from([("RELEASE".to_owned(), release.to_string())]),

@@ -49,3 +49,17 @@ fn a_rollback_keeps_the_order_of_groups_wherever_the_leader_dies() {
         assert_eq!(report.running.len(), 3, "the app that was removed runs again");
     }
 }
+
+#[test]
+fn a_slow_app_only_delays_its_own_dependents_wherever_the_leader_dies() {
+    for entries in 1..16 {
+        let faults = vec![(8_500, Fault::KillLeaderAfter { entries, delay: 0, down: 5_000 })];
+        let requests = vec![(8_000, define(1, 2))];
+        let plan =
+            Plan { seed: entries, masters: 3, agents: 2, faults_end_at: 60_000, requests, faults, frameworks: Vec::new() };
+        let report = run(&plan, Options { is_scripted: true, ..Options::default() });
+        assert_eq!(report.failure, None, "after {entries} entries");
+        let last: Vec<&str> = report.starts.iter().skip(2).filter_map(|task| task.as_str().split('_').nth(1)).collect();
+        assert_eq!(last, ["front", "side"], "after {entries} entries");
+    }
+}

@@ -94,7 +94,7 @@ fn marathons_api_ignores_the_case_of_keywords() {
                 { "containerPath": "b", "persistent": { "size": 1, "type": spell("root") }, "mode": spell("RO") },
             ],
             "portDefinitions": [{ "name": "http-api", "protocol": spell("udp,tcp") }], "killSelection": spell("OLDEST_FIRST"),
-            "healthChecks": [{ "protocol": spell("MESOS_TCP"), "ipProtocol": spell("IPv6"), "delaySeconds": 1 }], "cpus": 1,
+            "healthChecks": [{ "protocol": spell("MESOS_TCP"), "ipProtocol": spell("IPv6"), "delaySeconds": 1 }], "cpus": 2,
             "readinessChecks": [{ "protocol": spell("HTTPS") }],
         }))
     };

@@ -29,3 +29,16 @@ fn only_an_app_without_marathons_defaults_gets_those_of_drover() {
         }
     }
 }
+
+#[test]
+fn a_value_that_a_file_has_named_ends_with_its_line() {
+    let (plain, named) = (file(None, None, None), file(Some(1.0), Some(15), None));
+    let values = |app: &App| (app.resources.cpus_milli, app.checks.health[1].delay.0);
+    let [old, new] = [Mode::Full, Mode::Apply].map(|mode| read(&plain, mode, None).unwrap());
+    for (first, expect) in [(None, (100, 0)), (Some(&new), (100, 0)), (Some(&old), (1000, 15_000))] {
+        let app = read(&named, Mode::Apply, first).unwrap();
+        let again = read(&named, Mode::Apply, Some(&app)).unwrap();
+        assert!(values(&app) == (1000, 15_000) && again == app && app.same_config(&old));
+        assert_eq!(values(&read(&plain, Mode::Apply, Some(&again)).unwrap()), expect);
+    }
+}

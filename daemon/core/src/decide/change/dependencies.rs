@@ -110,7 +110,8 @@ pub(super) fn order(
         }
     }
     let mut unfinished = stops.apps.iter().map(|app| (AppId::clone(app), after_stops.get(app.as_str()).copied())).collect_vec();
-    let after_predecessors = if successors.is_empty() { None } else { gates.number(Gate { apps: predecessors, ..Gate::default() }) };
+    let after_predecessors =
+        if successors.is_empty() { None } else { gates.number(Gate { apps: predecessors, ..Gate::default() }) };
     let mut after_starts: BTreeMap<&str, u32> = BTreeMap::new();
     for Node { path, dependencies, .. } in &starts.graph.0 {
         let mut gate = Gate::default();
@@ -122,13 +123,18 @@ pub(super) fn order(
         }
         match started.get(path) {
             Some(app) => {
-                gate.gates.extend(after_stops.get(path).copied().into_iter().chain(after_predecessors.filter(|_| successors.contains(app))));
+                gate.gates.extend(
+                    after_stops.get(path).copied().into_iter().chain(after_predecessors.filter(|_| successors.contains(app))),
+                );
                 unfinished.push((AppId::clone(app), gates.number(gate)));
             }
             None => after_starts.extend(gates.number(gate).map(|number| (*path, number))),
         }
     }
-    Order { unfinished: unfinished.into_iter().collect(), gates: gates.0.into_iter().map(|(gate, number)| (number, gate)).collect() }
+    Order {
+        unfinished: unfinished.into_iter().collect(),
+        gates: gates.0.into_iter().map(|(gate, number)| (number, gate)).collect(),
+    }
 }
 
 fn by_path<'a>(actions: &Actions<'a>) -> BTreeMap<&'a str, &'a AppId> {

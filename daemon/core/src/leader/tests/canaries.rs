@@ -359,3 +359,18 @@ fn a_full_state_loses_the_old_versions_that_no_rollout_needs() {
     assert_eq!(sim.apply(Command::SetBounds { bounds, at: sim.now }).result, Ok(()));
     assert_eq!(["/web", "/other"].map(|app| sim.state.apps[app].versions.len()), [2, 1]);
 }
+
+#[test]
+fn a_canary_gets_other_cpus_while_it_runs() {
+    let mut sim = running(CANARY);
+    deploy(&mut sim, "v2");
+    let before: Vec<TaskId> = sim.state.tasks.keys().cloned().collect();
+    sim.pass(1000);
+    sim.put_by_force(|app| app.resources.cpus_milli = 700);
+    sim.settle();
+    assert_eq!(Vec::from_iter(sim.state.tasks.keys().cloned()), before);
+    let resized = sim.state.tasks.values().filter(|task| task.spec.resources.cpus_milli == 700);
+    assert_eq!(resized.map(|task| &task.spec.program).collect::<Vec<_>>(), [&Program::Shell("v2".into())]);
+    request(&mut sim, RolloutStep::Promote);
+    assert_eq!(programs(&sim, "/web"), "v2 v2 v2");
+}

@@ -468,3 +468,43 @@ fn after_a_restore_an_instance_does_not_wait_for_the_absence_that_another_node_h
     sim.pass_with_decisions(AGENT_TIMEOUT.0 / 1000);
     assert_eq!(sim.placed("/web"), ["0 b1 /web:data:0"]);
 }
+
+/// Starts a restore of the only volume on a node.
+fn start_restore(sim: &mut Sim, host: &str) {
+    use crate::model::volumes::{backup::Generation, restore::Restore, volume_transfer::Transfer};
+    let volume = sim.state.volumes.values().next().unwrap();
+    let (source, generation) = (volume.backup_subject(), Generation { at: sim.now, bytes: 1 });
+    let restore = Restore { source, key_id: "r".into(), generation, archives: [].into(), is_privileged: true, warnings: None };
+    let transfer = Transfer::new("1", &sim.state.agent_by_host(host).unwrap().info, sim.now);
+    let change = Box::new(crate::decide::transfers::start_restore(&sim.state, volume, transfer, &Arc::new(restore)));
+    assert_eq!(sim.apply(Command::ChangeVolumes { change, at: sim.now }).result, Ok(()));
+}
+
+#[test]
+fn the_deadline_of_a_rollout_starts_when_a_restore_has_ended() {
+    let mut sim = database();
+    start_restore(&mut sim, "b1");
+    sim.put(|app| (app.program, app.rollout.deadline) = (Program::Shell("v2".into()), Some(Millis::from_secs(30))));
+    sim.pass_with_decisions(60);
+    assert!(!sim.state.apps["/web"].has_failed_rollout());
+    let change =
+        Box::new(crate::model::volumes::volume_change::VolumeChange::Abort { transfer: "1".into(), why: String::new() });
+    assert_eq!(sim.apply(Command::ChangeVolumes { change, at: sim.now }).result, Ok(()));
+    sim.settle();
+    assert_eq!((canaries::programs(&sim, "/web").as_str(), &sim.state.apps["/web"].failed_rollout), ("v2", &None));
+}
+
+#[test]
+fn the_target_of_a_restore_fetches_for_an_instance_that_is_down() {
+    let mut sim = database();
+    let program = crate::model::tasks::store_paths::tests::path('a', "db");
+    sim.put(|app| app.program = Program::Shell(program.clone()));
+    sim.end_first("/web", TaskState::Failed, Reason::ExitCode);
+    start_restore(&mut sim, "a1");
+    let (volumes, to) = (Vec::from_iter(sim.state.volumes.values().cloned()), &sim.state.agent_by_host("a1").unwrap().info.id);
+    let prefetches = crate::decide::volume_moves::prefetches(&sim.state, &volumes, to);
+    assert!(
+        matches!(prefetches.as_slice(), [(_, spec)] if spec.program == Program::Shell(format!(": {program}"))),
+        "{prefetches:?}"
+    );
+}

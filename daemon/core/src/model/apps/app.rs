@@ -150,6 +150,15 @@ pub struct UpgradeStrategy {
     pub max_over_milli: u32,
 }
 
+/// Which values of an app equal Marathon's default only because a file in drover's own format has named them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedDefaults {
+    /// `cpus`.
+    pub cpus: bool,
+    /// `delaySeconds` of a health check.
+    pub delay: bool,
+}
+
 /// What happens to instances on an unreachable agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -196,6 +205,9 @@ pub struct App {
     /// Whether its name gives [its own address](crate::state::ClusterState::app_addresses) also if it has several instances.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_stable_address: bool,
+    /// It is no part of its configuration.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub named_defaults: NamedDefaults,
     /// Further names in its group, under which the DNS finds it unless an app has that id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<AppId>,
@@ -284,6 +296,7 @@ impl App {
             instances: 1,
             every_node: false,
             has_stable_address: false,
+            named_defaults: NamedDefaults::default(),
             aliases: Vec::new(),
             resources: Scalars { cpus_milli: 1000, mem_bytes: 128 << 20, ..Scalars::default() },
             env: BTreeMap::new(),
@@ -382,6 +395,7 @@ impl App {
         copy.instances = self.instances;
         copy.version = self.version;
         copy.last_scaling_at = self.last_scaling_at;
+        copy.named_defaults = self.named_defaults;
         copy.last_config_change_at = self.last_config_change_at;
         *self == copy
     }

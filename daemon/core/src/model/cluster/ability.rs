@@ -58,6 +58,8 @@ pub enum Ability {
     Secrets,
     /// It gives tasks the files of their definition.
     Files,
+    /// It fetches the store paths that these files name.
+    PathsInFiles,
     /// It opens streams into tasks, and runs the one-off tasks that clients request.
     Exec,
     /// It runs the `beforeDeploy` of apps.
@@ -104,7 +106,7 @@ macro_rules! named {
     };
 }
 
-named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
+named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -160,6 +162,7 @@ impl fmt::Display for Ability {
             Self::RouteOptions => ("options of routes", "them"),
             Self::Sidecars => ("init, sidecars and scratch", "them"),
             Self::Files => ("files", "them"),
+            Self::PathsInFiles => ("files", "store paths in their text"),
             Self::Systems => ("system", "systems"),
             Self::SteadyHeartbeats => ("steady heartbeats", "them"),
             Self::ContainerOptions => ("container", "networks, volumes and parameters"),

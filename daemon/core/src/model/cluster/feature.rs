@@ -200,6 +200,10 @@ pub enum Feature {
     OwnDefaults,
     /// An action of a deployment waits only for the actions of its own dependencies, and not for all earlier steps.
     OwnDependencies,
+    /// Apps record which of Marathon's defaults their file has named.
+    NamedDefaults,
+    /// Files record the store paths in their text.
+    PathsInFiles,
     /// A held rollout stays held when its app is scaled, or its deployment cancelled. Apps record which versions have never come up.
     FirmHolds,
     /// `rollout.maxErrors`.
@@ -262,7 +266,7 @@ impl Feature {
             ImageArchives => 12,
             EmptyVolumes => 14,
             BridgeSizes => 13,
-            OwnDependencies => 14,
+            OwnDependencies | NamedDefaults | PathsInFiles => 14,
             Maintenance | RepeatedCommands | UnitParameters => 13,
             FinalExits | OmittedVariables | PortsOnRequest => 13,
             LeftData | SharedVolumes | VolumeCopies | UnkeptPaths | Backups | Rotations => 13,

@@ -36,6 +36,9 @@ pub struct TaskFile {
     /// Whether it is copied into the volume that contains its path, for the task to change.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_writable: bool,
+    /// The [paths of the Nix store](crate::model::tasks::store_paths) in a stored content.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub store_paths: Vec<String>,
 }
 
 /// The source of a file's bytes.

@@ -1,7 +1,7 @@
 //! Paths of the Nix store that a task names. The node fetches them before it starts the task, and keeps them while the
 //! task exists.
 //!
-//! They are recognised by their format in all texts of a task: command, arguments, environment, unit properties and the
+//! They are recognised by their format in all texts of a task: command, arguments, environment, unit properties, files and the
 //! commands of checks. Nix detects references in the same way. A definition that was rendered by NixOS therefore needs
 //! no separate list, which could be out of date. Derivations (`….drv`) are ignored, because nodes do not build.
 
@@ -64,6 +64,7 @@ fn of<'a>(template: Template<'a>, more: &mut dyn Iterator<Item = &'a str>) -> BT
         .map(String::as_str)
         .chain(copied)
         .chain(template.options.templates().map(|with_secrets| with_secrets.text.as_str()))
+        .chain(template.options.files.iter().flat_map(|file| &file.store_paths).map(String::as_str))
         .chain(more)
         .filter(|text| text.len() > STORE.len() + HASH_BYTES && text.contains(STORE))
     {

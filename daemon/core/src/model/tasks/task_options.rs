@@ -107,6 +107,17 @@ pub enum OneOffKind {
 }
 
 impl TaskOptions {
+    /// Gives each file the store paths that its content has in the first of the `earlier` definitions. A request may only name the hash
+    /// of a content, and a file that has not changed must not replace instances.
+    pub(crate) fn keep_store_paths<'a>(&mut self, earlier: impl Iterator<Item = &'a Self> + Clone) {
+        for file in self.files.iter_mut().filter(|file| matches!(file.content, FileContent::Stored(_))) {
+            if let Some(known) = earlier.clone().flat_map(|options| &options.files).find(|other| other.content == file.content)
+            {
+                file.store_paths.clone_from(&known.store_paths);
+            }
+        }
+    }
+
     /// For each field that is set, what the cluster and the agent need for it.
     pub fn needs(&self) -> impl Iterator<Item = (Feature, Ability)> {
         let Self {
@@ -145,6 +156,7 @@ impl TaskOptions {
             (self.secrets().next().is_some(), Feature::Secrets, Ability::Secrets),
             (self.templates().next().is_some(), Feature::SecretTemplates, Ability::SecretTemplates),
             (!files.is_empty(), Feature::Files, Ability::Files),
+            (files.iter().any(|file| !file.store_paths.is_empty()), Feature::PathsInFiles, Ability::PathsInFiles),
             (!downloads.is_empty(), Feature::Downloads, Ability::Downloads),
             (status_check.is_some(), Feature::StatusChecks, Ability::StatusChecks),
             (*has_terminal, Feature::Terminals, Ability::Terminals),

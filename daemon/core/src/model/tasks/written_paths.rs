@@ -10,6 +10,7 @@ use crate::model::tasks::container::ContainerOptions;
 use crate::model::tasks::sandbox::{SERVICES, plain_path};
 use crate::model::tasks::task::{TaskSpec, Workload};
 use crate::model::tasks::task_options::TaskOptions;
+use crate::model::volumes::volume::VolumeRequest;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -147,6 +148,12 @@ impl App {
         self.every_node
             || self.options.volumes.iter().any(|volume| volume.is_own() || !volume.is_read_only)
             || self.is_exclusive()
+    }
+
+    /// Why an app without `everyNode` [stops first](Self::stops_first), if its volumes are the reason. Continues "because".
+    pub fn volume_rule(&self) -> &'static str {
+        let is_unshared = |volume: &VolumeRequest| !volume.is_shared && (volume.is_own() || !volume.is_read_only);
+        if self.options.volumes.iter().any(is_unshared) { "a volume has one writer" } else { "it has a shared volume" }
     }
 
     /// What happens to its instances on an unreachable agent. No other agent can replace one whose data is there, so it continues.

@@ -253,6 +253,7 @@ pub(crate) mod tests {
             mode: 0o400,
             owner: None,
             is_writable: false,
+            store_paths: Vec::new(),
         };
         spec.options.files = paths.iter().map(file).collect();
         spec

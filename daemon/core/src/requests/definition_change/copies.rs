@@ -1,5 +1,6 @@
-//! Names of jobs are cluster-wide, so a copy of production's files for staging would replace the jobs of production. Such a copy
-//! shows in its apps: most have the name of an app that the files leave alone, as `/staging/db` has that of `/shop/db`.
+//! Names of jobs are cluster-wide, so a copy of production's files for staging would replace the jobs of production. So a job only
+//! moves to another group for the files of its owner, or for files that have apps of that group. A job without a group has no such guard. There a
+//! copy shows in its apps: most have the name of an app that the files leave alone, as `/staging/db` has that of `/shop/db`.
 
 use crate::model::apps::app::App;
 use crate::model::ids::{AppId, GroupId, JobName};
@@ -26,8 +27,14 @@ pub(super) fn taken_jobs(
     let mut originals = BTreeMap::new();
     let taken = |command: &Command| {
         let Command::PutJob { job, .. } = command else { return None };
-        let before = &state.jobs.get(&job.name)?.job.options.group;
+        let entry = state.jobs.get(&job.name)?;
+        let before = &entry.job.options.group;
         let left = before.clone().filter(|_| *before != job.options.group);
+        let is_owner = declaration.zip(entry.record.ownership.as_ref()).is_some_and(|(files, own)| files.owner == own.owner);
+        let has_apps_in = |group: &GroupId| apps.iter().any(|app| group.contains(&app.id) && state.apps.contains_key(&app.id));
+        if left.as_ref().is_some_and(|group| job.options.group.is_some() && !is_owner && !has_apps_in(group)) {
+            return Some((job.name.clone(), left));
+        }
         let original = left.clone().or_else(|| is_new.then(GroupId::root))?;
         originals.entry(original).or_insert_with_key(is_copy_of).then(|| (job.name.clone(), left))
     };

@@ -23,7 +23,8 @@ fn group(path: &str) -> GroupId {
 fn app(path: &str, release: u8, instances: u32) -> App {
     let mut app = App { instances, ..App::new(AppId::parse(path).unwrap(), Program::Shell(release.to_string())) };
     let content = FileContent::Stored(ContentHash::new(release.to_string()));
-    app.options.files = vec![TaskFile { path: "f".into(), content, mode: 0o644, owner: None, is_writable: false }];
+    app.options.files =
+        vec![TaskFile { path: "f".into(), content, mode: 0o644, owner: None, is_writable: false, store_paths: Vec::new() }];
     app
 }
 

@@ -1,6 +1,6 @@
 //! Creates, updates and removes several jobs together.
 
-use super::{JobChangeError, cycles, define, fill_in_secrets, parents_of, version};
+use super::{JobChangeError, cycles, define, fill_in, parents_of, version};
 use crate::decide::runs::PastStart;
 use crate::model::ids::JobName;
 use crate::model::jobs::job::Job;
@@ -30,7 +30,7 @@ pub fn plan_set(
     let mut count = state.jobs.len() - removed.iter().filter(|name| state.jobs.contains_key(**name)).count();
     let mut changed_at = version(state, now);
     for (index, mut job) in jobs.into_iter().enumerate() {
-        errors.extend(fill_in_secrets(state, &mut job).err().map(|error| (index, error)));
+        errors.extend(fill_in(state, &mut job).err().map(|error| (index, error)));
         let before = state.jobs.get(&job.name);
         if before.is_none() && count >= jobs_max {
             errors.push((index, JobChangeError::TooMany(count)));

@@ -35,7 +35,14 @@ fn in_variable(secret: &str) -> TaskOptions {
 fn in_file(secret: &str) -> TaskOptions {
     let content = FileContent::Secret(SecretRef { name: name(secret), version: 0 });
     TaskOptions {
-        files: vec![TaskFile { path: "x".into(), content, mode: 0o400, owner: None, is_writable: false }],
+        files: vec![TaskFile {
+            path: "x".into(),
+            content,
+            mode: 0o400,
+            owner: None,
+            is_writable: false,
+            store_paths: Vec::new(),
+        }],
         ..TaskOptions::default()
     }
 }

@@ -13,6 +13,7 @@ use crate::model::apps::rollout::{NOT_UPDATED, Rollout, RolloutFailure, RolloutS
 use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AppId, DeploymentId};
 use crate::model::time::Timestamp;
+use crate::model::volumes::volume::VolumeOwner;
 use crate::state::{AppRecord, ClusterState, EventSink, Rejection};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,30 @@ impl ClusterState {
     pub(crate) fn is_held(&self, deployment: &Deployment) -> bool {
         let mut records = deployment.remaining_actions().filter_map(|action| self.apps.get(&action.app));
         self.has(Feature::FirmHolds) && records.any(|record| record.held().is_some())
+    }
+
+    /// The apps that an app waits for in its deployment.
+    pub fn awaited_by<'a>(&'a self, app: &'a AppId) -> impl Iterator<Item = &'a AppId> {
+        self.deployments_of(app).flat_map(move |deployment| deployment.awaited_by(app))
+    }
+
+    /// Whether a transfer of volumes keeps the rollout of an app from launching an instance, or its `beforeDeploy`.
+    pub fn awaits_transfer(&self, record: &AppRecord) -> bool {
+        let (app, owner) = (&record.app, VolumeOwner::App(record.app.id.clone()));
+        let volumes =
+            || self.volumes_of(&owner).chain(app.options.volumes.iter().filter_map(|it| self.borrowed_volume(&owner, it)));
+        let others = || self.dependencies_of(app).flat_map(|path| self.apps.get(path).into_iter().chain(self.apps_below(path)));
+        self.transfers().next().is_some()
+            && (volumes().any(|volume| !volume.phase.allows_launches())
+                || (record.preparation().is_some() && others().any(|other| self.restored_volume_of(&other.app.id).is_some())))
+    }
+
+    /// Must be called before a transfer ends. The rollouts that have waited for one get their whole deadline.
+    pub(in crate::state) fn end_waits_for_transfer(&mut self, at: Timestamp) {
+        let waiting = self.apps.values().filter(|record| record.rollout.is_some() && self.awaits_transfer(record));
+        for id in waiting.filter(|_| self.has(Feature::Restores)).map(|record| record.app.id.clone()).collect_vec() {
+            self.apps.get_mut(&id).into_iter().for_each(|record| record.restart_deadline(at));
+        }
     }
 
     /// The deployments that a change of these apps conflicts with. One that is held does not lock the apps that it has updated.

@@ -83,6 +83,12 @@ pub(crate) struct Outcome<'a> {
 }
 
 impl ClusterState {
+    /// The paths in `covers` of a notifier that have no app and no job.
+    pub fn unmatched_covers<'a>(&'a self, notifier: &'a Notifier) -> impl Iterator<Item = &'a str> {
+        let paths = notifier.covers.iter().map(|path| path.as_str());
+        paths.filter(|path| *path != "/" && !self.apps.contains_key(*path) && !self.has_workloads_in(path))
+    }
+
     /// The apps and the jobs that name a notifier. Looks at all definitions.
     pub fn users_of_notifier(&self, name: &NotifierName) -> (Vec<&AppId>, Vec<&JobName>) {
         let apps = self.apps.iter().filter(|(_, record)| record.app.notify.notifiers.contains(name));

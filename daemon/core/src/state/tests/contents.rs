@@ -39,6 +39,7 @@ fn files(letters: &str) -> TaskOptions {
         mode: 0o644,
         owner: None,
         is_writable: false,
+        store_paths: Vec::new(),
     };
     TaskOptions { files: letters.chars().enumerate().map(file).collect(), ..TaskOptions::default() }
 }

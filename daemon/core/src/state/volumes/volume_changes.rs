@@ -115,6 +115,9 @@ impl ClusterState {
 
     pub(in crate::state) fn change_volumes(&mut self, change: &VolumeChange, events: &mut EventSink) -> Result<(), Rejection> {
         self.check_volume_change(change).map_err(|_| Rejection::Stale("the volume".to_owned()))?;
+        if matches!(change, VolumeChange::Switch { .. } | VolumeChange::Abort { .. } | VolumeChange::Wipe { .. }) {
+            self.end_waits_for_transfer(events.at);
+        }
         let ids_in = |state: &Self, id: &str| state.volumes_in_transfer(id).map(|volume| volume.id.clone()).collect_vec();
         match change {
             VolumeChange::DeleteVolume { volume: id, .. } | VolumeChange::Wipe { volume: id } => {

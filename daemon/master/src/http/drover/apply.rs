@@ -9,6 +9,7 @@ mod definitions;
 mod errors;
 mod job_warnings;
 mod network_warnings;
+mod notifier_warnings;
 mod partial;
 #[cfg(test)]
 mod tests;
@@ -57,6 +58,9 @@ pub(super) async fn apply(
     body: &[u8],
 ) -> Result<Applied, ProblemResponse> {
     let mut request: ApplyRequest = parse(body)?;
+    // An edit of jobs that the client has read is no copy of them. Without apps and secrets, there is no deployment to force.
+    request.force |=
+        preconditions.name_versions() && request.apps.is_empty() && request.secrets.is_empty() && request.owner.is_none();
     let mut warnings = Vec::new();
     if request.dry_run || writable_files::are_in(&request) {
         let (_, state) = api.consensus.copy();
@@ -167,6 +171,7 @@ fn plan(
     plan.warnings.extend(job_warnings::of(state, &plan.commands));
     plan.warnings.extend(network_warnings::of(state, &plan.commands));
     plan.warnings.extend(backup_warnings::of(&plan.commands));
+    plan.warnings.extend(notifier_warnings::of(state, &definitions.valid, &plan.commands));
     plan.warnings.extend(request.doubts());
     let response = changes::response(state, definitions, &plan);
     Ok(ApplyPlan { commands: plan.commands, response, fits: plan.fits, owner_scope: plan.owner_scope })

@@ -31,7 +31,7 @@ pub(super) fn show(state: &ClusterState, grant: &Grant, query: &[(String, String
     };
     check(grant, Verb::Write, object)
         .map_err(|missing| ProblemResponse::forbidden(format!("{grant} may not read the files of {object}: {missing}")))?;
-    let with_content = |TaskFile { path, content, mode, owner, is_writable }: &TaskFile| {
+    let with_content = |TaskFile { path, content, mode, owner, is_writable, .. }: &TaskFile| {
         let file = DefinedFile {
             path: path.clone(),
             mode: format!("{mode:04o}"),

@@ -44,7 +44,7 @@ const RECENT: Millis = Millis::from_secs(60);
 /// Most queued runs of a job that are explained. Each has reasons for all nodes, and a job may have a run for each node.
 const LAUNCHES_MAX: usize = 20;
 
-/// Most nodes that are named because they lack the instance of an app with `everyNode`.
+/// Most nodes that are named because they lack the instance of an app with `everyNode`, and most apps that are waited for.
 const LEFT_OUT_MAX: usize = 5;
 
 pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) -> Result<Why, ProblemResponse> {
@@ -76,12 +76,13 @@ pub(crate) fn of_app(
     let (app, id) = (&record.app, &record.app.id);
     let running = count(state.instances_of_app(id).filter(|instance| instance.is_running()));
     let up = settling::count_up(state, app, now);
-    let launch = ExplainedLaunch::find(state, queue, LaunchKey::App(id.clone()), now);
+    // During a restore, nothing that a node has or lacks is a reason.
+    let launch =
+        ExplainedLaunch::find(state, queue, LaunchKey::App(id.clone()), now).filter(|_| state.restored_volume_of(id).is_none());
     let lost = ExplainedLaunch::find(state, queue, LaunchKey::Lost(id.clone()), now).zip(state.definition_of_lost(id));
     let needs = |app: &App| requirements(&app.template().room(), app.ports.len(), &app.constraints);
-    let held = state.deployments_of(id).find(|deployment| deployment.waiting_apps().contains(id));
-    let summary = if let Some(deployment) = held {
-        format!("deployment {} has not reached this app yet: other apps must be up first", deployment.id)
+    let summary = if let Some(wait) = dependency_wait(state, id) {
+        wait
     } else if let Some(given_up) = given_up(record) {
         let restart = format!("`drover apps restart {id}` starts it again");
         [Some(given_up), last_failure(record), Some(restart)].into_iter().flatten().join("; ")
@@ -149,7 +150,11 @@ pub(crate) fn of_app(
         // It would repeat the failure.
         Some(_) if record.given_up() > 0 => summary,
         Some(RolloutStatus { summary, continue_with: Some(command), .. }) if is_idle => format!("{summary}: `{command}`"),
-        Some(status) if is_idle && !matches!(status.state.as_str(), "canary" | "waiting") => status.summary,
+        Some(status)
+            if is_idle && !matches!(status.state.as_str(), "canary" | "waiting") && state.awaited_by(id).next().is_none() =>
+        {
+            status.summary
+        }
         Some(status) => format!("{}; {}", summary.trim_end_matches('.'), status.summary),
         None => summary,
     };
@@ -180,6 +185,24 @@ pub(crate) fn of_app(
         ends: End::of_app(record).collect_vec(),
         summary,
     }
+}
+
+/// The apps that an app waits for in its deployment, and the one that they wait for in the end.
+fn dependency_wait(state: &ClusterState, id: &AppId) -> Option<String> {
+    let deployment = state.deployments_of(id).find(|deployment| deployment.is_waiting(id))?;
+    let mut awaited = deployment.awaited_by(id);
+    let named = awaited.by_ref().take(LEFT_OUT_MAX).collect_vec();
+    let Some(first) = named.first() else { return Some(format!("deployment {} is about to reach it", deployment.id)) };
+    let more = Some(awaited.count()).filter(|more| *more > 0).map(|more| format!(" and {more} more")).unwrap_or_default();
+    let stops =
+        |app: &&AppId| state.apps.get(*app).is_none_or(|record| record.app.instances == 0 && record.preparation().is_none());
+    let goal = if named.iter().all(stops) { "have stopped" } else { "be deployed" };
+    let has_failed = |app: &AppId| state.apps.get(app).is_some_and(|record| record.failures.count > 0);
+    let cause =
+        deployment.held_up(&has_failed).remove(id).or_else(|| deployment.held_up(&|_| true).remove(id)).unwrap_or(first);
+    let behind = if named.contains(&cause) { String::new() } else { format!(", and so for {cause}") };
+    let next = if state.apps.contains_key(cause) { format!(": `drover why {cause}`") } else { String::new() };
+    Some(format!("it waits for {}{more} to {goal}{behind}{next}", named.iter().join(", ")))
 }
 
 /// The secret whose new value may be why a new version fails.

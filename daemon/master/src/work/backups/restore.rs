@@ -12,9 +12,10 @@ use drover_core::model::volumes::volume::Volume;
 use drover_core::model::volumes::volume_change::VolumeChange;
 use drover_core::model::volumes::volume_transfer::Transfer;
 use drover_transport::client::{empty, full};
-use futures_util::future::try_join_all;
+use futures_util::future::{Either, select, try_join_all};
 use itertools::Itertools;
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -67,8 +68,28 @@ impl Backups {
         try_join_all(readings.iter().map(read)).await.map(drop)
     }
 
-    /// Writes the new directories of one instance.
+    /// Writes the new directories of one instance, while its node fetches what that needs.
     async fn read(&self, reading: &Reading) -> Result<(), TransferError> {
+        let leaving = reading.volumes.iter().filter(|volume| volume.agent != reading.transfer.to || reading.transfer.is_first);
+        let leaving = leaving.cloned().collect_vec();
+        let fetch = async {
+            // Data may be restored for a version that cannot start.
+            if let Err(why) = self.transfers.prefetch(&leaving, &reading.transfer, &mut BTreeSet::new()).await {
+                tracing::warn!("the restore of {} continues, ignoring: {why}", reading.operation.request.subject);
+            }
+        };
+        match select(pin!(self.read_volumes(reading)), pin!(fetch)).await {
+            Either::Left((Ok(()), fetch)) if leaving.iter().any(|volume| volume.phase.allows_tasks()) => {
+                fetch.await;
+                Ok(())
+            }
+            // An instance that is down loses nothing if it waits for the rest of the fetch itself.
+            Either::Left((read, _)) => read,
+            Either::Right(((), read)) => read.await,
+        }
+    }
+
+    async fn read_volumes(&self, reading: &Reading) -> Result<(), TransferError> {
         let mut interruptions = Interruptions::default();
         for (volume, progress) in reading.volumes.iter().zip(&reading.progress) {
             while let Err(error) = self.read_volume(reading, volume, progress).await {
@@ -78,13 +99,6 @@ impl Backups {
                 }
                 interruptions.pause(volume, error).await?;
             }
-        }
-        let leaving =
-            reading.volumes.iter().filter(|volume| volume.phase.allows_tasks() && volume.agent != reading.transfer.to);
-        let leaving = leaving.cloned().collect_vec();
-        // Data may be restored for a version that cannot start.
-        if let Err(why) = self.transfers.prefetch(&leaving, &reading.transfer, &mut BTreeSet::new()).await {
-            tracing::warn!("the restore of {} continues, ignoring: {why}", reading.operation.request.subject);
         }
         Ok(())
     }

@@ -71,6 +71,15 @@ pub(in crate::image) fn run_in_instance(
         return Outcome(1, format!("the instance {instance} has stopped")).report();
     };
     let (mut forwarder, lines) = (Forwarder::after(&newest.stdout), follower.stdout.take().context("no pipe")?);
+    // Only the evaluation that declares both the job and the system can remove a timer.
+    let triggers = inside.systemctl(&["show", "--property=TriggeredBy", "--value", "--", unit]).unwrap_or_default();
+    let is_active =
+        |timer: &&str| timer.rsplit('.').next() == Some("timer") && inside.systemctl(&["is-active", "--", timer]).is_ok();
+    for timer in triggers.split_whitespace().filter(is_active) {
+        eprintln!(
+            "drover: {timer} starts {unit} too, in each instance; disable that timer in the system if only this job is to run it"
+        );
+    }
     let is_own = |entry: &Entry| entry.unit() == unit;
     let outcome = thread::scope(|scope| {
         scope.spawn(|| forwarder.forward(lines, is_own));

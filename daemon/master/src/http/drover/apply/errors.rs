@@ -87,10 +87,10 @@ pub(super) fn problem(request: &ApplyRequest, mut listed: Vec<ValidationError>, 
             Error::TakenJob(name, group) => {
                 let loss = match group {
                     Some(group) => format!("{group} would lose its job {name}"),
-                    None => format!("{name} exists, and would be changed"),
+                    None => format!("{name} exists, and would be changed for a copy of other apps"),
                 };
                 let remedy = "rename the job, because names of jobs are cluster-wide; or confirm it with --force";
-                list(&job_path(&name), &format!("{loss} for a copy of other apps: {remedy}"));
+                list(&job_path(&name), &format!("{loss}: {remedy}"));
             }
             Error::Removal(JobChangeError::HasChildren { parent, children }) => {
                 let children = children.iter().map(JobName::as_str).collect_vec().join(", ");

@@ -396,3 +396,31 @@ fn max_errors_is_a_percentage_and_needs_a_canary_and_a_route() {
         assert_eq!(plan(limit.clone(), 1, json!([])), None, "{limit}");
     }
 }
+
+#[test]
+fn the_store_paths_in_the_text_of_a_file_belong_to_its_app() {
+    let path = format!("/nix/store/{}-plugin", "a".repeat(32));
+    let text = format!("load = {path}/lib.so");
+    let request = |file: Value| json!({"apps": [app("/a", json!({"files": [file]}))]});
+    let by_text = request(json!({"path": "conf", "text": text}));
+    let by_hash = request(json!({"path": "conf", "sha256": drover_api::files::hash_of(text.as_bytes())}));
+    // A file that was applied before the version was raised replaces no instance.
+    for (version, expected) in [(14, vec![path.clone()]), (13, vec![])] {
+        let mut cluster = Cluster::new();
+        let newest = std::mem::replace(&mut cluster.state.version.0, version);
+        cluster.apply_request(&by_text).unwrap();
+        cluster.state.version.0 = newest;
+        let named = drover_api::store_paths::of_app(&cluster.state.apps["/a"].app);
+        assert_eq!(named.iter().map(ToString::to_string).collect::<Vec<_>>(), expected);
+        [&by_text, &by_hash].into_iter().for_each(|again| assert_eq!(cluster.plan(again).unwrap().commands, []));
+    }
+}
+
+#[test]
+fn a_stable_address_is_rejected_until_the_cluster_has_it() {
+    let mut cluster = Cluster::new();
+    cluster.state.version.0 = 12;
+    let errors =
+        cluster.apply(json!([app("/a", json!({"network": "cluster", "stableAddress": true}))]), json!([])).unwrap_err();
+    assert_eq!(errors, ["/apps/0/stableAddress: needs cluster version 13: raise the version, or leave it out"]);
+}

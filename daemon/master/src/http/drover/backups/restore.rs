@@ -18,6 +18,7 @@ use drover_core::decide::transfers::{start_import, start_restore};
 use drover_core::model::apps::one_off::OneOffKind;
 use drover_core::model::cluster::agent::Agent;
 use drover_core::model::cluster::feature::Feature;
+use drover_core::model::ids::AgentId;
 use drover_core::model::volumes::backup::{BackupSubject, Generation};
 use drover_core::model::volumes::restore::{Archive, Restore, RestoreStep};
 use drover_core::model::volumes::volume::{Volume, VolumeOwner};
@@ -27,8 +28,9 @@ use itertools::Itertools;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 
-/// How long a request waits, after a restore of the masters, until the former nodes have connected or are unreachable.
+/// How long a request waits until nodes have connected or are unreachable: after their crash, or after a restore of the masters.
 const NODES_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The restore of one instance, before it is proposed.
@@ -47,20 +49,52 @@ pub(in crate::http::drover) async fn start(
     let pairs = api.read(|state| pairs(state, &request))?;
     pairs.iter().flat_map(|(source, target)| [source, target]).try_for_each(|subject| check_grant(&caller.grant, subject))?;
     let are_nodes_known = |state: &ClusterState| (!state.awaits_nodes()).then_some(());
-    _ = tokio::time::timeout(NODES_TIMEOUT, api.volume_transfers.wait_for(are_nodes_known)).await;
+    let deadline = Instant::now() + NODES_TIMEOUT;
+    _ = timeout_at(deadline, api.volume_transfers.wait_for(are_nodes_known)).await;
+    loop {
+        let mut asked = None;
+        let result = plan_and_start(api, caller, &request, &pairs, &mut asked).await;
+        // A node that has just crashed counts as up for a while. Then the restore goes to it if it returns, and otherwise to another one.
+        let Some(node) = asked.filter(|node| result.is_err() && !api.agents.is_connected(node)) else { return result };
+        let (mut connections, is_lost) =
+            (api.agents.agent_connected(), |state: &ClusterState| !state.agents.get(&node).is_some_and(Agent::is_up));
+        let is_known = async {
+            tokio::select! {
+                _ = connections.wait_for(|_| api.agents.is_connected(&node)) => {}
+                () = api.volume_transfers.wait_for(|state| is_lost(state).then_some(())) => {}
+            }
+        };
+        if Instant::now() >= deadline || timeout_at(deadline, is_known).await.is_err() {
+            return result;
+        }
+    }
+}
 
+/// `asked` is set to the node that lists the backups, while it does.
+async fn plan_and_start(
+    api: &Api,
+    caller: &Caller,
+    request: &RestoreRequest,
+    pairs: &[(BackupSubject, BackupSubject)],
+    asked: &mut Option<AgentId>,
+) -> Result<BackupOperations, ProblemResponse> {
     // Each instance is planned on the state with the imports of those before it.
     let (_, mut state) = api.consensus.copy();
     let vault = api.backups.vault(&state).map_err(ProblemResponse::conflict)?;
     let (present, id, now) = (state.clone(), clock::new_id(), clock::now());
     let command = |change| Command::ChangeVolumes { change: Box::new(change), at: now };
     let (mut readers, mut planned, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
-    for (source, target) in pairs {
+    let is_other = |name: &String| request.dry_run && pairs.iter().all(|(_, target)| target.to_string() != *name);
+    request.planned.iter().filter(|(name, _)| is_other(name)).for_each(|(name, node)| _ = reserve(&mut state, name, node));
+    for (source, target) in pairs.iter().cloned() {
         let BackupSubject::Instance { owner, instance } = &target else { continue };
         let cannot = |why: String| ProblemResponse::conflict(format!("{target} cannot be restored")).because(why);
         readers.extend((!request.dry_run).then(|| api.backups.readers.add(&source)));
-        let node = node_for(&state, &source, (owner, *instance), request.node.as_deref())?.clone();
+        let planned_node = request.planned.get(&target.to_string()).map(String::as_str);
+        let node = node_for(&state, &source, (owner, *instance), request.node.as_deref(), planned_node)?.clone();
+        *asked = Some(node.info.id.clone());
         let (key_id, listing) = open(api, &state, &vault, &node, &source, request.at).await.map_err(cannot)?;
+        *asked = None;
         let listing = if request.of_any_cluster { listing } else { listing.without_foreign(&state) };
         let Some((backup, generation)) = listing.newest(request.at) else {
             listing.warning.clone().map_or(Ok(()), |why| Err(cannot(why)))?;
@@ -136,16 +170,31 @@ pub(in crate::http::drover) async fn start(
     Ok(BackupOperations { api_version: ApiVersion, operations })
 }
 
+/// Starts the restore that another plan has named on a copy of the state. `None` if that is no longer possible, and so needs no room.
+fn reserve(state: &mut ClusterState, name: &str, host: &str) -> Option<()> {
+    let (owner, instance) = volumes::instance_named(state, name).ok()?;
+    let (at, instance) = (clock::now(), instance.unwrap_or(0));
+    let transfer = Transfer::new(&clock::new_id(), &state.agent_by_host(host)?.info, at);
+    let own = state.requests_of(&owner).iter().filter(|request| request.is_own() && (!request.is_shared || instance == 0));
+    for name in own.map(|request| request.name.clone()).collect_vec() {
+        let (volume, transfer) = volumes::to_restore(state, &owner, instance, &name, transfer.clone(), clock::new_id()).ok()?;
+        state.apply(&Command::ChangeVolumes { change: Box::new(start_import(&volume, transfer)), at }).result.ok()?;
+    }
+    Some(())
+}
+
 /// The node that gets the data of an instance. One that its app no longer has needs none where it could run.
 fn node_for<'a>(
     state: &'a ClusterState,
     source: &BackupSubject,
     (owner, instance): (&VolumeOwner, u32),
     wanted: Option<&str>,
+    planned: Option<&str>,
 ) -> Result<&'a Agent, ProblemResponse> {
     let bytes = state.backups.record_of(source).and_then(|record| record.newest()).map_or(0, |last| last.bytes);
-    node_for_restore(state, owner, instance, wanted, bytes).or_else(|problem| {
-        let roomiest = able_nodes(state).max_by_key(|agent| state.free_on(&agent.info.id).total().disk_bytes);
+    node_for_restore(state, owner, instance, wanted.or(planned), bytes).or_else(|problem| {
+        let nodes = able_nodes(state).filter(|agent| planned.is_none_or(|host| agent.info.host == host));
+        let roomiest = nodes.max_by_key(|agent| state.free_on(&agent.info.id).total().disk_bytes);
         roomiest.filter(|_| wanted.is_none() && is_scaled_away(state, owner, instance)).ok_or(problem)
     })
 }

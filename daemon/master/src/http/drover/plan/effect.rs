@@ -120,7 +120,7 @@ impl<'a> Effects<'a> {
             if app.every_node {
                 effect.push("on each node, the instance stops before its replacement starts".to_owned());
             } else if app.stops_first() && !app.is_exclusive() {
-                effect.push("an instance stops before its replacement starts, because a volume has one writer".to_owned());
+                effect.push(format!("an instance stops before its replacement starts, because {}", app.volume_rule()));
             } else if app.is_exclusive() {
                 effect.push(format!(
                     "an instance stops before its replacement starts, because it writes {}",

@@ -4,6 +4,7 @@ use crate::http::api::Api;
 use crate::http::listing::{Listed, contains};
 use crate::views::way_out_of;
 use drover_api::drover::{self as api, VolumeState, VolumeTransfer};
+use drover_core::model::tasks::task::Task;
 use drover_core::model::volumes::volume::{Volume, VolumeOwner};
 use drover_core::model::volumes::volume_transfer::{Phase, Source, Transfer};
 use drover_core::state::ClusterState;
@@ -15,12 +16,18 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
     let tasks: Vec<String> = state.tasks_of_volume(&volume.id).map(|task| task.id.to_string()).collect_vec();
     let agent = state.agents.get(&volume.agent);
     let volume_state = state_of(state, volume);
+    // It is for one of the apps whose instances follow the volume.
+    let is_fetch = |task: &Task| {
+        let is_user = |user: &Task| user.spec.workload.name() == task.spec.workload.name();
+        task.spec.prefetched().is_some() && state.tasks_of_volume(&volume.id).any(is_user)
+    };
     let transfer = |transfer: &Transfer| {
         let step = match volume.phase {
             Phase::Importing(_) => "receiving",
             Phase::Copying(_) if volume.phase.is_being_replaced() => "receiving",
             Phase::Finishing(_) if tasks.is_empty() => "finishing",
             Phase::Finishing(_) => "stopping",
+            _ if state.tasks_of_agent(&transfer.to).any(is_fetch) => "fetching",
             _ => "copying",
         };
         let progress = api.volume_transfers.progress_of(&transfer.copy_of(&volume.id));

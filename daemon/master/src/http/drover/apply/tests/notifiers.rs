@@ -73,3 +73,11 @@ fn notifications_need_their_cluster_version() {
         assert!(cluster.plan(&request).is_err(), "{request}");
     }
 }
+
+#[test]
+fn a_path_that_covers_nothing_gets_a_warning() {
+    let ops = json!({"name": "ops", "webhook": "https://chat.example.org/hook", "covers": ["/", "/etl", "/shop", "/shop/web", "/shpo"]});
+    let request = json!({"apps": [app("/shop/web", json!({}))], "jobs": [job("load", json!({"schedule": "@daily", "group": "/etl"}))], "notifiers": [ops]});
+    let warnings = Cluster::new().apply_request(&request).unwrap().warnings;
+    assert_eq!(warnings, ["notifier ops covers nothing at /shpo: no app or job is at or below that path"]);
+}

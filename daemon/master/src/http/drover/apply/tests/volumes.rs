@@ -121,8 +121,8 @@ fn a_copy_of_a_file_takes_no_job_from_its_original() {
         (None, copy, None, "dump staging", Some("/jobs/0: backup exists, and would be changed")),
         (None, copy, None, "dump", None),
         (None, "/shop/db /shop/web", shop, "dump", None),
-        (shop, "", staging, "dump", None),
-        (shop, "/ops/db /ops/grafana", Some("/ops"), "dump", None),
+        (shop, "", staging, "dump", Some("/jobs/0: /shop would lose its job backup")),
+        (shop, "/ops/db /ops/grafana", Some("/ops"), "dump", Some("/jobs/0: /shop would lose its job backup")),
         (shop, "/shop/db /shop/web", Some("/ops"), "dump", None),
     ] {
         let mut cluster = Cluster::new();
