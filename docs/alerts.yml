@@ -63,9 +63,9 @@ groups:
         expr: max without (instance) (drover_master_volume_used_bytes / drover_master_volume_size_bytes) >= 0.9
         keep_firing_for: 2m
         annotations: { summary: "The volume {{ $labels.name }} is almost full. Raise its size." }
-      # The codes that are left out have rules of their own, or are what an operator has asked for.
+      # The codes that are left out have rules of their own, are what an operator has asked for, or are hints.
       - alert: DroverHasProblems
-        expr: max without (instance) (drover_master_problems{code!~".*_full|job_failed|certificate_expiring|notifier_failing|rollout_held"}) > 0
+        expr: max without (instance) (drover_master_problems{code!~".*_full|job_failed|certificate_expiring|notifier_failing|rollout_held|stop_forced"}) > 0
         for: 5m
         keep_firing_for: 2m
         annotations: { summary: "The cluster has the problem {{ $labels.code }}. Run: drover status" }
