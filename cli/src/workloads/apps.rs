@@ -306,12 +306,21 @@ pub(crate) async fn show(context: &CommandContext, id: &str) -> Result<bool, Fai
     if !volumes.is_empty() {
         value["volumes"] = json!(volumes);
     }
+    let has_routes = reply.json["app"]["routes"].as_array().is_some_and(|routes| !routes.is_empty());
+    let uncertified = if has_routes && !screen.is_for_programs() { uncertified_hosts(context).await? } else { Vec::new() };
     screen.object(&value, id, || {
-        let page = page(&reply.json["app"], &detail, &progress, screen.out, &screen.zone, screen.now());
+        let page = page(&reply.json["app"], &detail, &progress, &uncertified, screen.out, &screen.zone, screen.now());
         let page = page + &crate::workloads::volumes::view::section(&volumes, screen.out, screen.now());
         page + &warnings_and_rollout(&detail, screen.out, screen.now())
     })?;
     Ok(progress.is_active)
+}
+
+/// The routed host names for which edges have no certificate.
+async fn uncertified_hosts(context: &CommandContext) -> Result<Vec<String>, Failure> {
+    let certificates = context.client.read(routes::ListCertificates::at()).await?.certificates;
+    let lacking = certificates.into_iter().filter(|item| item.not_after.is_none());
+    Ok(lacking.map(|item| item.host).collect())
 }
 
 /// The state of an app's rollout, if the app exists and its rollout has a policy, is paused or has failed.

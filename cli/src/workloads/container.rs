@@ -56,10 +56,11 @@ pub(crate) fn network(definition: &Value) -> &str {
     }
 }
 
-/// The routes of an app: `https://shop.example.org/api to port 8000`.
-pub(crate) fn routes(app: &Value) -> String {
+/// The routes of an app: `https://shop.example.org/api to port 8000`. Edges serve the hosts in `uncertified` only over HTTP.
+pub(crate) fn routes(app: &Value, uncertified: &[String]) -> String {
     let route = |route: &Value| {
-        let scheme = if route["https"] == true { "https" } else { "http" };
+        let lacks_certificate = route["https"] == true && uncertified.iter().any(|host| route["host"] == **host);
+        let scheme = if route["https"] == true && !lacks_certificate { "https" } else { "http" };
         let port = match (&route["port"], &route["portIndex"]) {
             (Value::Null, Value::Null) => String::new(),
             (Value::Null, index) => format!(" to $PORT{index}"),
@@ -67,7 +68,8 @@ pub(crate) fn routes(app: &Value) -> String {
             (number, _) => format!(" to port {number}"),
         };
         let options = ["basicAuth", "redirects", "stripPrefix", "requestHeaders", "responseHeaders", "compress"];
-        let options: Vec<&str> = options.into_iter().filter(|name| !route[*name].is_null()).collect();
+        let options = options.into_iter().filter(|name| !route[*name].is_null());
+        let options: Vec<&str> = options.chain(lacks_certificate.then_some("no certificate")).collect();
         let options = if options.is_empty() { String::new() } else { format!(" ({})", options.join(", ")) };
         format!("{scheme}://{}{}{port}{options}", text(&route["host"]), text(&route["path"]))
     };
@@ -105,7 +107,12 @@ mod tests {
             "routes": [{ "host": "a.org", "path": "/", "https": true, "port": 80, "basicAuth": { "users": ["a:b"] } }, { "host": "b.org", "path": "/b", "portIndex": 0 }],
         });
         assert_eq!(lines(&app)[1].1, "cluster; 80/tcp, 53 to the same/udp; also reachable from /a, /b");
-        assert_eq!(routes(&app), "https://a.org/ to port 80 (basicAuth), http://b.org/b to $PORT0");
+        assert_eq!(routes(&app, &[]), "https://a.org/ to port 80 (basicAuth), http://b.org/b to $PORT0");
+        let uncertified = ["a.org", "b.org"].map(str::to_owned);
+        assert_eq!(
+            routes(&app, &uncertified),
+            "http://a.org/ to port 80 (basicAuth, no certificate), http://b.org/b to $PORT0"
+        );
         for job in [json!({ "network": "cluster" }), json!({ "container": { "network": "USER" } })] {
             assert_eq!(lines(&job)[1].1, "cluster");
         }

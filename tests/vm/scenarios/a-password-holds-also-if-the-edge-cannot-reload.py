@@ -44,4 +44,4 @@ with subtest("it has reloaded"):
     eventually("the password is accepted", lambda: status("/share/", "--user ann:open") == "200")
     t.assertEqual([status(path) for path in ["/", "/share/", "/%73hare/", "/bin/../share/"]], ["200", "401", "401", "401"])
     t.assertEqual(status("/share/old/a", "--user ann:open"), "307")
-    t.assertIn("/share (basicAuth, redirects, responseHeaders, compress)", visitor.succeed("drover apps show /web"))
+    t.assertIn("/share (basicAuth, redirects, responseHeaders, compress, no certificate)", visitor.succeed("drover apps show /web"))

@@ -70,6 +70,7 @@ pub(super) fn page(
     app: &Value,
     detail: &AppDetail,
     progress: &DeployProgress,
+    uncertified: &[String],
     style: Style,
     zone: &TimeZone,
     now: Timestamp,
@@ -96,7 +97,7 @@ pub(super) fn page(
     }
     list.line("Ports", ports(app, true));
     list.line("DNS name", dns_name(app).unwrap_or_default());
-    list.line("Routes", crate::workloads::container::routes(app));
+    list.line("Routes", crate::workloads::container::routes(app, uncertified));
     let pairs = |key: &str| {
         let map = app[key].as_object().into_iter().flatten();
         map.filter(|(_, value)| !value.is_object())
@@ -341,7 +342,7 @@ mod tests {
         let last_failure = serde_json::from_value(failure).unwrap();
         let progress = DeployProgress { configured_at: detail.app.version, last_failure, ..DeployProgress::default() };
         assert_eq!(
-            page(&shown, &detail, &progress, PLAIN, &TimeZone::UTC, now()),
+            page(&shown, &detail, &progress, &[], PLAIN, &TimeZone::UTC, now()),
             "\
 × /shop/web  waiting  1/2 instances
          Owner: nixos

@@ -74,8 +74,11 @@ fn with_files(item: CertificateItem, state: &ClusterState, edges: &Edges, now: T
     let files = edges.reports().filter_map(|(id, report, _)| {
         Some((&state.agents.get(id)?.info.host, report.certificates.as_ref()?.file_of(&item.host)?))
     });
-    let expiring = files.filter(|(_, file)| item.not_after.is_none() && file.expiring_at() <= now);
-    let Some((edge, Validity { not_after, .. })) = expiring.min_by_key(|(_, file)| file.not_after) else { return item };
+    let first = files.filter(|_| item.not_after.is_none()).min_by_key(|(_, file)| (file.expiring_at() > now, file.not_after));
+    let Some((edge, file @ Validity { not_after, .. })) = first else { return item };
+    if file.expiring_at() > now {
+        return CertificateItem { not_after: Some(not_after.into()), ..item };
+    }
     let (state, fact) = match not_after <= now {
         true => (CertificateState::Expired, "has expired".to_owned()),
         false => (CertificateState::Expiring, format!("expires in {}", words::span(not_after.since(now)))),
