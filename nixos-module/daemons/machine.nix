@@ -285,6 +285,7 @@ in
       droverd-agent = daemon "agent" // {
         path = optionals cfg.edge.enable [ cfg.edge.package ];
       };
+      droverd-withdraw = withDroverd "droverd-withdraw";
       "droverd-app-watch@" = withDroverd "droverd-app-watch@";
       # A restart would stop the services that stop with the app, and a switch would wait for the app.
       "droverd-app@" = withDroverd "droverd-app@" // {

@@ -36,6 +36,7 @@ use crate::prepare::store::Store;
 use crate::prepare::volumes::Volumes;
 use crate::prober::Prober;
 use crate::session::{FromLeader, SessionHandles};
+use crate::withdrawal::Withdrawal;
 use anyhow::Context;
 use drover_api::agent::{AgentMessage, MasterMessage, NodeQuery, UsageReport};
 use drover_api::membership_status::MembershipStatus;
@@ -54,6 +55,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tokio::net::UnixStream;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -65,7 +67,7 @@ const STARTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a shutdown waits for the leader to record it.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the node takes no tasks after systemd was found to be stopping them. HAProxy delays a shutdown by up to 30 s.
+/// How long the node takes no tasks after systemd has rejected a start because it is stopping them.
 const STOPPING_TIME: Duration = Duration::from_secs(40);
 
 /// The session's Tokio task only stops before the driver if it panics. A new agent process can connect again.
@@ -153,9 +155,10 @@ pub(crate) struct Driver {
     task_slice: String,
     /// How long tasks count as running after this agent has stopped.
     absence: Millis,
-    /// How many tasks the node takes, except during [`STOPPING_TIME`] after `stopping_at`.
+    /// How many tasks the node takes, except while it shuts down and during [`STOPPING_TIME`] after `stopping_at`.
     tasks_max: u32,
     stopping_at: Option<Instant>,
+    withdrawal: Withdrawal,
     /// The revision of [`AgentState::store_paths`] that has garbage collector roots.
     protected_revision: Option<u64>,
 }
@@ -202,6 +205,7 @@ impl Driver {
             .and_then(|watch| watch.inspect_err(|error| warn!(%error, "cannot watch for TasksMax failures")).ok());
         let ports = PortWatch::new(&info.resources, &info.used_ports);
         let environments = Path::new(&facts.runtime).join(ENVIRONMENTS);
+        let withdrawal = Withdrawal::open(Path::new(&facts.runtime));
         let task_slice = facts.task_slice.clone();
         let executors = Executors::new(&info);
         let state = AgentState::new(recorded, facts, info.boot_id, last_contact_at, now());
@@ -234,6 +238,7 @@ impl Driver {
             absence: config.absence,
             tasks_max: config.limits.tasks,
             stopping_at: None,
+            withdrawal,
             protected_revision: None,
         }
     }
@@ -255,6 +260,7 @@ impl Driver {
             let (reconcile_at, send_at) = (self.state.reconcile_at(), self.state.send_at());
             let may_send = send_at.is_some_and(|at| at <= now().monotonic);
             let lacks_key = self.session.hello.borrow().info.network.as_ref().is_some_and(|said| said.public_key.is_none());
+            let mut stopped_unit = None;
             let input = tokio::select! {
                 () = shutdown.cancelled() => break,
                 input = Self::next(&mut self.session.from_leader, &mut self.changes, &mut self.results) => {
@@ -262,6 +268,10 @@ impl Driver {
                 }
                 (task, health) = self.prober.next() => Some(DriverInput::Health(task, Box::new(health))),
                 request = self.executors.next() => Some(DriverInput::Executor(request)),
+                unit = self.withdrawal.next() => {
+                    stopped_unit = Some(unit);
+                    None
+                }
                 _ = ticks.tick() => Some(DriverInput::Tick),
                 // The node's first tasks can be ready before the next tick, and other nodes cannot reach them without the key.
                 true = self.network.wait_for_key(), if lacks_key => {
@@ -275,6 +285,9 @@ impl Driver {
                 () = sleep_until(reconcile_at) => None,
                 () = sleep_until(send_at), if !may_send => None,
             };
+            if let Some(unit) = stopped_unit {
+                self.withdraw(unit).await;
+            }
             if let Some(input) = input {
                 self.handle_batch(input);
                 self.write_and_execute()?;
@@ -293,6 +306,17 @@ impl Driver {
             }
         }
         self.shut_down().await
+    }
+
+    /// If the machine shuts down, reports that to the leader, and lets `unit` wait for the edges.
+    async fn withdraw(&mut self, unit: UnixStream) {
+        if !self.operations.is_stopping_tasks(None).await {
+            return;
+        }
+        self.session.hello.send_modify(|hello| (hello.info.is_stopping, hello.info.tasks_max) = (true, 0));
+        if self.state.ledger().tasks.values().any(|task| !task.is_terminal() && task.spec.instance_of().is_some()) {
+            self.withdrawal.start(unit);
+        }
     }
 
     /// Waits for the replies to starts in progress, so that no outcome is unknown, and informs the leader of the
@@ -437,6 +461,7 @@ impl Driver {
                     let tasks = tasks.into_iter().map(TaskAssignment::from).collect_vec();
                     Input::Assigned(Assignment { generation, full, tasks, removed, volumes })
                 }
+                MasterMessage::Withdrawn => return self.withdrawal.finish(),
                 MasterMessage::Acknowledge { statuses } => Input::Acknowledged(statuses),
                 MasterMessage::OpenLogs { stream, query } => return self.logs.open(stream, query),
                 MasterMessage::CloseStream { stream } => return self.logs.close(&stream),
@@ -479,10 +504,6 @@ impl Driver {
                 self.changes = Some(changes);
                 Input::Completed(Completion::Connected { manager_started_at, units })
             }
-            DriverInput::Operation(OperationResult::ShuttingDown) => {
-                self.stopping_at = Some(Instant::now());
-                return self.update_tasks_max();
-            }
             DriverInput::Operation(OperationResult::Completed(completion)) => {
                 if let Completion::Started { outcome: StartOutcome::Rejected(StartError::ShuttingDown(_)), .. } = completion {
                     self.stopping_at = Some(Instant::now());
@@ -519,10 +540,7 @@ impl Driver {
             self.watch_ports();
             self.update_address();
             self.update_tasks_max();
-            // The agent of an edge only stops after HAProxy has finished its requests.
-            if self.session.hello.borrow().info.is_edge {
-                self.operations.look_for_shutdown();
-            }
+            self.withdrawal.time_out(self.state.has_leader());
             self.update_permissions();
             self.remove_environments();
             self.operations.contents.remove_unused(self.state.ledger());
@@ -605,7 +623,9 @@ impl Driver {
 
     /// Sends another Hello if the node stops or starts to take tasks. Otherwise a run would use up its attempts during a shutdown.
     fn update_tasks_max(&self) {
-        let most = if self.stopping_at.is_some_and(|at| at.elapsed() < STOPPING_TIME) { 0 } else { self.tasks_max };
+        let is_stopping = self.session.hello.borrow().info.is_stopping;
+        let most =
+            if is_stopping || self.stopping_at.is_some_and(|at| at.elapsed() < STOPPING_TIME) { 0 } else { self.tasks_max };
         self.session.hello.send_if_modified(|hello| std::mem::replace(&mut hello.info.tasks_max, most) != most);
     }
 
@@ -777,8 +797,8 @@ mod tests {
         let config = AgentConfig::new("a", directory.to_owned(), Vec::new());
         let ready = watch::channel(false).0;
         let permissions = watch::channel(Permissions::default()).1;
-        let node =
-            Node { facts: prober::facts(), address, permissions, store: None, images: None, network: Network::default() };
+        let facts = NodeFacts { runtime: directory.display().to_string(), ..prober::facts() };
+        let node = Node { facts, address, permissions, store: None, images: None, network: Network::default() };
         let driver = Driver::new(Persisted { ledger, recorded, last_contact, last_contact_at }, node, session, ready, &config);
         (driver, to_driver, sent)
     }

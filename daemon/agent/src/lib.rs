@@ -68,6 +68,7 @@ mod services;
 mod services_file;
 mod session;
 mod streams;
+mod withdrawal;
 
 pub use asked_topics::Asker;
 pub use bridge::{BridgeConfig, BridgeSettings, CONNECTIONS, NodeBridge, of_stopped_containers};
@@ -90,6 +91,7 @@ pub use prepare::volumes::{STARTED_SUFFIX, TreeEntry, VOLUME_SUFFIXES, VolumeOrd
 pub use prober::check_tasks;
 pub use services::{Discovery, SERVICES_CONFIRMED};
 pub use services_file::{ServicesReader, names_directory};
+pub use withdrawal::wait_for_withdrawal;
 // For `./bench agents`, whose simulated agents have real sessions.
 #[doc(hidden)]
 pub use {
@@ -220,6 +222,7 @@ pub async fn run(
         bridge_addresses: bridge.and_then(|bridge| bridge.settings.addresses()).filter(|count| *count < config.limits.tasks),
         abilities: Ability::names_of_this_release(),
         network: network.report(),
+        is_stopping: false,
     };
     info.abilities.retain(|name| config.allows_exec || name != Ability::Exec.as_str());
     info.abilities.extend(config.upgrade.abilities());

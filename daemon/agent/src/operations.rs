@@ -62,8 +62,6 @@ const UNIT_PATTERNS: &[&str] = &["drover-*.service", "droverd-fetch-*.service"];
 pub(crate) enum OperationResult {
     /// Connected to systemd.
     Connected(Box<Connection>),
-    /// The machine shuts down.
-    ShuttingDown,
     /// Result of any other operation.
     Completed(Completion),
 }
@@ -142,16 +140,6 @@ impl Operations {
     /// Uses this connection for all further calls.
     pub(crate) fn use_connection(&mut self, systemd: Systemd) {
         self.systemd = Some(systemd);
-    }
-
-    /// Asks systemd whether the machine shuts down. Only that has a result; the next call follows an error.
-    pub(crate) fn look_for_shutdown(&self) {
-        let (Some(systemd), results) = (self.systemd.clone(), self.results.clone()) else { return };
-        tokio::spawn(async move {
-            if let Ok(Ok(true)) = tokio::time::timeout(STATE_TIMEOUT, systemd.is_stopping()).await {
-                results.send(OperationResult::ShuttingDown).await.ok();
-            }
-        });
     }
 
     /// Whether systemd is stopping all tasks, because the machine is shutting down or their slice is being stopped, as

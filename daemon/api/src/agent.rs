@@ -20,6 +20,8 @@
 //!   │◀───────────────────────────── Services │  the addresses of apps that it lacks
 //!   │ ServicesApplied ─────────────────────▶│  from an edge: HAProxy uses them; from others on request
 //!   │◀───────────────── Services{full:false}│  what changed since
+//!   │ Hello{is_stopping} ──────────────────▶│  if the machine shuts down; edges finish their requests, then
+//!   │◀──────────────────────────── Withdrawn │
 //!   │ Goodbye ─────────────────────────────▶│  if the daemon or the machine is stopped; committed
 //!   │◀────────────────────────────── Goodbye │
 //! ```
@@ -267,6 +269,8 @@ pub enum MasterMessage {
         /// Task and sequence number of its newest committed status.
         statuses: Vec<(TaskId, u64)>,
     },
+    /// Edges have no more requests for the agent's instances. Only sent after a `Hello` with [`AgentInfo::is_stopping`].
+    Withdrawn,
     /// The masters have committed the agent's `Goodbye`.
     Goodbye {
         /// How long the agent's tasks count as running; `None` if the agent timeout applies.

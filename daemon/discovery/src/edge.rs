@@ -42,13 +42,16 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
+use waiting_rooms::WaitingRooms;
 use x509_parser::time::ASN1Time;
 
 mod counts;
 mod draining;
 mod reach;
+mod socket_user;
 #[cfg(test)]
 mod tests;
+mod waiting_rooms;
 
 /// Name of HAProxy's configuration file, in [`EdgeConfig::directory`].
 pub const FILE: &str = "haproxy.cfg";
@@ -166,6 +169,7 @@ struct Edge {
     /// HAProxy's processes by process id: the one that accepts new connections, and those from before a reload.
     workers: BTreeMap<u32, Worker>,
     counts: Counts,
+    rooms: WaitingRooms,
     /// When the next reload is allowed.
     reload_at: Instant,
     reload: Option<Reload>,
@@ -227,6 +231,7 @@ impl Edge {
         Self {
             cli: Cli { socket: config.directory.join(SOCKET) },
             is_started: config.unit.is_none(),
+            rooms: WaitingRooms::new(config.user.clone()),
             config,
             listening_ports,
             conditions: NodeConditions::default(),
@@ -550,9 +555,11 @@ impl Edge {
         if let Some(rendered) = self.rendered.as_mut().filter(|rendered| rendered.conditions == self.conditions)
             && rendered.update_instances(services)
         {
+            self.rooms.update(services, &mut rendered.configuration);
             return Arc::clone(&rendered.configuration);
         }
-        let configuration = Arc::new(render(services, &self.config, &self.conditions));
+        let mut configuration = Arc::new(render(services, &self.config, &self.conditions));
+        self.rooms.update(services, &mut configuration);
         BACKENDS.set([], i64::try_from(configuration.backends.len()).unwrap_or(i64::MAX));
         ROUTING_ERRORS.set([], i64::try_from(configuration.routing_errors.len()).unwrap_or(i64::MAX));
         let rendered = Rendered {
@@ -568,7 +575,7 @@ impl Edge {
     async fn drained(&self, services: &Services) -> anyhow::Result<(BTreeSet<TaskId>, bool)> {
         let draining = draining(services, &self.workers);
         let addresses: BTreeSet<SocketAddr> = draining.values().flatten().copied().collect();
-        let mut busy = BTreeSet::new();
+        let mut busy = self.rooms.busy();
         for worker in self.workers.values() {
             let servers = worker.statistics(&addresses).await.context("HAProxy's worker does not respond")?;
             busy.extend(servers.into_iter().filter(|(counted, ..)| counted.connections > 0).map(|(.., address)| address));

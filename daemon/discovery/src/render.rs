@@ -3,7 +3,8 @@
 //!
 //! ```text
 //!   http_80, https_443 ── host name and path, by a map ──┐
-//!   port_10000 ──────────────────────────────────────────┴─▶ backend shop_web_10000 ── s1 … s8: servers for its instances
+//!   port_10000 ──────────────────────────────────────────┴─▶ backend shop_web_10000 ┬─ s1 … s8: servers for its instances
+//!                                                                                 └─ hold: its waiting room, while it has one
 //! ```
 //!
 //! Instances are assigned to existing servers without a reload: [`Configuration::update_instances`] updates them, and only
@@ -13,18 +14,22 @@ use crate::certificate_list::{self, Certificate, Coverage};
 use crate::challenges::Challenges;
 use crate::config::EdgeConfig;
 use crate::files::digest_of;
-use drover_core::decide::services::labels::{Claim, Labels, Mode, Origin, Rule};
-use drover_core::decide::services::{InstanceState, RoutingError, ServicePort, Services, Target};
+use drover_core::decide::services::labels::{Claim, InstanceProtocol, Labels, Mode, Origin, Rule};
+use drover_core::decide::services::{HOLD_MAX, RoutingError, Served, ServicePort, Services, Target, Ways, served};
 use drover_core::model::apps::route::{is_wildcard, wildcard_of};
 use drover_core::model::ids::AppId;
 use options::Options;
+use passwords::Passwords;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt::Display;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 
 mod http;
 mod options;
+mod passwords;
+mod words;
 
 /// Longest pause of a client or an instance within a request, in seconds, unless the app has another timeout.
 const TIMEOUT_S: u32 = 30;
@@ -54,6 +59,9 @@ const DESCRIPTION: &str = "    description drover ";
 
 /// Address of unused servers.
 pub(crate) const UNUSED_ADDRESS: &str = "127.0.0.1:1";
+
+/// Name of the server that takes the requests of a backend while they are held.
+pub(crate) const HOLD: &str = "hold";
 
 /// Conditions of the node that affect the configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -91,6 +99,15 @@ pub struct Backend {
     /// Apps, each with its port. The first app defines how requests are handled. Further ones
     /// belong to the same deployment group.
     pub apps: Vec<(AppId, Target)>,
+    /// For each of `apps`, how the instances of its versions are reached.
+    ways: Vec<Ways>,
+    /// The protocol of the servers `s1`, `s2` and so on, and of [`HOLD`].
+    pub(crate) protocol: InstanceProtocol,
+    /// The protocols of other versions. Each has [servers of its own](server_prefix).
+    other_protocols: BTreeSet<InstanceProtocol>,
+    pub(crate) mode: Mode,
+    /// The address of its waiting room, while its requests are held.
+    pub(crate) hold: Option<SocketAddr>,
     /// Whether routes lead to it, and not labels.
     is_route: bool,
     /// Identifies the port across changes of the backend's name, which has its service port or its index: the app or the
@@ -113,14 +130,19 @@ pub struct Instances {
     pub ready: BTreeSet<SocketAddr>,
     /// Instances that do not: they are draining or not ready.
     pub not_ready: BTreeSet<SocketAddr>,
+    /// The protocol of those that do not have the default.
+    pub protocols: BTreeMap<SocketAddr, InstanceProtocol>,
 }
 
 /// A port of an app while the configuration is rendered.
 struct Entry<'a> {
     app: &'a AppId,
     /// Further apps of the same deployment group, with their ports.
-    group: Vec<(&'a AppId, Target)>,
+    group: Vec<(&'a AppId, Target, Ways)>,
     rule: Rule,
+    ways: Ways,
+    /// Whether only an earlier version of the app has it.
+    is_earlier: bool,
     /// Further routes of the app that only differ from `rule` in host name and path.
     similar: Vec<Rule>,
     options: Options<'a>,
@@ -165,9 +187,14 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
     let mut files = BTreeMap::new();
     let mut body = Text::default();
     let check_interval_s = check_interval_s(entries.len());
-    body.defaults(format_args!("defaults {HTTP_DEFAULTS}"), check_interval_s);
-    body.line("mode http");
-    body.lines(http::forwarding(config));
+    let sections: BTreeMap<&str, &Passwords<'_>> =
+        entries.iter().filter_map(|entry| entry.options.passwords.section()).collect();
+    let sections = sections.into_iter().map(|(name, passwords)| (name, passwords.rules()));
+    for (name, rules) in [(HTTP_DEFAULTS, Vec::new())].into_iter().chain(sections) {
+        body.defaults(format_args!("defaults {name}"), check_interval_s);
+        body.line("mode http");
+        body.lines(http::forwarding(config).into_iter().chain(rules));
+    }
     body.defaults("defaults", check_interval_s);
     let is_free = |port: &u16| !node.taken_ports.contains(port);
     if let Some(address) = config.statistics.filter(|address| is_free(&address.port())) {
@@ -190,7 +217,7 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
         body.shared_frontend("https", port, config, &format!(" ssl crt-list {list} alpn h2,http/1.1"), &routing);
     }
     if let Some(taken) = shared.iter().find(|port| !is_free(port)) {
-        for entry in entries.iter().filter(|entry| !entry.hosts.is_empty()) {
+        for entry in entries.iter().filter(|entry| !entry.hosts.is_empty() && !entry.is_earlier) {
             let reason = format!("another program on this node uses port {taken}, so host names do not lead here");
             let remedy = "stop that program, or have the operator choose another port ([edge] http_port, https_port)";
             errors.entry(entry.app.clone()).or_default().push(entry.rule.error("VHOST", reason, remedy));
@@ -201,20 +228,44 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
     if entries.iter().any(|entry| entry.options.has_headers()) {
         global.lines(options::buffer_sizes());
     }
-    let mut seen = BTreeSet::new();
+    let (mut seen_sections, mut seen_lists) = (BTreeSet::new(), BTreeSet::new());
     let backend = |mut entry: Entry<'_>| {
         entry.rule.hosts.extend(entry.similar.drain(..).flat_map(|rule| rule.hosts));
         let mut text = Text::default();
         text.section(format_args!("\n# app {} {}", entry.app, entry.rule.origin));
-        if seen.insert(entry.app.clone()) {
-            entry.options.user_lists().for_each(|list| text.section(list));
+        if let Some((name, passwords)) = entry.options.passwords.section()
+            && seen_sections.insert(name.to_owned())
+        {
+            passwords.user_lists().filter(|list| seen_lists.insert(list.clone())).for_each(|list| text.section(list));
         }
         text.entry(&entry, config, https.filter(is_free), &certified);
-        let Entry { app, group, rule, name, identity, port, hosts, .. } = entry;
+        let Entry { app, group, rule, ways, name, identity, port, hosts, .. } = entry;
         let identity = if rule.is_route() { Some(format!("{app} {}", hosts.join(" "))) } else { identity };
-        let apps: Vec<_> = std::iter::once((app, rule.target)).chain(group).map(|(app, port)| (app.clone(), port)).collect();
-        let instances = Arc::new(Instances::of(services, &apps, rule.is_route()));
-        (name, Backend { apps, is_route: rule.is_route(), identity, port, hosts, instances, text: text.0 })
+        let all = std::iter::once((app, rule.target, ways)).chain(group);
+        let (apps, ways): (Vec<_>, Vec<_>) = all.map(|(app, port, ways)| ((app.clone(), port), ways)).unzip();
+        let Rule { mode, protocol, .. } = rule;
+        let others = ways.iter().flat_map(Ways::protocols).filter(|other| *other != protocol && mode == Mode::Http);
+        let other_protocols: BTreeSet<_> = others.collect();
+        // The servers are no part of the digest, but their protocols must be.
+        text.line(format_args!("# protocols {protocol:?} {other_protocols:?}"));
+        let (is_route, instances, text) = (rule.is_route(), Arc::new(Instances::of(services, &apps, &ways)), text.0);
+        (
+            name,
+            Backend {
+                apps,
+                ways,
+                protocol,
+                other_protocols,
+                mode,
+                hold: None,
+                is_route,
+                identity,
+                port,
+                hosts,
+                instances,
+                text,
+            },
+        )
     };
     let backends: BTreeMap<String, Backend> = entries.into_iter().map(backend).collect();
     if !ports.iter().any(is_free) {
@@ -241,7 +292,7 @@ impl Configuration {
         let mut text = Text(self.head.clone());
         for backend in self.backends.values() {
             text.0.push_str(&backend.text);
-            text.servers(&backend.instances);
+            text.servers(backend);
         }
         text.0
     }
@@ -262,7 +313,7 @@ impl Configuration {
         }
         let changed: BTreeSet<&AppId> = changed.into_iter().map(|((app, _), _)| app).collect();
         for backend in self.backends.values_mut().filter(|backend| backend.apps.iter().any(|(app, _)| changed.contains(app))) {
-            let instances = Instances::of(services, &backend.apps, backend.is_route);
+            let instances = Instances::of(services, &backend.apps, &backend.ways);
             if instances != *backend.instances {
                 backend.instances = Arc::new(instances);
             }
@@ -288,6 +339,7 @@ impl Configuration {
         let mut updated = self.clone();
         for (name, backend) in &mut updated.backends {
             let newer = successor(&newer.backends, name, backend.identity.as_ref());
+            backend.hold = newer.and_then(|newer| newer.hold_for(backend.protocol));
             backend.instances = newer.map(|newer| Arc::clone(&newer.instances)).unwrap_or_default();
         }
         updated
@@ -312,21 +364,46 @@ pub(crate) fn successor<'a>(
     let same = by_name.filter(is_same).or_else(|| identity.and_then(|_| backends.iter().find(is_same)));
     let found =
         same.or(by_name).or_else(|| backends.iter().find(has_its_routes)).or_else(|| backends.iter().find(has_its_port));
-    found.filter(|(new, _)| options::may_succeed(name, new)).map(|(_, backend)| backend)
+    found.filter(|(new, _)| passwords::may_succeed(name, new)).map(|(_, backend)| backend)
+}
+
+impl Backend {
+    /// Its waiting room, for a server that speaks `protocol`.
+    pub(crate) fn hold_for(&self, protocol: InstanceProtocol) -> Option<SocketAddr> {
+        self.hold.filter(|_| protocol == self.protocol)
+    }
 }
 
 impl Instances {
-    fn of(services: &Services, apps: &[(AppId, Target)], is_route: bool) -> Self {
+    fn of(services: &Services, apps: &[(AppId, Target)], ways: &[Ways]) -> Self {
         let mut instances = Self::default();
-        let found = apps.iter().filter_map(|(app, target)| Some((services.apps.get(app)?, *target)));
-        for (instance, target) in found.flat_map(|(service, target)| service.instances.values().map(move |one| (one, target))) {
-            // The instance may be of a version without this port.
-            let Some(address) = instance.socket_for_edge(target, is_route, services.subnet.is_some()) else { continue };
-            let is_ready = instance.state == InstanceState::Ready;
-            let addresses = if is_ready { &mut instances.ready } else { &mut instances.not_ready };
+        let found = apps.iter().zip(ways).filter_map(|((app, _), ways)| Some((services.apps.get(app)?, ways)));
+        for (instance, ways) in found.flat_map(|(service, ways)| service.instances.values().map(move |one| (one, ways))) {
+            // The instance may be of a version without this route or port.
+            let Some(way) = ways.to(instance) else { continue };
+            let Some(address) = instance.socket_for_edge(way.target, services.subnet.is_some()) else { continue };
+            let addresses = if instance.takes_requests(way.target) { &mut instances.ready } else { &mut instances.not_ready };
             addresses.insert(address);
+            instances.protocols.extend((way.protocol != InstanceProtocol::default()).then_some((address, way.protocol)));
         }
         instances
+    }
+
+    /// Those with this protocol.
+    pub(crate) fn speaking(&self, protocol: InstanceProtocol) -> Self {
+        let speaks = |address: &&SocketAddr| self.protocols.get(*address).copied().unwrap_or_default() == protocol;
+        let [ready, not_ready] = [&self.ready, &self.not_ready].map(|all| all.iter().filter(speaks).copied().collect());
+        Self { ready, not_ready, protocols: BTreeMap::new() }
+    }
+}
+
+/// What precedes the numbers of the servers for `protocol`, in a backend whose own protocol is `own`.
+pub(crate) fn server_prefix(protocol: InstanceProtocol, own: InstanceProtocol) -> &'static str {
+    match protocol {
+        _ if protocol == own => "s",
+        InstanceProtocol::Http => "http-",
+        InstanceProtocol::Https => "https-",
+        InstanceProtocol::H2 => "h2-",
     }
 }
 
@@ -366,63 +443,100 @@ fn entries<'a>(
             errors.insert(app.clone(), vec![error]);
             continue;
         }
-        let Labels { mut rules, deployment, errors: mut found } = Labels::read(&service.definition);
-        rules.retain(|rule| {
-            let rejected = operator_only(rule, config);
-            let is_served = rejected.is_empty();
-            found.extend(rejected);
-            is_served && config.haproxy_groups.as_ref().is_none_or(|groups| !groups.is_disjoint(&rule.groups))
-        });
+        let Labels { rules, deployment, errors: mut found } = Labels::read(&service.definition);
+        found.extend(rules.iter().flat_map(|rule| operator_only(rule, config)));
         if !found.is_empty() {
             errors.insert(app.clone(), found);
         }
-        apps.push((app, &service.definition.ports, rules, deployment));
+        let mut served = served(&service.definition, rules);
+        served.retain(|Served { rule, .. }| {
+            let is_of_group = config.haproxy_groups.as_ref().is_none_or(|groups| !groups.is_disjoint(&rule.groups));
+            is_of_group && operator_only(rule, config).is_empty()
+        });
+        apps.push((app, &service.definition, served, deployment));
     }
     // The oldest app of a deployment group defines the settings and the names of the backends, and all provide instances.
     apps.sort_by_key(|(.., deployment)| deployment.as_ref().map(|group| group.started_at.clone()));
     let mut oldest: HashMap<String, &Vec<ServicePort>> = HashMap::new();
     let mut entries: Vec<Entry<'_>> = Vec::new();
     let mut positions: HashMap<String, usize> = HashMap::new();
-    for (app, ports, rules, deployment) in apps.into_iter().filter(|(_, _, rules, _)| !rules.is_empty()) {
+    // The entry for each route of a deployment group. Later apps share it whatever their options, unless they would lose a password.
+    let mut routes_of_groups = HashMap::new();
+    for (app, present, served, deployment) in apps.into_iter().filter(|(_, _, served, _)| !served.is_empty()) {
         let key = deployment.map(|group| group.key(app));
-        let group = key.as_ref().map(|key| *oldest.entry(key.clone()).or_insert(ports));
-        for rule in rules {
-            let owner = key.as_deref().unwrap_or(app.as_str());
-            let shared = |index| group.and_then(|oldest| index_in(oldest, ports, index));
-            let (name, identity) = match rule.origin {
-                Origin::Labels(index) => {
-                    let shared = shared(index).map(|index| format!("{}:{index}", haproxy_name(owner)));
-                    let port = ports[index].name.as_deref().or((ports.len() == 1).then_some(""));
-                    (
-                        shared.unwrap_or_else(|| backend_name(app, rule.service_port, config)),
-                        port.map(|port| format!("{owner} {port}")),
-                    )
-                }
-                Origin::Route(_) => {
-                    let (owner, port) = match rule.target {
-                        Target::Number(number) => (owner, number.to_string()),
-                        Target::Declared(index) => match shared(index) {
-                            Some(index) => (owner, format!("port{index}")),
-                            None => (app.as_str(), format!("port{index}")),
-                        },
-                    };
-                    (format!("{}{port}{}", routes_prefix(owner), if rule.redirects_to_https { "" } else { "-plain" }), None)
-                }
-            };
-            let options = Options::of(app, &services.apps[app].definition.routes, &rule);
-            let name = if rule.mode == Mode::Http { name + &options.suffix() } else { name };
-            let position = *positions.entry(name.clone()).or_insert(entries.len());
+        let group = key.as_ref().map(|key| *oldest.entry(key.clone()).or_insert(&present.ports));
+        let passwords = [false, true].map(|with_earlier| Rc::new(Passwords::of(app, present, &served, with_earlier)));
+        let mut first_ways: HashMap<String, Ways> = HashMap::new();
+        for Served { rule, definition, is_earlier, is_part, ways } in served {
+            let group = key.as_deref().zip(group);
+            let (mut name, identity) = name_of(app, &definition.ports, group, &rule, config);
+            let options = Options::of(&passwords[usize::from(is_earlier)], &definition.routes, &rule);
+            let suffix = if rule.mode == Mode::Http { options.suffix() } else { String::new() };
+            // Host names only share a backend if they lead to the same port in each version.
+            if is_earlier || is_part || *first_ways.entry(name.clone() + &suffix).or_insert_with(|| ways.clone()) != ways {
+                name += &format!("::versions-{}", digest_of(format!("{is_earlier} {ways:?}").as_bytes()));
+            }
+            name += &suffix;
+            let route =
+                key.as_ref().filter(|_| rule.is_route()).map(|key| (key.clone(), rule.hosts.clone(), rule.paths.clone()));
+            let shared = route.as_ref().and_then(|route| routes_of_groups.get(route).copied());
+            let shared = shared.filter(|_| options.passwords.section().is_none());
+            let position = shared.unwrap_or_else(|| *positions.entry(name.clone()).or_insert(entries.len()));
+            routes_of_groups.extend(route.map(|route| (route, position)));
             match entries.get_mut(position) {
-                Some(first) if first.app == app && rule.is_route() => first.similar.push(rule),
-                Some(first) => first.group.push((app, rule.target)),
+                Some(first) if first.app == app && (rule.is_route() || is_part) => first.similar.push(rule),
+                Some(first) => first.group.push((app, rule.target, ways)),
                 None => {
-                    let (group, similar, hosts) = Default::default();
-                    entries.push(Entry { app, group, rule, similar, options, name, identity, port: None, hosts });
+                    let (group, similar, hosts, identity) = (Vec::new(), Vec::new(), Vec::new(), identity.filter(|_| !is_part));
+                    entries.push(Entry {
+                        app,
+                        group,
+                        rule,
+                        ways,
+                        is_earlier,
+                        similar,
+                        options,
+                        name,
+                        identity,
+                        port: None,
+                        hosts,
+                    });
                 }
             }
         }
     }
+    // A host name that has moved to another app belongs to that app.
+    entries.sort_by_key(|entry| entry.is_earlier);
     entries
+}
+
+/// The name of the backend for a rule, without suffixes, and its [identity](Backend::identity) unless it is for routes. `group`: the key
+/// of the app's deployment group, and the ports of its oldest app.
+fn name_of(
+    app: &AppId,
+    ports: &[ServicePort],
+    group: Option<(&str, &Vec<ServicePort>)>,
+    rule: &Rule,
+    config: &EdgeConfig,
+) -> (String, Option<String>) {
+    let owner = group.map_or(app.as_str(), |(key, _)| key);
+    let shared = |index| group.and_then(|(_, oldest)| index_in(oldest, ports, index));
+    if let Origin::Labels(index) = rule.origin {
+        let shared = shared(index).map(|index| format!("{}:{index}", haproxy_name(owner)));
+        let port = ports[index].name.as_deref().or((ports.len() == 1).then_some(""));
+        return (
+            shared.unwrap_or_else(|| backend_name(app, ports[index].port, config)),
+            port.map(|port| format!("{owner} {port}")),
+        );
+    }
+    let (owner, port) = match rule.target {
+        Target::Number(number) => (owner, number.to_string()),
+        Target::Declared(index) => match shared(index) {
+            Some(index) => (owner, format!("port{index}")),
+            None => (app.as_str(), format!("port{index}")),
+        },
+    };
+    (format!("{}{port}{}", routes_prefix(owner), if rule.redirects_to_https { "" } else { "-plain" }), None)
 }
 
 /// The start of the names of the backends for the routes of an app or a deployment group.
@@ -543,7 +657,9 @@ fn claim_hosts(entries: &mut [Entry<'_>], errors: &mut RoutingErrors) -> String 
                 Claim::Exact(..) => format!("{claim}{END_OF_PATH}"),
             };
             if let Some((holder, _)) = holders.get(&host) {
-                errors.entry(entry.app.clone()).or_default().push(rule.claim_error(claim, holder));
+                if !entry.is_earlier {
+                    errors.entry(entry.app.clone()).or_default().push(rule.claim_error(claim, holder));
+                }
                 continue;
             }
             holders.insert(host.clone(), (entry.app, entry.name.clone()));
@@ -741,7 +857,8 @@ impl Text {
             self.lines(rule.timeout.filter(|seconds| *seconds > TIMEOUT_S).map(|seconds| format!("timeout client {seconds}s")));
             self.line(format_args!("default_backend {name}"));
         }
-        let defaults = if rule.mode == Mode::Http { format!(" from {HTTP_DEFAULTS}") } else { String::new() };
+        let defaults = entry.options.passwords.section().map_or(HTTP_DEFAULTS, |(name, _)| name);
+        let defaults = if rule.mode == Mode::Http { format!(" from {defaults}") } else { String::new() };
         self.section(format_args!("backend {name}{defaults}"));
         // Logs changes of servers. Frontends only log requests if configured, because that costs a fifth of HAProxy's CPU time.
         self.line("log global");
@@ -753,6 +870,11 @@ impl Text {
         match rule.mode {
             Mode::Http => {
                 self.lines(rule.timeout.map(|seconds| format!("timeout server {seconds}s")));
+                let hold_s = HOLD_MAX.as_secs();
+                let with_hold = u64::from(rule.timeout.unwrap_or(TIMEOUT_S)) + hold_s;
+                self.line(format_args!("http-request set-timeout server {with_hold}s if {{ srv_is_up({HOLD}) }}"));
+                // The handshake is held too. `tcp-ut` still limits the wait for a lost node.
+                self.lines((rule.protocol == InstanceProtocol::Https).then(|| format!("timeout connect {}s", hold_s + 1)));
                 // A timeout for responses must not close a quiet WebSocket earlier than the default does.
                 let tunnel = rule.timeout.filter(|seconds| *seconds > TUNNEL_TIMEOUT_S);
                 self.lines(tunnel.map(|seconds| format!("timeout tunnel {seconds}s")));
@@ -765,12 +887,27 @@ impl Text {
         }
     }
 
-    fn servers(&mut self, Instances { ready, not_ready }: &Instances) {
-        for (at, address) in ready.iter().enumerate() {
-            self.line(format_args!("server s{} {address}", at + 1));
+    fn servers(&mut self, backend: &Backend) {
+        let options = |protocol| match protocol {
+            InstanceProtocol::Http => "",
+            // The health check only tests whether the node responds.
+            InstanceProtocol::Https => " ssl verify none alpn h2,http/1.1 no-check-ssl",
+            InstanceProtocol::H2 => " proto h2",
+        };
+        // The waiting room reads nothing while it waits, which `tcp-ut` must allow. It leads a connection to one instance, so none is kept.
+        let (address, state) =
+            backend.hold.map_or((UNUSED_ADDRESS.to_owned(), " disabled"), |address| (address.to_string(), ""));
+        let (timeout_s, own) = (2 * HOLD_MAX.as_secs(), options(backend.protocol));
+        self.line(format_args!("server {HOLD} {address} backup no-check pool-max-conn 0 tcp-ut {timeout_s}s{own}{state}"));
+        for &protocol in [&backend.protocol].into_iter().chain(&backend.other_protocols) {
+            let (prefix, options) = (server_prefix(protocol, backend.protocol), options(protocol));
+            let Instances { ready, not_ready, .. } = backend.instances.speaking(protocol);
+            for (at, address) in ready.iter().enumerate() {
+                self.line(format_args!("server {prefix}{} {address}{options}", at + 1));
+            }
+            let (used, servers) = (ready.len(), server_count(ready.len() + not_ready.len()));
+            self.line(format_args!("server-template {prefix} {}-{servers} {UNUSED_ADDRESS}{options} disabled", used + 1));
         }
-        let (used, servers) = (ready.len(), server_count(ready.len() + not_ready.len()));
-        self.line(format_args!("server-template s {}-{servers} {UNUSED_ADDRESS} disabled", used + 1));
     }
 }
 

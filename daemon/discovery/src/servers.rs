@@ -1,6 +1,7 @@
 //! The servers of a running HAProxy: reads their state, and computes the commands that change it.
 
-use crate::render::{Instances, UNUSED_ADDRESS};
+use crate::render::{HOLD, Instances, UNUSED_ADDRESS, server_prefix};
+use drover_core::decide::services::labels::InstanceProtocol;
 use drover_core::model::apps::rollout::Requests;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -77,12 +78,41 @@ pub(crate) fn read(response: &str) -> Table {
     table
 }
 
-/// Computes the commands that assign the servers of a backend to its instances.
+/// Computes the commands for all servers of a backend whose own protocol is `own`. `hold`: the address of its waiting room. That opens
+/// before the last instance leaves.
+pub(crate) fn changes_of_backend(
+    backend: &str,
+    servers: &[Server],
+    (instances, own, hold): (&Instances, InstanceProtocol, Option<SocketAddr>),
+    draining: &BTreeSet<SocketAddr>,
+) -> Changes {
+    let named = |prefix: &str| -> Vec<Server> {
+        servers
+            .iter()
+            .filter(|server| server.name.trim_end_matches(|char: char| char.is_ascii_digit()) == prefix)
+            .cloned()
+            .collect()
+    };
+    let room = Instances { ready: hold.into_iter().collect(), ..Instances::default() };
+    // The configuration of an earlier release has no such server. It is reloaded anyway.
+    let mut all = Changes { lacks_servers: false, ..changes(backend, &named(HOLD), &room, &BTreeSet::new()) };
+    for protocol in [InstanceProtocol::Http, InstanceProtocol::Https, InstanceProtocol::H2] {
+        let servers = named(server_prefix(protocol, own));
+        if !servers.is_empty() {
+            let Changes { commands, lacks_servers } = changes(backend, &servers, &instances.speaking(protocol), draining);
+            all.commands.extend(commands);
+            all.lacks_servers |= lacks_servers;
+        }
+    }
+    all
+}
+
+/// Computes the commands that assign some servers of a backend to instances.
 ///
 /// New instances are added first, so that the backend is never empty without need. An instance that is draining or not ready
 /// keeps its server, because the connections to it are counted there. So does a `draining` address that no longer belongs to the
 /// backend, such as one of a deleted app.
-pub(crate) fn changes(backend: &str, servers: &[Server], instances: &Instances, draining: &BTreeSet<SocketAddr>) -> Changes {
+fn changes(backend: &str, servers: &[Server], instances: &Instances, draining: &BTreeSet<SocketAddr>) -> Changes {
     let mut missing = instances.ready.clone();
     let (mut in_maintenance, mut obsolete) = (Vec::new(), Vec::new());
     for server in servers {
@@ -182,7 +212,7 @@ mod tests {
         let changes = changes(
             "b",
             &servers,
-            &Instances { ready: addresses(ready), not_ready: addresses(not_ready) },
+            &Instances { ready: addresses(ready), not_ready: addresses(not_ready), ..Instances::default() },
             &[address(DELETED)].into(),
         );
         let expect: Vec<String> = expect.iter().map(|command| format!("set server b/{command}")).collect();

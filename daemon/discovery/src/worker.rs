@@ -6,9 +6,10 @@
 
 use crate::cli::Cli;
 use crate::metrics::COMMANDS;
-use crate::render::{ACME, Configuration, Instances, successor};
+use crate::render::{ACME, Configuration, HOLD, Instances, successor};
 use crate::servers::{self, Server, ServerId, Statistics};
 use anyhow::{Context, bail};
+use drover_core::decide::services::labels::InstanceProtocol;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::net::SocketAddr;
@@ -27,8 +28,8 @@ pub(crate) struct Worker {
     /// Ports on which it listens.
     pub(crate) ports: BTreeSet<u16>,
     backends: BTreeMap<String, LoadedBackend>,
-    /// The [identity](crate::Backend::identity) of each backend, from the time when the loaded configuration was the desired one.
-    identities: HashMap<String, Option<String>>,
+    /// The [identity](crate::Backend::identity) and the protocol of each backend, from the time when the loaded configuration was the desired one.
+    identities: HashMap<String, (Option<String>, InstanceProtocol)>,
     /// When the state of all servers was last read; `None` if it must be read again.
     refreshed_at: Option<Instant>,
 }
@@ -36,8 +37,8 @@ pub(crate) struct Worker {
 /// A backend of the loaded configuration.
 struct LoadedBackend {
     servers: Vec<Server>,
-    /// The instances to which the servers correspond; `None` if unknown.
-    instances: Option<Arc<Instances>>,
+    /// The instances and the waiting room to which the servers correspond; `None` if unknown.
+    instances: Option<(Arc<Instances>, Option<SocketAddr>)>,
 }
 
 impl Worker {
@@ -124,32 +125,35 @@ impl Worker {
         for (name, loaded) in &mut self.backends {
             let backend = match next.next() {
                 Some((same, backend)) if is_loaded && same == name => Some(backend),
-                _ => successor(&desired.backends, name, self.identities.get(name).and_then(Option::as_ref)),
+                _ => successor(&desired.backends, name, self.identities.get(name).and_then(|(identity, _)| identity.as_ref())),
             };
             let instances = backend.map_or(&no_instances, |backend| &backend.instances);
-            if loaded.instances.as_ref().is_some_and(|known| Arc::ptr_eq(known, instances)) {
+            let hold = backend.and_then(|backend| backend.hold);
+            if loaded.instances.as_ref().is_some_and(|known| Arc::ptr_eq(&known.0, instances) && known.1 == hold) {
                 continue;
             }
+            let desired_protocol = backend.map(|backend| backend.protocol).unwrap_or_default();
             if is_loaded {
-                self.identities.insert(name.clone(), backend.and_then(|backend| backend.identity.clone()));
+                self.identities.insert(name.clone(), (backend.and_then(|backend| backend.identity.clone()), desired_protocol));
             }
-            let changes = servers::changes(name, &loaded.servers, instances, draining);
+            let protocol = self.identities.get(name).map_or(desired_protocol, |(_, protocol)| *protocol);
+            let wanted = (&**instances, protocol, backend.and_then(|backend| backend.hold_for(protocol)));
+            let changes = servers::changes_of_backend(name, &loaded.servers, wanted, draining);
             lacks_servers |= changes.lacks_servers;
             if !changes.commands.is_empty() {
                 commands.extend(changes.commands);
                 backends.push(name.clone());
             } else if !changes.lacks_servers {
-                loaded.instances = Some(Arc::clone(instances));
+                loaded.instances = Some((Arc::clone(instances), hold));
             }
         }
         (commands, backends, lacks_servers)
     }
 
-    /// The addresses of all servers, each with the name of its backend.
+    /// The addresses of all servers for instances, each with the name of its backend.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = (&str, SocketAddr)> {
-        self.backends
-            .iter()
-            .flat_map(|(name, loaded)| loaded.servers.iter().filter_map(|server| Some((name.as_str(), server.address?))))
+        let servers = self.backends.iter().flat_map(|(name, loaded)| loaded.servers.iter().map(move |server| (name, server)));
+        servers.filter(|(_, server)| server.name != HOLD).filter_map(|(name, server)| Some((name.as_str(), server.address?)))
     }
 
     /// Returns the statistics of the servers with these addresses.

@@ -77,6 +77,12 @@ enum RoleCommand {
     /// Follow the readiness of an app, in the units droverd-app-watch@ and droverd-app@.
     #[command(hide = true)]
     App(local_app::Options),
+    /// At a shutdown, wait until edges have no more requests for this node, in the unit droverd-withdraw.
+    #[command(hide = true)]
+    Withdraw {
+        /// The agent's runtime directory.
+        runtime: PathBuf,
+    },
     /// Manage this node's part of the cluster network.
     Network(network::Options),
 }
@@ -106,6 +112,7 @@ fn main() -> ExitCode {
         Some(RoleCommand::Network(options)) => return network::main(options),
         Some(RoleCommand::Resolver(options)) => return resolver::main(options),
         Some(RoleCommand::App(options)) => return local_app::main(options),
+        Some(RoleCommand::Withdraw { runtime }) => return withdraw(&runtime),
         Some(RoleCommand::Device(options)) => return device::main(options),
         Some(RoleCommand::Volume(options)) => return volume::main(options),
         Some(RoleCommand::Master | RoleCommand::Agent | RoleCommand::Standalone(_)) | None => {}
@@ -142,6 +149,14 @@ fn main() -> ExitCode {
     }
 }
 
+/// Never fails, because a node without an agent must shut down too.
+fn withdraw(runtime: &Path) -> ExitCode {
+    if let Err(error) = drover_agent::wait_for_withdrawal(runtime) {
+        eprintln!("not waiting for edges, because the agent does not respond: {error}");
+    }
+    ExitCode::SUCCESS
+}
+
 /// Returns the configuration of the roles to run.
 fn resolve(arguments: &Arguments) -> anyhow::Result<Config> {
     if let Some(RoleCommand::Standalone(options)) = &arguments.command {
@@ -170,6 +185,7 @@ fn resolve(arguments: &Arguments) -> anyhow::Result<Config> {
             | RoleCommand::Network(_)
             | RoleCommand::Resolver(_)
             | RoleCommand::App(_)
+            | RoleCommand::Withdraw { .. }
             | RoleCommand::Volume(_)
             | RoleCommand::Transfer(_),
         )

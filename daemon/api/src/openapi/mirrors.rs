@@ -198,19 +198,9 @@ pub(crate) struct ServiceInstance {
     /// Its number, if it has volumes of its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     number: Option<u32>,
-    /// Where its version differs from the definition. Only edges get that.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    reroutes: Vec<Reroute>,
     /// Whether edges count its requests. Only edges get that.
     #[serde(rename = "isCounted", skip_serializing_if = "std::ops::Not::not")]
     is_counted: bool,
-}
-
-/// The port of an instance that edges use for a target; 0: none.
-#[derive(JsonSchema)]
-struct Reroute {
-    target: RouteTarget,
-    port: u16,
 }
 
 /// The network of an instance that has its own.

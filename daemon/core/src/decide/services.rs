@@ -18,13 +18,14 @@ use crate::model::cluster::certificate::CertificateReport;
 use crate::model::cluster::network::{NetworkSettings, Scope, Subnet};
 use crate::model::ids::{AgentId, AppId, TaskId};
 use crate::model::table::Table;
+use crate::model::time::Timestamp;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-mod earlier_versions;
+mod holds;
 pub mod labels;
 mod parts;
 mod ports;
@@ -34,16 +35,19 @@ mod routing_error;
 mod selection;
 mod topic;
 mod tracker;
+mod versions;
 
+pub use holds::{HOLD_MAX, Holds};
 pub use parts::{Part, Parts};
 pub(crate) use ports::kept_service_ports;
 pub use ports::{host_ports, renamed_port};
 pub use resolv_conf::resolv_conf;
-pub use routes::{certified_hosts, route_errors};
+pub use routes::{certified_hosts, route_errors, routed_ports};
 pub use routing_error::{RoutingError, Tolerance};
 pub use selection::{Interest, Inventory, Selection};
 pub use topic::{Topic, dns_name, mesos_label, node_name};
 pub use tracker::{ChangedObjects, Tracker};
+pub use versions::{Served, Way, Ways, served};
 
 /// All services of the cluster. Clones share unchanged parts, so cloning and comparing them is cheap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,12 +80,25 @@ pub struct Services {
     /// edges get them.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub certificates: Table<String, u64>,
+    /// The apps that are to have instances, and have none that takes requests. Only edges get them.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub gaps: Table<AppId, Gap>,
     /// Whether this copy only has what its node uses.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_partial: bool,
     /// The topics for which its node has asked, and whether the cluster has anything for each. The copy is complete for them.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub topics: Table<Topic, bool>,
+}
+
+/// Why no instance of an app takes requests. Edges derive their [`Holds`] from it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Gap {
+    /// Whether an instance is being stopped on purpose.
+    pub is_planned: bool,
+    /// When an instance of the app has last failed.
+    pub failed_at: Timestamp,
 }
 
 /// A task on the cluster network.
@@ -182,6 +199,21 @@ pub struct ServiceDefinition {
     /// Its routes, in the order of the app's definition.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<ServiceRoute>,
+    /// The other definitions of which instances run, the newest first. Only edges get them, and [serve](served) them too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<EarlierDefinition>,
+}
+
+/// The service of an earlier version of an app.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EarlierDefinition {
+    /// The version.
+    pub version: Timestamp,
+    /// Its labels, ports and routes.
+    pub definition: ServiceDefinition,
+    /// For each port of the present definition, the index of the same port in this one.
+    pub same_ports: Vec<Option<usize>>,
 }
 
 /// A route of a service.
@@ -241,22 +273,31 @@ pub struct ServiceInstance {
     /// Its [number](crate::model::apps::instance::Instance::number).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub number: Option<u32>,
-    /// Where its version differs from the definition. Only edges get that.
+    /// Set if it has one of the [earlier definitions](ServiceDefinition::earlier). Only edges get that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<Box<EarlierPorts>>,
+    /// Its [closed ports](crate::model::tasks::health::Health::closed_ports). Only edges get them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub reroutes: Vec<Reroute>,
+    pub closed_ports: Vec<u16>,
+    /// Whether edges treat it as draining although it is ready: its node shuts down, and other tasks may need it to finish their requests.
+    /// Only edges get that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_withdrawn: bool,
     /// Whether edges report its [requests](EdgeReport::requests). Only edges get that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_counted: bool,
 }
 
-/// What edges do with a target for one instance, while its app has several versions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reroute {
-    /// The target in the definition.
-    pub target: Target,
-    /// The port in the instance's network to which its own version has led these routes. 0: it gets no traffic for this target, because
-    /// it speaks another protocol.
-    pub port: u16,
+/// The ports of an instance in the order of its own version.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierPorts {
+    /// See [`EarlierDefinition::version`].
+    pub version: Timestamp,
+    /// As [`ServiceInstance::ports`].
+    pub ports: Vec<u16>,
+    /// As [`ServiceInstance::own`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own: Option<OwnNetwork>,
 }
 
 /// The network of an instance that has its own.
@@ -351,6 +392,13 @@ pub enum ServiceChange {
         app: AppId,
         /// `None`: it was removed.
         name: Option<AppName>,
+    },
+    /// An entry of [`Services::gaps`] has changed.
+    SetGap {
+        /// The app.
+        app: AppId,
+        /// `None`: it was removed.
+        gap: Option<Gap>,
     },
     /// The ACME account has changed.
     SetThumbprint {
@@ -453,6 +501,9 @@ impl Services {
         for (app, _, name) in next.names.changes_since(&self.names) {
             changes.push(ServiceChange::SetName { app: app.clone(), name: name.cloned() });
         }
+        for (app, _, gap) in next.gaps.changes_since(&self.gaps) {
+            changes.push(ServiceChange::SetGap { app: app.clone(), gap: gap.copied() });
+        }
         if self.thumbprint != next.thumbprint {
             changes.push(ServiceChange::SetThumbprint { thumbprint: next.thumbprint.clone() });
         }
@@ -497,6 +548,8 @@ impl Services {
             ServiceChange::SetAddress { task, address: None } => drop(self.addresses.remove(&task)),
             ServiceChange::SetName { app, name: Some(name) } => drop(self.names.insert(app, name)),
             ServiceChange::SetName { app, name: None } => drop(self.names.remove(&app)),
+            ServiceChange::SetGap { app, gap: Some(gap) } => drop(self.gaps.insert(app, gap)),
+            ServiceChange::SetGap { app, gap: None } => drop(self.gaps.remove(&app)),
             ServiceChange::SetThumbprint { thumbprint } => self.thumbprint = thumbprint,
             ServiceChange::SetCertificate { host, version: Some(version) } => drop(self.certificates.insert(host, version)),
             ServiceChange::SetCertificate { host, version: None } => drop(self.certificates.remove(&host)),
@@ -525,7 +578,17 @@ impl ServiceChange {
 impl ServiceInstance {
     /// An instance in its node's network.
     pub fn new(address: IpAddr, ports: Vec<u16>, state: InstanceState) -> Self {
-        Self { address, ports, state, own: None, number: None, reroutes: Vec::new(), is_counted: false }
+        Self {
+            address,
+            ports,
+            state,
+            own: None,
+            number: None,
+            earlier: None,
+            closed_ports: Vec::new(),
+            is_withdrawn: false,
+            is_counted: false,
+        }
     }
 
     /// Its address on the cluster network, if it is on that.
@@ -533,24 +596,46 @@ impl ServiceInstance {
         self.own.as_ref()?.address
     }
 
-    /// As [`Self::socket`], for a route or a service port of an edge.
-    pub fn socket_for_edge(&self, target: Target, is_route: bool, is_on_network: bool) -> Option<SocketAddr> {
-        match self.reroutes.iter().find(|reroute| reroute.target == target).map(|reroute| reroute.port) {
-            Some(0) => None,
-            Some(port) if is_route => self.socket(Target::Number(port), is_on_network),
-            _ => self.socket(target, is_on_network),
+    /// Whether edges send it no new requests, and report when it has none left.
+    pub fn is_leaving_edges(&self) -> bool {
+        self.state == InstanceState::Draining || self.is_withdrawn
+    }
+
+    /// Whether edges send requests to a port of its own version.
+    pub fn takes_requests(&self, target: Target) -> bool {
+        let is_closed = || self.socket_for_edge(target, true).is_some_and(|at| self.closed_ports.contains(&at.port()));
+        self.state == InstanceState::Ready && !self.is_withdrawn && !is_closed()
+    }
+
+    /// As [`Self::socket`], for a port of its own version.
+    pub fn socket_for_edge(&self, target: Target, is_on_network: bool) -> Option<SocketAddr> {
+        match self.earlier.as_deref() {
+            Some(EarlierPorts { ports, own, .. }) => self.socket_among(ports, own.as_ref(), target, is_on_network),
+            None => self.socket(target, is_on_network),
         }
+    }
+
+    /// The addresses of all ports and routes that its version has in `definition`.
+    pub fn sockets_for_edge(&self, definition: &ServiceDefinition, is_on_network: bool) -> impl Iterator<Item = SocketAddr> {
+        let version = self.earlier.as_ref().map(|earlier| earlier.version);
+        let own = definition.earlier.iter().find(|it| Some(it.version) == version).map_or(definition, |it| &it.definition);
+        let targets = (0..own.ports.len()).map(Target::Declared).chain(own.routes.iter().map(|route| route.target));
+        targets.filter_map(move |target| self.socket_for_edge(target, is_on_network))
     }
 
     /// Where a client reaches one of its ports. A client that `is_on_network` ([`Services::subnet`]) uses the address on the cluster
     /// network, and others use the published port. `None`: the instance lacks the port, or has not published it.
     pub fn socket(&self, target: Target, is_on_network: bool) -> Option<SocketAddr> {
+        self.socket_among(&self.ports, self.own.as_ref(), target, is_on_network)
+    }
+
+    fn socket_among(&self, ports: &[u16], own: Option<&OwnNetwork>, target: Target, is_on_network: bool) -> Option<SocketAddr> {
         let direct = self.cluster_address().filter(|_| is_on_network).map(IpAddr::from);
-        let port = match (target, &self.own) {
+        let port = match (target, own) {
             (Target::Declared(index), Some(own)) if direct.is_some() => *own.ports.get(index)?,
-            (Target::Declared(index), _) => *self.ports.get(index)?,
+            (Target::Declared(index), _) => *ports.get(index)?,
             (Target::Number(number), Some(own)) if direct.is_none() => {
-                *self.ports.get(own.ports.iter().position(|port| *port == number)?)?
+                *ports.get(own.ports.iter().position(|port| *port == number)?)?
             }
             (Target::Number(number), _) => number,
         };

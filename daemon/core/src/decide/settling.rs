@@ -4,6 +4,9 @@
 //!
 //! With checks, an instance is up while it passes them. An instance with `Type=notify` is not `TASK_RUNNING` before it has
 //! notified systemd that it is ready. In both cases the default settling time is zero.
+//!
+//! An instance that replaces another must also listen on its routed ports. If the other does, it has to without a limit. Otherwise the app
+//! may have a port on which it never listens, so that wait ends after [`LISTENING`].
 
 use crate::model::apps::app::App;
 use crate::model::apps::instance::Instance;
@@ -11,6 +14,7 @@ use crate::model::clock::Clock;
 use crate::model::tasks::health::Verdict;
 use crate::model::tasks::sandbox;
 use crate::model::tasks::system::Condition;
+use crate::model::tasks::task::Workload;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::ClusterState;
 
@@ -21,11 +25,30 @@ pub const REPLACING: Millis = Millis::from_secs(5);
 /// Default settling time otherwise.
 pub const FIRST: Millis = Millis::from_secs(1);
 
+/// How long a replacement may take to listen on a routed port, unless the instance that it replaces is known to listen.
+pub const LISTENING: Millis = Millis::from_secs(30);
+
 /// The current settling time of an app's instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Settling(pub(crate) Millis);
+pub struct Settling {
+    pub(crate) time: Millis,
+    ports: ClosedPorts,
+}
+
+/// What it means that an instance does not listen on a routed port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ClosedPorts {
+    Ignored,
+    /// It settles for up to [`LISTENING`].
+    Delay,
+    /// It settles until it listens.
+    Block,
+}
 
 impl Settling {
+    /// For an instance that has settled.
+    pub(crate) const NONE: Self = Self { time: Millis(0), ports: ClosedPorts::Ignored };
+
     /// The settling time of the app's definition, or the default.
     pub fn of(state: &ClusterState, app: &App) -> Self {
         let replaces = || {
@@ -38,19 +61,29 @@ impl Settling {
             () if replaces() => REPLACING,
             () => FIRST,
         };
-        Self(app.settling.unwrap_or_else(default))
+        let instances = || state.instances_of_app(&app.id);
+        let is_awaited = |it: Instance<'_>| is_closed(state, app, it) && !is_outdated(state, app, it);
+        let listens = |it: Instance<'_>| {
+            it.is_running() && !it.task().spec.options.routed_ports.is_empty() && it.task().health.closed_ports.is_empty()
+        };
+        let ports = match () {
+            () if !instances().any(is_awaited) || !replaces() => ClosedPorts::Ignored,
+            () if instances().any(|it| listens(it) && is_outdated(state, app, it)) => ClosedPorts::Block,
+            () => ClosedPorts::Delay,
+        };
+        Self { time: app.settling.unwrap_or_else(default), ports }
     }
 
     /// The maximum of [`Settling::of`], independent of deployments. It only depends on the definition, so it is cheap.
     pub fn longest(app: &App) -> Self {
-        Self(app.settling.unwrap_or(REPLACING))
+        Self { time: app.settling.unwrap_or(REPLACING), ports: ClosedPorts::Block }
     }
 
     /// The time until edges send traffic to an instance. It is never longer than the settling time for deployments, so
     /// instances are not killed before their replacements get traffic. It does not depend on deployments either, so no
     /// instance loses its traffic when one starts.
     pub fn for_traffic(app: &App) -> Self {
-        Self(if reports_readiness(app) { Millis(0) } else { app.settling.unwrap_or(FIRST).min(FIRST) })
+        Self { time: if reports_readiness(app) { Millis(0) } else { app.settling.unwrap_or(FIRST).min(FIRST) }, ..Self::NONE }
     }
 
     /// Whether the instance is running, has been for long enough, and passes its checks.
@@ -68,13 +101,26 @@ impl Settling {
     /// The end of an instance's settling time; `None` if it has passed or the instance is not running.
     pub fn settling_until<'c>(self, instance: Instance<'_>, clock: impl Into<Clock<'c>>) -> Option<Timestamp> {
         // An instance without this time is adopted or from before version 2, and has been running for long enough.
-        let since = instance.running_since().filter(|_| instance.is_running() && self.0 > Millis(0))?;
+        let since = instance.running_since().filter(|_| instance.is_running())?;
+        let ports = if instance.task().health.closed_ports.is_empty() { ClosedPorts::Ignored } else { self.ports };
+        let time = if ports == ClosedPorts::Ignored { self.time } else { self.time.max(LISTENING) };
+        if time == Millis(0) {
+            return None;
+        }
         let clock = clock.into();
         // A system outlives the crash of a service, which would end another task. Traffic does not wait for this.
         let recovers =
-            self.0 > FIRST && matches!(instance.task().condition(), Some(Condition::Recovers(_) | Condition::Fails(_)));
-        clock.running_until(instance.id().as_str(), since, self.0).or(recovers.then(|| clock.now + FIRST))
+            self.time > FIRST && matches!(instance.task().condition(), Some(Condition::Recovers(_) | Condition::Fails(_)));
+        let is_open_ended = recovers || ports == ClosedPorts::Block;
+        clock.running_until(instance.id().as_str(), since, time).or(is_open_ended.then(|| clock.now + FIRST))
     }
+}
+
+/// Whether an instance does not listen on a routed port. If it was kept when the routes changed, no route may lead there any more.
+fn is_closed(state: &ClusterState, app: &App, instance: Instance<'_>) -> bool {
+    let Workload::App { version, .. } = &instance.task().spec.workload else { return false };
+    let launched_from = || Some(state.apps.get(&app.id)?.versions.range(*version..).next()?.1);
+    !instance.task().health.closed_ports.is_empty() && launched_from().is_some_and(|own| own.routes == app.routes)
 }
 
 /// Whether instances have checks or notify systemd when they are ready.

@@ -109,18 +109,23 @@ impl HostIndex {
     /// The host names in this state.
     pub fn update(&mut self, state: &ClusterState) -> Hosts {
         for (id, before, after) in state.apps.changes_since(&self.seen) {
-            for host in before.iter().flat_map(|record| certified_hosts(&record.app)) {
+            for host in before.into_iter().flat_map(hosts_of) {
                 if self.hosts.get_mut(&host).is_some_and(|apps| apps.remove(id) && apps.is_empty()) {
                     self.hosts.remove(&host);
                 }
             }
-            for host in after.iter().flat_map(|record| certified_hosts(&record.app)) {
+            for host in after.into_iter().flat_map(hosts_of) {
                 self.hosts.get_or_insert_with(host, BTreeSet::new).insert(id.clone());
             }
         }
         self.seen = state.apps.clone();
         self.hosts.clone()
     }
+}
+
+/// The instances from before a rollout keep their host names until it has finished.
+fn hosts_of(record: &AppRecord) -> BTreeSet<String> {
+    [&record.app].into_iter().chain(record.fallback()).flat_map(certified_hosts).collect()
 }
 
 impl<'a> Planner<'a> {

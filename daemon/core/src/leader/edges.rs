@@ -5,6 +5,7 @@
 //! KillTask applied ─▶ edges send it no new clients ─▶ its last connections are closed ─▶ its agent gets the kill request
 //!                     at most CONFIRM_TIMEOUT         at most the task's `kill_grace`
 //! ```
+//! The instances of a machine that shuts down wait in the same way, and then systemd stops them.
 
 use crate::decide::services::{APPS_WITH_ERRORS_MAX, COUNTED_MAX, EdgeReport};
 use crate::model::apps::rollout::Requests;
@@ -200,10 +201,10 @@ impl Edge {
     }
 }
 
-/// An instance with a kill request that waits until edges send it no more traffic.
+/// An instance that is about to stop, and waits until edges send it no more traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Drain {
-    /// The log entry whose state contains the kill request.
+    /// The log entry whose state contains the kill request, or the shutdown of its node.
     pub entry: u64,
     /// Start of the wait, by the monotonic clock.
     pub since: Duration,

@@ -11,12 +11,15 @@ use crate::decide::prefetches;
 use crate::decide::released_ports::ReleasedPorts;
 use crate::decide::runs;
 use crate::decide::service_places::ServicePlaces;
+use crate::decide::services::routed_ports;
 use crate::decide::sharers::volume_places;
 use crate::decide::volume_places::VolumePlaces;
 use crate::model::apps::app::{App, Constraint, Failures, Operator};
 use crate::model::apps::app_spec;
 use crate::model::apps::one_off::OneOffKind;
 use crate::model::apps::rollout::Held;
+use crate::model::cluster::ability::Ability;
+use crate::model::cluster::feature::Feature;
 use crate::model::cluster::network::NoAddress;
 use crate::model::frameworks::framework::Launch;
 use crate::model::frameworks::quota::unreserved_part;
@@ -271,6 +274,13 @@ impl<'a> LaunchRequest<'a> {
                 let task = TaskId::of_app(&app.id, &new_id());
                 let mut spec = app_spec::task_spec(app, &task, &allocation.ports, host);
                 prefetches::skip_pulls(self.state, app, &id, &mut spec);
+                if self.state.has(Feature::PortChecks) && info.can(Ability::PortChecks) {
+                    let ports = routed_ports(app, &spec, &allocation.ports);
+                    // Borrowing the options mutably would allocate them.
+                    if !ports.is_empty() {
+                        spec.options.routed_ports = ports;
+                    }
+                }
                 (task, spec)
             }
             Source::Run(job, run) => {

@@ -122,6 +122,7 @@ pub(super) fn limit_status(status: &mut TaskStatus, checks: usize) {
     }
     let health = &mut status.health;
     health.checks.truncate(checks);
+    health.closed_ports.truncate(crate::model::tasks::health::ROUTED_PORTS_MAX);
     health.checks.iter_mut().chain(health.readiness.as_deref_mut()).for_each(limit_result);
     if health.status_text.len() > CAUSE_BYTES_MAX {
         health.status_text = cut(&health.status_text, CAUSE_BYTES_MAX).into();
@@ -302,6 +303,7 @@ mod tests {
                 unkept_paths: Some(long().into()),
                 start_notes: (0..100).map(|n| format!("{n}{}", long())).collect(),
                 is_stop_forced: false,
+                closed_ports: (0..=u16::MAX).collect(),
             },
             update: Some(Box::new(ExecutorUpdate {
                 id: long(),

@@ -54,6 +54,8 @@ pub enum SessionOutput {
     Assign(Assignment),
     /// The numbers of committed status updates.
     Acknowledge(Vec<(TaskId, u64)>),
+    /// Edges have no more requests for the instances of the agent, whose machine [shuts down](AgentInfo::is_stopping).
+    Withdrawn,
     /// The agent may stop. Contains how long its tasks count as running; `None` if the agent counts as unreachable from now on.
     Goodbye(Option<Millis>),
 }
@@ -136,6 +138,10 @@ pub struct Session {
     edges: (Arc<Edges>, u64, Now),
     /// Instances with a kill request that wait until their clients have finished.
     drains: BTreeMap<TaskId, Drain>,
+    /// Whether the last `Hello` has reported a shutdown. An earlier cluster version does not record that.
+    is_stopping: bool,
+    /// The instances for which that shutdown waits; `None` once the agent has got [`SessionOutput::Withdrawn`].
+    withdrawal: Option<BTreeMap<TaskId, Drain>>,
 }
 
 impl Session {
@@ -154,6 +160,8 @@ impl Session {
             ping_at: now.monotonic,
             edges: (Arc::default(), 0, now),
             drains: BTreeMap::new(),
+            is_stopping: false,
+            withdrawal: None,
         }
     }
 
@@ -179,6 +187,7 @@ impl Session {
             SessionInput::Hello(info) if info.id != self.agent => return Err(SessionError::IdentityMismatch(info.id)),
             SessionInput::Hello(mut info) => {
                 limit_info(&mut info);
+                self.is_stopping = info.is_stopping;
                 self.hello = (state.version < ClusterVersion(supported_version())).then(|| (state.version, info.clone()));
                 info.limit_to(state.version);
                 let is_known = state.agents.get(&info.id).is_some_and(|agent| agent.is_up() && *agent.info == *info);
@@ -236,6 +245,9 @@ impl Session {
                     if !state.has(Feature::Ends) {
                         (status.health.start_notes, status.health.is_stop_forced) = (Vec::new(), false);
                     }
+                    if !state.has(Feature::PortChecks) {
+                        status.health.closed_ports.clear();
+                    }
                     if !state.has(Feature::Executors) {
                         status.update = None;
                     }
@@ -291,9 +303,17 @@ impl Session {
         self.edges = (edges, entry, now);
     }
 
-    /// Whether an instance waits for edges. If so, [`Session::applied`] must also be called after reports from edges.
+    /// Whether an instance waits for edges. If so, [`Session::applied`] and [`Session::withdrawn`] must also be called after reports from edges.
     pub fn is_draining(&self) -> bool {
-        !self.drains.is_empty()
+        !self.drains.is_empty() || self.withdrawal.is_some()
+    }
+
+    /// Returns [`SessionOutput::Withdrawn`] once it is due. Must be called together with [`Session::applied`].
+    pub fn withdrawn(&mut self, state: &ClusterState) -> Option<SessionOutput> {
+        let (edges, _, now) = &self.edges;
+        let waiting = self.withdrawal.as_mut()?;
+        waiting.retain(|task, drain| state.tasks.contains_key(task) && !drain.is_over(task, edges, now.monotonic));
+        self.withdrawal.take_if(|waiting| waiting.is_empty()).map(|_| SessionOutput::Withdrawn)
     }
 
     /// Must be called after each change of the state. Returns the change of the agent's assignment, if there is one.
@@ -309,7 +329,8 @@ impl Session {
     /// When to call [`Session::poll`].
     pub fn next_deadline(&self) -> Duration {
         let (edges, _, edges_at) = &self.edges;
-        let drained_at = self.drains.values().map(|drain| drain.next_at(edges, edges_at.monotonic));
+        let drains = self.drains.values().chain(self.withdrawal.iter().flat_map(BTreeMap::values));
+        let drained_at = drains.map(|drain| drain.next_at(edges, edges_at.monotonic));
         drained_at.fold(self.ping_at.min(self.last_message_at + self.timeout()), Duration::min)
     }
 
@@ -335,7 +356,13 @@ impl Session {
         match pending {
             Pending::Admission => {
                 self.is_welcomed = true;
-                [SessionOutput::Welcome].into_iter().chain(self.assign(state)).collect()
+                if self.is_stopping && self.withdrawal.is_none() {
+                    let tasks = state.tasks_of_agent(&self.agent).filter(|_| state.is_stopping(&self.agent));
+                    let wait =
+                        |task: &Task| Some((task.id.clone(), self.wait_for_clients(state, task, self.edges.2.monotonic)?));
+                    self.withdrawal = Some(tasks.filter_map(wait).collect());
+                }
+                [SessionOutput::Welcome].into_iter().chain(self.assign(state)).chain(self.withdrawn(state)).collect()
             }
             Pending::Record(statuses) => vec![SessionOutput::Acknowledge(statuses)],
             Pending::Absence => {
@@ -402,20 +429,10 @@ impl Session {
 
     /// The wait of a task with a kill request, if it has to wait for edges or routers.
     fn drain(&self, state: &ClusterState, task: &Task) -> Option<Drain> {
-        let (edges, entry, now) = &self.edges;
-        let (kill, app) = task.kill.as_ref().zip(task.spec.instance_of())?;
-        // Routers only matter if they can choose another instance.
-        let is_routed = state.app_addresses.contains_key(app)
-            && state.apps.get(app).is_some_and(|record| record.app.instances > 0)
-            && state.tasks_of_app(app).nth(1).is_some();
-        // Agents that send no address only accept a kill request together with a new generation.
-        if (edges.is_empty() && !is_routed)
-            || task.address.is_none()
-            || task.started_at.is_none()
-            || task.state != TaskState::Running
-        {
-            return None;
-        }
+        let (edges, _, now) = &self.edges;
+        // A new leader continues the wait of the previous one.
+        let since = now.monotonic.saturating_sub(now.time.since(task.kill.as_ref()?.at).to_duration());
+        let start = self.wait_for_clients(state, task, since)?;
         // An agent only lets the next writer of a path wait for a task that it stops.
         let paths = WrittenPaths::of_task(&task.spec);
         let is_next_writer = |other: &Task| {
@@ -426,17 +443,29 @@ impl Session {
         if !paths.is_empty() && state.tasks_of_agent(&self.agent).any(is_next_writer) {
             return None;
         }
-        let start = || Drain {
+        let drain = self.drains.get(&task.id).copied().unwrap_or(start);
+        (!drain.is_over(&task.id, edges, now.monotonic)).then_some(drain)
+    }
+
+    /// The wait that starts at `since` for an instance that is about to stop; `None` if it can have no clients.
+    fn wait_for_clients(&self, state: &ClusterState, task: &Task, since: Duration) -> Option<Drain> {
+        let (edges, entry, _) = &self.edges;
+        let app = task.spec.instance_of()?;
+        // Routers only matter if they can choose another instance.
+        let is_routed = state.app_addresses.contains_key(app)
+            && state.apps.get(app).is_some_and(|record| record.app.instances > 0)
+            && state.tasks_of_app(app).nth(1).is_some();
+        // Agents that send no address only accept a kill request together with a new generation.
+        let is_serving = task.address.is_some() && task.started_at.is_some() && task.state == TaskState::Running;
+        let has_routes = !task.spec.options.routed_ports.is_empty()
+            || state.apps.get(app).is_some_and(|record| !record.app.routes.is_empty());
+        let has_ports = !task.allocation.ports.is_empty() || task.spec.cluster_address().is_some() || has_routes;
+        (is_serving && has_ports && (is_routed || !edges.is_empty())).then(|| Drain {
             entry: *entry,
-            // A new leader continues the wait of the previous one.
-            since: now.monotonic.saturating_sub(now.time.since(kill.at).to_duration()),
+            since,
             kill_grace: task.spec.kill_grace.to_duration(),
             for_routers: if is_routed { router_delay(state.subnets.len()) } else { Duration::ZERO },
-        };
-        let drain = self.drains.get(&task.id).copied().unwrap_or_else(start);
-        let has_routes = state.apps.get(task.spec.workload.name()).is_some_and(|record| !record.app.routes.is_empty());
-        let may_have_clients = !task.allocation.ports.is_empty() || task.spec.cluster_address().is_some() || has_routes;
-        (may_have_clients && !drain.is_over(&task.id, edges, now.monotonic)).then_some(drain)
+        })
     }
 
     fn is_marked_unreachable(&self, state: &ClusterState) -> bool {

@@ -53,6 +53,7 @@ mod progress;
 mod quotas;
 mod rebalance;
 mod replacing;
+mod requests;
 mod resizes;
 mod seats;
 mod services;

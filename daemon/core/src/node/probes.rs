@@ -7,8 +7,8 @@
 
 use crate::model::ids::TaskId;
 use crate::model::tasks::health::{
-    BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckState, CheckStatus, Checks, Health, HealthCheck, Probe, ProbeOutcome, ProbeReport,
-    ProbeResult, Response, cut,
+    AddressKind, BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckState, CheckStatus, Checks, Endpoint, Health, HealthCheck, PortRef,
+    Probe, ProbeOutcome, ProbeReport, ProbeResult, Response, Verdict, cut,
 };
 use crate::model::tasks::task::{TaskSpec, TaskState, Workload};
 use crate::model::time::{Millis, Now};
@@ -34,6 +34,9 @@ const STALLED: Duration = Duration::from_secs(1);
 /// A task whose health keeps changing is reported this many times in a row, then once per [`REPORT_INTERVAL`].
 const REPORTS_BURST: u32 = 4;
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How long a routed port may take to accept a connection.
+const PORT_TIMEOUT: Millis = Millis::from_secs(1);
 
 /// A probe to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,7 +93,9 @@ struct CheckedTask {
     status_check: Option<Box<HealthCheck>>,
     /// The last result of `status_check`.
     status: Option<CheckStatus>,
-    /// State of the health checks in their order, then of the readiness check, then of the status check.
+    /// The routed ports that were closed when this agent first saw the task.
+    ports: Vec<u16>,
+    /// State of the health checks in their order, then of the readiness check, then of the `ports`, then of the status check.
     states: Vec<CheckState>,
     /// The checks whose running probe was started for an earlier invocation. Its result does not count, but the next probe waits for it:
     /// the unit of a command has the same name each time.
@@ -203,7 +208,10 @@ impl ProbeSchedule {
             let health = checked.health();
             // The health may have changed back in the meantime.
             if !health.has_same_results(&checked.reported) {
-                checked.reports_until = checked.reports_until.max(now.monotonic) + REPORT_INTERVAL;
+                // Each port opens once, and requests wait for that.
+                if health.closed_ports == checked.reported.closed_ports {
+                    checked.reports_until = checked.reports_until.max(now.monotonic) + REPORT_INTERVAL;
+                }
                 checked.reported = health.clone();
                 reports.push((id, health));
             }
@@ -278,9 +286,11 @@ impl CheckedTask {
             CheckState::for_readiness_check(check, running_for, last.readiness.as_deref(), seed(checks.health.len()), now)
         });
         let status = status_check.iter().map(|check| CheckState::for_health_check(check, running_for, None, seed(0), now));
+        let ports = last.closed_ports.iter().map(|port| CheckState::for_port(running_for, seed(usize::from(*port)), now));
         let mut checked = Self {
             app,
-            states: health.chain(readiness).chain(status).collect(),
+            ports: last.closed_ports.clone(),
+            states: health.chain(readiness).chain(ports).chain(status).collect(),
             outdated: BTreeSet::new(),
             status_check: status_check.clone(),
             status: last.status_check,
@@ -299,11 +309,21 @@ impl CheckedTask {
         self.status_check.as_deref().filter(|_| check + 1 == self.states.len())
     }
 
+    /// The port, if this is the number of its check.
+    fn port(&self, check: usize) -> Option<u16> {
+        let before = self.checks.health.len() + usize::from(self.checks.readiness.is_some());
+        self.ports.get(check.checked_sub(before)?).copied()
+    }
+
     fn is_command(&self, check: usize) -> bool {
         self.checks.health.get(check).or(self.status_check(check)).is_some_and(|check| matches!(check.probe, Probe::Command(_)))
     }
 
     fn request(&self, task: &TaskId, check: usize) -> Option<ProbeRequest> {
+        if let Some(port) = self.port(check) {
+            let probe = Probe::Tcp(Endpoint { port: PortRef::Number(port), address: AddressKind::Node });
+            return Some(ProbeRequest { task: task.clone(), check, probe, timeout: PORT_TIMEOUT, body_bytes: 0 });
+        }
         let (probe, timeout, body_bytes) =
             match (self.checks.health.get(check).or(self.status_check(check)), &self.checks.readiness) {
                 (Some(check), _) => (check.probe.clone(), check.timeout, 0),
@@ -318,7 +338,12 @@ impl CheckedTask {
 
     fn record(&mut self, check: usize, report: ProbeReport, took: Duration, now: Now) {
         let status = self.status_check(check).map(|check| CheckStatus::of(&check.probe, &report.result));
+        let is_port = self.port(check).is_some();
         let Some(state) = self.states.get_mut(check) else { return };
+        if is_port {
+            let is_open = report.result == ProbeResult::Connected;
+            return state.record(if is_open { ProbeOutcome::Passed } else { ProbeOutcome::Ignored }, now);
+        }
         if status.is_some() {
             if report.result != ProbeResult::NotRun {
                 self.status = status;
@@ -353,7 +378,9 @@ impl CheckedTask {
 
     fn health(&self) -> Health {
         let (health, readiness) = self.states.split_at(self.checks.health.len());
+        let closed = self.states.iter().enumerate().filter(|(_, state)| state.result().verdict != Verdict::Healthy);
         Health {
+            closed_ports: closed.filter_map(|(check, _)| self.port(check)).collect(),
             checks: health.iter().map(|state| state.result().clone()).collect(),
             readiness: readiness
                 .first()

@@ -188,7 +188,7 @@ impl DryRun {
         }
         let Some(task) = self.state.tasks.get(id) else { return };
         let record = task.spec.instance_of().and_then(|app| self.state.apps.get(app));
-        let is_settling = |(record, since): (&AppRecord, Timestamp)| since + Settling::longest(&record.app).0 > at;
+        let is_settling = |(record, since): (&AppRecord, Timestamp)| since + Settling::longest(&record.app).time > at;
         if record.zip(task.running_since).is_some_and(is_settling)
             && let Some(task) = self.state.tasks.get_mut(id)
         {
@@ -208,7 +208,8 @@ impl DryRun {
 
 /// What the agent of a task reports next if all goes well.
 fn expected_status(task: &Task, at: Timestamp) -> Option<TaskStatus> {
-    let is_starting = !(task.is_running() && task.is_ready()) || task.verdict() == Verdict::Unknown;
+    let is_starting =
+        !(task.is_running() && task.is_ready()) || task.verdict() == Verdict::Unknown || !task.health.closed_ports.is_empty();
     let (state, reason) = match () {
         () if task.unreachable_since.is_some() => return None,
         () if task.kill.is_some() => (TaskState::Killed, Reason::KillRequested),

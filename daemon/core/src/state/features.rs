@@ -132,6 +132,7 @@ impl Command {
                 used.add_if(status.health.status_check.is_some(), Feature::StatusChecks);
                 used.add_if(status.health.unkept_paths.is_some(), Feature::UnkeptPaths);
                 used.add_if(!status.health.start_notes.is_empty() || status.health.is_stop_forced, Feature::Ends);
+                used.add_if(!status.health.closed_ports.is_empty(), Feature::PortChecks);
                 used.add_if(status.update.is_some(), Feature::Executors);
                 used.add_if(status.update.as_ref().is_some_and(|update| update.details.is_some()), Feature::WholeStatuses);
                 used.add_if(status.usage.is_some_and(|usage| usage.has_io()), Feature::RunRecords);
@@ -233,7 +234,8 @@ fn add_launch(Launch { spec, allocation, .. }: &Launch, used: &mut Newest) {
 type Remove = fn(&mut AgentInfo);
 
 /// The parts of what an agent reports that need a feature, the newest first.
-const AGENT_PARTS: [(Feature, Remove); 19] = [
+const AGENT_PARTS: [(Feature, Remove); 20] = [
+    (Feature::Withdrawals, |info| info.is_stopping = false),
     (Feature::BridgeSizes, |info| info.bridge_addresses = None),
     (Feature::PortsOnRequest, |info| info.resources.ports_on_request = Ports::default()),
     (Feature::Systems, |info| info.permissions.iter_mut().for_each(|granted| granted.systems.clear())),

@@ -7,7 +7,7 @@
 
 use crate::servers::{Counters, ServerId};
 use crate::worker::Worker;
-use drover_core::decide::services::{COUNTED_MAX, Services, Target};
+use drover_core::decide::services::{COUNTED_MAX, Services};
 use drover_core::model::apps::rollout::Requests;
 use drover_core::model::ids::TaskId;
 use drover_files::Durability;
@@ -103,11 +103,7 @@ fn counted(services: &Services) -> BTreeMap<SocketAddr, &TaskId> {
     let mut counted = BTreeMap::new();
     let all = services.apps.values().flat_map(|service| service.instances.iter().map(move |one| (&service.definition, one)));
     for (definition, (task, instance)) in all.filter(|(_, (_, instance))| instance.is_counted).take(COUNTED_MAX) {
-        let ports = (0..definition.ports.len()).map(|index| (Target::Declared(index), false));
-        for (target, is_route) in ports.chain(definition.routes.iter().map(|route| (route.target, true))) {
-            counted
-                .extend(instance.socket_for_edge(target, is_route, services.subnet.is_some()).map(|address| (address, task)));
-        }
+        counted.extend(instance.sockets_for_edge(definition, services.subnet.is_some()).map(|address| (address, task)));
     }
     counted
 }

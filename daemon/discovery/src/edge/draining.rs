@@ -2,7 +2,7 @@
 
 use crate::render::routes_prefix;
 use crate::worker::Worker;
-use drover_core::decide::services::{InstanceState, Services};
+use drover_core::decide::services::Services;
 use drover_core::model::ids::TaskId;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -15,10 +15,9 @@ pub(super) fn draining(services: &Services, workers: &BTreeMap<u32, Worker>) -> 
     let mut draining = BTreeMap::new();
     let mut by_address: HashMap<IpAddr, Vec<(&TaskId, String)>> = HashMap::new();
     for (app, service) in &services.apps {
-        for (task, instance) in service.instances.iter().filter(|(_, instance)| instance.state == InstanceState::Draining) {
+        for (task, instance) in service.instances.iter().filter(|(_, instance)| instance.is_leaving_edges()) {
             let published = instance.ports.iter().map(|port| SocketAddr::new(instance.address, *port));
-            let routed =
-                service.definition.routes.iter().filter_map(|route| instance.socket_for_edge(route.target, true, false));
+            let routed = instance.sockets_for_edge(&service.definition, false);
             draining.insert(task.clone(), published.chain(routed).collect::<BTreeSet<_>>());
             match instance.cluster_address() {
                 Some(address) => by_address.entry(address.into()).or_default().push((task, String::new())),

@@ -7,19 +7,20 @@ use super::options::Options;
 use crate::certificate_list::Coverage;
 use crate::config::EdgeConfig;
 use crate::files::digest_of;
-use drover_core::decide::services::labels::{InstanceProtocol, Rule};
+use drover_core::decide::services::labels::Rule;
 use drover_core::model::apps::route::is_wildcard;
 
 /// Networks whose load balancers are trusted, unless the operator names others.
 const PRIVATE_NETWORKS: [&str; 7] =
     ["10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "::1/128", "fc00::/7"];
 
-/// Headers from which web frameworks take the client's address, protocol, host name or port.
-const FORWARDING_HEADERS: [&str; 7] = [
+/// Headers from which web frameworks take the client's address, protocol, host name, port or prefix.
+const FORWARDING_HEADERS: [&str; 8] = [
     "Forwarded",
     "X-Forwarded-For",
     "X-Forwarded-Host",
     "X-Forwarded-Port",
+    "X-Forwarded-Prefix",
     "X-Forwarded-Proto",
     "X-Forwarded-Scheme",
     "X-Forwarded-Ssl",
@@ -69,12 +70,6 @@ pub(super) fn rules(
     certified: &Coverage<'_>,
 ) -> Vec<String> {
     let mut lines = Vec::new();
-    match rule.protocol {
-        InstanceProtocol::Http => {}
-        // The health check only tests whether the node responds.
-        InstanceProtocol::Https => lines.push("default-server ssl verify none alpn h2,http/1.1 no-check-ssl".to_owned()),
-        InstanceProtocol::H2 => lines.push("default-server proto h2".to_owned()),
-    }
     // An instance may close a connection while a request is being sent on it.
     lines.push("retry-on conn-failure empty-response".to_owned());
     lines.push("http-request disable-l7-retry unless { method GET HEAD OPTIONS }".to_owned());
@@ -87,16 +82,17 @@ pub(super) fn rules(
         if !hosts.is_empty() {
             let variable = |host| if is_wildcard(host) { "wildcard" } else { "host" };
             lines.extend(hosts.iter().map(|host| format!("acl certified var(txn.{}) -m str {host}", variable(host))));
-            lines.extend(redirect_to_https(config, https).into_iter().map(|line| line + " certified"));
+            lines.extend(redirect_to_https(config, https).into_iter().flat_map(|line| keeping_method(line + " certified")));
         }
-        lines.extend(redirect_to_https(config, None));
+        lines.extend(redirect_to_https(config, None).into_iter().flat_map(keeping_method));
     } else if rule.redirects_to_https {
         lines.extend(redirect_to_https(config, https));
     }
+    lines.extend(options.preflight(rule));
     if let Some(auth) = &rule.auth {
         lines.push(format!("http-request auth realm \"{}\" unless {{ http_auth({name}) }}", auth.realm));
     }
-    lines.extend(options.rules(rule));
+    lines.extend(options.rules());
     if let Some(home) = rule.home.as_ref().filter(|home| *home != "/") {
         lines.push(format!("http-request redirect location {home} code 301 if {{ path / }}"));
     }
@@ -105,8 +101,10 @@ pub(super) fn rules(
         lines.push(format!("http-request set-path / if {{ path {strip} }}"));
         lines.push(format!("http-request set-path %[path,bytes({})] if {{ path_beg {strip}/ }}", strip.len()));
     }
-    if let Some(prefix) = &rule.prepend {
-        lines.extend(prefix_redirects(rule, prefix, https));
+    match (&rule.prepend, options.strip_prefix()) {
+        (Some(prefix), _) => lines.extend(prefix_redirects(rule, prefix, "", https)),
+        (None, Some(prefix)) => lines.extend(prefix_redirects(rule, prefix, " { var(txn.stripped) -m found }", https)),
+        (None, None) => {}
     }
     if rule.has_hsts {
         lines.push(
@@ -139,19 +137,24 @@ fn redirect_to_https(config: &EdgeConfig, https: Option<u16>) -> Vec<String> {
     }
 }
 
-/// Adds `prefix` to the path of each redirect that leads to the app itself.
+/// After a 301, a browser would repeat a POST as a GET without its body.
+fn keeping_method(redirect: String) -> [String; 2] {
+    [redirect.replace(" code 301 ", " code 308 ") + " !METH_GET", redirect]
+}
+
+/// Adds `prefix` to the path of each redirect that leads to the app itself, if `condition` holds.
 ///
 /// A redirect to the host of the request becomes relative, because the app may not know the client's protocol and port. One to
 /// another of its host names, or from HTTP to HTTPS, keeps its origin: without that it would be a loop.
 ///
 /// No rule has a regular expression: HAProxy compiles those to machine code, which the agent's sandbox forbids during the validation.
-fn prefix_redirects(rule: &Rule, prefix: &str, https: Option<u16>) -> Vec<String> {
+fn prefix_redirects(rule: &Rule, prefix: &str, condition: &str, https: Option<u16>) -> Vec<String> {
     let location = "res.fhdr(location)";
     let mut lines = vec![
         "http-request set-var(txn.authority) req.fhdr(host),lower".to_owned(),
         "http-request set-var(txn.name) req.fhdr(host),host_only,rtrim(.)".to_owned(),
         format!(
-            "http-response set-var(txn.target) {location},field(3,/?),lower if {{ {location} -m beg -i http:// https:// }}"
+            "http-response set-var(txn.target) {location},field(3,/?),lower if {{ {location} -m beg -i http:// https:// }}{condition}"
         ),
         "acl same_host var(txn.target),strcmp(txn.authority) -m int eq 0".to_owned(),
         "acl same_host var(txn.target),strcmp(txn.name) -m int eq 0".to_owned(),
@@ -181,7 +184,8 @@ fn prefix_redirects(rule: &Rule, prefix: &str, https: Option<u16>) -> Vec<String
              if own_host !{{ {location} -m beg / }} !{{ str(/),concat(,txn.rest) -m beg {prefix}/ }}"
         ),
         format!(
-            "http-response set-header Location {prefix}%[{location}] if {{ {location} -m beg / }} !{{ {location} -m beg // {prefix}/ }}"
+            "http-response set-header Location {prefix}%[{location}] \
+             if {{ {location} -m beg / }} !{{ {location} -m beg // {prefix}/ {prefix}? }} !{{ {location} -m str {prefix} }}{condition}"
         ),
     ]);
     lines

@@ -1,91 +1,65 @@
 //! The rules for the [options of routes](RouteOptions). Routes only share a backend if they have the same options.
-//!
-//! Until a reload succeeds, HAProxy leads requests to its old backends. So the name of each HTTP backend of an app with passwords
-//! ends with a *guard*, a digest of what they protect, and an old backend with another guard [gets no instances](may_succeed).
 
+use super::passwords::Passwords;
+use super::words::{literal, quoted};
 use crate::files::digest_of;
 use drover_core::decide::services::ServiceRoute;
 use drover_core::decide::services::labels::{Origin, Rule};
-use drover_core::model::apps::route::{Route, is_wildcard};
-use drover_core::model::apps::route_options::{BasicAuth, HEADERS_BYTES_MAX, Redirect, RouteOptions};
-use drover_core::model::ids::AppId;
+use drover_core::model::apps::route_options::{HEADERS_BYTES_MAX, Redirect, RouteOptions};
 use itertools::Itertools;
+use std::rc::Rc;
 
-/// What precedes the digests in the name of a backend. No other part of a name has `::`.
+/// What precedes the digest of the options in the name of a backend.
 const OPTIONS: &str = "::options-";
-const GUARD: &str = "::guard-";
 
 /// Streams of events are left out, because compression would delay them.
 const COMPRESSED_TYPES: &str = "text/html text/plain text/css text/csv text/javascript text/markdown text/xml image/svg+xml \
      application/javascript application/json application/ld+json application/manifest+json application/xml application/xhtml+xml \
      application/atom+xml application/rss+xml application/wasm";
 
-/// Finds the paths that an app may take for any other, because it decodes or normalises them. A path with an invalid escape keeps
-/// the first value.
-const AMBIGUITY: &str = r"http-request set-var(txn.decoded) str(//)
-http-request set-var(txn.decoded) path,url_dec
-acl ambiguous var(txn.decoded) -m sub -i // /./ /../ ; '\' %2e %2f %5c
-acl ambiguous var(txn.decoded) -m end /. /..
-acl ambiguous path -m sub -i %00 %09 %0a %0d";
+/// The response to a browser that asks whether a page of another origin may send a request. The headers of the route are added to it.
+const PREFLIGHT: &str = "http-request return status 204 \
+     hdr Access-Control-Allow-Methods %[req.fhdr(access-control-request-method)] \
+     hdr Access-Control-Allow-Headers %[req.fhdr(access-control-request-headers)] \
+     if METH_OPTIONS { req.hdr(origin) -m found } { req.hdr(access-control-request-method) -m found }";
 
-/// The options of a rule, with the other routes of its app.
+/// How many cookies of a response get a stripped prefix.
+const COOKIES_MAX: usize = 8;
+
+/// The options of a rule, with the passwords of its app.
 pub(super) struct Options<'a> {
-    app: &'a AppId,
-    routes: &'a [ServiceRoute],
+    pub(super) passwords: Rc<Passwords<'a>>,
     own: Option<&'a RouteOptions>,
 }
 
 impl<'a> Options<'a> {
-    pub(super) fn of(app: &'a AppId, routes: &'a [ServiceRoute], rule: &Rule) -> Self {
+    pub(super) fn of(passwords: &Rc<Passwords<'a>>, routes: &'a [ServiceRoute], rule: &Rule) -> Self {
         let own = match rule.origin {
             Origin::Route(index) => Some(&routes[index].route.options).filter(|own| **own != RouteOptions::default()),
             Origin::Labels(_) => None,
         };
-        Self { app, routes, own }
+        Self { passwords: Rc::clone(passwords), own }
     }
 
-    /// The end of the backend's name. That of an open backend stays when only passwords change.
+    /// The end of the backend's name.
     pub(super) fn suffix(&self) -> String {
-        let has_auth = self.own.is_some_and(|own| own.basic_auth.is_some());
-        let guarded = self.protected().map(|(route, auth)| {
-            let paths = self.within(route).map(|route| &route.path).sorted().join(" ");
-            format!("{} {paths} {}", route.host, auth.users.iter().filter(|_| has_auth).join(" "))
-        });
-        let options = self.own.map(|own| serde_json::to_string(own).expect("all keys are texts")).unwrap_or_default();
-        let parts = [(OPTIONS, options), (GUARD, guarded.sorted().join(" "))];
-        let present = parts.iter().filter(|(_, text)| !text.is_empty());
-        present.map(|(mark, text)| format!("{mark}{}", digest_of(text.as_bytes()))).join("")
+        let options = self.own.map(|own| serde_json::to_string(own).expect("all keys are texts"));
+        let options = options.map(|text| format!("{OPTIONS}{}", digest_of(text.as_bytes()))).unwrap_or_default();
+        options + self.passwords.guard(self.own.is_some_and(|own| own.basic_auth.is_some()))
     }
 
-    /// The sections with the users of all routes of the app. It needs them once.
-    pub(super) fn user_lists(&self) -> impl Iterator<Item = String> {
-        self.protected().unique_by(|(_, auth)| &auth.users).map(|(_, auth)| {
-            let users = auth.users.iter().filter_map(|user| user.split_once(':'));
-            let lines = users.map(|(name, hash)| format!("\n    user {} password {}", quoted(name), quoted(hash))).join("");
-            format!("userlist {}{lines}", self.list_name(auth))
-        })
+    /// The rule that precedes the passwords, if the route allows other origins. A preflight never has a password, and must not reach the
+    /// app without one.
+    pub(super) fn preflight(&self, rule: &Rule) -> Option<String> {
+        let own = self.own.filter(|own| own.basic_auth.is_some() || rule.auth.is_some())?;
+        let mut headers = own.response_headers.iter().filter(|(_, value)| !value.is_empty());
+        headers.any(|(name, _)| name.eq_ignore_ascii_case("access-control-allow-origin")).then(|| PREFLIGHT.to_owned())
     }
 
-    /// The rules of the backend. A request also needs the password of another route if the app could take its path for one of that.
-    pub(super) fn rules(&self, rule: &Rule) -> Vec<String> {
-        let ask = |auth: &BasicAuth, condition: &str| {
-            format!("http-request auth realm {} if{condition} !{{ http_auth({}) }}", quoted(&auth.realm), self.list_name(auth))
-        };
-        let own_auth = self.own.and_then(|own| own.basic_auth.as_ref());
-        let mut lines = Vec::from_iter(own_auth.map(|auth| ask(auth, "")));
-        let others = self.protected().filter(|(route, auth)| rule.hosts.contains(&route.host) && Some(*auth) != own_auth);
-        for (index, (other @ Route { host, path, .. }, auth)) in others.enumerate() {
-            lines.extend(AMBIGUITY.lines().filter(|_| index == 0).map(str::to_owned));
-            let is_host = format!(" {{ var(txn.{}) -m str {host} }}", if is_wildcard(host) { "wildcard" } else { "host" });
-            lines.push(ask(auth, &format!("{is_host} ambiguous")));
-            // A route of this backend with a longer path is an intended exception.
-            lines.push(format!("acl exempt{index} always_false"));
-            let exempt = self.within(other).filter(|route| route.options.basic_auth.as_ref() == own_auth);
-            lines.extend(exempt.map(|route| format!("acl exempt{index} path,concat(/) -m beg {}/", route.path)));
-            lines.push(ask(auth, &format!("{is_host} {{ var(txn.decoded) -m beg -i {path} }} !exempt{index}")));
-        }
-        lines.extend(self.own.into_iter().flat_map(rules));
-        lines
+    /// The other rules of the backend.
+    pub(super) fn rules(&self) -> Vec<String> {
+        let passwords = self.passwords.ask(self.own.and_then(|own| own.basic_auth.as_ref()));
+        passwords.chain(self.own.into_iter().flat_map(rules)).collect()
     }
 
     /// It takes the place of the prefix of the port's label.
@@ -96,25 +70,6 @@ impl<'a> Options<'a> {
     pub(super) fn has_headers(&self) -> bool {
         self.own.is_some_and(|own| !own.request_headers.is_empty() || !own.response_headers.is_empty())
     }
-
-    fn protected(&self) -> impl Iterator<Item = (&'a Route, &'a BasicAuth)> {
-        self.routes.iter().filter_map(|ServiceRoute { route, .. }| Some((route, route.options.basic_auth.as_ref()?)))
-    }
-
-    /// The routes whose paths start with that of `outer`, which is one of them.
-    fn within(&self, outer: &Route) -> impl Iterator<Item = &Route> {
-        let routes = self.routes.iter().map(|served| &served.route);
-        routes.filter(move |route| route.host == outer.host && route.path.starts_with(&outer.path))
-    }
-
-    fn list_name(&self, auth: &BasicAuth) -> String {
-        format!("users::{}", digest_of(format!("{} {}", self.app, auth.users.join(" ")).as_bytes()))
-    }
-}
-
-/// Whether the loaded backend `old` may have the instances of the backend `new`.
-pub(super) fn may_succeed(old: &str, new: &str) -> bool {
-    new.find(GUARD).is_none_or(|at| old.ends_with(&new[at..]))
 }
 
 /// The name of a backend without its [suffix](Options::suffix).
@@ -129,9 +84,10 @@ pub(super) fn buffer_sizes() -> [String; 2] {
         .map(|(name, default)| format!("tune.{name} {}", default + HEADERS_BYTES_MAX + 1024))
 }
 
-/// The rules for redirects, headers and compression.
+/// The rules for redirects, a stripped prefix, headers and compression.
 fn rules(options: &RouteOptions) -> Vec<String> {
     let mut lines = options.redirects.iter().map(redirect).collect_vec();
+    lines.extend(options.strip_prefix.iter().flat_map(|prefix| below_prefix(prefix)));
     for (phase, headers) in [("http-request", &options.request_headers), ("http-after-response", &options.response_headers)] {
         lines.extend(headers.iter().map(|(name, value)| match value.is_empty() {
             true => format!("{phase} del-header {}", quoted(name)),
@@ -144,6 +100,29 @@ fn rules(options: &RouteOptions) -> Vec<String> {
     lines
 }
 
+/// What a browser and an app need if the app does not see the prefix. Sets `txn.stripped` if the request has it.
+fn below_prefix(prefix: &str) -> Vec<String> {
+    // Without the slash, a browser would look for relative links beside the prefix. Other clients may not follow a redirect.
+    let is_page = format!("METH_GET {{ path {prefix} }} !{{ req.hdr(upgrade) -m found }}");
+    let is_stripped = "{ var(txn.stripped) -m found }";
+    let mut lines = vec![
+        format!("http-request redirect location {prefix}/?%[query] code 301 if {is_page} {{ query -m found }}"),
+        format!("http-request redirect location {prefix}/ code 301 if {is_page}"),
+        format!("http-request set-var(txn.stripped) bool(true) if {{ path,concat(/) -m beg {prefix}/ }}"),
+        format!("http-request set-header X-Forwarded-Prefix %[req.fhdr(x-forwarded-prefix),rtrim(/)]{prefix} if {is_stripped}"),
+    ];
+    // A browser would never return a cookie for one of the app's own paths. No rule can edit one header of several without a regular
+    // expression, so the cookie is set once more. Its last `Path` counts (RFC 6265, 5.3).
+    lines.extend((1..=COOKIES_MAX).map(|nth| {
+        let cookie = format!("res.fhdr(set-cookie,{nth})");
+        format!(
+            "http-response add-header Set-Cookie '%[{cookie}]; Path={prefix}' if {is_stripped} {{ {cookie} -m sub -i ';path=/' '; path=/' }} \
+             !{{ {cookie},concat(;) -m sub -i 'path=/;' 'path={prefix};' path={prefix}/ }}"
+        )
+    }));
+    lines
+}
+
 fn redirect(Redirect { from, to, permanent }: &Redirect) -> String {
     let (test, path) = from.strip_suffix('*').map_or(("path", from.as_str()), |prefix| ("path_beg", prefix));
     let location = match to.strip_suffix('*') {
@@ -153,14 +132,4 @@ fn redirect(Redirect { from, to, permanent }: &Redirect) -> String {
         None => literal(to),
     };
     format!("http-request redirect location {location} code {} if {{ {test} {path} }}", if *permanent { 308 } else { 307 })
-}
-
-/// One word of the configuration. HAProxy interprets nothing between single quotes.
-fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
-}
-
-/// One word where HAProxy expects a log format.
-fn literal(text: &str) -> String {
-    quoted(&text.replace('%', "%%"))
 }

@@ -1,12 +1,13 @@
 //! A real HAProxy follows the services, under load.
 
 use drover_core::decide::services::{
-    EdgeReport, InstanceState, OwnNetwork, Service, ServiceInstance, ServicePort, ServiceRoute, Services, ServicesRevision,
-    Target,
+    EarlierDefinition, EarlierPorts, EdgeReport, Gap, InstanceState, OwnNetwork, Service, ServiceInstance, ServicePort,
+    ServiceRoute, Services, ServicesRevision, Target,
 };
 use drover_core::model::apps::route::Route;
 use drover_core::model::ids::{AppId, TaskId};
 use drover_core::model::tasks::resources::Ports;
+use drover_core::model::time::Timestamp;
 use drover_discovery::{EdgeConfig, LabelPermissions, edge};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -242,8 +243,12 @@ impl Edge {
 
     /// HAProxy's list of its processes; `None` while it does not answer.
     fn processes(&self) -> Option<String> {
+        self.command("show proc")
+    }
+
+    fn command(&self, command: &str) -> Option<String> {
         let mut stream = UnixStream::connect(self.directory.path().join(edge::SOCKET)).ok()?;
-        stream.write_all(b"show proc\n").ok()?;
+        writeln!(stream, "{command}").ok()?;
         stream.shutdown(std::net::Shutdown::Write).ok()?;
         io::read_to_string(stream).ok()
     }
@@ -695,4 +700,113 @@ async fn a_route_that_moves_to_the_port_of_another_is_served_before_the_reload()
     std::fs::write(edge.directory.path().join(HELD), "").unwrap();
     edge.change(|services| services.apps = apps(&two)).await;
     assert_eq!((get(http, "web").unwrap(), edge.reloads()), ((200, "two".to_owned()), Some(0)));
+}
+
+/// Sends a POST, whose response [`status_of`] reads.
+fn post(port: u16) -> TcpStream {
+    let mut stream = TcpStream::connect((LOOPBACK, port)).unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    stream.write_all(b"POST / HTTP/1.1\r\nhost: web\r\ncontent-length: 0\r\n\r\n").unwrap();
+    stream
+}
+
+fn status_of(mut stream: TcpStream) -> String {
+    let mut start = [0; 12];
+    stream.read_exact(&mut start).map_or(String::new(), |()| String::from_utf8_lossy(&start[9..]).into_owned())
+}
+
+impl Edge {
+    /// Stops the only instance of `/web` on purpose, and returns a request that is held afterwards.
+    async fn hold(&mut self, port: u16, instance: Instance) -> TcpStream {
+        let (app, task) = (AppId::parse("/web").unwrap(), TaskId::new("web"));
+        self.change(|services| {
+            instances_of(services, "/web").get_mut(&task).unwrap().state = InstanceState::Draining;
+            services.gaps.insert(app.clone(), Gap { is_planned: true, ..Gap::default() });
+        })
+        .await;
+        self.end("/web", "web", instance).await;
+        self.change(|services| drop(services.gaps.insert(app, Gap::default()))).await;
+        let request = post(port);
+        let is_waiting = |line: &str| line.contains(",hold,") && line.split(',').nth(4) == Some("1");
+        self.until("the request waits", |edge| edge.command("@1 show stat").is_some_and(|text| text.lines().any(is_waiting)))
+            .await;
+        request
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_wait_for_the_replacement_of_the_only_instance_also_across_a_reload() {
+    for mode in ["http", "tcp"] {
+        let (web, old, new, task) = (free_port(), Instance::start("old"), Instance::start("new"), TaskId::new("web"));
+        let mut service = with(web, &[("web", &old)]);
+        Arc::make_mut(&mut service).definition.labels.insert("HAPROXY_0_MODE".to_owned(), mode.to_owned());
+        let mut edge =
+            Edge::start(Services { apps: [(AppId::parse("/web").unwrap(), service)].into(), ..Services::default() }).await;
+        edge.until("the app answers", |_| TcpStream::connect((LOOPBACK, web)).is_ok() && status_of(post(web)) == "200").await;
+        let before = edge.hold(web, old).await;
+        edge.change(|services| drop(services.apps.insert(AppId::parse("/other").unwrap(), with(free_port(), &[])))).await;
+        edge.until("HAProxy has reloaded", |edge| edge.reloads() == Some(1)).await;
+        let after = post(web);
+        edge.change(|services| {
+            instances_of(services, "/web").insert(task.clone(), ready(&new));
+            services.gaps.clear();
+        })
+        .await;
+        let kept = before.try_clone().unwrap();
+        assert_eq!([before, after].map(status_of), ["200", "200"], "{mode}");
+        edge.change(|services| instances_of(services, "/web").get_mut(&task).unwrap().state = InstanceState::Draining).await;
+        assert!(mode == "http" || !edge.applied.borrow().drained.contains(&task), "a held connection is still open");
+        drop(kept);
+        edge.until("the instance is drained", |edge| edge.applied.borrow().drained.contains(&task)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn held_requests_get_503_when_the_replacement_fails() {
+    let (web, old, id) = (free_port(), Instance::start("old"), AppId::parse("/web").unwrap());
+    let mut edge =
+        Edge::start(Services { apps: [(id.clone(), with(web, &[("web", &old)]))].into(), ..Services::default() }).await;
+    edge.until("the app answers", |_| get(web, "web").is_ok_and(|(status, _)| status == 200)).await;
+    let held = edge.hold(web, old).await;
+    edge.change(|services| drop(services.gaps.insert(id, Gap { failed_at: Timestamp(1), ..Gap::default() }))).await;
+    assert_eq!([held, post(web)].map(status_of), ["503", "503"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn versions_with_other_host_names_and_protocols_are_served_together() {
+    let (http, h2, old, new) = (free_port(), free_port(), Instance::start("old"), Instance::start("new"));
+    let routes =
+        |hosts: [&str; 2]| hosts.map(|host| ServiceRoute { route: Route::new(host.to_owned()), target: Target::Declared(0) });
+    let mut service = with(free_port(), &[("old", &old)]);
+    Arc::make_mut(&mut service).definition.routes = routes(["web", "old"]).into();
+    let apps = [(AppId::parse("/web").unwrap(), service)].into();
+    let mut edge = Edge::start_for_names(Services { apps, ..Services::default() }, Some((http, old.address))).await;
+    edge.until("the app answers", |_| get(http, "web").is_ok_and(|(status, _)| status == 200)).await;
+    edge.change(|_| {}).await;
+    // Another edge's port is a server that only speaks HTTP/2.
+    let mut front = with(h2, &[("new", &new)]);
+    Arc::make_mut(&mut front).definition.labels.insert("HAPROXY_0_BIND_OPTIONS".to_owned(), "proto h2".to_owned());
+    let _front = Edge::start(Services { apps: [(AppId::parse("/front").unwrap(), front)].into(), ..Services::default() }).await;
+    let load = Load::start(http);
+    edge.change(|services| {
+        let Service { definition, instances } = Arc::make_mut(services.apps.get_mut("/web").unwrap());
+        let (version, ports) = (Timestamp(1), vec![old.address.port()]);
+        definition.earlier = vec![EarlierDefinition { version, definition: definition.clone(), same_ports: vec![Some(0)] }];
+        definition.routes = routes(["web", "new"]).into();
+        definition.labels.insert("HAPROXY_0_INSTANCE_PROTOCOL".to_owned(), "h2".to_owned());
+        instances
+            .values_mut()
+            .for_each(|it| it.earlier = Some(Box::new(EarlierPorts { version, ports: ports.clone(), own: None })));
+        instances.insert(TaskId::new("new"), ServiceInstance::new(LOOPBACK, vec![h2], InstanceState::Ready));
+    })
+    .await;
+    let serves = |host: &str, name: &str| get(http, host).is_ok_and(|response| response == (200, name.to_owned()));
+    for (host, name) in [("new", "new"), ("web", "new"), ("web", "old")] {
+        edge.until("the version gets requests", |_| serves(host, name)).await;
+    }
+    assert!((0..4).all(|_| serves("old", "old") && serves("new", "new")));
+    edge.end("/web", "old", old).await;
+    edge.change(|services| Arc::make_mut(services.apps.get_mut("/web").unwrap()).definition.earlier.clear()).await;
+    edge.until("the old host name is gone", |_| get(http, "old").is_ok_and(|(status, _)| status == 404)).await;
+    assert_eq!(load.end().1, [""; 0]);
 }

@@ -1,6 +1,8 @@
 //! What apps' labels become, as the real HAProxy reads it.
 
-use drover_core::decide::services::{InstanceState, RoutingError, Service, ServiceInstance, ServicePort, Services, Target};
+use drover_core::decide::services::{
+    InstanceState, RoutingError, Service, ServiceInstance, ServicePort, ServiceRoute, Services, Target,
+};
 use drover_core::model::ids::{AppId, TaskId};
 use drover_discovery::{Certificate, Configuration, EdgeConfig, LabelPermissions, NodeConditions, render};
 use proptest::prelude::*;
@@ -325,6 +327,7 @@ const DIRECTIVES: &[&str] = &[
     "option",
     "retries",
     "retry-on",
+    "server",
     "server-template",
     "spread-checks",
     "ssl-default-bind-options",
@@ -520,4 +523,40 @@ fn proofs_of_who_has_a_name_reach_their_client_whatever_the_name() {
     haproxy.wait().unwrap();
     assert_eq!(answers, ["web", "web", "proof", "proof"].map(|name| Some(name.to_owned())));
     assert_eq!(nobody_s.as_deref(), Some("No app has this host name and path."));
+}
+
+#[test]
+fn the_rules_for_passwords_grow_with_their_number_and_not_faster() {
+    let directory = tempfile::tempdir().unwrap();
+    for is_nested in [false, true] {
+        let [few, many] = [10, 100].map(|count| {
+            let route = |n: usize| {
+                let path = if is_nested { "/a".repeat(n + 1) } else { format!("/a{n}") };
+                let options = serde_json::json!({"basicAuth": {"realm": "a", "users": [format!("u{n}:{HASH}")]}});
+                let route =
+                    serde_json::json!({"host": "a.org", "path": path, "https": true, "redirect": true, "options": options});
+                serde_json::from_value(serde_json::json!({"route": route, "target": {"number": 80}})).unwrap()
+            };
+            let mut services = services(&[("/web", &[], &[], &[])]);
+            Arc::make_mut(services.apps.get_mut("/web").unwrap()).definition.routes = (0..count).map(route).collect();
+            render(&services, &config(directory.path()), &NodeConditions::default())
+        });
+        let bytes = [&few, &many].map(|made| made.text().len());
+        assert!(bytes[1] < 12 * bytes[0] && bytes[1] < 200_000, "{bytes:?}");
+        assert_eq!(refusal(&few, directory.path()), None);
+    }
+}
+
+#[test]
+fn blue_and_green_share_a_route_whatever_its_options() {
+    let (labels, ready) = ([("HAPROXY_DEPLOYMENT_GROUP", "web")], &[InstanceState::Ready]);
+    let mut services = services(&[("/web-blue", &[10_000], &labels, ready), ("/web-green", &[10_001], &labels, ready)]);
+    for (service, compress) in services.apps.values_mut().zip([false, true]) {
+        let mut route = drover_core::model::apps::route::Route::new("a.org".into());
+        route.options.compress = compress;
+        Arc::make_mut(service).definition.routes = vec![ServiceRoute { route, target: Target::Declared(0) }];
+    }
+    let made = render(&services, &config(Path::new("/edge")), &NodeConditions::default());
+    assert_eq!(made.backends.values().map(|backend| backend.instances.ready.len()).collect::<Vec<_>>(), [2]);
+    assert_eq!(routing_errors(&made), [""; 0]);
 }

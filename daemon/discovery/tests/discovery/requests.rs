@@ -32,7 +32,8 @@ fn free_port() -> u16 {
 }
 
 /// Starts an instance and returns its port. It responds with its port, with the path and the headers of the request, each with
-/// `got-` before its name, and with the header `go-to` as `location`. Then it reads the body of the request, and sends `done`.
+/// `got-` before its name, with the header `go-to` as `location`, and with each `keep` as `set-cookie`.
+/// Then it reads the body of the request, and sends `done`.
 /// `/large/TYPE` is 100 kB of that type instead.
 fn instance() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -44,6 +45,7 @@ fn instance() -> u16 {
         let mut lines = vec![format!("instance: {port}"), format!("got-path: {path}")];
         lines.extend(head[1..].iter().map(|line| format!("got-{line}")));
         lines.extend(head.iter().filter_map(|line| Some(format!("location:{}", line.strip_prefix("go-to:")?))));
+        lines.extend(head.iter().filter_map(|line| Some(format!("set-cookie:{}", line.strip_prefix("keep:")?))));
         if let Some(kind) = path.strip_prefix("/large/") {
             let body = "text ".repeat(20_000);
             let head =
@@ -602,4 +604,68 @@ fn a_route_redirects_strips_its_prefix_sets_headers_and_compresses() {
         );
         assert_eq!(response.0.len() > 100_000, encoding.is_empty(), "{kind}");
     }
+}
+
+fn send(port: u16, method: &str, target: &str, headers: &str) -> Response {
+    exchange(port, &request(target, headers).replacen("GET", method, 1))
+}
+
+#[test]
+fn a_page_of_an_allowed_origin_can_use_a_route_with_a_password() {
+    let auth = json!({"realm": "a", "users": [ANN]});
+    let allowing =
+        json!({"basicAuth": auth, "responseHeaders": {"Access-Control-Allow-Origin": "https://a.example"}}).to_string();
+    let closed = json!({"basicAuth": auth}).to_string();
+    let routes = [("PLAIN", "web.example/"), ("OPTIONS", &allowing), ("PLAIN", "www.example/"), ("OPTIONS", &closed)];
+    let edge = Edge::start(&[("/web", &routes)], |_, _| {});
+    let preflight =
+        "origin: https://a.example|access-control-request-method: PUT|access-control-request-headers: authorization, x-a";
+    let response = send(edge.http, "OPTIONS", "web.example/", preflight);
+    let allowed = ["origin", "methods", "headers"].map(|name| response.header(&format!("access-control-allow-{name}")));
+    assert_eq!((&response.0[9..12], allowed.join("|").as_str()), ("204", "https://a.example|PUT|authorization, x-a"));
+    assert_eq!(response.header("instance"), "", "the app gets nothing without a password");
+    for (method, target, headers) in
+        [("OPTIONS", "web.example/", ""), ("GET", "web.example/", preflight), ("OPTIONS", "www.example/", preflight)]
+    {
+        assert_eq!(&send(edge.http, method, target, headers).0[9..12], "401", "{method} {target}");
+    }
+}
+
+#[test]
+fn an_app_works_in_a_browser_below_a_stripped_prefix() {
+    let routes = [("PLAIN", "web.example/"), ("OPTIONS", r#"{"stripPrefix": "/tool"}"#)];
+    let edge = Edge::start(&[("/web", &routes)], |config, _| config.trusted_balancers = Some(networks(&[])));
+    for (method, path, headers, expect) in [
+        ("GET", "/tool", "", "301 /tool/  "),
+        ("GET", "/tool?a=1", "", "301 /tool/?a=1  "),
+        ("POST", "/tool", "", "200  / /tool"),
+        ("GET", "/tool", "upgrade: websocket", "200  / /tool"),
+        ("GET", "/tool/a", "x-forwarded-prefix: /forged", "200  /a /tool"),
+        ("GET", "/tools", "x-forwarded-prefix: /forged|go-to: /in", "200 /in /tools "),
+        ("GET", "/tools", "go-to: http://web.example/in", "200 http://web.example/in /tools "),
+        ("GET", "/tool/a", "go-to: /in?b", "200 /tool/in?b /a /tool"),
+        ("GET", "/tool/a", "go-to: /", "200 /tool/ /a /tool"),
+        ("GET", "/tool/a", "go-to: http://web.example/in", "200 /tool/in /a /tool"),
+        ("GET", "/tool/a", "go-to: /tool/in", "200 /tool/in /a /tool"),
+        ("GET", "/tool/a", "go-to: /tool", "200 /tool /a /tool"),
+        ("GET", "/tool/a", "go-to: https://else.example/in", "200 https://else.example/in /a /tool"),
+    ] {
+        let response = send(edge.http, method, &format!("web.example{path}"), headers);
+        let seen = ["location", "got-path", "got-x-forwarded-prefix"].map(|name| response.header(name)).join(" ");
+        assert_eq!(format!("{} {seen}", &response.0[9..12]), expect, "{method} {path} {headers}");
+    }
+    let cookies =
+        ["a=1; Path=/", "b=2", "c=3; path=/admin; Expires=Thu, 01 Jan 2099 00:00:00 GMT", "d=4; Path=/tool/x", "e=path=/x"];
+    let kept = cookies.map(|cookie| format!("keep: {cookie}")).join("|");
+    assert_eq!(
+        get(edge.http, "web.example/tool/", &kept).header("set-cookie"),
+        format!("{}, {}; Path=/tool", cookies.join(", "), cookies[2])
+    );
+    assert_eq!(get(edge.http, "web.example/", &kept).header("set-cookie"), cookies.join(", "));
+}
+
+#[test]
+fn the_redirect_to_https_keeps_the_method_of_a_form() {
+    let edge = Edge::start(&[("/web", &[("ROUTE", "web.example/")])], |_, _| {});
+    assert_eq!(["GET", "POST"].map(|method| send(edge.http, method, "web.example/", "").0[9..12].to_owned()), ["301", "308"]);
 }

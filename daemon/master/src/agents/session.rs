@@ -433,10 +433,10 @@ impl Session {
         due.into_iter().flat_map(|hold| hold.messages).try_for_each(|message| self.send(message.into()))
     }
 
-    /// Sends the changes of the agent's assignment, if there are any.
+    /// Sends the changes of the agent's assignment, if there are any, and the end of its withdrawal.
     fn assign(&mut self) -> Result<(), CloseReason> {
-        let message = self.with_state(|logic, state| logic.applied(state));
-        message.map_or(Ok(()), |message| self.send_message(message))
+        let messages = self.with_state(|logic, state| [logic.applied(state), logic.withdrawn(state)]);
+        messages.into_iter().flatten().try_for_each(|message| self.send_message(message))
     }
 
     /// Calls the session logic with the current state and edges.
@@ -501,6 +501,7 @@ impl Session {
                 assignment.into()
             }
             SessionOutput::Acknowledge(statuses) => MasterMessage::Acknowledge { statuses },
+            SessionOutput::Withdrawn => MasterMessage::Withdrawn,
             SessionOutput::Goodbye(absence) => MasterMessage::Goodbye { absence },
             SessionOutput::Welcome => {
                 self.send_welcome()?;

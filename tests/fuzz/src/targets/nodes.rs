@@ -88,6 +88,7 @@ pub(super) fn master_messages(bytes: &[u8]) {
             | MasterMessage::CloseStream { .. }
             | MasterMessage::ExecutorMessage(_)
             | MasterMessage::Services { .. }
+            | MasterMessage::Withdrawn
             | MasterMessage::Goodbye { .. } => continue,
         };
         // An agent ignores an assignment that is older than its current one.

@@ -73,6 +73,7 @@ impl World {
             SessionOutput::Ping => ToAgent::Ping,
             SessionOutput::Assign(assignment) => ToAgent::Assign(assignment),
             SessionOutput::Acknowledge(statuses) => ToAgent::Acknowledge(statuses),
+            SessionOutput::Withdrawn => unreachable!("simulated agents announce no shutdown before their Goodbye"),
             SessionOutput::Goodbye(absence) => ToAgent::Goodbye(absence),
         };
         self.send(id, Direction::ToAgent, Item::ToAgent(message));

@@ -178,6 +178,11 @@ fn haproxy(labels: &BTreeMap<String, String>) -> impl Iterator<Item = (&str, &st
     from.map(|(label, value)| (label.as_str(), value.as_str())).take_while(|(label, _)| label.starts_with(PREFIX))
 }
 
+/// Whether an app has any of the labels that are parsed here.
+pub(super) fn has_any(labels: &BTreeMap<String, String>) -> bool {
+    haproxy(labels).next().is_some()
+}
+
 /// Whether the app's nth port has a label of its own.
 pub(super) fn has_labels(labels: &BTreeMap<String, String>, index: usize) -> bool {
     let prefix = format!("{PREFIX}{index}_");

@@ -40,6 +40,12 @@ pub(super) fn in_present_order(record: &AppRecord, task: &Task, ports: Vec<u16>)
     pairs.earlier.into_iter().map(|index| index.and_then(|index| ports.get(index)).copied().unwrap_or(0)).collect()
 }
 
+/// For each port of `now`, the index of the port of `before` that [`host_ports`] takes for the same.
+pub(super) fn same_ports(before: &App, now: &App) -> Vec<Option<usize>> {
+    Pairs::of_instances(&before.ports, &now.ports)
+        .map_or_else(|| (0..now.ports.len()).map(Some).collect(), |pairs| pairs.earlier)
+}
+
 /// For each port of `requested`, the service port that it has in `current`.
 ///
 /// A port is identified by the first of these that the two have in common: its name, the service port that it requests, its

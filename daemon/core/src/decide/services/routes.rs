@@ -1,10 +1,12 @@
 //! What the [routes](crate::model::apps::route) of an app mean: the ports to which they lead, and the host names that need a certificate.
 
-use super::labels::{Labels, has_labels};
+use super::labels::{Labels, has_any, has_labels};
 use super::{RoutingError, ServiceDefinition, Target};
 use crate::model::apps::app::App;
 use crate::model::apps::route::{Route, RoutePort};
 use crate::model::tasks::container::Network;
+use crate::model::tasks::health::ROUTED_PORTS_MAX;
+use crate::model::tasks::task::TaskSpec;
 use std::collections::BTreeSet;
 
 /// The errors of an app's routes that their fields alone do not show: a port that the app lacks, a redirect without HTTPS, and
@@ -33,6 +35,21 @@ pub fn certified_hosts(app: &App) -> BTreeSet<String> {
     let of_labels = rules.into_iter().filter(|rule| !rule.is_route()).flat_map(|rule| rule.hosts);
     let of_routes = app.routes.iter().filter(|route| route.https).map(|route| route.host.clone());
     of_labels.chain(of_routes).collect()
+}
+
+/// The ports of an instance to which edges lead requests, as its agent reaches them. `host_ports`: those that it has got.
+pub fn routed_ports(app: &App, spec: &TaskSpec, host_ports: &[u16]) -> Vec<u16> {
+    if app.routes.is_empty() && !has_any(&app.labels) {
+        return Vec::new();
+    }
+    let port = |target| match (target, &spec.options.network) {
+        (Target::Number(number), _) => Some(number),
+        (Target::Declared(index), Some(network)) => Some(network.mappings.get(index)?.container_port),
+        (Target::Declared(index), None) => host_ports.get(index).copied(),
+    };
+    let rules = Labels::read(&ServiceDefinition::of(app)).rules;
+    let ports: BTreeSet<u16> = rules.iter().filter_map(|rule| port(rule.target)).collect();
+    ports.into_iter().take(ROUTED_PORTS_MAX).collect()
 }
 
 /// The port of `app` that a route means; otherwise the reason and the remedy.

@@ -1,12 +1,11 @@
 //! Derives the services from the cluster's state, and updates them by examining only what has changed.
 
-use super::earlier_versions::adapt;
 use super::labels::NEEDS_NEWER_EDGE;
-use super::ports::{host_ports, in_present_order};
-use super::routes::target;
+use super::ports::{host_ports, in_present_order, same_ports};
+use super::routes::{routed_ports, target};
 use super::{
-    AppName, InstanceState, NetworkPeer, OwnNetwork, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode,
-    ServicePort, ServiceRoute, Services, TaskAddress,
+    AppName, EarlierDefinition, EarlierPorts, Gap, InstanceState, NetworkPeer, OwnNetwork, Service, ServiceChange,
+    ServiceDefinition, ServiceInstance, ServiceNode, ServicePort, ServiceRoute, Services, TaskAddress,
 };
 use crate::decide::canary_errors;
 use crate::decide::settling::{FIRST, Settling};
@@ -24,7 +23,7 @@ use crate::model::table::Table;
 use crate::model::tasks::container::Network;
 use crate::model::tasks::health::Probe;
 use crate::model::tasks::task::{Task, TaskState, Workload};
-use crate::model::time::{Millis, Timestamp};
+use crate::model::time::Timestamp;
 use crate::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +46,8 @@ pub struct Tracker {
     hosts: Table<String, HostRecord>,
     /// See [`Tracker::set_down_edges`].
     down_edges: BTreeSet<AgentId>,
+    /// The agents whose machines were shutting down at the last update.
+    stopping: BTreeSet<AgentId>,
     /// See [`Tracker::for_edges`].
     is_for_edges: bool,
 }
@@ -114,6 +115,12 @@ impl Tracker {
         let ChangedObjects { mut apps, mut agents, definitions, mut tasks } = changed;
         apps.extend(state.app_addresses.changes_since(&self.app_addresses).map(|(app, ..)| app.clone()));
         self.app_addresses = state.app_addresses.clone();
+        for id in &agents {
+            let has_changed = if state.is_stopping(id) { self.stopping.insert(id.clone()) } else { self.stopping.remove(id) };
+            if has_changed {
+                apps.extend(state.tasks_of_agent(id).filter_map(|task| task.spec.instance_of()).cloned());
+            }
+        }
         // A time that is further away than any settling time is from before the clock was set back.
         let is_due = |(app, at): &(&AppId, &Timestamp)| Clock::from(now).end(app.as_str(), **at, FIRST) <= now;
         apps.extend(self.ready_at.iter().filter(is_due).map(|(app, _)| app.clone()));
@@ -142,13 +149,18 @@ impl Tracker {
             if self.is_for_edges {
                 add_closing_ports(state, &app, &mut service);
                 if let Some((record, service)) = state.apps.get(&app).zip(service.as_mut()) {
-                    adapt(state, record, service);
+                    add_versions(state, record, service);
                     if record.app.routes.iter().any(|route| route.options.are_required()) {
                         service.definition.labels.insert(NEEDS_NEWER_EDGE.to_owned(), String::new());
                     }
                     for task in canary_errors::counted(state, record) {
                         service.instances.entry(task).and_modify(|instance| instance.is_counted = true);
                     }
+                }
+                let gap =
+                    state.apps.get(&app).zip(service.as_ref()).and_then(|(record, service)| gap_of(state, record, service));
+                if self.services.gaps.get(&app) != gap.as_ref() {
+                    self.record(ServiceChange::SetGap { app: app.clone(), gap }, &mut changes);
                 }
             } else if let Some(service) = &mut service {
                 service.definition.routes.iter_mut().for_each(|served| served.route.options.remove_secrets());
@@ -350,7 +362,7 @@ fn instance_of(task: &Task, address: IpAddr, ports: Vec<u16>, state: InstanceSta
         let ports = ports.iter().map(|port| inner(port).map_or(0, |mapping| mapping.container_port)).collect();
         OwnNetwork { address: task.spec.cluster_address(), ports }
     });
-    ServiceInstance { address, ports, state, own, number: task.spec.instance_number(), reroutes: Vec::new(), is_counted: false }
+    ServiceInstance { own, number: task.spec.instance_number(), ..ServiceInstance::new(address, ports, state) }
 }
 
 /// Returns the service of an app, and when an instance becomes ready without any event. The ready instances of `before` have settled.
@@ -369,7 +381,7 @@ fn service_of(
         let is_down = || state.agents.get(&task.agent).is_some_and(|agent| agent.is_down());
         let entry = before.and_then(|service| service.instances.get(&task.id)).filter(|_| task.restarts.is_none());
         let was_ready = entry.is_some_and(|entry| entry.state == InstanceState::Ready);
-        let settling = if was_ready { Settling(Millis(0)) } else { Settling::for_traffic(app) };
+        let settling = if was_ready { Settling::NONE } else { Settling::for_traffic(app) };
         if let Some(at) = settling.settling_until(instance, now) {
             ready_at = Some(ready_at.map_or(at, |earlier: Timestamp| earlier.min(at)));
         }
@@ -397,7 +409,64 @@ fn service_of(
             service.instances.entry(task).and_modify(|instance| instance.state = InstanceState::Ready);
         }
     }
+    withdraw(state, &mut service);
     (service, ready_at)
+}
+
+/// Makes the instances on machines that shut down draining. If the app has no other, they stay ready for the tasks that still need them.
+fn withdraw(state: &ClusterState, service: &mut Service) {
+    let is_stopping = |id: &TaskId| state.tasks.get(id).is_some_and(|task| state.is_stopping(&task.agent));
+    let has_other = service.instances.iter().any(|(id, instance)| instance.state == InstanceState::Ready && !is_stopping(id));
+    for (_, instance) in service.instances.iter_mut().filter(|(id, _)| is_stopping(id)) {
+        if has_other || instance.state != InstanceState::Ready {
+            instance.state = InstanceState::Draining;
+        }
+    }
+}
+
+/// Adds what edges need to know of each instance, and the definitions of those that differ from the present one.
+fn add_versions(state: &ClusterState, record: &AppRecord, service: &mut Service) {
+    let mut definitions: BTreeMap<Timestamp, Option<EarlierDefinition>> = BTreeMap::new();
+    for (id, instance) in &mut service.instances {
+        let Some(task) = state.tasks.get(id) else { continue };
+        instance.closed_ports.clone_from(&task.health.closed_ports);
+        instance.is_withdrawn = instance.state == InstanceState::Ready && state.is_stopping(&task.agent);
+        let version =
+            task.app_version().filter(|version| *version < record.app.last_config_change_at && !task.spec.is_adopted());
+        // The history drops a version that was only scaled first. The next one has the same service.
+        let Some((&version, own)) = version.and_then(|version| record.versions.range(version..).next()) else { continue };
+        let earlier = definitions.entry(version).or_insert_with(|| {
+            let definition = Some(ServiceDefinition::of(own)).filter(|definition| *definition != service.definition)?;
+            Some(EarlierDefinition { version, definition, same_ports: same_ports(own, &record.app) })
+        });
+        if earlier.is_some() {
+            let mut entry = instance_of(task, instance.address, task.allocation.ports.clone(), instance.state);
+            if let Some((own, network)) = entry.own.as_mut().zip(task.spec.options.network.as_ref()) {
+                (entry.ports, own.ports) = network.mappings.iter().map(|to| (to.host_port, to.container_port)).unzip();
+            }
+            instance.earlier = Some(Box::new(EarlierPorts { version, ports: entry.ports, own: entry.own }));
+        }
+    }
+    service.definition.earlier = definitions.into_values().rev().flatten().collect();
+}
+
+/// Set if an app is to have instances, and edges can use none.
+fn gap_of(state: &ClusterState, record: &AppRecord, service: &Service) -> Option<Gap> {
+    let instances = || service.instances.iter().filter_map(|(id, instance)| Some((state.tasks.get(id)?, instance)));
+    let listens = |task: &Task| {
+        let closed = &task.health.closed_ports;
+        closed.is_empty()
+            || routed_ports(&record.app, &task.spec, &task.allocation.ports).iter().any(|port| !closed.contains(port))
+    };
+    let takes_requests = instances().any(|(task, it)| it.state == InstanceState::Ready && !it.is_withdrawn && listens(task));
+    let is_planned = |task: &Task| {
+        let is_requested = task.kill.as_ref().is_some_and(|kill| !kill.is_for_health);
+        task.unreachable_since.is_none() && (is_requested || state.is_stopping(&task.agent))
+    };
+    (record.wanted() > 0 && !takes_requests).then(|| Gap {
+        is_planned: instances().any(|(task, _)| is_planned(task)),
+        failed_at: record.failures.last_at.max(record.old_failures().last_at),
+    })
 }
 
 /// Gives each draining instance all its host ports. If the app has no service, all its instances are draining.
@@ -440,6 +509,11 @@ impl ServiceDefinition {
         };
         let route = |route: &Route| Some(ServiceRoute { route: route.clone(), target: target(app, route).ok()? });
         let routes = app.routes.iter().filter_map(route).collect_vec();
-        Self { labels: app.labels.clone(), ports: app.ports.iter().enumerate().map(port).collect(), routes }
+        Self {
+            labels: app.labels.clone(),
+            ports: app.ports.iter().enumerate().map(port).collect(),
+            routes,
+            earlier: Vec::new(),
+        }
     }
 }

@@ -50,7 +50,7 @@ impl Sim {
         }
     }
 
-    fn tell_health(&mut self, task: &Task, health: Health) {
+    pub(super) fn tell_health(&mut self, task: &Task, health: Health) {
         let status = TaskStatus { health, ..self.status(&task.id, task.seq + 1, TaskState::Running) };
         self.running.get_mut(&task.agent).unwrap().insert(task.id.clone(), task.seq + 1);
         let command = Command::RecordStatus { agent: task.agent.clone(), status: Box::new(status), at: self.now };

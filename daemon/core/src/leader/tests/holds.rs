@@ -2,11 +2,9 @@
 
 use super::canaries::programs;
 use super::*;
-use crate::decide::services::{InstanceState, Tracker};
 use crate::decide::{preparations, rollout_steps};
 use crate::model::apps::one_off::OneOffCommand;
 use crate::model::apps::rollout::{RolloutPolicy, RolloutStep};
-use crate::model::apps::route::{Route, RoutePort};
 use crate::model::cluster::secret::{SealedValue, SecretRef};
 use crate::model::ids::{GroupId, SecretKeyId, SecretName};
 use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
@@ -436,42 +434,6 @@ fn the_only_instance_stops_when_its_node_has_what_the_replacement_needs() {
         assert!(terminate(&mut sim, |task| task.spec.prefetched() == Some(what), TaskState::Finished));
         assert!(sim.state.deployments.is_empty() && sim.state.tasks.keys().all(|task| !old.contains_key(task)));
     }
-}
-
-/// The program and the port of each instance that gets requests of the first route. 0 stands for its host port.
-fn served(sim: &Sim) -> Vec<(Program, u16)> {
-    let service = Tracker::for_edges(&sim.state, sim.now).services().apps["/web"].clone();
-    let ready = service.instances.iter().filter(|(_, instance)| instance.state == InstanceState::Ready);
-    let ready = ready.map(|(task, instance)| (&sim.state.tasks[task], instance)).sorted_by_key(|(task, _)| task.staged_at);
-    let reached = ready
-        .filter_map(|(task, it)| Some((task, it.socket_for_edge(service.definition.routes[0].target, true, false)?.port())));
-    reached.map(|(task, port)| (task.spec.program.clone(), if task.allocation.ports == [port] { 0 } else { port })).collect()
-}
-
-fn route(port: u16) -> Vec<Route> {
-    vec![Route { port: (port > 0).then_some(RoutePort::Number(port)), ..Route::new("a.example".into()) }]
-}
-
-#[test]
-fn an_instance_is_reached_at_the_port_of_its_own_version() {
-    for (old, new) in [(8000, 8080), (0, 8080), (8000, 0)] {
-        let mut sim = running(&["/web"]);
-        update(&mut sim, "/web", false, |app| (app.instances, app.routes) = (1, route(old)));
-        update(&mut sim, "/web", false, |app| (app.program, app.routes, app.rollout.canary) = (run("v2"), route(new), 1));
-        assert_eq!(served(&sim), [(run("v1"), old), (run("v2"), new)]);
-    }
-}
-
-#[test]
-fn another_protocol_is_spoken_after_the_promotion() {
-    const LABEL: &str = "HAPROXY_0_INSTANCE_PROTOCOL";
-    let mut sim = running(&["/web"]);
-    let protocol = |sim: &Sim| Tracker::for_edges(&sim.state, sim.now).services().apps["/web"].definition.labels[LABEL].clone();
-    update(&mut sim, "/web", false, |app| (app.instances, app.routes, app.rollout.canary) = (1, route(0), 1));
-    update(&mut sim, "/web", false, |app| (app.program, app.labels) = (run("v2"), [(LABEL.into(), "h2".into())].into()));
-    assert_eq!((served(&sim), protocol(&sim).as_str()), (vec![(run("v1"), 0)], "http"));
-    release(&mut sim, Hold::Canary);
-    assert_eq!((served(&sim), protocol(&sim).as_str()), (vec![(run("v2"), 0)], "h2"));
 }
 
 #[test]

@@ -83,6 +83,9 @@ pub struct AgentInfo {
     /// Set if it can connect tasks to the cluster network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<NodeNetwork>,
+    /// Whether its machine shuts down. Its tasks stop when edges send them no more requests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stopping: bool,
 }
 
 impl AgentInfo {
@@ -114,6 +117,7 @@ impl AgentInfo {
             bridge_addresses: None,
             abilities: BTreeSet::new(),
             network: None,
+            is_stopping: false,
         }
     }
 }

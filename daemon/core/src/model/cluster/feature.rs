@@ -234,6 +234,10 @@ pub enum Feature {
     PortsOnRequest,
     /// The state records which changes the masters' backup lacks, and which backups an operator has cancelled.
     PromptBackups,
+    /// Agents report that their machine shuts down, while its tasks still run.
+    Withdrawals,
+    /// Agents report the routed ports on which an instance does not listen yet.
+    PortChecks,
     /// A failed rollout records whether it has only waited for another app.
     FailureCauses,
     /// Apps record how their instances have ended, and tasks and runs have the notes of their start.
@@ -285,6 +289,7 @@ impl Feature {
             | RuledOutJobs => 13,
             AppAddresses | Systems | Closures | SecretTemplates => 13,
             Ends | RestartLimits | Reruns => 14,
+            Withdrawals | PortChecks => 14,
             PromptBackups | FailureCauses | Restores => 14,
         }
     }

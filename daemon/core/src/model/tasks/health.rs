@@ -45,6 +45,9 @@ pub const START_NOTES_MAX: usize = 4;
 /// How much of a response is kept for a readiness check that preserves it. The prober does not read more.
 pub const BODY_BYTES_MAX: usize = 1024;
 
+/// Maximum number of routed ports of an instance that its agent checks.
+pub const ROUTED_PORTS_MAX: usize = 32;
+
 /// All checks of an app.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checks {
@@ -250,6 +253,9 @@ pub struct Health {
     /// The last result of [Marathon's `check`](crate::model::tasks::task_options::TaskOptions::status_check). No decision depends on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_check: Option<CheckStatus>,
+    /// The [routed ports](crate::model::tasks::task_options::TaskOptions::routed_ports) that have not accepted a connection yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub closed_ports: Vec<u16>,
     /// The program's `STATUS=` text (sd_notify(3)). A change of it alone is rarely replicated: see [`crate::node`].
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub status_text: Box<str>,
@@ -459,11 +465,12 @@ impl Health {
         self.has_same_verdicts(other) && self.status_check == other.status_check
     }
 
-    /// Whether the health checks and the readiness check say the same.
+    /// Whether the health checks, the readiness check and the checks of ports have the same results.
     pub fn has_same_verdicts(&self, other: &Self) -> bool {
         // The first failure of a starting instance is also replicated, because it explains why the start takes long.
         let essence = |check: &CheckResult| (check.verdict, check.verdict == Verdict::Unknown && check.last_failure.is_some());
         self.checks.iter().map(essence).eq(other.checks.iter().map(essence))
             && self.readiness.as_deref().map(essence) == other.readiness.as_deref().map(essence)
+            && self.closed_ports == other.closed_ports
     }
 }

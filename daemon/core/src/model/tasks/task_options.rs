@@ -69,6 +69,10 @@ pub struct TaskOptions {
     /// Whether it is in its node's network and gets the cluster's resolver. The leader sets it at the launch; a definition never has it.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub has_cluster_names: bool,
+    /// The ports to which edges lead requests, as its agent reaches them. The agent reports those that are
+    /// [closed](crate::model::tasks::health::Health::closed_ports). The leader sets them at the launch; a definition never has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routed_ports: Vec<u16>,
     /// Set if it is a [one-off task](crate::model::apps::one_off) of its app. The leader sets it at the launch; a definition never has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_off: Option<OneOffKind>,
@@ -136,6 +140,7 @@ impl TaskOptions {
             is_user_optional: _,
             network,
             has_cluster_names,
+            routed_ports: _,
             one_off,
             init: _,
             sidecars: _,

@@ -232,3 +232,24 @@ fn a_probe_from_before_a_restart_does_not_count_and_the_next_one_follows_it() {
         assert!(schedule.network.shares.is_empty() && schedule.commands.shares.is_empty());
     }
 }
+
+#[test]
+fn a_routed_port_is_probed_until_it_accepts_a_connection() {
+    let mut ledger = ledger(1, &tcp());
+    for task in ledger.tasks.values_mut() {
+        let mut spec = TaskSpec { checks: Checks::default().into(), ..TaskSpec::clone(&task.spec) };
+        spec.options.routed_ports = vec![80, 81];
+        (task.spec, task.status.as_mut().unwrap().health.closed_ports) = (spec.into(), vec![81]);
+    }
+    let mut schedule = ProbeSchedule::default();
+    schedule.update(&ledger, at(0));
+    for _ in 0..100 {
+        let (_, requests, changes) = step(&mut schedule, &ProbeResult::Failed("refused".into())).unwrap();
+        assert!(requests <= 1 && changes.is_empty(), "a closed port is no failure: {changes:?}");
+    }
+    let request = schedule.take_due(at(3_600_000)).remove(0);
+    assert_eq!(request.probe, Probe::Tcp(Endpoint { port: PortRef::Number(81), address: AddressKind::Node }));
+    schedule.record(&request.task, request.check, ProbeResult::Connected, at(3_600_000));
+    assert_eq!(schedule.take_changes(at(3_600_000)), [(request.task, Health::default())]);
+    assert_eq!(schedule.next_at(), None);
+}

@@ -280,6 +280,7 @@ fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
         is_disk_enforced: _,
         network: _,
         has_cluster_names: _,
+        routed_ports: _,
         one_off: _,
         init: _,
         sidecars: _,

@@ -616,7 +616,13 @@ impl<'a> TaskInput<'a> {
             (_, None) => None,
         };
         let mut health = match derived.state {
-            TaskState::Running => self.input.health.get(self.id).or(last.map(|last| &last.health)).cloned().unwrap_or_default(),
+            TaskState::Running => self.input.health.get(self.id).cloned().unwrap_or_else(|| {
+                let mut health = last.map(|last| last.health.clone()).unwrap_or_default();
+                if last.is_none_or(|last| last.state != TaskState::Running) {
+                    health.closed_ports.clone_from(&self.task.spec.options.routed_ports);
+                }
+                health
+            }),
             _ => Health::default(),
         };
         if matches!(derived.state, TaskState::Starting | TaskState::Running) {

@@ -34,6 +34,11 @@ impl ClusterState {
         self.agents.get(&task.agent)?.drain()
     }
 
+    /// Whether the machine of an agent shuts down, and has not stopped its tasks yet.
+    pub fn is_stopping(&self, agent: &AgentId) -> bool {
+        self.agents.get(agent).is_some_and(|agent| agent.info.is_stopping && agent.is_up())
+    }
+
     /// Whether the tasks of an agent are moved to other agents, or have been moved.
     pub fn is_draining(&self, agent: &AgentId) -> bool {
         self.index.draining.contains(agent)

@@ -16,7 +16,7 @@ fn service(app: &str, instances: &[(u8, InstanceState)]) -> (AppId, Arc<Service>
     };
     let instances = instances.iter().map(instance).collect();
     let ports = vec![port(Some("http"), true, false), port(None, true, true)];
-    (app, Arc::new(Service { definition: ServiceDefinition { labels: BTreeMap::new(), ports, routes: Vec::new() }, instances }))
+    (app, Arc::new(Service { definition: ServiceDefinition { ports, ..ServiceDefinition::default() }, instances }))
 }
 
 fn services(apps: impl IntoIterator<Item = (AppId, Arc<Service>)>) -> Arc<Services> {

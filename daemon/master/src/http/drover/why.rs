@@ -19,6 +19,7 @@ use drover_core::decide::every_node;
 use drover_core::decide::matcher::NoMatchReason;
 use drover_core::decide::runs::{self, Wait};
 use drover_core::decide::scaling;
+use drover_core::decide::services::routed_ports;
 use drover_core::decide::settling;
 use drover_core::leader::{self, LaunchKey, LaunchQueue, recent_failures};
 use drover_core::model::apps::app::{App, Failures};
@@ -36,6 +37,7 @@ use drover_core::model::time::{Millis, Timestamp};
 use drover_core::requests::job_change::parents_of;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use itertools::Itertools;
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 /// An older failure does not explain why an instance is starting.
@@ -511,9 +513,24 @@ fn unhealthy(state: &ClusterState, app: &App) -> Option<String> {
     }
     let waiting = running.iter().copied().filter(|task| !task.passes_checks());
     // Prefer a task whose cause is known.
-    let first = waiting.clone().max_by_key(|task| health_cause(task).is_some())?;
+    let Some(first) = waiting.clone().max_by_key(|task| health_cause(task).is_some()) else {
+        return closed_port(app, &running);
+    };
     let count = waiting.count();
     Some(format!("{count} of {} running instances have not passed their checks yet ({})", running.len(), example(first)))
+}
+
+/// Names an instance that gets no requests, because it does not listen on a routed port.
+fn closed_port(app: &App, running: &[&Task]) -> Option<String> {
+    // A system reports that itself.
+    running.iter().filter(|task| task.condition().is_none()).find_map(|task| {
+        let routed = LazyCell::new(|| routed_ports(app, &task.spec, &task.allocation.ports));
+        let port = task.health.closed_ports.iter().find(|port| routed.contains(port))?;
+        Some(format!(
+            "{} on {} does not listen on port {port}, so edges send no requests there; it must listen on 0.0.0.0, not only on 127.0.0.1",
+            task.id, task.host
+        ))
+    })
 }
 
 /// What a task needs: `cpus 0.5, mem 128M, 1 ports`.

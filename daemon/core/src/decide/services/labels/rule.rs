@@ -16,7 +16,7 @@ pub enum Mode {
 }
 
 /// Protocol of an instance.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum InstanceProtocol {
     /// HTTP/1.1.
     #[default]

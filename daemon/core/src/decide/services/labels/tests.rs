@@ -5,7 +5,7 @@ use crate::model::apps::route::Route;
 fn read(labels: &[(&str, &str)]) -> Labels {
     let port = |port| ServicePort { port, name: None, tcp: true, udp: false, has_http_check: false, labels: BTreeMap::new() };
     let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    Labels::read(&ServiceDefinition { labels, ports: vec![port(10_000), port(10_001)], routes: Vec::new() })
+    Labels::read(&ServiceDefinition { labels, ports: vec![port(10_000), port(10_001)], ..ServiceDefinition::default() })
 }
 
 fn check(labels: &[(&str, &str)], expect: &str) {
@@ -69,7 +69,8 @@ fn a_route_has_the_settings_of_its_port() {
             |path: &str, target| ServiceRoute { route: Route { path: path.into(), ..Route::new("a.org".into()) }, target };
         let routes = vec![route("/api", Target::Declared(0)), route("/", Target::Number(80))];
         let labels = labels.iter().map(|(name, value)| (format!("HAPROXY_{name}"), (*value).to_owned())).collect();
-        let Labels { rules, errors, .. } = Labels::read(&ServiceDefinition { labels, ports: vec![port], routes });
+        let Labels { rules, errors, .. } =
+            Labels::read(&ServiceDefinition { labels, ports: vec![port], routes, earlier: Vec::new() });
         let rules = rules.iter().map(|rule| format!("{} {} {}", rule.origin, rule.port(), rule.is_sticky));
         rules.chain(errors.into_iter().map(|error| error.reason)).collect::<Vec<_>>().join(", ")
     };
@@ -96,7 +97,7 @@ fn labels_of_a_udp_port_are_errors_unless_they_disable_it() {
         let read = Labels::read(&ServiceDefinition {
             labels: labels.into(),
             ports: vec![port(true), port(false)],
-            routes: Vec::new(),
+            ..ServiceDefinition::default()
         });
         assert_eq!((read.rules.len(), read.rules[0].origin), (1, Origin::Labels(0)), "{name}");
         let errors: Vec<String> = read.errors.iter().map(|error| format!("{}: {}", error.path, error.reason)).collect();

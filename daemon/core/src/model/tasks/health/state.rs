@@ -57,6 +57,14 @@ impl CheckState {
         state
     }
 
+    /// Creates the state of the check whether a port accepts connections. It ends with the first success too.
+    pub fn for_port(running_for: Millis, seed: u64, now: Now) -> Self {
+        let mut state = Self::new(INTERVAL_MIN, running_for, None, now);
+        state.ends_with_success = true;
+        state.next_at = Some(now.monotonic + state.offset(None, seed));
+        state
+    }
+
     fn new(interval: Millis, running_for: Millis, last: Option<&CheckResult>, now: Now) -> Self {
         Self {
             result: last.cloned().unwrap_or_default(),
