@@ -39,7 +39,7 @@ pub(super) async fn complete(
         let (mut ports, able) = exposed(context, &nodes, &image).await;
         if let (None, Some(timeout), Some(node)) = (&ports, pull_timeout, able) {
             let pull = PlannedPull { image: image.clone(), nodes: vec![node.id.clone()], force: true };
-            images::pull_before_change(context, pull, timeout).await?;
+            images::pull_before_change(context, &[pull], timeout).await?;
             ports = exposed(context, std::slice::from_ref(node), &image).await.0;
         }
         match ports.as_deref() {
