@@ -22,6 +22,7 @@ def gather_on(node):
 
 
 with subtest("a recorded destination does not replace a newer one"):
+    n1.succeed(f"mkdir {MOUNT}/declared {MOUNT}/manual")
     at_boot = f"init {MOUNT}/declared --record /root/destination"
     backups(at_boot)
     assert f"replaces the destination {MOUNT}/declared" in backups(f"init {MOUNT}/manual")
