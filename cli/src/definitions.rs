@@ -10,6 +10,7 @@ pub(crate) mod copy_to;
 pub(crate) mod documents;
 pub(crate) mod local_store;
 pub(crate) mod nix_program;
+mod node_losses;
 mod path_guard;
 pub(crate) mod plan;
 pub(crate) mod project_guard;

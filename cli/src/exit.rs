@@ -50,9 +50,10 @@ pub(crate) const TABLE: &str =
     "  0  success; `status NAME`: it is active; `why NAME`: all instances are up, or the framework has offers
   1  failure; `plan`: something would change
   2  the command line, or a definition in a file it names, is invalid; or the command must be confirmed with --yes
-  3  `status NAME`: it is not active; `why NAME`: not all instances are up, or the framework has no offers
+  3  `status NAME`: it is not active; `why NAME`: not all instances are up, or the framework has no offers;
+     `plan --without`: something would wait for its data
   4  no such app, job, task or node, or the name is ambiguous
-  5  no node offers what the task needs
+  5  no node offers what the task needs; `plan --fits`: something does not fit; `plan --without`: something would fail
   6  the deployment has failed or was cancelled, or an app of it keeps failing
  69  no leader, or no master can be reached
  77  permission denied

@@ -8,7 +8,7 @@ use crate::screen::{StatusDot, Style};
 use crate::workloads::{apps, backups, jobs, logs, tasks};
 use crate::{text, warning};
 use drover_api::drover::AppState::{Deploying, Failing, Finished, Healthy, Suspended, Unreachable, Waiting};
-use drover_api::drover::{AppState, Master, MasterRole, Severity, Status};
+use drover_api::drover::{AppState, Master, MasterRole, NodeMaintenance, Severity, Status};
 use drover_api::routes;
 use jiff::Timestamp;
 use std::time::Duration;
@@ -137,8 +137,10 @@ fn page(status: &Status, style: Style, now: Timestamp) -> String {
     }
     let (used, total) = (&status.capacity.used, &status.capacity.total);
     let agents = &status.agents;
+    let in_maintenance = agents.states.get(NodeMaintenance::STATE).copied().unwrap_or(0);
     let nodes = counts(&[
-        (agents.up.saturating_sub(agents.draining + agents.cordoned), "up"),
+        (agents.up.saturating_sub(agents.draining + agents.cordoned + in_maintenance), "up"),
+        (in_maintenance, "in maintenance"),
         (agents.draining, "draining"),
         (agents.cordoned, "cordoned"),
         (agents.unreachable, "unreachable"),

@@ -14,6 +14,7 @@ mod files;
 mod founding;
 mod images;
 mod joining;
+mod losses;
 mod names;
 mod owner;
 mod releases;

@@ -6,7 +6,7 @@ use crate::definitions::changes::{field_line, paint, without_variables};
 use crate::definitions::documents::{self, Documents, FileChoices, Protected};
 use crate::definitions::project_volumes;
 use crate::definitions::sources::SourceArgs;
-use crate::definitions::{copy_guard, path_guard, project_guard, project_ports, spelling};
+use crate::definitions::{copy_guard, node_losses, path_guard, project_guard, project_ports, spelling};
 use crate::exit::{Exit, Failure};
 use crate::screen::{Color, Style};
 use crate::text;
@@ -20,12 +20,17 @@ Shows each app and job of the files with the fields and contents that would chan
 they fit; with --owner also the apps and jobs that would be deleted. Changes nothing.
 
 Exit code: 0 if nothing would change, 1 if something would, 2 or more after an error.
+With --fits: 0 if everything fits, 5 if not.
+With --without: 0 if everything would start again elsewhere, 3 if something would only wait for its data, 5 if anything else would stay
+down, an app would lose all of several instances, or no majority of the masters or no edge would remain.
 
 Examples:
   drover plan -f shop/
   drover plan --owner shop -f shop/
   drover plan -f compose.yaml
   drover plan --owner prod .#prod
+  drover plan --without n2
+  drover plan --without each -f shop/
   drover plan -f web.toml -o json | jq '.changes[].effect'")]
 pub(crate) struct PlanArgs {
     #[command(flatten)]
@@ -37,20 +42,37 @@ pub(crate) struct PlanArgs {
     force: bool,
     #[command(flatten)]
     choices: FileChoices,
+    /// Let the exit code say whether everything fits, in place of whether something would change
+    #[arg(long, conflicts_with = "without")]
+    fits: bool,
+    /// Show what the loss of this node would cost, or of `each`, one at a time; after the change, if files are named
+    #[arg(long, value_name = "NODE|each")]
+    without: Option<String>,
 }
 
 /// `drover plan -f …`.
 pub(crate) async fn run(context: &CommandContext, args: PlanArgs) -> Result<Exit, Failure> {
     context.name_cluster();
     let shown = async {
+        if let Some(node) = args.without.as_deref().filter(|_| !args.sources.is_named()) {
+            return node_losses::run(context, node, None).await;
+        }
         let (mut documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
         documents.choices = args.choices;
         if errors.is_empty() {
             project_ports::complete(context, &mut documents, None).await?;
         }
         let documents = project_volumes::keep(context, &documents, &errors).await?;
-        let plan = request(context, &documents, errors, args.force, &args.owner.clone().or_of(&documents)).await?;
+        let owner = args.owner.clone().or_of(&documents);
+        let plan = request(context, &documents, errors, args.force, &owner).await?;
+        if let Some(node) = &args.without {
+            let exit = node_losses::run(context, node, Some(&request_of(&documents, args.force, &owner))).await?;
+            return if plan.fits == Some(false) { check_fit(&plan) } else { Ok(exit) };
+        }
         show(context, &plan, &documents)?;
+        if args.fits {
+            return check_fit(&plan);
+        }
         let is_same = plan.secrets.is_empty() && plan.changes.iter().all(|change| change.change == ChangeKind::None);
         Ok(if is_same { Exit::Ok } else { Exit::Changes })
     };
@@ -59,6 +81,16 @@ pub(crate) async fn run(context: &CommandContext, args: PlanArgs) -> Result<Exit
         Exit::Failed => Failure { exit: Exit::Usage, ..failure },
         _ => failure,
     })
+}
+
+fn check_fit(plan: &Plan) -> Result<Exit, Failure> {
+    let names = text::listed(plan.unplaced.iter().take(5).map(String::as_str), plan.unplaced.len());
+    match plan.fits {
+        Some(true) => Ok(Exit::Ok),
+        Some(false) => Err(Failure::new(Exit::CannotPlace, format!("not all tasks of {names} fit on the present nodes"))),
+        None => Err(Failure::new(Exit::Failed, "it is unknown whether everything fits")
+            .because("the change or the cluster is too large, or the masters are older than 0.3.0")),
+    }
 }
 
 /// Requests a plan from the masters. If some files are invalid, the masters still check the other definitions, so that all errors are

@@ -26,6 +26,11 @@ pub(crate) struct SourceArgs {
 }
 
 impl SourceArgs {
+    /// Whether the command line names a file, a directory or a flake.
+    pub(crate) fn is_named(&self) -> bool {
+        !(self.file.is_empty() && self.flake.is_empty())
+    }
+
     /// Builds the flake outputs, and reads all sources. Returns the valid definitions, and all errors.
     pub(crate) async fn read(&self, screen: &Screen, may_be_empty: bool) -> Result<(Documents, Vec<String>), Failure> {
         let built = if self.flake.is_empty() { Vec::new() } else { build(&self.flake).await? };

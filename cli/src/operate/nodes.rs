@@ -8,7 +8,7 @@ use crate::setup::join::{self, JoinArgs};
 use crate::text;
 use crate::workloads::{tasks, top, volumes};
 use drain::DrainArgs;
-use drover_api::drover::{CordonState, DrainPreview, Node, NodeRemoval, NodeState, Resources};
+use drover_api::drover::{CordonState, DrainPreview, Node, NodeMaintenance, NodeRemoval, NodeState, Resources};
 use drover_api::routes::{self, Call, Target};
 use jiff::Timestamp;
 use serde_json::json;
@@ -205,10 +205,15 @@ async fn warn_of_data(context: &CommandContext, node: &Node) -> Result<(), Failu
     Ok(())
 }
 
+fn is_in_maintenance(node: &Node) -> bool {
+    node.maintenance.is_some_and(|window| window.has_started)
+}
+
 fn status_dot(node: &Node) -> StatusDot {
     match node.state {
         _ if node.is_awaited => StatusDot::Warning,
         NodeState::Up => match node.cordon.map(|cordon| cordon.state) {
+            None if is_in_maintenance(node) => StatusDot::Off,
             None => StatusDot::Good,
             Some(CordonState::Draining) => StatusDot::Busy,
             Some(CordonState::Cordoned | CordonState::Drained) => StatusDot::Off,
@@ -223,6 +228,7 @@ fn status_dot(node: &Node) -> StatusDot {
 fn label(node: &Node) -> String {
     match (node.state, node.cordon) {
         _ if node.is_awaited => "awaited".to_owned(),
+        (NodeState::Up, None) if is_in_maintenance(node) => NodeMaintenance::STATE.to_owned(),
         (state, None) => state.label().to_owned(),
         (NodeState::Up, Some(cordon)) => cordon.state.label().to_owned(),
         (state, Some(cordon)) => format!("{}, {}", state.label(), cordon.state.label()),
@@ -311,6 +317,11 @@ fn page(node: &Node, style: Style, now: Timestamp) -> String {
         list.line(heading, format!("since {}", text::relative(cordon.since, now)));
         let deadline = cordon.deadline.filter(|_| is_draining).map(|deadline| text::relative(deadline, now));
         list.line("Deadline", deadline.unwrap_or_default());
+    }
+    if let Some(window) = node.maintenance {
+        let start = if window.has_started { "since" } else { "starts" };
+        let end = window.end.map_or_else(|| "without an end".to_owned(), |end| format!("over {}", text::relative(end, now)));
+        list.line("Maintenance", format!("{start} {}, {end}", text::relative(window.start, now)));
     }
     list.line("Address", node.address.map(|address| address.to_string()).unwrap_or_default());
     list.line("Subnet", node.subnet.clone().unwrap_or_default());
@@ -439,6 +450,20 @@ mod tests {
         let lines = "↻ n01  draining\n    Draining: since 12min ago\n    Deadline: in 48min\n";
         assert!(page(&nodes[0], PLAIN, now).starts_with(lines), "{}", page(&nodes[0], PLAIN, now));
         assert!(!page(&nodes[1], PLAIN, now).contains("Deadline"));
+    }
+
+    #[test]
+    fn a_window_of_maintenance_is_shown() {
+        let now: Timestamp = "2026-11-22T10:12:00Z".parse().unwrap();
+        for (start, has_started, state, line) in [
+            ("2026-11-22T10:00:00Z", true, "maintenance", "Maintenance: since 12min ago, over in 48min"),
+            ("2026-11-22T10:30:00Z", false, "up", "Maintenance: starts in 18min, over in 48min"),
+        ] {
+            let window = json!({"start": start, "end": "2026-11-22T11:00:00Z", "hasStarted": has_started});
+            let node = Node { maintenance: serde_json::from_value(window).unwrap(), ..nodes().remove(0) };
+            assert_eq!(label(&node), state);
+            assert!(page(&node, PLAIN, now).contains(line), "{}", page(&node, PLAIN, now));
+        }
     }
 
     #[test]

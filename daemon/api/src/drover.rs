@@ -37,6 +37,7 @@ mod image;
 mod job;
 mod list;
 mod log;
+mod loss;
 mod network;
 mod notification;
 mod notifier;
@@ -79,7 +80,7 @@ pub use cluster::{
     Master, MasterRole, Masters, MostFree, NextRun, Node, NodeRemoval, NodeRole, NodeState, Nodes, RaiseRequest, Resources,
     Room, Status, TaskCounts, Token, TokenRequest, Tokens, UnusedToken,
 };
-pub use drain::{CordonState, DrainPreview, DrainRequest, DrainedApp, NodeCordon};
+pub use drain::{CordonState, DrainPreview, DrainRequest, DrainedApp, NodeCordon, NodeMaintenance};
 pub use end::{End, failed_unit};
 pub use event::{Event, EventType};
 pub use file::{DefinedFile, DefinedFiles, FileChange};
@@ -93,6 +94,7 @@ pub use image::{Image, ImageOperation, Images, PullProgress, PullRequest};
 pub use job::{Attempt, Cause, Job, JobDetail, JobState, Jobs, Run, RunRequest, RunStarted, RunState, RunUsage, Skipped};
 pub use list::ListCounts;
 pub use log::{Ended, LogEntry, LogItem, LogPosition, Missing};
+pub use loss::{LossOutcome, Losses, LostApp, LostJob, LostVolume, NodeLoss, Remaining};
 pub use network::{Network, NetworkNode, NetworkPath, NetworkTest};
 pub use notification::{Notification, NotificationItem};
 pub use notifier::{DeliveryAttempt, NotifierDetail, NotifierItem, NotifierTest, Notifiers, WaitingNotice};

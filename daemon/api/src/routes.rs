@@ -55,6 +55,11 @@ pub struct Route {
     pub content_type: &'static str,
 }
 
+const LOSSES: &[Parameter] = &[
+    many("node", "The name or id of a node, or the name of a master. Default: each that is up."),
+    one("offset", Number, "How many of these to leave out."),
+];
+
 const DEFAULTS: Route = Route {
     id: Id::Open(Open::Ping),
     summary: "",
@@ -268,6 +273,10 @@ table! {
         QueueOneOff POST "/drover/v1/one-offs/{id+}" Exec, (id) d::OneOffCommand => d::OneOffQueued;
         /// Moves instances to other nodes, so that their apps are spread better.
         Rebalance POST "/drover/v1/rebalance" WriteApps, () d::RebalanceRequest => d::RebalancePlan { is_body_optional: true };
+        /// What the loss of a node would cost.
+        ShowLosses GET "/drover/v1/losses" Read, () () => d::Losses { query: LOSSES };
+        /// The same after the definitions were applied.
+        PlanLosses POST "/drover/v1/losses" WriteApps, () d::ApplyRequest => d::Losses { body_limit: BodyLimit::Proposal, only_reads: true, query: LOSSES };
         /// The tasks that run or may still run.
         ListTasks GET "/drover/v1/tasks" Read, () () => d::Tasks { kind: Kind::SharedList, query: &[
             many("app", "Only tasks of this app."),

@@ -34,7 +34,7 @@ bodies! {
     RotationRequest RotationStatus RecoveryKeyRequest UnsavedKey
     UpgradeRequest UpgradeCancellation UpgradeStatus
     RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled
-    JobHistory RecordedChanges
+    JobHistory RecordedChanges Losses
     Secrets SecretValue GenerateRequest SecretChange
     Notifiers NotifierDetail NotifierTest Notification
     TokenRequest Token Tokens AccessList CreatedTokens AccessRequest AccessGrant WhoAmI SignIn SignedIn LinkRequest SessionLink LinkUse LinkToken

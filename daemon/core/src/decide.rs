@@ -27,6 +27,7 @@ pub mod service_places;
 pub mod services;
 pub mod settling;
 pub(crate) mod sharers;
+pub mod spread;
 pub mod transfers;
 pub mod volume_moves;
 pub mod volume_places;

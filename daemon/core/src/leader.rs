@@ -8,9 +8,10 @@
 //! the sweep        ┘
 //! ```
 //! The duration of a decision depends mainly on what has changed since the last one, not on the size of the cluster. The
-//! scheduler derives almost everything that it keeps from the state, so a new leader decides the same. There are three
+//! scheduler derives almost everything that it keeps from the state, so a new leader decides the same. There are four
 //! exceptions. Ports that apps have released recently are reused last, and only after the wait for the edges. Agents that
-//! probably have the Nix store paths of a task are preferred. And it knows how its [clock](crate::model::clock) was set.
+//! probably have the Nix store paths of a task are preferred. It knows how its [clock](crate::model::clock) was set. And it knows for how
+//! long an app has been [crowded](crowding).
 
 use crate::decide::allocator::Shares;
 use crate::decide::liveness::{self, Expunge, contact_deadline};
@@ -34,6 +35,7 @@ use std::time::Duration;
 use agenda::{Agenda, TICK};
 use capacities::AgentCapacities;
 use changes::{Baseline, Changes, ProposedLaunch, WorkloadId};
+use crowding::Crowding;
 use drains::Drains;
 use edges::{Edges, WAIT_MAX};
 use fetch_locations::{FetchLocations, Fetched};
@@ -53,6 +55,7 @@ mod agenda;
 mod capacities;
 pub mod certificate_orders;
 mod changes;
+pub mod crowding;
 pub mod drains;
 pub mod edges;
 pub mod fetch_locations;
@@ -72,6 +75,7 @@ mod reported;
 pub mod resizes;
 pub mod session;
 mod silences;
+mod spreading;
 mod subnets;
 mod timers;
 pub mod upgrades;
@@ -143,6 +147,7 @@ pub struct Scheduler {
     /// The nodes on which apps with `everyNode` launch instances now.
     due_nodes: Table<AppId, BTreeSet<AgentId>>,
     drains: Drains,
+    crowding: Crowding,
     /// The index of the action that each deployment waits for.
     unfinished: BTreeMap<DeploymentId, usize>,
     queue_state: QueueState,
@@ -231,6 +236,7 @@ impl Scheduler {
             moving: BTreeMap::new(),
             due_nodes: Table::default(),
             drains: Drains::default(),
+            crowding: Crowding::default(),
             unfinished: BTreeMap::new(),
             queue_state: QueueState::default(),
             quotas: Quotas::default(),
@@ -253,6 +259,7 @@ impl Scheduler {
             released_ports: Arc::clone(&self.released_ports),
             fetch_locations: self.fetch_locations.clone(),
             full_disks: Arc::clone(&self.full_disks),
+            crowding: self.crowding.clone(),
             ..new
         }
     }
@@ -302,6 +309,11 @@ impl Scheduler {
     /// Sets the agents that have reported a nearly full disk. They only get the tasks that no other agent takes.
     pub fn set_full_disks(&mut self, agents: BTreeSet<AgentId>) {
         self.full_disks = Arc::new(agents);
+    }
+
+    /// Prefers the same agents as the leader that has this queue.
+    pub(crate) fn choose_like(&mut self, leader: &LaunchQueue) {
+        (self.fetch_locations, self.full_disks) = (leader.fetch_locations.clone(), Arc::clone(&leader.full_disks));
     }
 
     /// Records that an agent pulls an image on request. Tasks with this image then prefer the agent.
@@ -372,12 +384,14 @@ impl Scheduler {
         let (expunged, expunge_at) = self.expunge(state, &changes, &last_contact, clock);
         commands.extend(expunged);
         commands.extend(self.drains.kill_unmoved_tasks(state, &changes, clock));
+        commands.extend(self.follow_moves(state, &mut changes, clock));
         let examined = self.examine(state, &changes, clock, new_id);
         let launched = self.launch(state, &agents_to_retry, now.time, new_id);
         commands.extend(self.execute_plans(state, examined.plans, now.time, new_id));
         self.rescind_for_queue(state, now);
         self.make_offers(state, swept.agents, now, new_id);
         self.clock = memory;
+        commands.extend(self.start_move(state));
 
         commands.extend(examined.steps);
         commands.extend(self.drains.kill_immovable_instances(state, &commands, self.clock()));
@@ -443,6 +457,8 @@ impl Scheduler {
         let queue = LaunchQueue {
             entries: self.queue_state.entries.clone(),
             outdated: self.outdated.clone(),
+            fetch_locations: self.fetch_locations.clone(),
+            full_disks: Arc::clone(&self.full_disks),
             ..LaunchQueue::default()
         };
         let is_waiting = !self.queue_state.unplaced.is_empty() || self.queue_state.has_refused() || !self.outdated.is_empty();

@@ -48,6 +48,8 @@ pub struct MasterConfig {
     pub agent_heartbeat: Millis,
     /// Time after which an offer of resources to a framework is rescinded.
     pub offer_timeout: Duration,
+    /// Time after which one instance of an app moves if all are on one node. `None`: never.
+    pub spread_after: Option<Millis>,
     /// Weights of the roles, in thousandths.
     pub weights_milli: BTreeMap<Role, u64>,
     /// The settings of the cluster network. Those of the leader apply.
@@ -253,6 +255,7 @@ impl MasterConfig {
             snapshot_every: 10_000,
             agent_timeout: Millis::from_secs(15),
             // One heartbeat interval, a pause of 3 s, and a second in reserve.
+            spread_after: Some(Millis::from_secs(600)),
             silence_timeout: Some(Millis::from_secs(7)),
             agent_heartbeat: Millis::from_secs(3),
             offer_timeout: OFFER_TIMEOUT,

@@ -70,6 +70,7 @@ impl LeaderLoop {
         let mut scheduler =
             Scheduler::new(self.config.agent_timeout, self.config.limits.restart_pause, clock::time_and_monotonic());
         scheduler.limit_proposals(self.config.limits.proposal_bytes as u64);
+        scheduler.set_spread_after(self.config.spread_after);
         scheduler.set_offer_timeout(self.config.offer_timeout);
         scheduler.set_silence_timeout(self.config.silence_timeout);
         if let Some((name, silence)) = self.consensus.lost_predecessor()

@@ -25,6 +25,7 @@ mod progress;
 mod roles;
 pub(crate) mod rotation;
 mod routing_errors;
+mod spread_warnings;
 mod status;
 mod tasks;
 mod unmatched;

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 /// Members that are options of the same name. The others go into the option `definition`.
-const OPTIONS: [&str; 24] = [
+const OPTIONS: [&str; 25] = [
     "aliases",
     "args",
     "backup",
@@ -15,6 +15,7 @@ const OPTIONS: [&str; 24] = [
     "files",
     "gpus",
     "healthChecks",
+    "highPriority",
     "image",
     "instances",
     "labels",

@@ -114,6 +114,7 @@ pub(super) fn page(
     let constraints =
         constraints.map(|parts| parts.as_array().into_iter().flatten().filter_map(Value::as_str).collect::<Vec<_>>().join(" "));
     list.line("Constraints", constraints.collect::<Vec<_>>().join("; "));
+    list.line("Priority", if app["highPriority"] == true { "high: placed before other apps" } else { "" });
     let checks = |key: &str| app[key].as_array().into_iter().flatten().map(check_line).collect::<Vec<_>>().join("; ");
     list.line("Health", checks("healthChecks"));
     list.line("Readiness", checks("readinessChecks"));

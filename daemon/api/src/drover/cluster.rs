@@ -155,8 +155,8 @@ pub struct AgentCounts {
     /// Those of `up` on which nothing is launched, without the draining ones.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub cordoned: u32,
-    /// Number of agents by [`NodeState`]; reachable ones that are cordoned by [`CordonState`](super::CordonState). States without agents
-    /// are left out.
+    /// Number of agents by [`NodeState`]; reachable ones that are cordoned by [`CordonState`](super::CordonState), and others in
+    /// their window as `maintenance`. States without agents are left out.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub states: BTreeMap<String, u32>,
 }
@@ -447,6 +447,9 @@ pub struct Node {
     /// Set if nothing is launched on the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cordon: Option<NodeCordon>,
+    /// Its present or next window of maintenance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<super::NodeMaintenance>,
     /// Resources that the agent offers.
     pub resources: Resources,
     /// Resources allocated to tasks.

@@ -1,7 +1,8 @@
-//! Cordoned and draining nodes.
+//! Cordoned and draining nodes, and windows of maintenance.
 
 use super::{ApiVersion, Time, is_zero};
 use drover_core::model::cluster::agent::Agent;
+use drover_core::model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// Set for a node on which nothing is launched because an operator has requested that.
@@ -52,6 +53,35 @@ impl NodeCordon {
         };
         let since = cordon.drain.filter(|_| state == CordonState::Draining).map_or(cordon.since, |drain| drain.since);
         Some(Self { state, since: since.into(), deadline: cordon.drain.map(|drain| drain.deadline.into()) })
+    }
+}
+
+/// A window of maintenance, from Mesos' schedule. While it lasts, the node only gets what fits on no other node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct NodeMaintenance {
+    /// When it starts.
+    pub start: Time,
+    /// When it is over. Left out if it has no end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<Time>,
+    /// Whether it has started, by the clock of the master.
+    pub has_started: bool,
+}
+
+impl NodeMaintenance {
+    /// The state of a node that is up and not cordoned, while its window lasts.
+    pub const STATE: &str = "maintenance";
+
+    /// `None` if the agent has no window, or that is over.
+    pub fn of(agent: &Agent, now: Timestamp) -> Option<Self> {
+        let window = agent.maintenance.as_ref().filter(|window| !window.is_over(now))?;
+        Some(Self {
+            start: window.start().into(),
+            end: window.end().map(Into::into),
+            has_started: agent.is_in_maintenance(now),
+        })
     }
 }
 

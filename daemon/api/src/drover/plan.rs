@@ -34,6 +34,15 @@ pub struct Plan {
     /// For each app of the request that has written paths of nodes, also before it was deleted, the names of these nodes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub data_on_nodes: BTreeMap<String, Vec<String>>,
+    /// Whether all apps and jobs of the request fit together. Left out if that is unknown, and by masters of 0.2.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fits: Option<bool>,
+    /// The apps and jobs of which some tasks do not fit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unplaced: Vec<String>,
+    /// The apps that fit, but whose next version would not start beside their instances.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unplaced_next: Vec<String>,
 }
 
 /// An image that nodes need for a planned change. They may have it already.

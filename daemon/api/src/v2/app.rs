@@ -160,6 +160,9 @@ struct Definition<'a> {
     /// An extension of drover: its name gives one lasting address also if it has several instances.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     stable_address: bool,
+    /// An extension of drover: it is placed before other apps.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    high_priority: bool,
     /// An extension of drover: its further names in its group.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     aliases: Vec<&'a str>,
@@ -298,6 +301,7 @@ impl<'a> Definition<'a> {
             instances: app.instances,
             every_node: app.every_node,
             stable_address: app.has_stable_address,
+            high_priority: app.high_priority,
             aliases: app.aliases.iter().filter_map(|alias| alias.segments().last()).collect(),
             port_variables: app.omits_port_variables.then_some(false),
             restart: Some(app.backoff.restart()).filter(|restart| restart != "always"),

@@ -479,12 +479,15 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
     reasons
 }
 
-/// The rank of an agent for a task; the smallest is the best. Compared in this order: recent repeated failures of the same app
-/// or job there, a nearly full disk, its number of tasks there, its recent failures there, and the utilization of the agent.
+/// The rank of an agent for a task; the smallest is the best. Compared in this order: a window of maintenance, recent repeated
+/// failures of the same app or job there, a nearly full disk, its number of tasks of the same configuration there, its number of all tasks
+/// there, its recent failures there, and the utilization of the agent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rank {
+    is_in_maintenance: bool,
     repeated_failures: u32,
     has_full_disk: bool,
+    current_tasks: u32,
     tasks: u32,
     failures: u32,
     utilization: u64,
@@ -498,14 +501,24 @@ impl Rank {
         let penalty = if requirements.preferred_agents.contains(id) { 0 } else { requirements.fetch_penalty() };
         Self {
             repeated_failures: counts.repeated_failures(id),
-            has_full_disk: false,
             tasks,
             failures: counts.failures(id),
             utilization: utilization(agent, free) + penalty,
+            ..Self::default()
         }
     }
 
-    /// Adds whether the agent has reported a nearly full disk.
+    /// Adds whether the agent is in its window of maintenance.
+    pub(crate) fn with_maintenance(self, is_in_maintenance: bool) -> Self {
+        Self { is_in_maintenance, ..self }
+    }
+
+    /// Adds how many of the tasks have the configuration of the new one. These remain after a deployment, so they decide its spread.
+    pub(crate) fn with_current(self, current_tasks: u32) -> Self {
+        Self { current_tasks, ..self }
+    }
+
+    /// Adds whether the disk of the agent is nearly full, or too full for the task.
     pub(crate) fn with_disk(self, has_full_disk: bool) -> Self {
         Self { has_full_disk, ..self }
     }

@@ -40,7 +40,7 @@ mod every_node;
 mod instances;
 pub mod progress;
 
-/// Why instances are killed that are moved on request.
+/// Why instances are killed that are moved on request, or because their app is crowded.
 pub const MOVED: &str = "it is moved to another node, to spread its app";
 
 /// Why instances of older configurations are killed.

@@ -7,7 +7,7 @@
 
 use super::capacities::AgentCapacities;
 use super::changes::Changes;
-use super::launch::{LaunchKey, recent_failures};
+use super::launch::LaunchKey;
 use super::placement::LaunchRequest;
 use super::quotas::Quotas;
 use super::timers::Timers;
@@ -281,7 +281,5 @@ fn request<'a>(
         replaced.is_some_and(|old| old.id == task.id && definition.instances == 1 && is_outdated(old))
             || stops_first && (task.kill.is_some() || state.is_leaving(task))
     };
-    let key = LaunchKey::App(app.clone());
-    let failures_by_agent = recent_failures(state, &key, now);
-    LaunchRequest::new(state, capacities, &key, count, released_ports, failures_by_agent, is_gone)
+    LaunchRequest::new(state, capacities, &LaunchKey::App(app.clone()), count, released_ports, Some(now), is_gone)
 }

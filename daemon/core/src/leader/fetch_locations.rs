@@ -5,7 +5,7 @@
 use crate::model::ids::AgentId;
 use crate::model::tasks::image::ImageName;
 use crate::model::tasks::store_paths::StorePath;
-use litemap::LiteMap;
+use imbl::OrdMap;
 use std::collections::{BTreeSet, VecDeque};
 
 /// Maximum number of images and sets of paths. The one that was recorded longest ago is removed first.
@@ -23,15 +23,15 @@ pub(super) enum Fetched {
     Image(ImageName),
 }
 
-/// The agents for each recent image and set of store paths.
-#[derive(Debug, Clone, Default)]
+/// The agents for each recent image and set of store paths. Copies take constant time.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FetchLocations {
-    entries: LiteMap<Fetched, Locations>,
+    entries: OrdMap<Fetched, Locations>,
     /// Number of calls of `record`.
     records: u64,
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Locations {
     agents: VecDeque<AgentId>,
     /// Number of the last record of this entry.

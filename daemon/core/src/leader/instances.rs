@@ -46,16 +46,19 @@ impl Scheduler {
                 let (mut unhealthy, mut together) = (None, Vec::new());
                 for (instance, fate) in group.fates {
                     let is_due = match fate {
-                        Fate::Resize(_) | Fate::Stop(_) | Fate::Replace(Replacement::Outdated | Replacement::Moved) => true,
+                        Fate::Resize(_) | Fate::Stop(_) | Fate::Replace(Replacement::Outdated) => true,
+                        Fate::Replace(Replacement::Moved) => !self.crowding.keeps(&app, instance.id()),
                         Fate::Replace(how @ (Replacement::InPlace | Replacement::Only)) => {
                             let old = instance.task();
-                            let agent = match self.fits_in_place(state, &app, old, &mut taken) {
-                                true => Some(old.agent.clone()),
-                                false if how == Replacement::Only => {
+                            let in_place = self.fits_in_place(state, &app, old, &mut taken).then(|| old.agent.clone());
+                            let is_avoided = state.agents.get(&old.agent).is_some_and(|agent| agent.is_in_maintenance(now));
+                            let agent = match how == Replacement::Only && (in_place.is_none() || is_avoided) {
+                                true => {
                                     let capacities = self.after_moves(state, &mut taken, now);
-                                    place_replacement(state, capacities, &self.quotas, old, "", now).map(|launch| launch.agent)
+                                    let launch = place_replacement(state, capacities, &self.quotas, old, "", now);
+                                    launch.map(|launch| launch.agent).or(in_place)
                                 }
-                                false => None,
+                                false => in_place,
                             };
                             agent.is_some_and(|agent| {
                                 let spec = prefetches::missing(state, &state.apps[&app], old, &agent);

@@ -2,7 +2,7 @@
 //! [`LaunchRequest`] chooses the agent.
 
 use super::changes::ProposedLaunch;
-use super::launch::{LaunchKey, pools_of, recent_failures, scalars_of};
+use super::launch::{LaunchKey, pools_of, scalars_of};
 use super::placement::LaunchRequest;
 use super::queue::QueuePosition;
 use super::{LAUNCHES_MAX, Scheduler};
@@ -90,8 +90,11 @@ impl Scheduler {
             self.retry_refused();
             let Some(role) = self.next_role(state, &partly_launched) else { break };
             self.offer_before_launch(state, &mut freed, &role, new_id);
-            // Round-robin: each app and run of the role gets one task before any of them gets a second one.
-            let position = self.queue_state.next(&role);
+            // Round-robin: each app and run of the role gets one task before any of them gets a second one. But an app with
+            // `highPriority` gets all its tasks before one without.
+            let begun = partly_launched.get(&role).and_then(VecDeque::front).map(|(position, _)| position.is_high_priority);
+            let is_passed = begun.zip(self.queue_state.peek(&role)).is_some_and(|(begun, next)| begun < next.is_high_priority);
+            let position = if is_passed { None } else { self.queue_state.next(&role) };
             let pools = position.as_ref().map(|position| pools_of(state, &position.key)).unwrap_or_default();
             let used = |pool: &PoolId| state.pool_use(pool) + pooled.get(pool).unwrap_or(&0);
             let full = position.as_ref().and_then(|position| self.closed_pool(state, position, &pools, &used, now));
@@ -248,9 +251,10 @@ impl Scheduler {
 
     pub(super) fn request<'a>(&self, state: &'a ClusterState, key: &LaunchKey, now: Timestamp) -> Option<LaunchRequest<'a>> {
         let count = self.queue_state.entries.get(key)?.count;
-        let failures_by_agent = recent_failures(state, key, now);
-        let mut request =
-            LaunchRequest::new(state, &self.capacities, key, count, &self.released_ports, failures_by_agent, |_| false)?;
+        let mut request = LaunchRequest::new(state, &self.capacities, key, count, &self.released_ports, Some(now), |_| false)?;
+        if let (LaunchKey::App(id), 1) = (key, count) {
+            request.requirements.node = self.crowding.target(state, id).cloned();
+        }
         if let Some(fetched) = request.fetched() {
             request.prefer(self.fetch_locations.agents_with(&fetched));
         }

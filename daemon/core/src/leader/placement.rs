@@ -3,7 +3,7 @@
 use super::capacities::{AgentCapacities, AgentCapacity};
 use super::changes::WorkloadId;
 use super::fetch_locations::Fetched;
-use super::launch::{LaunchKey, definition_of, role_of_app, role_of_jobs};
+use super::launch::{LaunchKey, definition_of, recent_failures, role_of_app, role_of_jobs};
 use super::quotas::Quotas;
 use crate::decide::data_nodes::{DataNodes, with_data};
 use crate::decide::matcher::{NoMatchReason, Offered, Rank, Requirements, allocate, count_tasks, fits, no_match_reasons};
@@ -14,11 +14,12 @@ use crate::decide::service_places::ServicePlaces;
 use crate::decide::services::routed_ports;
 use crate::decide::sharers::volume_places;
 use crate::decide::volume_places::VolumePlaces;
-use crate::model::apps::app::{App, Constraint, Failures, Operator};
+use crate::model::apps::app::{App, Constraint, Operator};
 use crate::model::apps::app_spec;
 use crate::model::apps::one_off::OneOffKind;
 use crate::model::apps::rollout::Held;
 use crate::model::cluster::ability::Ability;
+use crate::model::cluster::agent::Agent;
 use crate::model::cluster::feature::Feature;
 use crate::model::cluster::network::NoAddress;
 use crate::model::frameworks::framework::Launch;
@@ -29,7 +30,7 @@ use crate::model::tasks::constraint::{CompiledConstraint, TaskCounts};
 use crate::model::tasks::resources::{Pools, Scalars};
 use crate::model::tasks::run_spec;
 use crate::model::tasks::task::{Task, TaskSpec, Workload};
-use crate::model::time::Millis;
+use crate::model::time::{Millis, Timestamp};
 use crate::model::volumes::volume::VolumeOwner;
 use crate::state::ClusterState;
 use std::borrow::Cow;
@@ -60,6 +61,9 @@ pub(super) struct LaunchRequest<'a> {
     prefetched: Vec<AgentId>,
     /// The nodes with a nearly full disk.
     pub(super) full_disks: Option<Arc<BTreeSet<AgentId>>>,
+    /// The disk space of the copies of volumes on each node, if the tasks need any.
+    copies: BTreeMap<&'a AgentId, u64>,
+    now: Option<Timestamp>,
     search: Search,
 }
 
@@ -97,6 +101,10 @@ pub(super) fn stays(state: &ClusterState, task: &Task) -> bool {
     task.is_active() && !state.is_leaving(task)
 }
 
+fn is_in_maintenance(agent: &Agent, now: Option<Timestamp>) -> bool {
+    now.is_some_and(|now| agent.is_in_maintenance(now))
+}
+
 /// What a one-off task of `app` needs of its agent. `one_off` is its own definition.
 pub(super) fn requirements_of_one_off(
     state: &ClusterState,
@@ -128,14 +136,15 @@ pub(super) fn name_network_reasons(state: &ClusterState, frees_address: bool, re
 }
 
 impl<'a> LaunchRequest<'a> {
-    /// `None`: there is no such app or run. `is_gone`: whether an instance is taken to have terminated.
+    /// `None`: there is no such app or run. `now` is only needed to choose an agent, not to check one. `is_gone`: whether an instance is
+    /// taken to have terminated.
     pub(super) fn new(
         state: &'a ClusterState,
         capacities: &AgentCapacities,
         key: &LaunchKey,
         count: u32,
         released_ports: &Arc<ReleasedPorts>,
-        failures_by_agent: BTreeMap<AgentId, Failures>,
+        now: Option<Timestamp>,
         is_gone: impl Fn(&Task) -> bool,
     ) -> Option<Self> {
         let (source, role, requirements) = match key {
@@ -180,6 +189,10 @@ impl<'a> LaunchRequest<'a> {
             let (free, free_task_count) = capacity.offered_to(&role, requirements.returning_to(id));
             Some((state.agents.get(id)?, free, free_task_count))
         });
+        // `GROUP_BY` must not insist on such a node.
+        let offered = offered.filter(|(agent, ..)| !is_in_maintenance(agent, now));
+        let failures_by_agent = now.map(|now| recent_failures(state, key, now)).unwrap_or_default();
+        let copies = if requirements.scalars.disk_bytes > 0 { state.copies.bytes_by_agent() } else { BTreeMap::new() };
         let counts = count_tasks(&requirements, offered, placed, |id| state.agents.get(id), failures_by_agent);
         let (launched_on, search) = (BTreeMap::new(), Search::new(&requirements));
         let returning = requirements.volumes.iter().flat_map(VolumePlaces::returning).cloned().collect();
@@ -200,6 +213,8 @@ impl<'a> LaunchRequest<'a> {
             due_nodes: BTreeSet::new(),
             prefetched,
             full_disks: None,
+            copies,
+            now,
             search,
         })
     }
@@ -246,16 +261,27 @@ impl<'a> LaunchRequest<'a> {
             && fits(&self.requirements, &self.counts, &capacity.agent, &free, free_task_count)
     }
 
-    fn rank(&self, capacity: &AgentCapacity) -> Rank {
-        let id = &capacity.agent.info.id;
-        let placed = match self.source {
-            Source::App(app) => self.state.active_count_on(id, app),
+    pub(super) fn rank(&self, capacity: &AgentCapacity) -> Rank {
+        let (id, free) = (&capacity.agent.info.id, self.usable(capacity).0);
+        let (placed, current) = match self.source {
+            Source::App(app) => match self.state.active_count_on(id, app) {
+                0 => (0, 0),
+                placed => (placed, self.state.current_count_on(id, app)),
+            },
             // A run has one task, and it does not matter where the other runs of its job are.
-            Source::Run(..) | Source::OneOff(..) => 0,
+            Source::Run(..) | Source::OneOff(..) => (0, 0),
         };
-        let tasks = placed + self.launched_on.get(id).copied().unwrap_or(0);
-        Rank::new(&self.requirements, &self.counts, tasks, &capacity.agent, &self.usable(capacity).0)
-            .with_disk(self.full_disks.as_ref().is_some_and(|full| full.contains(id)))
+        let launched = self.launched_on.get(id).copied().unwrap_or(0);
+        // Copies only lower the rank. Otherwise the copy that a restore leaves could keep an instance from its own volume.
+        let is_taken = |copies: &u64| free.total().disk_bytes.saturating_sub(*copies) < self.requirements.scalars.disk_bytes;
+        Rank::new(&self.requirements, &self.counts, placed + launched, &capacity.agent, &free)
+            .with_maintenance(is_in_maintenance(&capacity.agent, self.now))
+            .with_disk(self.has_full_disk(id) || self.copies.get(id).is_some_and(is_taken))
+            .with_current(current + launched)
+    }
+
+    pub(super) fn has_full_disk(&self, agent: &AgentId) -> bool {
+        self.full_disks.as_ref().is_some_and(|full| full.contains(agent))
     }
 
     /// Launches one task on the best agent. `None`: no agent takes it.
@@ -352,7 +378,8 @@ impl<'a> LaunchRequest<'a> {
         }
         while let Some(id) = self.prefetched.pop() {
             let is_vacant = matches!(self.source, Source::App(app) if self.state.active_count_on(&id, app) == 0);
-            if is_vacant && capacities.get(&id).is_some_and(|capacity| self.fits_on(capacity)) {
+            let takes_it = |capacity: &AgentCapacity| !is_in_maintenance(&capacity.agent, self.now) && self.fits_on(capacity);
+            if is_vacant && capacities.get(&id).is_some_and(takes_it) {
                 return Some(id);
             }
         }
@@ -409,7 +436,7 @@ pub(super) fn reasons_against(
 ) -> Vec<NoMatchReason> {
     let Workload::App { app, .. } = &task.spec.workload else { return Vec::new() };
     let (key, is_gone) = (LaunchKey::App(app.clone()), |other: &Task| other.id == task.id);
-    let request = LaunchRequest::new(state, capacities, &key, 1, released_ports, BTreeMap::new(), is_gone);
+    let request = LaunchRequest::new(state, capacities, &key, 1, released_ports, None, is_gone);
     let (Some(request), Some(capacity)) = (request, capacities.without_offers(&task.agent)) else { return Vec::new() };
     let mut free = capacity.free_after(&task.allocation);
     free.reduce(taken.clone());

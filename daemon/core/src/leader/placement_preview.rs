@@ -6,7 +6,7 @@ use super::holds::held_for_others;
 use super::launch::{role_of_app, role_of_jobs};
 use super::placement;
 use crate::decide::data_nodes::DataNodes;
-use crate::decide::matcher::{NoMatchReason, Offered, Requirements, count_tasks, no_match_reasons};
+use crate::decide::matcher::{NoMatchReason, Offered, Requirements, count_tasks, fits, no_match_reasons};
 use crate::decide::service_places::ServicePlaces;
 use crate::decide::volume_places::VolumePlaces;
 use crate::model::apps::app::App;
@@ -20,6 +20,7 @@ use crate::model::tasks::task::Task;
 use crate::model::volumes::volume::VolumeOwner;
 use crate::state::ClusterState;
 use itertools::Itertools;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -143,6 +144,35 @@ pub fn for_move<'a>(
         &stays,
         &held_for_others(state, owner.as_str()),
     )
+}
+
+/// The first of the `wanted` agents that takes one more instance of `app`, wherever its data is. Unlike [`for_app`] it is usually cheap.
+pub fn first_for_app<'a>(state: &'a ClusterState, app: &App, wanted: impl Fn(&Agent) -> bool) -> Option<&'a Agent> {
+    let mut placed = state.tasks_of_app(&app.id).map(|task| (&task.agent, placement::stays(state, task)));
+    first_agent(state, &Requirements::of_app(app, None, Arc::default()), &role_of_app(app), &mut placed, &wanted)
+}
+
+/// The same for a run of `job`.
+pub(crate) fn first_for_job<'a>(state: &'a ClusterState, job: &Job) -> Option<&'a Agent> {
+    first_agent(state, &Requirements::of_run(job, &[], Arc::default()), &role_of_jobs(), &mut std::iter::empty(), &|_| true)
+}
+
+fn first_agent<'a>(
+    state: &'a ClusterState,
+    requirements: &Requirements,
+    role: &Role,
+    placed: &mut dyn Iterator<Item = (&'a AgentId, bool)>,
+    wanted: &dyn Fn(&Agent) -> bool,
+) -> Option<&'a Agent> {
+    let offer = |agent: &'a Agent| -> Offered<'a, 'a> {
+        let free = state.free_on(&agent.info.id).offered_to(role).into_owned();
+        (agent, Cow::Owned(free), agent.free_task_count(state.task_count_of_agent(&agent.info.id)))
+    };
+    let counts =
+        count_tasks(requirements, state.agents.values().map(offer), placed, |id| state.agents.get(id), BTreeMap::new());
+    let is_allowed = |agent: &&Agent| requirements.constraints.iter().all(|rule| counts.allows_if_none_counted(rule, agent));
+    let mut offered = state.agents.values().filter(|agent| wanted(agent)).filter(is_allowed).map(offer);
+    offered.find(|(agent, free, tasks)| fits(requirements, &counts, agent, free, *tasks)).map(|(agent, ..)| agent)
 }
 
 /// `placed`: as for [`count_tasks`]. `stays`: whether a task keeps its resources. `held` is not free either.

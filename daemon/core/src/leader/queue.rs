@@ -2,6 +2,7 @@
 //! read it.
 
 use super::capacities::AgentCapacities;
+use super::fetch_locations::FetchLocations;
 use super::launch::{LaunchKey, pools_of, role_of, scalars_of};
 use super::placement::{LaunchRequest, name_network_reasons, reasons_against};
 use super::placement_preview::name_old_instances;
@@ -51,6 +52,9 @@ pub struct LaunchQueue {
     pub(super) capacities: AgentCapacities,
     pub(super) released_ports: Arc<ReleasedPorts>,
     pub(super) quotas: Quotas,
+    /// What the leader knows about agents beyond the state, for predictions.
+    pub(super) fetch_locations: FetchLocations,
+    pub(super) full_disks: Arc<BTreeSet<AgentId>>,
 }
 
 impl LaunchQueue {
@@ -101,7 +105,7 @@ impl LaunchQueue {
     /// Empty for a launch that is delayed or waits for another run, because the leader is not looking for an agent yet.
     pub fn no_match_reasons(&self, state: &ClusterState, key: &LaunchKey) -> BTreeMap<AgentId, Vec<NoMatchReason>> {
         let is_placeable = self.get(key).is_some_and(|entry| entry.delayed_until.is_none() && !entry.is_blocked);
-        let request = LaunchRequest::new(state, &self.capacities, key, 1, &self.released_ports, BTreeMap::new(), |_| false);
+        let request = LaunchRequest::new(state, &self.capacities, key, 1, &self.released_ports, None, |_| false);
         let Some(request) = request.filter(|_| is_placeable) else { return BTreeMap::new() };
         let quota_reason = self.quota_reason(state, key).map(|reason| NoMatchReason::Quota { why: reason.to_string() });
         let is_candidate = |agent: &AgentId| match key {
@@ -138,7 +142,7 @@ impl FromIterator<(LaunchKey, QueuedLaunch)> for LaunchQueue {
     }
 }
 
-/// The position of a launch among those of its role: first runs of jobs with high priority, then apps with fewer instances,
+/// The position of a launch among those of its role: first those with `highPriority`, then apps with fewer instances,
 /// then by the time when they were queued.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct QueuePosition {
@@ -234,6 +238,11 @@ impl QueueState {
     /// Roles with launches to try next.
     pub(super) fn roles(&self) -> impl Iterator<Item = &Role> + Clone {
         self.untried.keys()
+    }
+
+    /// The position of the next launch to try.
+    pub(super) fn peek(&self, role: &Role) -> Option<&QueuePosition> {
+        self.untried.get(role)?.first()
     }
 
     /// Takes out the position of the next launch to try. Its entry stays in the queue.

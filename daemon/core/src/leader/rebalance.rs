@@ -10,8 +10,8 @@ use super::holds::holds_of;
 use super::quotas::Quotas;
 use crate::decide::deployment_steps::is_fully_up;
 use crate::decide::scaling::{MOVED, ReplacementLimits};
-use crate::model::apps::app::{App, Operator};
-use crate::model::cluster::agent::Agent;
+use crate::decide::spread::{self, Spread};
+use crate::model::apps::app::App;
 use crate::model::ids::{AgentId, AppId, TaskId};
 use crate::model::tasks::task::{Reason, TaskState, TaskStatus};
 use crate::model::tasks::written_paths::WrittenPaths;
@@ -110,12 +110,8 @@ pub fn plan(state: &ClusterState, apps: &[&App], now: Timestamp) -> Plan {
     Plan { apps, is_partial }
 }
 
-/// Whether a node or a value of a `GROUP_BY` has several instances of an app. Otherwise no move can help.
-pub fn is_crowded(state: &ClusterState, app: &App) -> bool {
-    Spread::of(state, app).0.iter().any(|(_, counts)| counts.values().any(|count| *count > 1))
-}
-
-fn obstacle(state: &ClusterState, app: &App, now: Timestamp) -> Option<Stays> {
+/// Why no instance of an app may move, wherever they are.
+pub(super) fn obstacle(state: &ClusterState, app: &App, now: Timestamp) -> Option<Stays> {
     let (paths, moving) = (WrittenPaths::of_app(app), state.tasks_of_app(&app.id).filter(|task| task.is_moving).count());
     let is_draining = || state.tasks_of_app(&app.id).any(|task| state.is_leaving(task));
     match () {
@@ -127,45 +123,6 @@ fn obstacle(state: &ClusterState, app: &App, now: Timestamp) -> Option<Stays> {
             Some(Stays::NotUp)
         }
         () => None,
-    }
-}
-
-/// The number of instances by the value of each `GROUP_BY`, and last by node, which has no field.
-struct Spread<'a>(Vec<(Option<&'a str>, ByValue<'a>)>);
-
-/// `None`: nodes without the attribute.
-type ByValue<'a> = BTreeMap<Option<&'a str>, i64>;
-
-impl<'a> Spread<'a> {
-    fn of(state: &'a ClusterState, app: &'a App) -> Self {
-        let group_bys = app.constraints.iter().filter(|constraint| constraint.operator == Operator::GroupBy);
-        let fields = group_bys.map(|constraint| Some(constraint.field.as_str())).chain([None]);
-        let mut spread = Self(fields.map(|field| (field, BTreeMap::new())).collect_vec());
-        let active = state.instances_of_app(&app.id).filter(|instance| instance.is_active());
-        active.filter_map(|instance| state.agents.get(instance.agent())).for_each(|agent| spread.add(agent, 1));
-        spread
-    }
-
-    fn value(field: Option<&str>, agent: &'a Agent) -> Option<&'a str> {
-        field.map_or(Some(agent.info.id.as_str()), |field| agent.attribute(field))
-    }
-
-    fn add(&mut self, agent: &'a Agent, count: i64) {
-        self.0.iter_mut().for_each(|(field, counts)| *counts.entry(Self::value(*field, agent)).or_default() += count);
-    }
-
-    /// The numbers that an instance on this agent is part of.
-    fn counts(&self, agent: &'a Agent) -> Vec<i64> {
-        self.0.iter().map(|(field, counts)| counts.get(&Self::value(*field, agent)).copied().unwrap_or(0)).collect_vec()
-    }
-
-    /// Whether an instance would be part of smaller numbers on `to` than on `from`. Then their sums of squares shrink, so no
-    /// sequence of such moves is endless.
-    fn is_improved(&mut self, from: &'a Agent, to: &'a Agent) -> bool {
-        self.add(from, -1);
-        let is_improved = self.counts(to) < self.counts(from);
-        self.add(from, 1);
-        is_improved
     }
 }
 
@@ -195,7 +152,7 @@ impl Planner {
         let mut moves = Vec::new();
         // The values of nodes whose instances have found no better node. Others with these values have no more instances.
         let (mut tried, mut moves_before) = (Vec::<Vec<Option<&str>>>::new(), 0);
-        let fields: Vec<&str> = spread.0.iter().filter_map(|(field, _)| *field).collect_vec();
+        let fields: Vec<&str> = spread::group_bys(app).collect_vec();
         while !self.is_exhausted() {
             let sources = by_agent.iter().filter(|(_, tasks)| !tasks.is_empty()).filter_map(|(id, _)| state.agents.get(*id));
             let sources = sources.map(|agent| (agent, fields.iter().map(|field| agent.attribute(field)).collect_vec()));

@@ -201,11 +201,10 @@ impl Scheduler {
 
     /// Puts into the queue what an app wants to launch, and takes that out of `unwanted`.
     fn enqueue_app(&mut self, record: &AppRecord, plan: &Plan<'_>, one_offs: Vec<TaskId>, unwanted: &mut BTreeSet<LaunchKey>) {
-        let app = &record.app;
+        let (app, is_high_priority) = (&record.app, Reverse(record.app.high_priority));
         let mut put = |key: LaunchKey, app: &App, count, delayed_until: Option<Timestamp>, instances| {
             unwanted.remove(&key);
-            let position =
-                QueuePosition { is_high_priority: Reverse(false), instances, queued_at: Timestamp(0), key: key.clone() };
+            let position = QueuePosition { is_high_priority, instances, queued_at: Timestamp(0), key: key.clone() };
             let entry = QueuedLaunch { count, delayed_until, ..queued(None, self.decided_at.time) };
             self.queue_state.put(key, entry, delayed_until.is_none().then(|| (role_of_app(app), position)));
         };

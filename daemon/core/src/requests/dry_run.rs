@@ -7,8 +7,10 @@ use crate::decide::change::{self, Edit};
 use crate::decide::deployment_steps::has_come_up;
 use crate::decide::every_node;
 use crate::decide::rollout_steps;
+use crate::decide::scaling::ReplacementLimits;
 use crate::decide::settling::Settling;
-use crate::leader::{LaunchKey, LaunchQueue, Scheduler};
+use crate::leader::placement_preview::{first_for_app, quota_reason};
+use crate::leader::{LaunchKey, LaunchQueue, Scheduler, role_of_app};
 use crate::model::apps::app::App;
 use crate::model::apps::one_off::OneOffKind;
 use crate::model::apps::rollout::RolloutStep;
@@ -21,6 +23,8 @@ use crate::state::{AppRecord, ClusterState, Command};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+pub mod loss;
 
 /// The limit of the work for one request. The unit is one look at an instance.
 const WORK_MAX: usize = 2_000_000;
@@ -63,8 +67,14 @@ pub enum Unplaced {
 impl DryRun {
     /// Applies `commands`, and deploys the apps that they change. `None` if that is too much work, or a command is rejected.
     pub fn of(state: &ClusterState, commands: &[Command], time: Timestamp) -> Option<Self> {
+        Self::like(&LaunchQueue::default(), state, commands, time)
+    }
+
+    /// The same with what the leader that has this queue knows about the images and the disks of agents.
+    pub fn like(leader: &LaunchQueue, state: &ClusterState, commands: &[Command], time: Timestamp) -> Option<Self> {
         let now = Now { time, monotonic: Duration::ZERO };
-        let scheduler = Scheduler::new(Millis::from_secs(60), Millis(0), now);
+        let mut scheduler = Scheduler::new(Millis::from_secs(60), Millis(0), now);
+        scheduler.choose_like(leader);
         let mut run = Self { state: state.clone(), scheduler, now, shortages: BTreeMap::new(), ids: 0, work: 0 };
         run.spend(OBJECT_WORK * (state.tasks.len() + state.agents.len() + state.apps.len() + state.jobs.len()))?;
         commands.iter().all(|command| run.apply(command)).then_some(())?;
@@ -92,11 +102,19 @@ impl DryRun {
         self.shortage(app).is_none() && has_come_up(&self.state, app, self.now.time.into())
     }
 
-    /// The reasons of the nodes, if the canaries of one more version of an app would not fit beside its instances.
-    pub fn next_canaries(&mut self, id: &str) -> Option<Fit> {
-        let record = self.state.apps.get(id).filter(|record| record.canaries() > 0 && !record.app.stops_first())?;
-        let id = Some(record.app.id.clone()).filter(|id| self.is_deployed(id))?;
-        let larger = App { instances: record.app.instances + record.canaries(), ..record.app.clone() };
+    /// The reasons of the nodes, if the instances with which one more version of an app begins would not fit beside its present ones:
+    /// its canaries, or one instance if all others have to stay up.
+    pub fn next_version(&mut self, id: &str) -> Option<Fit> {
+        let record = self.state.apps.get(id).filter(|record| record.app.instances > 0 && !record.app.stops_first())?;
+        let app = &record.app;
+        let additional = record.canaries().max(u32::from(ReplacementLimits::of(app).min_healthy >= app.instances as usize));
+        let id = Some(app.id.clone()).filter(|id| additional > 0 && self.is_deployed(id))?;
+        let is_allowed =
+            || quota_reason(&self.state, &role_of_app(app), &app.template().room(), 1, std::iter::empty()).is_none();
+        if additional == 1 && !app.stays_on_its_nodes() && first_for_app(&self.state, app, |_| true).is_some() && is_allowed() {
+            return None;
+        }
+        let larger = App { instances: app.instances + additional, ..app.clone() };
         self.spend(OBJECT_WORK * (self.state.agents.len() + self.state.apps.len() + self.state.jobs.len()))?;
         let (edits, deployment) = ([(id.clone(), Edit::Put(Box::new(larger)))].into(), DeploymentId::new("canaries"));
         let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now: self.now.time };
@@ -107,7 +125,7 @@ impl DryRun {
         deployed.and(next.shortages.remove(&id)).map(|shortage| shortage.nodes)
     }
 
-    /// Whether [`Self::next_canaries`] has reached the limit of work, and so may have missed a shortage.
+    /// Whether [`Self::next_version`] has reached the limit of work, and so may have missed a shortage.
     pub fn is_exhausted(&self) -> bool {
         self.work > WORK_MAX
     }
@@ -162,6 +180,7 @@ impl DryRun {
                     Command::AdvanceDeployment { .. }
                     | Command::CompleteActions { .. }
                     | Command::ChangeRollout { .. }
+                    | Command::ExpungeTask { .. }
                     | Command::ResizeTask { .. }
                     | Command::SetNetwork { .. }
                     | Command::AssignSubnet { .. } => {}

@@ -97,6 +97,7 @@ impl Command {
                     used.add_if(app.routes.iter().any(|route| !crate::is_default(&route.options)), Feature::RouteOptions);
                     used.add_if(app.before_deploy.is_some(), Feature::OneOffs);
                     used.add_if(app.every_node, Feature::EveryNode);
+                    used.add_if(app.high_priority, Feature::AppPriorities);
                     used.add_if(app.backoff.is_success_final, Feature::FinalExits);
                     used.add_if(app.backoff.restarts_max.is_some(), Feature::RestartLimits);
                     used.add_if(!crate::is_default(&app.named_defaults), Feature::NamedDefaults);

@@ -595,6 +595,11 @@ impl ClusterState {
         u32::try_from(self.index.count_on(&app.id, agent, since)).unwrap_or(u32::MAX)
     }
 
+    /// The number of [those](Self::active_count_on) that have the configuration of `app`, or a newer one.
+    pub(crate) fn current_count_on(&self, agent: &AgentId, app: &App) -> u32 {
+        u32::try_from(self.index.count_on(&app.id, agent, Some(app.last_config_change_at))).unwrap_or(u32::MAX)
+    }
+
     /// The free resources of a reachable agent. Others have none.
     pub fn free_on(&self, agent: &AgentId) -> Arc<Pools> {
         self.index.free.get(agent).cloned().unwrap_or_default()

@@ -53,6 +53,10 @@ pub(super) fn master(reader: &mut Reader<'_>, name: &str, advertised: Option<&st
         silence_timeout: default.silence_timeout.filter(|_| has_default_timeouts),
         agent_heartbeat: reader.value("agent_heartbeat", default.agent_heartbeat, duration),
         offer_timeout: reader.value("offer_timeout", default.offer_timeout, span),
+        spread_after: reader.value("spread_after", default.spread_after, |value| match value.as_str() {
+            Some("never") => Ok(None),
+            _ => duration(value).map(Some).map_err(|why| format!("{why}, or \"never\"")),
+        }),
         network: reader.table("network", network),
         acme: reader.table("acme", acme),
         history: reader.table("history", |reader| retention(reader, default.history)),

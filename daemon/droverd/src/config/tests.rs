@@ -127,6 +127,7 @@ fn a_file_with_all_settings_is_read() {
         [master]
         api_listen = "0.0.0.0:7070"
         heartbeat_interval = "100ms"
+        spread_after = "never"
         agent_timeout = 20
         api_socket = "off"
         [master.api]
@@ -181,7 +182,7 @@ fn a_file_with_all_settings_is_read() {
     let (master, agent) = (config.master.unwrap(), config.agent.unwrap());
     assert_eq!(master.advertise, "m1:7071");
     assert_eq!(master.heartbeat_interval, Duration::from_millis(100));
-    assert_eq!((master.agent_timeout.0, master.silence_timeout), (20_000, None));
+    assert_eq!((master.agent_timeout.0, master.silence_timeout, master.spread_after), (20_000, None, None));
     assert_eq!((master.api_socket, master.api_listen), (None, Some("0.0.0.0:7070".parse().unwrap())));
     assert_eq!((master.api.anonymous, &master.api.names[..]), (Anonymous::Viewer, &["drover.example.org".to_owned()][..]));
     let (certificate, key) = ("/etc/drover/api.pem".into(), "/etc/drover/api.key".into());

@@ -176,6 +176,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/apps", "vdra"),
     ("GET /drover/v1/apps/**", "vdra"),
     ("POST /drover/v1/rebalance", " dra"),
+    ("GET /drover/v1/losses", "vdra"),
+    ("POST /drover/v1/losses", " dra"),
     ("POST /drover/v1/rollouts/**", " dra"),
     ("POST /drover/v1/one-offs/**", "   a"),
     ("GET /drover/v1/nodes", "vdra"),

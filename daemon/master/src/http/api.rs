@@ -63,6 +63,8 @@ pub(crate) struct Api {
     pub(super) planning: PlanningState,
     /// Held while a response is computed that looks at all jobs.
     pub(crate) job_query_lock: Arc<Mutex<()>>,
+    /// Held while the loss of nodes is predicted, so that this takes at most one processor.
+    pub(crate) loss_query_lock: Arc<Mutex<()>>,
     /// The last digest of the state, with the index of the log entry that it was computed at.
     pub(crate) state_digest: Arc<Mutex<Option<(u64, String)>>>,
     pub(super) shared_responses: SharedResponses,
@@ -138,6 +140,7 @@ impl Api {
                 Arc::clone(&backups),
             )),
             planning: PlanningState::default(),
+            loss_query_lock: Arc::default(),
             job_query_lock: Arc::default(),
             state_digest: Arc::default(),
             shared_responses: SharedResponses::default(),

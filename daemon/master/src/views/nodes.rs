@@ -5,9 +5,10 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::{ListQuery, Listed, contains, count};
 use crate::http::problem::ProblemResponse;
-use drover_api::drover::{ApiVersion, Node, NodeCordon, NodeState, Nodes, Resources, Use};
+use drover_api::drover::{ApiVersion, Node, NodeCordon, NodeMaintenance, NodeState, Nodes, Resources, Use};
 use drover_core::model::cluster::agent::Agent;
 use drover_core::model::tasks::resources::{Ports, Scalars};
+use drover_core::model::time::{Now, Timestamp};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::cmp::Ordering;
@@ -20,16 +21,16 @@ pub(crate) fn nodes(api: &Api, parameters: &[(String, String)]) -> Result<Nodes,
     let is_leader = api.consensus.leadership().borrow().is_me;
     let last_contact = if is_leader { api.agents.last_contacts() } else { BTreeMap::new() };
     let usage = api.agents.usage();
-    let now = clock::time_and_monotonic().monotonic;
+    let Now { time, monotonic: now } = clock::time_and_monotonic();
     let seen_ago_ms = |at: &Duration| u64::try_from(now.saturating_sub(*at).as_millis()).unwrap_or(u64::MAX);
     Ok(api.read(|state| {
         let mut rows: Vec<Row<'_>> =
-            state.agents.values().map(|agent| Row::new(state, agent, query.is_by_field())).collect_vec();
+            state.agents.values().map(|agent| Row::new(state, agent, query.is_by_field(), time)).collect_vec();
         rows.sort_by(|a, b| a.name().cmp(b.name()));
         let (selected, counts) = query.select(rows);
         let node = |Row { agent, .. }: Row<'_>| {
             let id = &agent.info.id;
-            to_api(state, agent, last_contact.get(id).map(seen_ago_ms), &usage)
+            to_api(state, agent, last_contact.get(id).map(seen_ago_ms), &usage, time)
         };
         Nodes { api_version: ApiVersion, nodes: selected.into_iter().map(node).collect_vec(), counts }
     }))
@@ -44,18 +45,18 @@ struct Row<'a> {
 }
 
 impl<'a> Row<'a> {
-    fn new(state: &ClusterState, agent: &'a Agent, has_usage: bool) -> Self {
+    fn new(state: &ClusterState, agent: &'a Agent, has_usage: bool, now: Timestamp) -> Self {
         let (used, tasks) = match has_usage {
             true => (used_on(state, agent), count(state.tasks_of_agent(&agent.info.id))),
             false => (Scalars::default(), 0),
         };
-        Self { agent, state: state_of(state, agent), used, tasks }
+        Self { agent, state: state_of(state, agent, now), used, tasks }
     }
 }
 
 impl Listed for Row<'_> {
     const STATES: &'static [&'static str] =
-        &["unreachable", "down", "absent", "awaited", "draining", "cordoned", "drained", "up"];
+        &["unreachable", "down", "absent", "awaited", "draining", "cordoned", "drained", NodeMaintenance::STATE, "up"];
     const ORDERS: &'static [&'static str] = &["tasks", "cpus", "memory"];
 
     fn state(&self) -> &'static str {
@@ -84,10 +85,12 @@ impl Listed for Row<'_> {
     }
 }
 
-/// The state of a node in lists and counts: whether it is cordoned if it is up, and whether it is up otherwise.
-pub(super) fn state_of(state: &ClusterState, agent: &Agent) -> &'static str {
+/// The state of a node in lists and counts: whether it is cordoned or in maintenance if it is up, and whether it is up otherwise.
+pub(super) fn state_of(state: &ClusterState, agent: &Agent, now: Timestamp) -> &'static str {
     if state.is_awaited(agent) {
         return "awaited";
+    } else if agent.is_schedulable() && agent.is_in_maintenance(now) {
+        return NodeMaintenance::STATE;
     }
     let cordon = cordon_of(state, agent).filter(|_| agent.is_up());
     cordon.map_or_else(|| NodeState::from(agent.reachability).label(), |cordon| cordon.state.label())
@@ -97,7 +100,7 @@ fn cordon_of(state: &ClusterState, agent: &Agent) -> Option<NodeCordon> {
     NodeCordon::of(agent, || state.task_count_of_agent(&agent.info.id))
 }
 
-fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, reports: &UsageOfNodes) -> Node {
+fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, reports: &UsageOfNodes, now: Timestamp) -> Node {
     let (info, usage) = (&agent.info, reports.of_node(&agent.info.id));
     let all_ports = Ports::from_ranges(info.resources.ports.values().flat_map(|ports| ports.ranges().iter().copied()));
     let used_ports = state.tasks_of_agent(&info.id).flat_map(|task| task.allocation.ports.iter().map(|port| (*port, *port)));
@@ -112,6 +115,7 @@ fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, reports
         is_awaited: state.is_awaited(agent),
         unreachable_since: agent.reachability.since().map(Into::into),
         cordon: cordon_of(state, agent),
+        maintenance: NodeMaintenance::of(agent, now),
         resources: Resources::from(info.resources.total()).with_custom(&info.resources.custom()).with_ports(&all_ports),
         used: Resources::from(used_on(state, agent)).with_ports(&Ports::from_ranges(used_ports)),
         reserved: reserved.collect(),

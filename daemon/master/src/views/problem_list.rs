@@ -65,6 +65,7 @@ kinds! {
     NodeLacksMemory "node_lacks_memory" IfItLasts,
     NodeOnLoopback "node_on_loopback" IfItLasts,
     NodeCordoned "node_cordoned" IfItLasts,
+    AppCrowded "app_crowded" IfItLasts,
     RolloutFailed "rollout_failed" Never,
     RolloutHeld "rollout_held" IfItLasts,
     UpgradeFailed "upgrade_failed" Never,

@@ -69,7 +69,7 @@ pub(super) fn summary(
     let (capacity, room) = capacity(state);
     Status {
         version: state.version.0,
-        agents: agent_counts(state),
+        agents: agent_counts(state, now),
         capacity,
         room,
         jobs: job_counts(state, &jobs),
@@ -81,7 +81,7 @@ pub(super) fn summary(
     }
 }
 
-fn agent_counts(state: &ClusterState) -> AgentCounts {
+fn agent_counts(state: &ClusterState, now: Timestamp) -> AgentCounts {
     let mut counts = AgentCounts::default();
     let mut states: BTreeMap<&str, u32> = BTreeMap::new();
     for agent in state.agents.values() {
@@ -92,7 +92,7 @@ fn agent_counts(state: &ClusterState) -> AgentCounts {
             Reachability::Absent(_) => &mut counts.absent,
             Reachability::Down(_) => &mut counts.down,
         } += 1;
-        *states.entry(nodes::state_of(state, agent)).or_default() += 1;
+        *states.entry(nodes::state_of(state, agent, now)).or_default() += 1;
     }
     let count_of = |cordon: CordonState| states.get(cordon.label()).copied().unwrap_or_default();
     counts.draining = count_of(CordonState::Draining);

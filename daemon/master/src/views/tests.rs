@@ -33,6 +33,7 @@ use std::time::{Duration, Instant};
 
 mod ends;
 mod recovery;
+mod spread;
 mod waits;
 
 /// Nodes with 4 CPUs and 8 GiB. The program `false` fails immediately, every other one runs.

@@ -2,7 +2,8 @@
 
 use crate::decide::draining;
 use crate::decide::settling::{Settling, is_outdated};
-use crate::model::apps::app::{App, KillSelection, Operator};
+use crate::decide::spread;
+use crate::model::apps::app::{App, KillSelection};
 use crate::model::apps::instance::Instance;
 use crate::model::clock::Clock;
 use crate::model::ids::TaskId;
@@ -15,7 +16,7 @@ use crate::state::ClusterState;
 use itertools::Itertools;
 use std::cell::LazyCell;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::BTreeSet;
 
 /// A launched task that does not run within this time is killed and replaced (Marathon's `task_launch_timeout`).
 pub const LAUNCH_TIMEOUT: Millis = Millis::from_secs(300);
@@ -198,36 +199,15 @@ impl<'a> Instances<'a> {
     }
 
     /// Selects `count` new instances to kill when an app is scaled down: first those that the user selected, then those whose removal
-    /// leaves the others evenly distributed, then those that are not up, then by age.
+    /// keeps each `GROUP_BY` even, then those that are not up, then those of the fullest node, then by age.
     pub(super) fn victims(&self, state: &ClusterState, app: &App, count: usize) -> Vec<Instance<'a>> {
         if count == 0 {
             return Vec::new();
         }
         let kill_first: BTreeSet<&TaskId> = state.deployments_of(&app.id).flat_map(|it| &it.kill_first).collect();
-        let field = app.constraints.iter().find(|c| c.operator == Operator::GroupBy).map(|c| c.field.as_str());
-        let value = |instance: Instance<'_>| field.and_then(|field| state.agents.get(instance.agent())?.attribute(field));
-        let order = |instance: Instance<'a>| {
-            (!kill_first.contains(instance.id()), (condition_order(instance), self.is_up(instance), age_order(app, instance)))
-        };
-        let mut by_value: BTreeMap<Option<&str>, BinaryHeap<_>> = BTreeMap::new();
-        for (index, &instance) in self.new.iter().enumerate() {
-            by_value.entry(value(instance)).or_default().push(Reverse((order(instance), index)));
-        }
-        let mut groups = by_value.into_values().collect_vec();
-        // The groups in the order of their next instance. Larger groups come first.
-        type Group<'a> = BinaryHeap<Reverse<((bool, (u8, bool, (i64, &'a TaskId))), usize)>>;
-        let turn = |group: &Group<'a>, at: usize| {
-            group.peek().map(|Reverse(((is_unselected, order), _))| Reverse((*is_unselected, Reverse(group.len()), *order, at)))
-        };
-        let mut next: BinaryHeap<_> = groups.iter().enumerate().filter_map(|(at, group)| turn(group, at)).collect();
-        let mut victims = Vec::with_capacity(count);
-        while victims.len() < count
-            && let Some(Reverse((.., at))) = next.pop()
-        {
-            let group = &mut groups[at];
-            victims.extend(group.pop().map(|Reverse((_, index))| self.new[index]));
-            next.extend(turn(group, at));
-        }
+        let key = |it: Instance<'a>| (!kill_first.contains(it.id()), (condition_order(it), self.is_up(it)), age_order(app, it));
+        let mut victims = spread::stop_order(state, app, &self.new, key);
+        victims.truncate(count);
         victims
     }
 }

@@ -12,7 +12,7 @@ fn by_rack() -> Constraint {
 
 impl Sim {
     /// `/web` is deployed on the `first` nodes before the `later` ones join.
-    fn uneven(first: &[&str], later: &[&str], edit: impl FnOnce(&mut App)) -> Self {
+    pub(super) fn uneven(first: &[&str], later: &[&str], edit: impl FnOnce(&mut App)) -> Self {
         let mut sim = Self::new(first);
         sim.put(|app| {
             app.resources.cpus_milli = 100;

@@ -211,6 +211,9 @@ pub struct App {
     /// Further names in its group, under which the DNS finds it unless an app has that id.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aliases: Vec<AppId>,
+    /// Whether its launches come before those of the other apps of its role.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub high_priority: bool,
     /// Resources of each instance.
     pub resources: Scalars,
     /// Environment variables. They take precedence over generated ones.
@@ -298,6 +301,7 @@ impl App {
             has_stable_address: false,
             named_defaults: NamedDefaults::default(),
             aliases: Vec::new(),
+            high_priority: false,
             resources: Scalars { cpus_milli: 1000, mem_bytes: 128 << 20, ..Scalars::default() },
             env: BTreeMap::new(),
             omits_port_variables: false,
@@ -420,6 +424,7 @@ impl App {
         copy.backoff = self.backoff;
         copy.settling = self.settling;
         copy.kill_selection = self.kill_selection;
+        copy.high_priority = self.high_priority;
         copy.upgrade = self.upgrade;
         copy.rollout = self.rollout;
         copy.before_deploy.clone_from(&self.before_deploy);

@@ -225,7 +225,8 @@ pub struct Cordon {
     pub drain: Option<Drain>,
 }
 
-/// The entry of an agent in Mesos' maintenance schedule. Clients read it back as they have sent it; no decision depends on it.
+/// The entry of an agent in Mesos' maintenance schedule. Clients read it back as they have sent it. During its window, the agent only gets
+/// the tasks and volumes that fit on no other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Maintenance {
     /// The name by which the client knows the machine.
@@ -247,7 +248,29 @@ pub struct Drain {
     pub deadline: Timestamp,
 }
 
+impl Maintenance {
+    /// The start of the window.
+    pub fn start(&self) -> Timestamp {
+        Timestamp(self.start_nanos / 1_000_000)
+    }
+
+    /// Its end, if it has one.
+    pub fn end(&self) -> Option<Timestamp> {
+        self.duration_nanos.map(|nanos| Timestamp(self.start().0 + nanos / 1_000_000))
+    }
+
+    /// Whether the window has passed.
+    pub fn is_over(&self, now: Timestamp) -> bool {
+        self.end().is_some_and(|end| end <= now)
+    }
+}
+
 impl Agent {
+    /// Whether its window of maintenance has begun and is not over.
+    pub fn is_in_maintenance(&self, now: Timestamp) -> bool {
+        self.maintenance.as_ref().is_some_and(|window| window.start() <= now && !window.is_over(now))
+    }
+
     /// Whether it is reachable.
     pub fn is_up(&self) -> bool {
         self.reachability == Reachability::Up

@@ -172,6 +172,8 @@ pub enum Feature {
     Groups,
     /// Instances are moved to other nodes on request.
     Rebalancing,
+    /// `highPriority` of apps.
+    AppPriorities,
     /// Marathon's `check`, and its result.
     StatusChecks,
     /// Containers with a terminal.
@@ -269,6 +271,7 @@ impl Feature {
             ContainerOptions | FrameworkImages => 11,
             ImageArchives => 12,
             EmptyVolumes => 14,
+            AppPriorities => 14,
             BridgeSizes => 13,
             OwnDependencies | NamedDefaults | PathsInFiles => 14,
             Maintenance | RepeatedCommands | UnitParameters => 13,

@@ -3,6 +3,7 @@
 
 mod differences;
 mod effect;
+pub(super) mod node_losses;
 mod pulls;
 #[cfg(test)]
 mod tests;
@@ -22,7 +23,7 @@ use drover_core::model::tasks::written_paths::WrittenPaths;
 use drover_core::model::volumes::volume::VolumeOwner;
 use drover_core::requests::definition_change::losses;
 use drover_core::state::{ClusterState, Command};
-use effect::Effects;
+use effect::{Effects, Room};
 use itertools::Itertools;
 use std::collections::BTreeSet;
 
@@ -58,7 +59,7 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
             (SubjectKind::Job, ChangeKind::Remove) => effects.removed_job(&change.name),
             (_, ChangeKind::Remove) => effects.removed_app(&change.name),
             (SubjectKind::Job, _) if !is_changed => effects.unchanged_job(&change.name),
-            _ if !is_changed => effects.next_canaries(&change.name),
+            _ if !is_changed => effects.unchanged_app(&change.name),
             (SubjectKind::Job, _) => effects.job(&change.name),
             _ => effects.app(&change.name),
         };
@@ -81,8 +82,20 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
     let new_volumes = effects.new_volumes();
     let data_on_nodes =
         response.apps.iter().filter_map(|app| Some((app.name.clone(), nodes_with_data(state, &app.name)?))).collect();
-    let to_confirm = losses(state, commands);
-    Plan { api_version: ApiVersion, changes, secrets, pulls, warnings, new_volumes, data_on_nodes, to_confirm }
+    let Room { unplaced, unplaced_next, is_incomplete } = effects.room;
+    Plan {
+        api_version: ApiVersion,
+        changes,
+        secrets,
+        pulls,
+        warnings,
+        new_volumes,
+        data_on_nodes,
+        to_confirm: losses(state, commands),
+        fits: Some(unplaced.is_empty()).filter(|fits| !(*fits && is_incomplete)),
+        unplaced: Vec::from_iter(unplaced),
+        unplaced_next: Vec::from_iter(unplaced_next),
+    }
 }
 
 /// The nodes on which an app has written paths, if there are any.

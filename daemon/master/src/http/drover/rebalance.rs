@@ -9,6 +9,7 @@ use bytes::Bytes;
 use drover_api::drover::{ApiVersion, InstanceMove, RebalancePlan, RebalanceRequest, RebalancedApp, ValidationError};
 use drover_consensus::ProposeError;
 use drover_core::decide::scaling::ReplacementLimits;
+use drover_core::decide::spread;
 use drover_core::leader::rebalance::{self, AppPlan, Move, Stays};
 use drover_core::model::apps::app::App;
 use drover_core::model::cluster::feature::Feature;
@@ -58,7 +59,7 @@ pub(super) fn plan(
     access::check_all(grant, &on_named, state).map_err(ProposeError::Forbidden)?;
     if request.apps.is_empty() {
         let concerned = state.apps.values().map(|record| &record.app);
-        let concerned = concerned.filter(|app| moving(app) > 0 || (!request.cancel && rebalance::is_crowded(state, app)));
+        let concerned = concerned.filter(|app| moving(app) > 0 || (!request.cancel && spread::may_be_uneven(state, app)));
         apps.extend(concerned.filter(|app| access::check_all(grant, &[cancellation(app)], state).is_ok()));
     }
     let without_moves = |app: &App| RebalancedApp {

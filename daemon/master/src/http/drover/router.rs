@@ -20,6 +20,7 @@ use bytes::Bytes;
 use drover_api::routes::{self as r, Call, Drover};
 use drover_consensus::computing;
 use drover_core::decide::backups::Kind;
+use drover_core::leader::LaunchQueue;
 use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::FrameworkId;
 use drover_core::model::time::Timestamp;
@@ -84,6 +85,11 @@ async fn respond(
         Drover::ChangeRollout => ok::<r::ChangeRollout>(&rollouts::handle(api, caller, &app_id(id), &body).await?),
         Drover::QueueOneOff => ok::<r::QueueOneOff>(&one_offs::handle(api, caller, &app_id(id), &body).await?),
         Drover::Rebalance => ok::<r::Rebalance>(&rebalance::handle(api, caller, &body).await?),
+        Drover::ShowLosses | Drover::PlanLosses => {
+            let (caller, body) = (caller.clone(), (route == Drover::PlanLosses).then_some(body));
+            let losses = move |api: &Api| plan::node_losses::handle(api, &caller, &parameters, body.as_deref());
+            ok::<r::ShowLosses>(&run_alone(api, &api.loss_query_lock, losses).await?)
+        }
         Drover::ListNodes => ok::<r::ListNodes>(&run_blocking(api, move |api| views::nodes(api, &parameters)).await?),
         Drover::ListTasks => ok::<r::ListTasks>(&run_blocking(api, move |api| views::tasks(api, &parameters)).await?),
         Drover::ShowTask => ok::<r::ShowTask>(&agent_details::task_detail(api, caller, id).await?),
@@ -242,7 +248,16 @@ fn ok<C: Call<Response: Serialize>>(body: &C::Response) -> Result<Response<Body>
 
 /// Runs a query that looks at all jobs. These take long, so only one runs at a time.
 async fn query_jobs<T: Send + 'static>(api: &Arc<Api>, query: impl FnOnce(&Api) -> T + Send + 'static) -> T {
-    let guard = Arc::clone(&api.job_query_lock).lock_owned().await;
+    run_alone(api, &api.job_query_lock, query).await
+}
+
+/// Runs a query after the others with this lock, also those whose clients have left.
+async fn run_alone<T: Send + 'static>(
+    api: &Arc<Api>,
+    lock: &Arc<tokio::sync::Mutex<()>>,
+    query: impl FnOnce(&Api) -> T + Send + 'static,
+) -> T {
+    let guard = Arc::clone(lock).lock_owned().await;
     let query = move |api: &Api| {
         let result = query(api);
         drop(guard);
@@ -285,6 +300,9 @@ pub(in crate::http) fn decide_on(
         Drover::ChangeRollout => rollouts::plan(state, &app_id(id), body, now).map(|(command, _)| Vec::from_iter(command)),
         Drover::QueueOneOff => one_offs::plan(state, &app_id(id), body, "0", now).map(|(command, _)| vec![command]),
         Drover::Rebalance => rebalance::plan(state, &Grant::Admin, body, now).map(|(command, _)| Vec::from_iter(command)),
+        Drover::ShowLosses => plan::node_losses::describe(state, &LaunchQueue::default(), &[], &[], &query(head), now).map(|_| Vec::new()),
+        Drover::PlanLosses => apply::plan_on(state, body, now)
+            .and_then(|plan| plan::node_losses::describe(state, &LaunchQueue::default(), &plan.commands, &[], &query(head), now)).map(|_| Vec::new()),
         Drover::ChangeRoles => roles::plan_on(state, body, now),
         Drover::CordonNode | Drover::DrainNode | Drover::ResumeNode => {
             drains::plan(state, id, route, body, now).map(|command| vec![command])

@@ -192,7 +192,7 @@ fn node_for<'a>(
     planned: Option<&str>,
 ) -> Result<&'a Agent, ProblemResponse> {
     let bytes = state.backups.record_of(source).and_then(|record| record.newest()).map_or(0, |last| last.bytes);
-    node_for_restore(state, owner, instance, wanted.or(planned), bytes).or_else(|problem| {
+    node_for_restore(state, owner, instance, wanted.or(planned), bytes, crate::clock::now()).or_else(|problem| {
         let nodes = able_nodes(state).filter(|agent| planned.is_none_or(|host| agent.info.host == host));
         let roomiest = nodes.max_by_key(|agent| state.free_on(&agent.info.id).total().disk_bytes);
         roomiest.filter(|_| wanted.is_none() && is_scaled_away(state, owner, instance)).ok_or(problem)

@@ -39,12 +39,26 @@ pub(super) struct Effects<'a> {
     fits: Fits,
     /// `None` if no app changes, and beyond its limit.
     dry_run: Option<DryRun>,
+    /// What the sentences so far have said about free resources.
+    pub(super) room: Room,
+}
+
+/// What does not fit.
+#[derive(Default)]
+pub(super) struct Room {
+    /// Apps and jobs.
+    pub(super) unplaced: BTreeSet<String>,
+    /// Apps whose next version does not fit.
+    pub(super) unplaced_next: BTreeSet<String>,
+    /// Whether a limit has kept something from being examined.
+    pub(super) is_incomplete: bool,
 }
 
 impl<'a> Effects<'a> {
     pub(super) fn new(state: &'a ClusterState, commands: &'a [Command], fits: Fits) -> Self {
         let (changed_apps, restarts, jobs) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
-        let mut effects = Self { state, changed_apps, restarts, is_forced: false, jobs, fits, dry_run: None };
+        let mut effects =
+            Self { state, changed_apps, restarts, is_forced: false, jobs, fits, dry_run: None, room: Room::default() };
         for command in commands.iter().flat_map(Command::members) {
             match command {
                 Command::ChangeApps { changes, deployment, force, at } => {
@@ -74,7 +88,7 @@ impl<'a> Effects<'a> {
     /// That the apps could not be placed together.
     pub(super) fn warning(&self) -> Option<String> {
         if self.dry_run.as_ref().is_some_and(DryRun::is_exhausted) {
-            return Some("there are too many apps to check for each whether the canaries of its next version fit".to_owned());
+            return Some("there are too many apps to check for each whether its next version fits".to_owned());
         }
         (self.dry_run.is_none() && !self.changed_apps.is_empty()).then(|| {
             "the change or the cluster is too large to place all instances together: the plan only says where one of each app fits".to_owned()
@@ -179,7 +193,9 @@ impl<'a> Effects<'a> {
             effect.extend(self.missing_instances(app).unwrap_or_default());
         }
         effect.extend(ways_back::newer_data_after(self.state, app).map(str::to_owned));
-        effect.extend(self.next_canaries(id));
+        effect.extend(self.next_version(id));
+        self.room.is_incomplete |= self.dry_run.is_none();
+        self.room.unplaced.extend(self.shortage(app).map(|_| id.to_owned()));
         effect
     }
 
@@ -218,29 +234,50 @@ impl<'a> Effects<'a> {
     }
 
     /// That the change leaves no room for the next rollout of an app.
-    pub(super) fn next_canaries(&mut self, id: &str) -> Vec<String> {
-        let nodes = self.dry_run.as_mut().and_then(|run| run.next_canaries(id));
-        nodes.map(|nodes| will_not_fit("the canaries of its next version", &nodes)).unwrap_or_default()
+    fn next_version(&mut self, id: &str) -> Vec<String> {
+        let Some(run) = &mut self.dry_run else { return Vec::new() };
+        let Some(nodes) = run.next_version(id) else { return Vec::new() };
+        self.room.unplaced_next.insert(id.to_owned());
+        if run.state().apps.get(id).is_some_and(|record| record.app.rollout.canary > 0) {
+            return will_not_fit("the canaries of its next version", &nodes);
+        }
+        let why = "its next version will wait: upgradeStrategy keeps all instances up, and one more fits on no node";
+        std::iter::once(why.to_owned()).chain(reason_lines(&nodes)).collect_vec()
     }
 
-    /// That the changed apps leave no room for a job.
+    /// That an app lacks instances that fit nowhere, or that the changed apps leave no room for its next version.
+    pub(super) fn unchanged_app(&mut self, id: &str) -> Vec<String> {
+        let state = self.dry_run.as_ref().map_or(self.state, DryRun::state);
+        let record = state.apps.get(id).filter(|record| state.instance_count_of_app(&record.app.id) < record.wanted() as usize);
+        let Some(record) = record else { return self.next_version(id) };
+        let fit = self.fits.of_app(state, &record.app, false);
+        self.room.is_incomplete |= fit.is_none();
+        let Some(nodes) = fit.filter(|nodes| fits_nowhere(nodes)) else { return Vec::new() };
+        self.room.unplaced.insert(id.to_owned());
+        describe_nodes(nodes, "it")
+    }
+
+    /// That there is no room for a job.
     pub(super) fn unchanged_job(&mut self, name: &str) -> Vec<String> {
         let job = self.state.jobs.get(name).map(|entry| &entry.job).filter(|job| !job.disabled);
         // A current run has its room, and frees it for the next.
-        let job = job.filter(|job| self.state.tasks_of_job(&job.name).next().is_none());
-        let fit = job.zip(self.dry_run.as_ref()).and_then(|(job, run)| self.fits.of_job(run.state(), job));
-        fit.filter(|nodes| !nodes.is_empty() && fits_nowhere(nodes))
-            .map(|nodes| will_not_fit("its runs", &nodes))
-            .unwrap_or_default()
+        let Some(job) = job.filter(|job| self.state.tasks_of_job(&job.name).next().is_none()) else { return Vec::new() };
+        let fit = self.fit_of_job(job).filter(|nodes| !nodes.is_empty() && fits_nowhere(nodes));
+        fit.map(|nodes| will_not_fit("its runs", &nodes)).unwrap_or_default()
     }
 
     /// Where the runs of a job fit when the apps are deployed.
     fn placement_of_job(&mut self, job: &Job) -> Vec<String> {
-        let Some(after) = self.fits.of_job(self.dry_run.as_ref().map_or(self.state, DryRun::state), job) else {
-            return Vec::new();
-        };
+        let Some(after) = self.fit_of_job(job) else { return Vec::new() };
         let is_displaced = fits_nowhere(&after) && self.fits.of_job(self.state, job).is_some_and(|now| !fits_nowhere(&now));
         if is_displaced { will_not_fit("its runs", &after) } else { describe_nodes(&after, "it") }
+    }
+
+    fn fit_of_job(&mut self, job: &Job) -> Option<Fit> {
+        let fit = self.fits.of_job(self.dry_run.as_ref().map_or(self.state, DryRun::state), job);
+        self.room.is_incomplete |= fit.is_none();
+        self.room.unplaced.extend(fit.as_ref().is_some_and(fits_nowhere).then(|| job.name.to_string()));
+        fit
     }
 
     /// That the `beforeDeploy` of an app runs, and what it will wait for. No old instance stops for it.
@@ -311,7 +348,9 @@ impl<'a> Effects<'a> {
         }
         if !job.disabled {
             effect.extend(self.placement_of_job(job));
-            effect.extend(self.quota(&role_of_jobs(), &job.resources, 1, self.state.tasks_of_job(&job.name)));
+            let quota = self.quota(&role_of_jobs(), &job.resources, 1, self.state.tasks_of_job(&job.name));
+            self.room.unplaced.extend(quota.is_some().then(|| name.to_owned()));
+            effect.extend(quota);
         }
         effect
     }
@@ -356,7 +395,7 @@ fn will_not_fit(tasks: &str, nodes: &Fit) -> Vec<String> {
 }
 
 /// The reasons of the nodes that come closest.
-fn reason_lines(nodes: &Fit) -> Vec<String> {
+pub(super) fn reason_lines(nodes: &Fit) -> Vec<String> {
     let mut reasons: BTreeMap<((bool, usize), String), Vec<&str>> = BTreeMap::new();
     for (host, against) in nodes.iter().filter(|(_, against)| !against.is_empty()) {
         let text = against.iter().map(ToString::to_string).collect_vec().join("; ");

@@ -402,6 +402,8 @@ fn a_plan_places_everything_together() {
             .collect();
         assert_eq!(unplaced, expect, "{:#?}", lines(&plan));
         assert_eq!(plan.warnings, [""; 0]);
+        let names = expect.iter().filter(|line| !line.contains("next version")).filter_map(|line| line.split(':').next());
+        assert_eq!((plan.fits, &plan.unplaced), (Some(plan.unplaced.is_empty()), &names.map(str::to_owned).collect_vec()));
     }
 }
 
@@ -417,4 +419,62 @@ fn a_plan_names_the_nodes_of_new_volumes() {
         let request = json!({"apps": [{"id": "/db", "cmd": "x", "volumes": volumes, "constraints": rules}]});
         assert_eq!(json!(plan(&state, &request).new_volumes), json!({"/db:data:0": host}));
     }
+}
+
+#[test]
+fn a_plan_says_whether_the_next_version_can_start() {
+    let unique = json!([["hostname", "UNIQUE"]]);
+    for (more, waits) in [
+        (json!({"mem": 500}), false),
+        (json!({"mem": 600}), true),
+        (json!({"constraints": unique}), true),
+        (json!({"mem": 600, "upgradeStrategy": {"minimumHealthCapacity": 0.5}}), false),
+    ] {
+        let plan = plan(&with_nodes(&[]), &web(&more));
+        let is_said = plan.changes[0].effect.iter().any(|line| line.starts_with("its next version will wait"));
+        assert_eq!((plan.fits, plan.unplaced_next == ["/web"], is_said), (Some(true), waits, waits), "{more}");
+    }
+}
+
+#[test]
+fn an_unchanged_app_that_waits_does_not_fit() {
+    let (mut state, request) = (with_nodes(&[]), web(&json!({"mem": 600, "instances": 3})));
+    apply_to(&mut state, &request);
+    let plan = plan(&state, &request);
+    assert_eq!((plan.changes[0].change, plan.fits, plan.unplaced), (ChangeKind::None, Some(false), vec!["/web".to_owned()]));
+}
+
+#[test]
+fn a_loss_has_its_outcome() {
+    let losses = |masters: &[&str], app: Value, query: &[(&str, &str)]| {
+        let mut state = with_nodes(&[]);
+        for id in ["n1", "n2"] {
+            let info = std::sync::Arc::make_mut(&mut state.agents.get_mut(id).unwrap().info);
+            info.abilities = drover_core::model::cluster::ability::Ability::names_of_this_release();
+        }
+        let master = |name| serde_json::from_value(json!({"id": 1, "name": name, "address": "", "role": "follower"})).unwrap();
+        let commands = apply::plan_on(&state, web(&app).to_string().as_bytes(), NOW).unwrap().commands;
+        let query = query.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect_vec();
+        let queue = drover_core::leader::LaunchQueue::default();
+        let found = node_losses::describe(&state, &queue, &commands, &masters.iter().map(master).collect_vec(), &query, NOW);
+        found.map(|found| json!(found.nodes)).map_err(|problem| problem.status.as_u16())
+    };
+    let three = ["m1", "n1", "n2"];
+    let volume = json!({"volumes": [{"name": "data", "path": "data"}]});
+    let on_n1 = json!({"constraints": [["hostname", "LIKE", "n1"]]});
+    for (masters, app, outcome, pointer, value) in [
+        (&three[..], json!({}), "recovers", "/apps/0/moves", json!({"n2": 1})),
+        (&three, json!({"mem": 600}), "fails", "/apps/0/because", json!("n2: mem: 600 MiB needed, 424 MiB free")),
+        (&three, volume, "waits", "/volumes", json!([{"volume": "/web:data:0"}])),
+        (&three, on_n1, "fails", "/apps/0/remaining", json!(0)),
+        (&three[1..], json!({}), "fails", "/apps/0/because", json!("the masters have no majority")),
+    ] {
+        let loss = losses(masters, app, &[("node", "N1")]).unwrap()[0].clone();
+        assert_eq!((&loss["outcome"], loss.pointer(pointer)), (&json!(outcome), Some(&value)), "{loss}");
+    }
+    let names =
+        |query| losses(&three, json!({}), query).map(|all| all.as_array().unwrap().iter().map(|one| &one["node"]).join(" "));
+    assert_eq!(names(&[]), Ok(r#""m1" "n1" "n2""#.to_owned()));
+    assert_eq!(names(&[("offset", "2")]), Ok(r#""n2""#.to_owned()));
+    assert_eq!((names(&[("node", "n9")]), names(&[("offset", "-1")])), (Err(404), Err(422)));
 }

@@ -77,7 +77,7 @@ pub(super) fn start_move<'a>(
     if wanted.is_some_and(|wanted| wanted.info.id == volume.agent) {
         return Err(ProblemResponse::conflict(format!("{volume} is on {} already", volume.host)));
     }
-    let to = choose_node(state, &volumes, &room(state, &volumes, used), wanted, Some(&volume.agent))
+    let to = choose_node(state, &volumes, &room(state, &volumes, used), wanted, Some(&volume.agent), request.now)
         .map_err(|why| ProblemResponse::conflict(format!("{volume} cannot be moved")).because(why))?;
     Ok((volumes, request.transfer(to, false)))
 }
@@ -152,7 +152,9 @@ pub(super) fn start_import(
         }
         // The definition is about to change, and the present one may fit no node.
         (Some(wanted), None, _) if is_first && !state.is_volume_named(&volume) && takes_volumes(wanted) => wanted,
-        (wanted, None, _) => choose_node(state, &[&volume], &room(state, &[&volume], &|_| 0), wanted, None).map_err(cannot)?,
+        (wanted, None, _) => {
+            choose_node(state, &[&volume], &room(state, &[&volume], &|_| 0), wanted, None, request.now).map_err(cannot)?
+        }
     };
     let transfer = request.transfer(to, is_first);
     Ok((if is_first { Volume { agent: transfer.to.clone(), host: transfer.host.clone(), ..volume } } else { volume }, transfer))
@@ -165,6 +167,7 @@ pub(in crate::http::drover) fn node_for_restore<'a>(
     instance: u32,
     node: Option<&str>,
     bytes: u64,
+    now: Timestamp,
 ) -> Result<&'a Agent, ProblemResponse> {
     let cannot = |why: String| ProblemResponse::conflict(format!("{owner} cannot be restored")).because(why);
     let wanted = node.map(|node| find_node(state, node)).transpose()?;
@@ -183,7 +186,7 @@ pub(in crate::http::drover) fn node_for_restore<'a>(
     let stand_in = unplaced(state, VolumeId::new(""), (owner.clone(), "", instance), Timestamp(0));
     let volumes = if own.is_empty() { vec![&stand_in] } else { own };
     let used = |volume: &Volume| if volumes.contains(&volume) { bytes / volumes.len() as u64 } else { 0 };
-    let choose = |volumes: &[&Volume]| choose_node(state, volumes, &room(state, volumes, &used), wanted, None);
+    let choose = |volumes: &[&Volume]| choose_node(state, volumes, &room(state, volumes, &used), wanted, None, now);
     // The others are lost too, and have to follow.
     choose(&[&volumes[..], &others].concat()).or_else(|_| choose(&volumes)).map_err(|why| {
         cannot(why).remedy(format!("add a node that fits, or apply {owner} with constraints and resources that do"))
@@ -301,6 +304,7 @@ fn choose_node<'a>(
     room: &Scalars,
     wanted: Option<&Agent>,
     source: Option<&AgentId>,
+    now: Timestamp,
 ) -> Result<&'a Agent, String> {
     let is_candidate = |id: &AgentId| Some(id) != source && wanted.is_none_or(|wanted| wanted.info.id == *id);
     let size = room.disk_bytes;
@@ -325,9 +329,12 @@ fn choose_node<'a>(
         *counts.entry(volume.phase.target().unwrap_or(&volume.agent)).or_default() += 1;
     }
     let mut nodes: Vec<(&Agent, BTreeSet<NoMatchReason>)> = nodes.into_values().collect_vec();
+    let copies = state.copies.bytes_by_agent();
     // The moves of a drain spread over the nodes.
-    nodes
-        .sort_by_cached_key(|(agent, reasons)| (reasons.len(), counts.get(&agent.info.id).copied(), Reverse(free_disk(agent))));
+    nodes.sort_by_cached_key(|(agent, reasons)| {
+        let free = free_disk(agent).saturating_sub(copies.get(&agent.info.id).copied().unwrap_or(0));
+        (reasons.len(), agent.is_in_maintenance(now), free < size, counts.get(&agent.info.id).copied(), Reverse(free))
+    });
     let describe = |(agent, reasons): &(&Agent, BTreeSet<NoMatchReason>)| {
         format!("{}: {}", agent.info.host, reasons.iter().map(ToString::to_string).collect_vec().join("; "))
     };

@@ -233,3 +233,14 @@ fn all_that_moves_must_fit_together() {
         );
     }
 }
+
+#[test]
+fn a_volume_only_goes_to_a_node_in_maintenance_if_there_is_no_other() {
+    let mut state = state();
+    check(&state, &Grant::Admin, "import /new:data", "on n2");
+    let window =
+        drover_core::model::cluster::agent::Maintenance { hostname: None, ip: None, start_nanos: 0, duration_nanos: None };
+    state.agents.get_mut("n2").unwrap().maintenance = Some(Box::new(window));
+    check(&state, &Grant::Admin, "import /new:data", "on n1");
+    check(&state, &Grant::Admin, "move /shop/db:data", "to n2");
+}

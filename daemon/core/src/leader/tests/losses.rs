@@ -1,0 +1,91 @@
+//! What a dry run predicts for the loss of a node is what the leader then does.
+
+use super::*;
+use crate::model::volumes::volume::VolumeRequest;
+use crate::requests::dry_run::DryRun;
+use crate::requests::dry_run::loss::{Loss, Obstacle};
+use proptest::prelude::*;
+
+const HOSTS: [&str; 3] = ["a1", "a2", "b1"];
+
+/// The kinds of apps that a loss treats differently.
+const KINDS: [fn(&mut App); 8] = [
+    |_| {},
+    |app| app.constraints = vec![Constraint { field: "hostname".into(), operator: Operator::Unique, value: None }],
+    |app| app.options.volumes = vec![VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() }],
+    |app| app.unreachable = UnreachableStrategy::Disabled,
+    |app| app.unreachable = UnreachableStrategy::After { inactive: Millis(3000), expunge: Millis(6000) },
+    |app| app.every_node = true,
+    |app| app.constraints = vec![Constraint { field: "rack".into(), operator: Operator::GroupBy, value: None }],
+    |app| app.high_priority = true,
+];
+
+fn predict(sim: &Sim, node: &str, has_leader: bool) -> Loss {
+    DryRun::of(&sim.state, &[], sim.now).unwrap().losses(&[(&AgentId::new(node), has_leader)]).remove(0)
+}
+
+#[test]
+fn a_loss_names_why_an_instance_is_not_replaced() {
+    let obstacle = |kind: usize, has_leader| {
+        let mut sim = Sim::new(&HOSTS);
+        sim.put(KINDS[kind]);
+        sim.settle();
+        let loss = predict(&sim, "b1", has_leader).apps.remove("/web").unwrap();
+        assert_eq!((loss.lost, loss.remaining, loss.delay.0), (1, 2, if kind == 4 { 3000 } else { 0 }));
+        loss.obstacle
+    };
+    assert_eq!([0, 4].map(|kind| obstacle(kind, true)), [None, None]);
+    assert!(matches!(obstacle(1, true), Some(Obstacle::NoRoom(nodes)) if nodes.len() == 2));
+    assert_eq!([2, 3, 5].map(|kind| obstacle(kind, true)), [Obstacle::Data, Obstacle::Strategy, Obstacle::EveryNode].map(Some));
+    assert_eq!(obstacle(0, false), Some(Obstacle::NoLeader));
+}
+
+#[test]
+fn a_loss_names_the_jobs_that_only_fit_there() {
+    let mut sim = Sim::new(&HOSTS);
+    let mut report = job("report", "R/2100-01-01T00:00:00Z/P1D", sim.now);
+    report.constraints = vec![Constraint { field: "rack".into(), operator: Operator::Is, value: Some("b".into()) }];
+    let put =
+        Command::PutJob { job: Box::new(report), next: None, remaining: None, based_on: None, ownership: None, at: sim.now };
+    assert_eq!(sim.apply(put).result, Ok(()));
+    assert_eq!(HOSTS.map(|node| predict(&sim, node, true).jobs.len()), [0, 0, 1]);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+    #[test]
+    fn a_prediction_is_the_real_loss(
+        apps in prop::collection::vec((0..KINDS.len(), 1..4u32, 1..5u64), 1..5),
+        node in prop::sample::select(&HOSTS[..]),
+    ) {
+        let mut sim = Sim::new(&HOSTS);
+        for (index, (kind, instances, cpus)) in apps.into_iter().enumerate() {
+            let edit = |app: &mut App| {
+                (app.instances, app.resources.cpus_milli) = (instances, cpus * 500);
+                KINDS[kind](app);
+            };
+            sim.put_app(&format!("/app{index}"), edit, false);
+            sim.settle();
+        }
+        let (loss, before) = (predict(&sim, node, true), sim.state.tasks.clone());
+        sim.cut.insert(AgentId::new(node));
+        sim.pass_with_decisions(25);
+        for id in sim.state.apps.keys() {
+            let new = sim.state.tasks_of_app(id).filter(|task| !before.contains_key(&task.id));
+            let mut moves = BTreeMap::new();
+            new.for_each(|task| *moves.entry(task.agent.clone()).or_default() += 1);
+            prop_assert_eq!(moves, loss.apps.get(id).map(|app| app.moves.clone()).unwrap_or_default(), "{}", id);
+        }
+    }
+}
+
+#[test]
+fn one_request_only_predicts_as_many_losses_as_its_limit_allows() {
+    let mut sim = Sim::new(&["a1", "b1"]);
+    sim.put(|app| (app.instances, app.ports, app.resources) = (0, Vec::new(), Scalars::default()));
+    sim.state.apps.get_mut("/web").unwrap().app.instances = 400;
+    let (node, run) = (AgentId::new("a1"), DryRun::of(&sim.state, &[], sim.now).unwrap());
+    let losses = run.losses(&[(&node, true); 200]);
+    assert!((10..100).contains(&losses.len()), "{}", losses.len());
+    assert!(losses.iter().all(|loss| loss.apps["/web"].moves == [(AgentId::new("b1"), 200)].into()));
+}
