@@ -224,6 +224,16 @@ in
               '';
             };
 
+            spread_after = lib.mkOption {
+              type = types.nullOr types.nonEmptyStr;
+              default = null;
+              example = "never";
+              description = ''
+                How long all instances of an app stay on one node before the leader moves one of them, or `"never"`. If `null`, it is
+                10 minutes.
+              '';
+            };
+
             limits.named_metrics = lib.mkOption {
               type = types.nullOr types.ints.unsigned;
               default = null;

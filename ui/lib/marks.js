@@ -10,7 +10,7 @@ export const MARKS = ["bad", "lost", "warn", "busy", "off", "ok"];
 const OF = {
   app: { healthy: "ok", deploying: "busy", failing: "bad", waiting: "warn", unreachable: "lost", suspended: "off", finished: "off" },
   job: { succeeded: "ok", running: "busy", failed: "bad", waiting: "warn", idle: "ok", disabled: "off" },
-  node: { up: "ok", unreachable: "lost", absent: "warn", awaited: "warn", down: "lost", gone: "off", cordoned: "off", draining: "busy", drained: "off", resumed: "ok" },
+  node: { up: "ok", unreachable: "lost", absent: "warn", awaited: "warn", down: "lost", gone: "off", cordoned: "off", maintenance: "off", draining: "busy", drained: "off", resumed: "ok" },
   upgrade: {
     running: "busy", stopping: "warn", succeeded: "ok", cancelled: "off", failed: "bad",
     pending: "off", draining: "busy", upgrading: "busy", rebooting: "busy", recovering: "busy", done: "ok",

@@ -18,8 +18,8 @@ export function pressureOf({ pressure }) {
   return { of: { memory: "memory", cpu: "CPU", io: "disk" }[kind] ?? kind, share };
 }
 
-/** The state of a node: whether it is cordoned if it is up, and whether it is up otherwise. @param {Api["Node"]} node @returns {string} */
-export const stateOf = ({ state, cordon, isAwaited }) => (isAwaited ? "awaited" : state === "up" && cordon ? cordon.state : state);
+/** The state of a node: whether it is cordoned or in maintenance if it is up, and whether it is up otherwise. @param {Api["Node"]} node @returns {string} */
+export const stateOf = ({ state, cordon, maintenance, isAwaited }) => (isAwaited ? "awaited" : state !== "up" ? state : cordon?.state ?? (maintenance?.hasStarted ? "maintenance" : state));
 
 /** @param {Api["Node"]} node @returns {Mark} */
 export const markOfNode = (node) => (stateOf(node) === "up" && (pressureOf(node)?.share ?? 0) >= SLOW ? "warn" : markOf("node", stateOf(node)));

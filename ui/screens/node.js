@@ -10,6 +10,7 @@ import { Search, States } from "../lib/lists.js";
 import { go, href } from "../lib/router.js";
 import { SLOW, Usage } from "../lib/chart.js";
 import { Changes, Drain, Remove } from "./node-changes.js";
+import { Loss } from "./node-loss.js";
 import { TaskTable } from "./tasks.js";
 import { worst } from "../lib/marks.js";
 import { VolumesOf } from "../lib/volumes.js";
@@ -32,14 +33,15 @@ export default function NodeScreen({ name }) {
 }
 
 /** Descriptions of states. @type {Record<string, string>} */
-const STATE_TEXTS = { up: "is up", unreachable: "is unreachable", absent: "has no running agent", awaited: "has not connected since the masters were restored", down: "is shut down", cordoned: "is cordoned", draining: "is being drained", drained: "is drained" };
+const STATE_TEXTS = { up: "is up", unreachable: "is unreachable", absent: "has no running agent", awaited: "has not connected since the masters were restored", down: "is shut down", cordoned: "is cordoned", maintenance: "is in maintenance", draining: "is being drained", drained: "is drained" };
 
 /** What is worth knowing about a node, although it is no problem. @param {Api["Node"]} node @returns {any[]} */
 function reasonsOf(node) {
-  const { name, tasks, cordon } = node;
+  const { name, tasks, cordon, maintenance } = node;
   const slow = pressureOf(node);
   if (cordon?.state === "draining") return [{ state: "busy", message: `${name} is being drained`, since: cordon.since, because: `It still has ${count(tasks, "task")}.`, next: `What is left at ${moment(cordon.deadline)} is killed.` }];
   if (cordon) return [{ state: "off", message: `${name} is ${cordon.state}`, since: cordon.since, because: "Nothing starts there, because an operator has requested that.", next: "If its maintenance is over, let it run tasks again.", try: `drover nodes resume ${shell(name)}` }];
+  if (maintenance?.hasStarted) return [{ state: "off", message: `${name} is in maintenance`, since: maintenance.start, because: "It only gets the tasks and volumes that fit on no other node.", next: maintenance.end ? `The window is over at ${moment(maintenance.end)}.` : "The window has no end." }];
   if (slow && slow.share >= SLOW) return [{ state: "warn", message: `${name} is short of ${slow.of}`, because: `Its tasks wait for ${slow.of} ${Math.round(100 * slow.share)} % of the time.`, next: "drover stops no tasks because of this." }];
   return [];
 }
@@ -72,6 +74,7 @@ function View({ node, others }) {
       <${Section} class="half" title="Resources"><${ResourcesTable} node=${node} /><//>
       <${Section} class="half" title="Properties"><${Properties} node=${node} /><//>
     </div>
+    ${state === "up" && html`<${Loss} node=${node} />`}
     <${VolumesOf} of=${{ node: node.id }} />
     <${Tasks} name=${name} />
     ${removed && html`<${Remove} node=${removed} done=${done} leave=${() => remove(null)} />`}
@@ -98,13 +101,14 @@ function ResourcesTable({ node: { resources, used, use: measured, reserved, file
 
 /** @param {{ node: Api["Node"] }} props */
 function Properties({ node }) {
-  const { id, address, subnet, attributes, version, systemd, bootId, enforces, seenAgoMs, unreachableSince } = node;
+  const { id, address, subnet, attributes, version, systemd, bootId, enforces, seenAgoMs, unreachableSince, maintenance } = node;
   const place = placeOf(node);
   const rest = Object.entries(attributes);
   return html`<dl class="facts">
     ${address && html`<dt>Address</dt><dd>${address}</dd>`}
     ${subnet && html`<dt>Subnet</dt><dd><code>${subnet}</code> <span class="dim">on the</span> <a href=${href("network")}>cluster network</a></dd>`}
     <dt>Last contact</dt><dd>${unreachableSince ? html`<${Ago} at=${unreachableSince} />` : seenAgoMs === undefined || seenAgoMs === null ? "none since the leader was elected" : `${span(seenAgoMs)} ago`}</dd>
+    ${maintenance && html`<dt>Maintenance</dt><dd>from ${moment(maintenance.start)}${maintenance.end ? ` to ${moment(maintenance.end)}` : ", without an end"}</dd>`}
     <dt>Attributes</dt><dd>${rest.length ? rest.map(([key, value]) => html`<code>${key}=${value}</code> `) : html`<span class="dim">none${!place && ", so constraints can only use its name"}</span>`}</dd>
     <dt>drover</dt><dd>${version || "unknown"}</dd>
     <dt>systemd</dt><dd>${systemd}</dd>

@@ -73,12 +73,13 @@ function row(node) {
 
 /** Descriptions of states: singular and plural. @type {[string, string, string][]} */
 const STATE_TEXTS = [["unreachable", "is unreachable", "are unreachable"], ["down", "is shut down", "are shut down"], ["absent", "has no running agent", "have no running agent"],
-  ["awaited", "has not connected since the restore", "have not connected since the restore"], ["draining", "is being drained", "are being drained"], ["cordoned", "is cordoned", "are cordoned"], ["drained", "is drained", "are drained"]];
+  ["awaited", "has not connected since the restore", "have not connected since the restore"], ["draining", "is being drained", "are being drained"], ["cordoned", "is cordoned", "are cordoned"], ["drained", "is drained", "are drained"],
+  ["maintenance", "is in maintenance", "are in maintenance"]];
 
 /** @param {{ warnings: Api["Warning"][], total: number, states: Record<string, number> }} props */
 function Headline({ warnings, total, states }) {
   const { room } = status.value ?? {};
-  const up = ["up", "draining", "cordoned", "drained"].reduce((sum, state) => sum + (states[state] ?? 0), 0);
+  const up = ["up", "draining", "cordoned", "drained", "maintenance"].reduce((sum, state) => sum + (states[state] ?? 0), 0);
   const found = STATE_TEXTS.filter(([state]) => states[state] > 0);
   const away = found.reduce((sum, [state]) => sum + states[state], 0);
   const how = (/** @type {[string, string, string]} */ [state, one, more]) => (states[state] === 1 ? one : more);
