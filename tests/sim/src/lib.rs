@@ -35,8 +35,10 @@ pub use run::run;
 pub use shrink::shrink;
 pub use world::EPOCH;
 
+use drover_core::leader::LaunchQueue;
 use drover_core::model::event::Event;
 use drover_core::model::ids::TaskId;
+use drover_core::state::ClusterState;
 use std::collections::BTreeMap;
 
 /// An error built into the simulation on purpose, to test that the invariants detect it.
@@ -133,6 +135,8 @@ pub struct Options {
     pub drops_wakeups: bool,
     /// End the run with its faults, and report its events, so that a test can compare them with what it expects.
     pub is_scripted: bool,
+    /// The leader's `spread_after`. It ends with the faults, so that the cluster becomes idle.
+    pub spread_after: Option<Ms>,
 }
 
 /// An invariant that did not hold.
@@ -266,4 +270,8 @@ pub struct Report {
     pub starts: Vec<TaskId>,
     /// The tasks whose units run at the end.
     pub running: Vec<TaskId>,
+    /// The committed state at the end.
+    pub state: ClusterState,
+    /// The leader's queue at the end.
+    pub queue: LaunchQueue,
 }

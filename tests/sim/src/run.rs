@@ -34,7 +34,9 @@ pub fn run(plan: &Plan, options: Options) -> Report {
     coverage.removed_frameworks = world.reference.state.removed_frameworks.len() as u64;
     let text = serde_json::to_string(&world.reference.state).expect("the state is plain data");
     let hash = text.bytes().fold(world.hash, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3));
+    let queue = world.leader().map(|leader| leader.launch_queue.clone()).unwrap_or_default();
     let (events, starts) = (world.reference.events.unwrap_or_default(), world.reference.starts);
     let running = world.agents.iter().flat_map(|machine| machine.systemd.up()).cloned().collect();
-    Report { failure: world.failure, coverage, hash, trace: world.trace.unwrap_or_default(), events, starts, running }
+    let (trace, state) = (world.trace.unwrap_or_default(), world.reference.state);
+    Report { failure: world.failure, coverage, hash, trace, events, starts, running, state, queue }
 }

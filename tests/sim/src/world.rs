@@ -254,6 +254,7 @@ pub(crate) struct World {
     pub(crate) failure: Option<Failure>,
     pub(crate) mutant: Option<Mutant>,
     pub(crate) drops_wakeups: bool,
+    pub(crate) spread_after: Option<Ms>,
     pub(crate) trace: Option<Vec<String>>,
     /// Hash of all events so far.
     pub(crate) hash: u64,
@@ -296,6 +297,7 @@ impl World {
             failure: None,
             mutant: options.mutant,
             drops_wakeups: options.drops_wakeups,
+            spread_after: options.spread_after,
             trace: options.trace.then(Vec::new),
             hash: 0xcbf2_9ce4_8422_2325,
             recovery: Recovery::default(),

@@ -103,6 +103,7 @@ impl World {
             format!("i{ids}")
         };
         self.coverage.decisions += 1;
+        scheduler.set_spread_after(self.spread_after.filter(|_| self.now < self.plan.faults_end_at).map(Millis));
         let subscribed = proc.subscriptions.pass_to(&mut scheduler);
         let offers: Vec<Arc<Offer>> = scheduler.offers().cloned().collect();
         proc.silences.drain(..).for_each(|(agent, at)| scheduler.record_silence(agent, at));

@@ -8,3 +8,4 @@ mod policies;
 mod rollouts;
 mod seeds;
 mod sidecars;
+mod spread;
