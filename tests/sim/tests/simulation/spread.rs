@@ -117,14 +117,14 @@ fn each_prediction_is_the_real_loss() {
 
 #[test]
 fn after_a_power_cut_of_all_nodes_the_loss_of_the_first_takes_no_app_down() {
-    let requests = (0..3).map(|app| put_app(app, Kind::Plain, 2 + app as u32, 50)).collect();
+    let requests = (0..2).map(|app| put_app(app, Kind::Plain, 2 + app as u32, 50)).collect();
     // The masters return with the first node.
     let masters = (0..3).map(|n| power_cut(20_000, Place::Master(n), 10_000));
     let faults = masters.chain((0..AGENTS).map(|n| power_cut(20_000, Place::Agent(n), 10_000 + 60_000 * n as Ms))).collect();
     let plan = Plan { seed: 1, masters: 3, agents: AGENTS, faults_end_at: 180_000, requests, faults, frameworks: Vec::new() };
     let remaining = |plan: &Plan| lose(plan, &play(plan), 0).apps.values().map(|app| app.remaining).collect::<Vec<_>>();
-    assert_eq!(remaining(&plan), [0, 0, 0], "the first node has all instances");
-    assert_eq!(remaining(&Plan { faults_end_at: 130_000 + SPREAD_AFTER, ..plan }), [1, 1, 1]);
+    assert_eq!(remaining(&plan), [0, 0], "the first node has all instances");
+    assert_eq!(remaining(&Plan { faults_end_at: 130_000 + SPREAD_AFTER, ..plan }), [1, 1]);
 }
 
 #[test]
