@@ -11,6 +11,7 @@ mod job_warnings;
 mod network_warnings;
 mod notifier_warnings;
 mod partial;
+mod port_warnings;
 #[cfg(test)]
 mod tests;
 
@@ -170,6 +171,7 @@ fn plan(
     ProposeError::check_cluster_version(state, &plan.commands)?;
     plan.warnings.extend(job_warnings::of(state, &plan.commands));
     plan.warnings.extend(network_warnings::of(state, &plan.commands));
+    plan.warnings.extend(port_warnings::of(state, &plan.commands));
     plan.warnings.extend(backup_warnings::of(&plan.commands));
     plan.warnings.extend(notifier_warnings::of(state, &definitions.valid, &plan.commands));
     plan.warnings.extend(request.doubts());
