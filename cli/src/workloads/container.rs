@@ -45,7 +45,7 @@ pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 4] {
 }
 
 /// The name of the network of an app or a job, as in `network`. Empty for that of the node.
-pub(crate) fn network(definition: &Value) -> &str {
+fn network(definition: &Value) -> &str {
     let container = &definition["container"];
     match (text(&definition["networks"][0]["mode"]), text(container["docker"].get("network").unwrap_or(&container["network"])))
     {

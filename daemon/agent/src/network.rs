@@ -13,6 +13,7 @@ mod config;
 mod daemons;
 mod hosts;
 mod keeper;
+mod lost_peers;
 mod plan;
 mod probe;
 mod resolv_conf;

@@ -144,6 +144,11 @@ impl ServiceWatcher {
         Self { new_tracker: Tracker::for_edges, ..self }
     }
 
+    /// See [`Tracker::for_clients`].
+    pub(crate) fn for_client(self) -> Self {
+        Self { new_tracker: Tracker::for_clients, ..self }
+    }
+
     /// Returns all services at first, and then each change. Cancel safe.
     pub(crate) async fn next(&mut self) -> Update {
         loop {

@@ -2,13 +2,14 @@
 //! permission for that instance.
 
 use crate::plan::{Apps, Plan, Transport};
+use crate::refusals::{DENY_LATER, REFUSE};
 use crate::table::{Set, Table};
 
 /// Each filter takes a pass over all connections. If more instances leave together, all flows to apps choose again.
 const FILTERS_MAX: usize = 16;
 
-/// Adds the rules to the router's table.
-pub(crate) fn add_rules(table: &mut Table, plan: &Plan) {
+/// Adds the rules to the router's table. Returns those of its filter, for the packets that were led to no instance.
+pub(crate) fn add_rules(table: &mut Table, plan: &Plan) -> Vec<String> {
     let (subnet, router, node) = (plan.subnet, plan.subnet.router(), plan.subnet.node());
     let mut apps = Set { element_type: "ipv4_addr : verdict", ..Set::default() };
     // The result of numgen has no type that a map can name, so it passes through the mark.
@@ -29,21 +30,21 @@ pub(crate) fn add_rules(table: &mut Table, plan: &Plan) {
     // Neither a task nor the node accepts a packet that comes back with its own address.
     let elements = plan.tasks.values().map(|task| format!("{0} . {0}", task.address)).collect();
     let loops = Set { element_type: "ipv4_addr . ipv4_addr", elements, ..Set::default() };
-    let mut back = vec![format!("ip saddr . ip daddr @loops snat to {router}")];
-    if plan.transport == Transport::Routes {
-        back.push(format!("ip saddr {node} ip daddr != {subnet} ct status dnat snat to {router}"));
-    }
+    let not_through_node = if plan.transport == Transport::Routes { subnet } else { plan.range };
+    let back = vec![
+        format!("ip saddr . ip daddr @loops snat to {router}"),
+        format!("ip saddr {node} ip daddr != {not_through_node} ct status dnat snat to {router}"),
+    ];
     table.add_chain("back", Some("type nat hook postrouting priority 100"), back);
     table.sets.extend([("apps", apps), ("instances", instances), ("loops", loops)].map(|(name, set)| (name.to_owned(), set)));
 
-    // After the filter, which has dropped the packets of clients without a permission.
     let down = plan.apps.iter().filter(|(_, ready)| ready.is_empty()).map(|(app, _)| app.to_string());
+    // The router of an earlier release keeps its own route for the last address of the subnet.
     let elements = down.chain([subnet.refusing().to_string()]).collect();
     table.sets.insert("refusing".to_owned(), Set { element_type: "ipv4_addr", elements, ..Set::default() });
-    let refuse = ["meta l4proto tcp reject with tcp reset", "reject"].map(|how| format!("ip daddr @refusing {how}"));
-    // A client can get the address of an app just before the router does. It then repeats its packet.
-    let unknown = plan.app_range.map(|range| format!("ip daddr {range} drop"));
-    table.add_chain("refuse", Some("type filter hook forward priority 1"), refuse.into_iter().chain(unknown).collect());
+    // A node that asks for an app can pass its address to a client just before the router has it.
+    let unknown = plan.app_range.map(|range| format!("ip daddr {range} {}", if plan.is_partial { DENY_LATER } else { REFUSE }));
+    [format!("ip daddr @refusing {REFUSE}")].into_iter().chain(unknown).collect()
 }
 
 /// The filters for the flows that would keep going to an instance that has left since `before`. Open connections of TCP may finish.

@@ -21,6 +21,7 @@ mod namespace;
 mod network;
 mod plan;
 mod programs;
+mod refusals;
 mod rules;
 mod service;
 mod surroundings;

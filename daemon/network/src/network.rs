@@ -233,16 +233,14 @@ impl Network {
             Transport::Wireguard { .. } => format!("blackhole {range}"),
             Transport::Routes => format!("{range} via {node} dev {UPLINK}"),
         };
-        // Only a packet with a route gets to the rule that refuses it.
-        let refusing = subnet.refusing();
+        // Only a packet with a route gets to the rule that refuses it, so the addresses without a task have one.
         let commands = format!(
             "link set lo up\n\
              address replace {router}/32 dev lo\n\
              link set {UPLINK} mtu {mtu} up\n\
              route replace {node} dev {UPLINK}\n\
              route replace default via {node} dev {UPLINK}\n\
-             route replace blackhole {subnet}\n\
-             route replace {refusing} dev {UPLINK}\n\
+             route replace {subnet} dev lo\n\
              route replace {to_peers} metric 2\n"
         );
         self.router.enter(&mut || ip(&commands).map(drop))?;

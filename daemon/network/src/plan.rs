@@ -53,6 +53,9 @@ pub struct Plan {
     pub is_behind_nat: bool,
     /// The other nodes, by their subnets.
     pub peers: BTreeMap<Subnet, Peer>,
+    /// The subnets of those peers that neither the masters nor this node reach. Their clients are refused.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub lost: BTreeSet<Subnet>,
     /// The node's tasks that have an address, by a name of letters, digits and `_.-+@`. Tasks that leave the plan are disconnected.
     pub tasks: BTreeMap<String, Task>,
     /// The audiences of the tasks in the node's network, by the path of their control group, such as `drover.slice/drover-apps.slice`.
@@ -64,12 +67,15 @@ pub struct Plan {
     /// The part of the range with the addresses of apps.
     #[serde(default)]
     pub app_range: Option<Subnet>,
-    /// The instances to which each of these addresses leads. Without one, the clients that may reach the address are refused.
+    /// The instances to which each of these addresses leads. Without one, its clients are refused.
     #[serde(default)]
     pub apps: Apps,
+    /// Whether it only has the apps that the node has asked for.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
 }
 
-/// The addresses of instances, by that of their app.
+/// The addresses of instances, by that of their app. An instance outside the cluster network has the address of its node.
 pub(crate) type Apps = BTreeMap<Ipv4Addr, BTreeSet<Ipv4Addr>>;
 
 /// How packets get to other nodes.
@@ -230,11 +236,13 @@ mod tests {
             mtu: None,
             is_behind_nat: false,
             peers: peers.iter().map(|subnet| (subnet.parse().unwrap(), peer.clone())).collect(),
+            lost: BTreeSet::new(),
             tasks: BTreeMap::new(),
             control_groups: BTreeMap::new(),
             reachable: BTreeMap::new(),
             app_range: None,
             apps: Apps::default(),
+            is_partial: false,
         }
     }
 

@@ -1,11 +1,11 @@
 //! The rules of the router and of the node, computed from the plan.
 //!
 //! Who may reach whom is decided where a connection is opened: in the router by the source address, which the reverse path filter keeps
-//! tasks from forging, and on the node by the control group. What is not allowed is dropped and not rejected. So a client that is quicker
-//! than the plan succeeds when it repeats its first packet.
+//! tasks from forging, and on the node by the control group. What is not allowed is [refused](crate::refusals).
 
 use crate::apps;
 use crate::plan::{NODE_LINK, Plan, TUNNEL_LINK, Transport};
+use crate::refusals::{self, DENY, DENY_LATER, REFUSE};
 use crate::table::{Set, Table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -57,14 +57,19 @@ pub(crate) fn of_router(plan: &Plan) -> Table {
     };
     // Both routers of a connection lower the size of segments to their own MTU.
     let mut forward = vec!["tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu".to_owned()];
+    refusals::add_chains(&mut table);
+    // The addresses of the subnet that have no task are routed there.
+    forward.push(format!("oifname \"lo\" {REFUSE}"));
+    forward.push(refusals::of_missing_nodes(&mut table, plan));
     forward.extend(KNOWN.map(str::to_owned));
+    forward.extend(apps::add_rules(&mut table, plan));
     forward.extend([
         format!("iifname \"{peers}\" ip saddr {range} ip saddr != {subnet} ip daddr {subnet} accept"),
         format!("iifname \"{UPLINK}\" ip saddr {node} ip ttl {} accept", NODE_TTL - 1),
         format!("iifname \"{UPLINK}\" ip daddr . meta l4proto . th dport @published accept"),
-        format!("iifname {{ \"{UPLINK}\", \"{TUNNEL_LINK}\" }} drop"),
+        format!("iifname {{ \"{UPLINK}\", \"{TUNNEL_LINK}\" }} {DENY}"),
         format!("ip daddr != {range} accept"),
-        format!("ip daddr {{ {node}, {} }} accept", subnet.refusing()),
+        format!("ip daddr {node} accept"),
         "ip saddr vmap @tasks".to_owned(),
     ]);
     table.add_chain("forward", Some("type filter hook forward priority 0; policy drop"), forward);
@@ -75,7 +80,6 @@ pub(crate) fn of_router(plan: &Plan) -> Table {
         format!("ip saddr {range} accept"),
     ];
     table.add_chain("input", Some("type filter hook input priority 0; policy drop"), input);
-    apps::add_rules(&mut table, plan);
     table
 }
 
@@ -85,7 +89,12 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
     let mut table = Table::default();
     let mut by_group = Set { element_type: "cgroupsv2 : verdict", ..Set::default() };
     for group in groups {
-        by_group.elements.insert(format!("\"{}\" : goto {}", group.path, add_permissions(&mut table, plan, &group.audiences)));
+        let verdict = match group.audiences.is_empty() {
+            // The group around all tasks. The deeper group of a task only gets its rule just after the start of the task.
+            true => DENY_LATER.to_owned(),
+            false => format!("goto {}", add_permissions(&mut table, plan, &group.audiences)),
+        };
+        by_group.elements.insert(format!("\"{}\" : {verdict}", group.path));
         by_group.resolved.push(group.id);
     }
     let mut published = Set { element_type: "inet_proto . inet_service : ipv4_addr . inet_service", ..Set::default() };
@@ -98,7 +107,10 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
     table.sets.extend([("tasks".to_owned(), by_group), ("published".to_owned(), published)]);
 
     // Before the translation of published ports, which are open to all tasks.
-    let mut output = unchecked(plan);
+    refusals::add_chains(&mut table);
+    // Only with plain routes do the node's packets for other nodes bypass the router.
+    let missing = (plan.transport == Transport::Routes).then(|| refusals::of_missing_nodes(&mut table, plan));
+    let mut output: Vec<String> = missing.into_iter().chain(unchecked(plan)).collect();
     output.push(format!("meta priority set {CHECKED}"));
     output.extend((1..=CONTROL_GROUP_LEVELS).rev().map(|level| format!("socket cgroupv2 level {level} vmap @tasks")));
     table.add_chain("output", Some("type filter hook output priority -110"), output);
@@ -150,7 +162,7 @@ fn add_permissions(table: &mut Table, plan: &Plan, audiences: &BTreeSet<String>)
         table.sets.entry(name).or_insert_with(|| Set::of_addresses(addresses));
         names.push(audience.as_str());
     }
-    rules.push("drop".to_owned());
+    rules.push(DENY.to_owned());
     let name = identifier("from", &names);
     table.add_chain(&name, None, rules);
     name

@@ -225,9 +225,5 @@ pub(crate) fn wanted_routes(plan: &Plan, paths: &Paths, mtu: u16) -> BTreeMap<Ip
         let family = if next.is_ipv4() { "inet" } else { "inet6" };
         Some((destination(*subnet), format!("{subnet} via {family} {next} dev {} onlink src {node} mtu {mtu}", path.dev)))
     });
-    [(destination(range), format!("blackhole {range}")), to_router(plan.subnet)]
-        .into_iter()
-        .chain(plan.app_range.map(to_router))
-        .chain(to_peers)
-        .collect()
+    [to_router(range)].into_iter().chain(to_peers).collect()
 }

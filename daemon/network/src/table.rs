@@ -8,6 +8,9 @@ use std::net::Ipv4Addr;
 /// The family and the name of the table with the rules, in the router and on the node.
 pub(crate) const TABLE: &str = "ip drover";
 
+/// Most elements of a set that rules fill.
+const DYNAMIC_MAX: usize = 4096;
+
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Table {
     pub(crate) sets: BTreeMap<String, Set>,
@@ -22,6 +25,8 @@ pub(crate) struct Set {
     pub(crate) elements: BTreeSet<String>,
     /// What `nft` resolves the keys to, if they are names. Then a key cannot be removed by its name, so the set is filled again.
     pub(crate) resolved: Vec<u64>,
+    /// Set if rules add its elements, each for this time.
+    pub(crate) timeout: Option<&'static str>,
 }
 
 /// A chain. Its hook follows from its name.
@@ -51,7 +56,9 @@ impl Table {
     pub(crate) fn changes_from(&self, old: &Self) -> String {
         let mut lines = Vec::new();
         for (name, set) in self.sets.iter().filter(|(name, _)| !old.sets.contains_key(*name)) {
-            lines.push(format!("add {} {TABLE} {name} {{ type {}; }}", set.kind(), set.element_type));
+            let dynamic = set.timeout.map(|time| format!(" flags dynamic, timeout; timeout {time}; size {DYNAMIC_MAX};"));
+            let (kind, dynamic) = (set.kind(), dynamic.unwrap_or_default());
+            lines.push(format!("add {kind} {TABLE} {name} {{ type {};{dynamic} }}", set.element_type));
         }
         for (name, chain) in self.chains.iter().filter(|(name, _)| !old.chains.contains_key(*name)) {
             lines.push(format!(
@@ -108,7 +115,7 @@ impl Set {
         Self {
             element_type: "ipv4_addr",
             elements: addresses.into_iter().map(ToString::to_string).collect(),
-            resolved: Vec::new(),
+            ..Self::default()
         }
     }
 

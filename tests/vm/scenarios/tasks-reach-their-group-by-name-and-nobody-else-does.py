@@ -38,8 +38,9 @@ def stack(reachable_from="[]"):
     checks = '[{ protocol = "TCP", port = 7, intervalSeconds = 1 }, { protocol = "COMMAND", command = { value = "ss -Hltn | grep -q :7" }, delaySeconds = 0, intervalSeconds = 1 }]'
     db = f'network = "cluster"\nargs = {json.dumps(["python3", "-c", ECHO])}\nhealthChecks = {checks}\nreachableFrom = {reachable_from}'
     web = f'image = "{REGISTRY}/tools"\nuser = "web"\ndependencies = ["db"]\ncmd = \'echo first | nc -w 3 db 7; {HTTPD}\'\nhealthChecks = [{{ path = "/", port = 80, intervalSeconds = 1 }}]'
+    patient = "unreachableStrategy = { inactiveAfterSeconds = 300, expungeAfterSeconds = 600 }"
     blog = f'image = "{REGISTRY}/tools"\ncmd = "exec sleep infinity"'
-    return app("/shop/db", left, db) + app("/shop/web", right, web) + app("/blog/web", right, blog)
+    return app("/shop/db", left, db) + app("/shop/web", right, f"{web}\n{patient}") + app("/blog/web", right, blog)
 
 
 def echoes(task, host):
@@ -87,7 +88,7 @@ with subtest("another group and a machine outside get no connection, unless reac
 
 with subtest("the same holds for tasks in their node's network"):
     eventually("the group gets the page", lambda: address_of(web) in app_journal("/shop/eu/ask"))
-    eventually("the other is refused", lambda: {"curl 7", "curl 28"} & set(app_journal("/blog/ask")))
+    eventually("the other is refused", lambda: "curl 7" in app_journal("/blog/ask"))
     assert address_of(web) not in app_journal("/blog/ask")
 
 with subtest("a download has the names and the permissions of its task"):
@@ -135,6 +136,19 @@ with subtest("with systemd-resolved, tasks resolve the cluster's names and the o
     apply_file(asking("/shop/late", "web"))
     eventually("a new task gets the page", lambda: address_of(web) in app_journal("/shop/late"))
     eventually("db resolves both", lambda: inside(db, "dig +short +search outside.example _all.web.shop.drover.internal")[1].split() == ["192.0.2.7", address_of(web)], timeout=20)
+
+with subtest("the tasks of a node that only the masters have lost are reached, and those of a lost node are refused"):
+    get_page = f"curl --silent --max-time 0.9 {address_of(web)}"
+    cut(outsider, right)
+    wait_node(right, "unreachable")
+    left.wait_until_succeeds("grep -q isUnreachable /var/lib/droverd/agent/services.json", timeout=SOON)
+    # For longer than a probe takes to fail.
+    assert inside(db, f"for i in 1 2 3; do sleep 1; curl --silent --max-time 5 {address_of(web)} || exit; done")[0] == 0
+    cut(left, right)
+    eventually("the client is refused", lambda: inside(db, get_page)[0] == 7)
+    heal()
+    wait_node(right, "up")
+    eventually("it gets a page again", lambda: inside(db, "curl --silent --max-time 1 web")[0] == 0)
 
 with subtest("a declared port is published, and nothing is left of stopped tasks"):
     apply_file(app("/shop/old", right, f'image = "{REGISTRY}/tools"\ncmd = \'{HTTPD.replace("80", "$PORT0")}\'\nportDefinitions = [{{ port = 0 }}]'))

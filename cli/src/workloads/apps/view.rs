@@ -258,11 +258,10 @@ fn ports(app: &Value, with_both: bool) -> String {
     defined.map(|port| port.to_string()).chain(mapped).collect::<Vec<_>>().join(",")
 }
 
-/// Only an app with a port or on the cluster network has a name. Each agent has its own setting for the domain, which the masters do not have.
+/// Each agent has its own setting for the domain, which the masters do not have.
 fn dns_name(app: &Value) -> Option<String> {
     let labels: Vec<&str> = app["id"].as_str()?.trim_start_matches('/').rsplit('/').collect();
-    (!ports(app, false).is_empty() || crate::workloads::container::network(app) == "cluster")
-        .then(|| format!("{}.drover.internal (with the default [dns] domain)", labels.join(".")))
+    Some(format!("{}.drover.internal (with the default [dns] domain)", labels.join(".")))
 }
 
 /// Marathon counts memory and disk in MiB.
@@ -368,6 +367,6 @@ mod tests {
         let mappings = json!([{"hostPort": 5432, "servicePort": 10001}, {"hostPort": 0, "servicePort": 10002}]);
         let app = json!({"id": "/db", "container": {"portMappings": mappings}});
         assert_eq!([false, true].map(|both| ports(&app, both)), ["5432,10002", "5432 (service port 10001),10002"]);
-        assert_eq!(dns_name(&json!({"id": "/worker"})), None);
+        assert!(dns_name(&json!({"id": "/worker"})).is_some_and(|name| name.starts_with("worker.drover.internal ")));
     }
 }

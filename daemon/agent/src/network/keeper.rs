@@ -2,6 +2,7 @@
 
 use super::config::NetworkConfig;
 use super::daemons::{Daemon, stop};
+use super::lost_peers;
 use super::plan::{Tasks, plan};
 use super::resolv_conf::ResolvConfs;
 use super::resolver::{self, Resolver};
@@ -12,7 +13,7 @@ use crate::machine::ports::listening_sockets;
 use crate::prepare::programs;
 use crate::services_file;
 use drover_core::decide::services::{Services, ServicesRevision};
-use drover_core::model::cluster::network::NodeNetwork;
+use drover_core::model::cluster::network::{NodeNetwork, Subnet};
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::tasks::resources::Ports;
 use drover_core::model::tasks::task::TaskSpec;
@@ -94,6 +95,8 @@ pub(super) struct Keeper {
     on_request: Ports,
     /// Those of these ports that tasks have, and on which another program has started to listen. The plan leaves them out.
     yielded: BTreeSet<(Protocol, u16)>,
+    /// The subnets of the [lost peers](lost_peers).
+    lost: BTreeSet<Subnet>,
     /// What the plan was made from.
     sources: Option<(Arc<Services>, Arc<Tasks>)>,
     /// The units that were found running, and when.
@@ -121,6 +124,7 @@ impl Keeper {
             conflicts: BTreeMap::new(),
             on_request: on_request.clone(),
             yielded: BTreeSet::new(),
+            lost: BTreeSet::new(),
             sources: None,
             resolver_deadline: None,
             directory,
@@ -132,7 +136,11 @@ impl Keeper {
 
     /// Runs until the driver has stopped. The network stays.
     pub(super) async fn run(mut self, mut wanted: watch::Receiver<Wanted>, mut services: watch::Receiver<ServicesRevision>) {
+        let mut lost = lost_peers::watch(services.clone(), self.plan.iter().flat_map(|plan| plan.lost.clone()).collect());
         loop {
+            if self.lost != *lost.borrow_and_update() {
+                (self.lost, self.sources) = (lost.borrow().clone(), None);
+            }
             // The tasks first: the services that came before their assignment are then published.
             let Wanted { systemd, tasks } = wanted.borrow_and_update().clone();
             let current = services.borrow_and_update().clone();
@@ -148,6 +156,7 @@ impl Keeper {
             tokio::select! {
                 changed = wanted.changed() => if changed.is_err() { return },
                 Ok(()) = services.changed() => {}
+                Ok(()) = lost.changed() => {}
                 () = tokio::time::sleep(INTERVAL) => {}
             }
         }
@@ -250,6 +259,8 @@ impl Keeper {
         }
         let new = plan(services, &self.own, tasks, &self.task_slice, self.plan.as_ref());
         let mut new = new.ok_or("the leader has sent no valid settings for it")?;
+        // A node that has returned to the masters need not wait for the next probe.
+        new.lost = &self.lost & &lost_peers::suspects(services);
         self.conflicts = self.find_conflicts(&new).map_err(|error| format!("cannot read the ports in use: {error}"))?;
         new.tasks.retain(|name, _| !self.conflicts.contains_key(name));
         let mut taken = BTreeSet::new();

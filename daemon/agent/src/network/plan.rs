@@ -3,7 +3,7 @@
 //! The plan states [who may reach whom](Scope::may_reach) with audiences. A task belongs to its zone and to each scope around it. An address
 //! is reachable for the zone of its task, and for each scope in `reachableFrom`.
 
-use drover_core::decide::services::{InstanceState, Services};
+use drover_core::decide::services::{InstanceState, ServiceInstance, Services};
 use drover_core::model::cluster::network::{self, Scope};
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::tasks::container::PortMapping;
@@ -13,7 +13,7 @@ use drover_network::{Peer, Plan, Protocol, PublishedPort, Task, Transport};
 use drover_systemd::cgroup::group_of_slice;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 /// The node's tasks that have not terminated.
@@ -51,12 +51,14 @@ pub(super) fn plan(
         mtu: settings.mtu,
         is_behind_nat: services.nodes.get(own).and_then(|node| node.peer.as_ref()?.endpoint).is_some(),
         peers: peers.collect(),
+        lost: BTreeSet::new(),
         tasks: BTreeMap::new(),
         control_groups: [(control_group(task_slice), BTreeSet::new())].into(),
         reachable: BTreeMap::new(),
         // Until the cluster has reserved it, nodes can have subnets in it.
         app_range: settings.app_range().filter(|range| !subnets.any(|subnet| subnet.overlaps(*range))),
         apps: BTreeMap::new(),
+        is_partial: services.is_partial,
     };
     let is_known = |task: &TaskId| previous.is_some_and(|plan| plan.tasks.contains_key(&container_name(task)));
     let (known, new): (Vec<_>, Vec<_>) =
@@ -91,10 +93,18 @@ pub(super) fn plan(
     }
     for (app, name) in &services.names {
         let Some(address) = name.address else { continue };
-        add_reachable(&mut plan, address, &Scope::of_app(app), &name.reachable_from);
+        match name.is_on_nodes {
+            true => plan.reachable.values_mut().for_each(|addresses| _ = addresses.insert(address)),
+            false => add_reachable(&mut plan, address, &Scope::of_app(app), &name.reachable_from),
+        }
+        // The permission for the address does not cover the instances of a version in the other network.
+        let address_of = |instance: &ServiceInstance| match (instance.cluster_address(), instance.address) {
+            (None, IpAddr::V4(node)) if name.is_on_nodes && !node.is_loopback() => Some(node),
+            (own, _) => own.filter(|_| !name.is_on_nodes),
+        };
         let instances = services.apps.get(app).into_iter().flat_map(|service| service.instances.values());
         let ready = instances.filter(|instance| instance.state == InstanceState::Ready);
-        plan.apps.insert(address, ready.filter_map(|instance| instance.cluster_address()).collect());
+        plan.apps.insert(address, ready.filter_map(address_of).collect());
     }
     plan.reachable.retain(|_, addresses| !addresses.is_empty());
     Some(plan)
@@ -168,6 +178,23 @@ mod tests {
     }
 
     #[test]
+    fn the_address_of_an_app_on_nodes_is_open_to_all_and_leads_to_no_instance_on_the_cluster_network() {
+        let instance = |node: &str, own: Option<&str>| serde_json::json!({"address": node, "ports": [], "state": "ready", "own": {"address": own}});
+        let instances = serde_json::json!({
+            "a": instance("192.0.2.1", None), "b": instance("127.0.0.1", None), "c": instance("192.0.2.2", Some("10.208.2.3")),
+        });
+        let service = serde_json::from_value(serde_json::json!({"definition": {"ports": []}, "instances": instances})).unwrap();
+        let (app, address) = (AppId::parse("/shop/db").unwrap(), Ipv4Addr::new(10, 223, 128, 3));
+        let mut services = Services { apps: [(app.clone(), service)].into(), ..services() };
+        for (is_on_nodes, target) in [(true, [192, 0, 2, 1]), (false, [10, 208, 2, 3])] {
+            services.names.insert(app.clone(), AppName { address: Some(address), is_on_nodes, ..AppName::default() });
+            let plan = planned(&services, &[task("client", "/blog/web", Some(3))].into(), None);
+            assert_eq!(plan.apps[&address], [target.into()].into());
+            assert_eq!(plan.reachable.values().any(|all| all.contains(&address)), is_on_nodes);
+        }
+    }
+
+    #[test]
     fn the_range_of_apps_is_routed_before_the_first_app_unless_a_node_is_in_it() {
         let mut services = services();
         let range = planned(&services, &Tasks::new(), None).app_range.unwrap();
@@ -188,7 +215,7 @@ mod tests {
         let nodes = endpoints.into_iter().zip(0..).map(|((name, endpoint), index)| {
             let (subnet, endpoint) =
                 (NetworkSettings::default().subnet(index), endpoint.map(|text: &str| text.parse().unwrap()));
-            let peer = Some(NetworkPeer { subnet, public_key: None, endpoint });
+            let peer = Some(NetworkPeer { subnet, public_key: None, endpoint, is_unreachable: false });
             (
                 AgentId::new(name),
                 ServiceNode { name: name.into(), address: [192, 0, 2, 1].into(), is_edge: false, is_down: false, peer },

@@ -29,6 +29,11 @@ pub(super) async fn probe(routers: &[Ipv4Addr], mtu: u16) -> Vec<PeerProbe> {
     join_all(routers.iter().map(|router| probe_one(SocketAddrV4::new(*router, CLOSED_PORT), mtu))).await
 }
 
+/// Whether a router responds to a small packet.
+pub(super) async fn responds(router: Ipv4Addr) -> bool {
+    round_trip(SocketAddrV4::new(router, CLOSED_PORT), HEADER_BYTES + 1).await.is_some()
+}
+
 async fn probe_one(target: SocketAddrV4, mtu: u16) -> PeerProbe {
     let sizes = [mtu].into_iter().chain(SIZES.into_iter().filter(|size| *size < mtu));
     let mut trips: FuturesUnordered<_> = sizes.map(|size| round_trip(target, size)).collect();

@@ -52,8 +52,7 @@ pub use versions::{Served, Way, Ways, served};
 /// All services of the cluster. Clones share unchanged parts, so cloning and comparing them is cheap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Services {
-    /// The apps that have a service port or a route; all apps once the cluster network is in use, and then a deleted one until its
-    /// instances have terminated. Edges also get [others](Tracker::for_edges), with an empty definition.
+    /// All apps. A deleted one stays, with an empty definition, until its instances have terminated.
     pub apps: BTreeMap<AppId, Arc<Service>>,
     /// All nodes that have reported an address.
     #[serde(default)]
@@ -70,7 +69,7 @@ pub struct Services {
     /// All tasks on the cluster network, of apps, jobs and frameworks, from their launch until they have terminated.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub addresses: Table<TaskId, TaskAddress>,
-    /// What the names of `apps` give besides their instances, once the cluster network is in use.
+    /// What the names of `apps` give besides their instances.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub names: Table<AppId, AppName>,
     /// The thumbprint of the cluster's ACME account, with which edges respond to challenges. Only edges get it.
@@ -127,6 +126,9 @@ pub struct AppName {
     /// [Its own address](crate::state::ClusterState::app_addresses).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<Ipv4Addr>,
+    /// Whether that address leads to the nodes of its instances, because it is not on the cluster network. Every task reaches those.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_on_nodes: bool,
     /// Whether its name gives that address also while instances are ready.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_stable: bool,
@@ -142,7 +144,17 @@ pub struct AppName {
     /// As in [`TaskAddress`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reachable_from: Vec<Scope>,
+    /// Its instances outside the cluster network that were launched and have not started; at most [`STARTING_MAX`]. Each has the address
+    /// of its node, and its number.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub starting: Vec<(IpAddr, Option<u32>)>,
+    /// The ports of a deleted app. Its service has none, so that edges release them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub last_ports: Vec<ServicePort>,
 }
+
+/// Maximum length of [`AppName::starting`].
+pub const STARTING_MAX: usize = 32;
 
 /// A node of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -175,6 +187,9 @@ pub struct NetworkPeer {
     /// Where its WireGuard is reached, if not at the node's address and the network's port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<SocketAddr>,
+    /// Whether the masters cannot reach it, or it has shut down. Other nodes then test whether they reach its tasks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unreachable: bool,
 }
 
 /// The service of an app.

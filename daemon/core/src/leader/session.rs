@@ -453,6 +453,7 @@ impl Session {
         let app = task.spec.instance_of()?;
         // Routers only matter if they can choose another instance.
         let is_routed = state.app_addresses.contains_key(app)
+            && task.spec.cluster_address().is_some()
             && state.apps.get(app).is_some_and(|record| record.app.instances > 0)
             && state.tasks_of_app(app).nth(1).is_some();
         // Agents that send no address only accept a kill request together with a new generation.

@@ -29,7 +29,7 @@
 //! record, so it gets an [alias](ALIAS). Go needs an address, so it gets one that refuses it if it would find another app.
 
 use drover_core::decide::services::{
-    InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services, Target, TaskAddress, Topic, dns_name,
+    InstanceState, Service, ServiceInstance, ServiceNode, ServicePort, Services, Target, TaskAddress, Topic, dns_name,
     mesos_label, node_name,
 };
 use drover_core::model::ids::{AppId, TaskId};
@@ -172,11 +172,11 @@ impl Zones {
                 self.hosts.entry(node.address).or_default().insert(node.name.to_ascii_lowercase());
             }
         }
-        if named_apps(&before).eq(named_apps(services)) && aliases(&before).eq(aliases(services)) {
+        if before.apps.keys().eq(services.apps.keys()) && aliases(&before).eq(aliases(services)) {
             return;
         }
         (self.apps, self.tasks) = Default::default();
-        for app in named_apps(services) {
+        for app in services.apps.keys() {
             self.apps.entry(dns_name(app)).or_default().push(app.clone());
             if let Some(label) = mesos_label(app) {
                 // `web.shop` means the same as `web-shop`, so there is a name below `shop`.
@@ -307,8 +307,8 @@ impl Zones {
             [port, protocol @ ("_tcp" | "_udp"), app @ ..] => {
                 let (apps, is_all) = self.find_apps(app)?;
                 let port = port.strip_prefix('_')?;
-                let ports = self.ports(apps, is_all, self.is_on_network, |service| {
-                    find_port(service, port, Protocol::of(protocol)).into_iter().collect()
+                let ports = self.ports(apps, is_all, self.is_on_network, |ports| {
+                    find_port(ports, port, Protocol::of(protocol)).into_iter().collect()
                 });
                 let has_any = matches!(&ports, Some(Resolution::Ports(ports)) if !ports.is_empty());
                 if !has_any && self.hides_another(app) { Some(Resolution::Unavailable) } else { ports }
@@ -353,6 +353,7 @@ impl Zones {
             Some(own) if name.is_some_and(|name| name.is_single) => return vec![own.address.into()],
             // All get the same response. An instance that only found itself might found a cluster of its own.
             Some(_) if has_none => return self.launched(app).map(|task| task.address.into()).collect(),
+            None if has_none && self.may_be_instance(app) => return self.on_nodes(app).map(|(node, _)| node).collect(),
             _ => {}
         }
         // The address of an app does not lead to instances of a version in another network.
@@ -367,6 +368,23 @@ impl Zones {
     /// The client, if it is an instance of this app on the cluster network.
     fn client_in(&self, app: &AppId) -> Option<&TaskAddress> {
         self.services.addresses.get(self.tasks_at.get(&self.task?)?).filter(|task| is_instance_of(task, app))
+    }
+
+    /// Whether the client may be an instance of this app. The programs in a node's network all have one address.
+    fn may_be_instance(&self, app: &AppId) -> bool {
+        let subnet = self.services.subnet.filter(|subnet| self.task == Some(subnet.node()));
+        let is_own = |node: &&ServiceNode| node.peer.as_ref().map(|peer| peer.subnet) == subnet;
+        let node = subnet.and_then(|_| self.services.nodes.values().find(is_own));
+        self.client_in(app).is_some() || node.is_some_and(|node| self.on_nodes(app).any(|(address, _)| address == node.address))
+    }
+
+    /// The instances of an app outside the cluster network, also before they have started: the address of the node, and the number.
+    fn on_nodes(&self, app: &AppId) -> impl Iterator<Item = (IpAddr, Option<u32>)> {
+        let started = self.services.apps.get(app).into_iter().flat_map(|service| service.instances.values());
+        let started =
+            started.filter(|instance| instance.cluster_address().is_none() && instance.state != InstanceState::Draining);
+        let starting = self.services.names.get(app).into_iter().flat_map(|name| name.starting.iter().copied());
+        started.map(|instance| (instance.address, instance.number)).chain(starting)
     }
 
     /// Whether the client is a task, and its search could continue with an app or an instance of a group further up.
@@ -412,9 +430,9 @@ impl Zones {
             task => (None, task),
         };
         let apps = self.apps_labelled(task.join("-").strip_prefix('_')?)?;
-        self.ports(apps, false, is_direct, |service| match port {
-            Some(port) => find_port(service, port, Protocol::of(protocol)).into_iter().collect(),
-            None => ports_for(service, Protocol::of(protocol)).collect(),
+        self.ports(apps, false, is_direct, |ports| match port {
+            Some(port) => find_port(ports, port, Protocol::of(protocol)).into_iter().collect(),
+            None => ports_for(ports, Protocol::of(protocol)).collect(),
         })
     }
 
@@ -513,10 +531,12 @@ impl Zones {
             return hides.then(BTreeSet::new);
         };
         let launched = apps.iter().flat_map(|app| self.launched(app)).find(|task| task.number == Some(number));
-        Some(match launched.filter(|_| self.is_on_network) {
-            Some(task) => [IpAddr::V4(task.address)].into(),
+        let on_node = || apps.iter().flat_map(|app| self.on_nodes(app)).find(|(_, own)| *own == Some(number));
+        let launched = launched.filter(|_| self.is_on_network).map(|task| IpAddr::V4(task.address));
+        Some(match launched.or_else(|| on_node().map(|(node, _)| node)) {
+            Some(address) => [address].into(),
             // Some programs exit if they cannot resolve a peer. Other clients might keep this address.
-            None if number < count && apps.iter().any(|app| self.client_in(app).is_some()) => self.refusing(),
+            None if number < count && apps.iter().any(|app| self.may_be_instance(app)) => self.refusing(),
             None => BTreeSet::new(),
         })
     }
@@ -541,11 +561,12 @@ impl Zones {
         apps: &'a [AppId],
         is_all: bool,
         is_direct: bool,
-        choose: impl Fn(&ServiceDefinition) -> Vec<usize>,
+        choose: impl Fn(&[ServicePort]) -> Vec<usize>,
     ) -> Option<Resolution<'a>> {
         let (mut has_port, mut ports) = (false, Vec::new());
         for (app, service) in self.services_of(apps) {
-            let indexes = choose(&service.definition);
+            let of_deleted = self.services.names.get(app).map(|name| &name.last_ports).filter(|ports| !ports.is_empty());
+            let indexes = choose(of_deleted.unwrap_or(&service.definition.ports));
             has_port |= !indexes.is_empty();
             for (task, instance) in instances(service, is_all) {
                 let needs_node_name = is_direct != self.is_on_network && instance.cluster_address().is_some();
@@ -603,15 +624,6 @@ fn address_of(instance: &ServiceInstance, is_direct: bool) -> Option<IpAddr> {
     }
 }
 
-/// The apps that have a name: those with a port, and all once the cluster network is in use.
-fn named_apps(services: &Services) -> impl Iterator<Item = &AppId> {
-    services
-        .apps
-        .iter()
-        .filter(|(_, service)| services.network.is_some() || !service.definition.ports.is_empty())
-        .map(|(app, _)| app)
-}
-
 /// The further names of apps, each with its app.
 fn aliases(services: &Services) -> impl Iterator<Item = (&AppId, &AppId)> {
     services.names.iter().flat_map(|(app, name)| name.aliases.iter().map(move |alias| (alias, app)))
@@ -633,18 +645,18 @@ fn instances(service: &Service, is_all: bool) -> impl Iterator<Item = (&TaskId, 
 }
 
 /// The indexes of a service's ports for a protocol.
-fn ports_for(service: &ServiceDefinition, protocol: Protocol) -> impl Iterator<Item = usize> {
+fn ports_for(ports: &[ServicePort], protocol: Protocol) -> impl Iterator<Item = usize> {
     let has_protocol = move |index: &usize| match protocol {
-        Protocol::Tcp => service.ports[*index].tcp,
-        Protocol::Udp => service.ports[*index].udp,
+        Protocol::Tcp => ports[*index].tcp,
+        Protocol::Udp => ports[*index].udp,
     };
-    (0..service.ports.len()).filter(has_protocol)
+    (0..ports.len()).filter(has_protocol)
 }
 
 /// The index of the port with this name, or else with this number.
-fn find_port(service: &ServiceDefinition, name: &str, protocol: Protocol) -> Option<usize> {
-    let by_name = ports_for(service, protocol).find(|index| service.ports[*index].name.as_deref() == Some(name));
-    by_name.or_else(|| ports_for(service, protocol).find(|index| index.to_string() == name))
+fn find_port(ports: &[ServicePort], name: &str, protocol: Protocol) -> Option<usize> {
+    let by_name = ports_for(ports, protocol).find(|index| ports[*index].name.as_deref() == Some(name));
+    by_name.or_else(|| ports_for(ports, protocol).find(|index| index.to_string() == name))
 }
 
 /// An SRV record, and the address record of its target.

@@ -4,8 +4,7 @@ use super::lab::{Node, Place, echoes, task};
 use super::{WIREGUARD, pair};
 use drover_network::{ROUTER_NAMESPACE, Transport};
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
-use std::net::{Ipv4Addr, TcpStream, UdpSocket};
+use std::net::{Ipv4Addr, UdpSocket};
 use std::time::Duration;
 
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 223, 128, 3);
@@ -24,14 +23,6 @@ fn udp(place: &Place, port: u16, timeout: Duration) -> UdpSocket {
     socket
 }
 
-/// Those of TCP and of UDP.
-fn errors(client: &Place, target: &str, timeout: Duration) -> [Option<ErrorKind>; 2] {
-    let socket = udp(client, 0, timeout);
-    let of_udp = socket.connect(target).and_then(|()| socket.send(b"x")).and_then(|_| socket.recv(&mut [0])).err();
-    let of_tcp = client.run(|| TcpStream::connect_timeout(&target.parse().expect(target), timeout)).err();
-    [of_tcp, of_udp].map(|error| error.map(|error| error.kind()))
-}
-
 /// `of_node`: the address with which a node's own programs arrive on another node.
 fn check(transport: Transport, of_node: &str) {
     let switch = Place::switch();
@@ -39,19 +30,17 @@ fn check(transport: Transport, of_node: &str) {
     one.plan.reachable.entry("shop".to_owned()).or_default().insert(ADDRESS);
     let (near, far) = (one.add("near", task("10.208.1.3", "shop")), two.add("far", task("10.208.2.3", "shop")));
     let (client, other) = (one.add("client", task("10.208.1.4", "shop")), one.add("other", task("10.208.1.5", "none")));
-    let unknown = errors(&one.place, APP, Duration::from_millis(200));
-    assert_eq!(unknown, [Some(ErrorKind::TimedOut), Some(ErrorKind::WouldBlock)], "a client must get its next attempt");
+    [&client, &one.place].iter().for_each(|place| place.is_refused(APP));
     lead(&mut one, &[]);
-    for (place, target) in [(&client, APP), (&one.place, APP), (&other, "10.208.1.255:80"), (&one.place, "10.208.1.255:80")] {
-        assert_eq!(errors(place, target, LONG), [Some(ErrorKind::ConnectionRefused); 2], "{target}");
+    for place in [&client, &other, &one.place] {
+        [APP, "10.208.1.255:80"].iter().for_each(|target| place.is_refused(target));
     }
-    assert_eq!(errors(&other, APP, Duration::from_millis(200)), [Some(ErrorKind::TimedOut), Some(ErrorKind::WouldBlock)]);
 
     let (flow, mut open) = (udp(&client, 0, LONG), Vec::new());
     for (number, instance, of_near, of_node) in [(1, &near, "10.208.1.1", "10.208.1.2"), (2, &far, "10.208.1.3", of_node)] {
         lead(&mut one, &[number]);
         open.extend([client.reaches(APP, "10.208.1.4"), near.reaches(APP, of_near), one.place.reaches(APP, of_node)]);
-        other.does_not_reach(APP);
+        other.is_refused(APP);
         let server = udp(instance, 80, LONG);
         let (_, sender) = flow.send_to(b"x", APP).and_then(|_| server.recv_from(&mut [0])).expect("the flow follows the app");
         let (_, sender) = server.send_to(b"x", sender).and_then(|_| flow.recv_from(&mut [0])).expect("the reply arrives");
@@ -71,9 +60,17 @@ fn check(transport: Transport, of_node: &str) {
     let flows = one.place.at(ROUTER_NAMESPACE).sh(&format!("conntrack --dump --proto udp --orig-dst {ADDRESS}"));
     assert_ne!(flows, "", "an app that leaves the node's copy does not move the flows of others");
 
+    // Instances in the networks of their nodes.
+    for (number, seen) in [(1, ["10.208.1.4", "10.208.1.1"]), (2, ["192.0.2.1"; 2])] {
+        [&one, &two][number - 1].place.listen(81);
+        one.plan.apps.insert(ADDRESS, [Ipv4Addr::new(192, 0, 2, number as u8)].into());
+        one.apply();
+        [&client, &one.place].iter().zip(seen).for_each(|(place, seen)| echoes(&place.reaches("10.223.128.3:81", seen)));
+    }
+
     one.start();
     lead(&mut one, &[]);
-    assert_eq!(errors(&client, APP, LONG), [Some(ErrorKind::ConnectionRefused); 2]);
+    client.is_refused(APP);
     open.iter().for_each(echoes);
 }
 

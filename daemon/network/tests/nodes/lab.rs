@@ -3,10 +3,10 @@
 use drover_core::model::cluster::network::Subnet;
 use drover_network::{Plan, Status, TASK_NAMESPACES, TUNNEL_LINK, Task, Transport, find_program, refresh};
 use nix::sched::{CloneFlags, setns, unshare};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::io::{ErrorKind, Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -118,6 +118,20 @@ impl Place {
         stream
     }
 
+    /// Both TCP and UDP fail, TCP before it would repeat its first packet. The kernel reports a refusal of the node's own rules to UDP as
+    /// a lack of permission.
+    #[track_caller]
+    pub(crate) fn is_refused(&self, target: &str) {
+        let (address, timeout) = (target.parse().expect(target), Duration::from_millis(900));
+        let of_tcp = self.run(|| TcpStream::connect_timeout(&address, timeout)).err().map(|error| error.kind());
+        assert_eq!(of_tcp, Some(ErrorKind::ConnectionRefused), "{target}");
+        let socket = self.run(|| UdpSocket::bind("0.0.0.0:0")).expect("a port is free");
+        let sent =
+            socket.set_read_timeout(Some(timeout)).and_then(|()| socket.connect(address)).and_then(|()| socket.send(b"x"));
+        let of_udp = sent.and_then(|_| socket.recv(&mut [0])).err().map(|error| error.kind());
+        assert!(matches!(of_udp, Some(ErrorKind::ConnectionRefused | ErrorKind::PermissionDenied)), "{target}: {of_udp:?}");
+    }
+
     #[track_caller]
     pub(crate) fn does_not_reach(&self, target: &str) {
         assert!(self.connect(target, Duration::from_millis(200)).is_none(), "{target} is reached");
@@ -134,11 +148,13 @@ impl Node {
             mtu: None,
             is_behind_nat: false,
             peers: BTreeMap::new(),
+            lost: BTreeSet::new(),
             tasks: BTreeMap::new(),
             control_groups: BTreeMap::new(),
             reachable: BTreeMap::new(),
             app_range: Some(Subnet::around([10, 223, 128, 0].into(), 17)),
             apps: BTreeMap::new(),
+            is_partial: false,
         };
         let mut node = Self { place: switch.machine(number), plan, service: None, wireguard_go: None };
         node.start();

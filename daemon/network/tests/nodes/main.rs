@@ -2,6 +2,7 @@
 
 mod apps;
 mod lab;
+mod refusals;
 
 use drover_network::{Peer, Protocol, PublishedPort, ROUTER_NAMESPACE, Task, Transport, attach, refresh};
 use lab::{KEY, Node, PLAN, Place, echoes, subnet, task, wait_until};
@@ -62,14 +63,9 @@ fn check_who_reaches_whom(transport: Transport) {
     assert_eq!(receiver.recv(&mut [0; 9]).ok(), Some("true".len()));
     other.sh("ip address del 10.208.1.3/32 dev eth0");
 
-    // A client that is quicker than the plan gets its connection.
-    std::thread::scope(|scope| {
-        let early = scope.spawn(|| other.reaches("10.208.2.3:80", "10.208.1.4"));
-        wait_until("it has tried", || other.sh("ss -Htn state syn-sent").contains("10.208.2.3:80"));
-        one.plan.reachable.insert("a \"b\"; flush ruleset".to_owned(), [[10, 208, 2, 3].into()].into());
-        one.apply();
-        early.join().expect("it connects");
-    });
+    one.plan.reachable.insert("a \"b\"; flush ruleset".to_owned(), [[10, 208, 2, 3].into()].into());
+    one.apply();
+    other.reaches("10.208.2.3:80", "10.208.1.4");
 
     // Not from outside, even if the node has no rules of drover's and gives the packets its own address.
     let outsider = switch.machine(9);
@@ -131,7 +127,7 @@ fn only_permitted_segments_enter_the_tunnel() {
     one.apply();
     assert!(states(&routers[0]).contains("10.208.2.3"));
     let again = format!("import socket; socket.create_connection(('10.208.2.3', 80), 0.5, ('', {port}))");
-    assert!(web.sh(&format!("python3 -c \"{again}\" 2>&1 || true")).ends_with("timed out"));
+    assert!(web.sh(&format!("python3 -c \"{again}\" 2>&1 || true")).ends_with("Connection refused"));
 }
 
 #[test]
@@ -367,7 +363,7 @@ fn a_node_whose_rules_cannot_be_loaded_gets_no_route_to_tasks() {
     owner.0.stdin.as_mut().unwrap().write_all(b"add table ip drover { flags owner; }\n").unwrap();
     wait_until("the table exists", || node.place.sh("nft list tables").contains("drover"));
     assert!(node.apply().problem.unwrap().contains("nft"));
-    let has_route = || node.place.sh("ip route").contains("10.208.1.0/24");
+    let has_route = || node.place.sh("ip route").contains("10.208.0.0/12");
     assert!(!has_route());
     drop(owner);
     wait_until("it has the route", has_route);

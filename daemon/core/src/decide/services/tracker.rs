@@ -4,8 +4,8 @@ use super::labels::NEEDS_NEWER_EDGE;
 use super::ports::{host_ports, in_present_order, same_ports};
 use super::routes::{routed_ports, target};
 use super::{
-    AppName, EarlierDefinition, EarlierPorts, Gap, InstanceState, NetworkPeer, OwnNetwork, Service, ServiceChange,
-    ServiceDefinition, ServiceInstance, ServiceNode, ServicePort, ServiceRoute, Services, TaskAddress,
+    AppName, EarlierDefinition, EarlierPorts, Gap, InstanceState, NetworkPeer, OwnNetwork, STARTING_MAX, Service,
+    ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode, ServicePort, ServiceRoute, Services, TaskAddress,
 };
 use crate::decide::canary_errors;
 use crate::decide::settling::{FIRST, Settling};
@@ -50,6 +50,8 @@ pub struct Tracker {
     stopping: BTreeSet<AgentId>,
     /// See [`Tracker::for_edges`].
     is_for_edges: bool,
+    /// See [`Tracker::for_clients`].
+    is_for_clients: bool,
 }
 
 /// The objects that events may have changed.
@@ -74,6 +76,11 @@ impl Tracker {
     /// edges report when they have finished. Also adds the certificates, and the secrets of routes.
     pub fn for_edges(state: &ClusterState, now: Timestamp) -> Self {
         Self { is_for_edges: true, ..Self::default() }.with_all(state, now)
+    }
+
+    /// Derives the services of the API. Until the cluster network is in use, these are only the apps with a port or a route.
+    pub fn for_clients(state: &ClusterState, now: Timestamp) -> Self {
+        Self { is_for_clients: true, ..Self::default() }.with_all(state, now)
     }
 
     fn with_all(mut self, state: &ClusterState, now: Timestamp) -> Self {
@@ -124,7 +131,6 @@ impl Tracker {
         // A time that is further away than any settling time is from before the clock was set back.
         let is_due = |(app, at): &(&AppId, &Timestamp)| Clock::from(now).end(app.as_str(), **at, FIRST) <= now;
         apps.extend(self.ready_at.iter().filter(is_due).map(|(app, _)| app.clone()));
-        let has_service = |app: &App| settings.is_some() || !app.ports.is_empty() || !app.routes.is_empty();
         self.latest = self.latest.max(now);
         for app in apps {
             self.ready_at.remove(&app);
@@ -132,19 +138,17 @@ impl Tracker {
             self.latest = started_at.filter(|at| *at > now + FIRST).map_or(self.latest, |at| self.latest.max(at + FIRST));
             // A ready instance does not settle again when the clock reaches its start for the second time.
             let before = self.services.apps.get(&app).filter(|_| now < self.latest).cloned();
-            let mut service = state.apps.get(&app).filter(|record| has_service(&record.app)).map(|record| {
+            let mut service = state.apps.get(&app).map(|record| {
                 let (service, ready_at) = service_of(state, record, before.as_deref(), now);
                 if let Some(at) = ready_at {
                     self.ready_at.insert(app.clone(), at);
                 }
                 service
             });
-            if settings.is_some() {
-                service = service.or_else(|| service_of_deleted(state, &app));
-                let name = Some(name_of(state, &app)).filter(|name| !crate::is_default(name));
-                if self.services.names.get(&app) != name.as_ref() {
-                    self.record(ServiceChange::SetName { app: app.clone(), name }, &mut changes);
-                }
+            service = service.or_else(|| service_of_deleted(state, &app));
+            let name = Some(name_of(state, &app)).filter(|name| !crate::is_default(name));
+            if self.services.names.get(&app) != name.as_ref() {
+                self.record(ServiceChange::SetName { app: app.clone(), name }, &mut changes);
             }
             if self.is_for_edges {
                 add_closing_ports(state, &app, &mut service);
@@ -165,7 +169,8 @@ impl Tracker {
             } else if let Some(service) = &mut service {
                 service.definition.routes.iter_mut().for_each(|served| served.route.options.remove_secrets());
             }
-            let service = service.map(Arc::new);
+            let has_way_in = |it: &Service| !it.definition.ports.is_empty() || !it.definition.routes.is_empty();
+            let service = service.filter(|it| !self.is_for_clients || settings.is_some() || has_way_in(it)).map(Arc::new);
             changes.extend(Service::changes(&app, self.services.apps.get(&app), service.as_ref()));
             match service {
                 Some(service) => drop(self.services.apps.insert(app, service)),
@@ -293,7 +298,8 @@ fn peer_of(state: &ClusterState, agent: &Agent) -> Option<NetworkPeer> {
     let reported = agent.info.network.as_ref()?;
     let is_complete = reported.public_key.is_some() || state.network_settings()?.transport != Transport::Wireguard;
     let subnet = state.subnet_of(&agent.info.id).filter(|_| is_complete)?;
-    Some(NetworkPeer { subnet, public_key: reported.public_key.clone(), endpoint: reported.endpoint })
+    let is_unreachable = !agent.tasks_count_as_running();
+    Some(NetworkPeer { subnet, public_key: reported.public_key.clone(), endpoint: reported.endpoint, is_unreachable })
 }
 
 /// Whether a node is about to become a peer: nothing prevents it from getting a subnet and reporting its key.
@@ -325,18 +331,31 @@ fn serving_definition<'a>(state: &'a ClusterState, id: &'a AppId) -> Option<&'a 
     state.apps.get(id).map(|record| &record.app).or_else(|| last().filter(|_| state.instance_count_of_app(id) > 0))
 }
 
+/// A deleted app keeps its names until its last instance has terminated.
 fn name_of(state: &ClusterState, id: &AppId) -> AppName {
-    let address = state.app_addresses.get(id).copied();
-    let Some(app) = serving_definition(state, id) else { return AppName { address, ..AppName::default() } };
+    let (address, current) = (state.app_addresses.get(id).copied(), state.apps.get(id).map(|record| &record.app));
+    let last = || state.deployments_of(id).find_map(|it| it.originals.get(id)?.as_ref());
+    let Some(app) = current.or_else(|| last().filter(|_| state.instance_count_of_app(id) > 0)) else {
+        return AppName { address, ..AppName::default() };
+    };
     let network = app.options.network.as_ref();
     let is_single = network.is_some() && app.instances <= 1 && !app.every_node;
+    let numbered = app.options.volumes.iter().any(|volume| volume.is_own()).then_some(app.instances);
+    // Only the resolver of tasks gives those without a number.
+    let is_named = network.is_none() && (numbered.is_some() || state.is_network_in_use());
+    let instances = is_named.then(|| state.instances_of_app(id)).into_iter().flatten();
+    let starting = instances.filter(|instance| !instance.has_started()).map(|instance| instance.task());
+    let starting = starting.filter(|task| task.spec.cluster_address().is_none());
     AppName {
         address,
+        is_on_nodes: address.is_some() && network.is_none(),
         is_stable: is_single || app.has_stable_address,
         is_single,
         aliases: app.aliases.clone(),
-        numbered: app.options.volumes.iter().any(|volume| volume.is_own()).then_some(app.instances),
-        reachable_from: network.map(|network| network.reachable_from.clone()).unwrap_or_default(),
+        numbered,
+        reachable_from: serving_definition(state, id).and(network).map(|it| it.reachable_from.clone()).unwrap_or_default(),
+        starting: starting.filter_map(|task| Some((task.address?, task.spec.instance_number()))).take(STARTING_MAX).collect(),
+        last_ports: if current.is_none() { ServiceDefinition::of(app).ports } else { Vec::new() },
     }
 }
 
@@ -345,7 +364,11 @@ fn service_of_deleted(state: &ClusterState, app: &AppId) -> Option<Service> {
     let entry = |instance: Instance<'_>| {
         let is_ready = instance.is_running() && !instance.is_being_killed() && instance.passes_checks();
         let (task, state) = (instance.task(), if is_ready { InstanceState::Ready } else { InstanceState::Draining });
-        Some((task.id.clone(), instance_of(task, task.address?, task.allocation.ports.clone(), state)))
+        let mut entry = instance_of(task, task.address?, task.allocation.ports.clone(), state);
+        if let Some((own, network)) = entry.own.as_mut().zip(task.spec.options.network.as_ref()) {
+            (entry.ports, own.ports) = network.mappings.iter().map(|one| (one.host_port, one.container_port)).unzip();
+        }
+        Some((task.id.clone(), entry))
     };
     let instances: BTreeMap<_, _> =
         state.instances_of_app(app).filter(|instance| instance.has_started()).filter_map(entry).collect();

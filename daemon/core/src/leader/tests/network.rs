@@ -159,7 +159,7 @@ fn the_subnet_of_a_removed_node_is_reused_last_and_a_full_range_is_explained() {
 }
 
 #[test]
-fn a_node_with_a_problem_gets_no_task_on_the_network_and_no_task_its_resolver() {
+fn a_node_with_a_problem_gets_no_task_on_the_network_and_other_tasks_get_its_resolver() {
     let mut sim = cluster(&["a1"]);
     run(&mut sim, "/web", 0);
     sim.events.clear();
@@ -169,7 +169,7 @@ fn a_node_with_a_problem_gets_no_task_on_the_network_and_no_task_its_resolver() 
     sim.put_app("/host", |app| app.instances = 1, false);
     run(&mut sim, "/web", 1);
     assert_eq!(reasons_on(&sim, "a1"), [NoMatchReason::Network(NoAddress::Problem(problem))]);
-    assert!(!sim.state.tasks.values().next().unwrap().spec.uses_cluster_resolver());
+    assert!(sim.state.tasks.values().next().unwrap().spec.uses_cluster_resolver());
     admit(&mut sim, "a1", |info| info.network = Some(NodeNetwork::default()));
     sim.settle();
     assert_eq!(hosts_of(&sim, "/web"), [3]);
@@ -259,6 +259,9 @@ fn an_app_keeps_its_address_and_another_gets_it_last() {
     assert_eq!(address_of_app(&sim, "/web"), Some(51));
     sim.put_by_force(|app| (app.instances, app.options.network) = (0, None));
     sim.settle();
+    assert_eq!(address_of_app(&sim, "/web"), Some(51), "also outside the network");
+    delete(&mut sim, "/web");
+    sim.settle();
     (0..12).for_each(|number| run(&mut sim, &format!("/n{number}"), 0));
     assert_eq!(["/n9", "/n10", "/n11"].map(|path| address_of_app(&sim, path)), [Some(62), Some(51), None]);
 
@@ -305,4 +308,27 @@ fn a_deleted_app_stays_reachable_until_its_dependents_have_stopped() {
     sim.apply(advance).events.iter().for_each(|event| changed.add(event));
     tracker.update(&sim.state, changed, sim.now);
     assert!(!is_open(&tracker));
+    assert!(tracker.services().names[apps[0]].is_single, "it has its names until its last exit");
+}
+
+#[test]
+fn an_app_outside_the_network_has_its_names_from_its_creation() {
+    use crate::decide::services::Tracker;
+    let mut sim = cluster(&["a1"]);
+    sim.scheduler.set_network(small("10.9.0.0/26"));
+    sim.put_app("/host", |app| (app.instances, app.ports) = (0, Vec::new()), false);
+    let services = |sim: &Sim| Tracker::new(&sim.state, sim.now).services().clone();
+    assert!(services(&sim).apps.contains_key("/host") && services(&sim).names.is_empty());
+    assert!(Tracker::for_clients(&sim.state, sim.now).services().apps.is_empty(), "the API lists what has a port");
+    run(&mut sim, "/web", 0);
+    let name = services(&sim).names["/host"].clone();
+    assert!(name.address.is_some() && name.is_on_nodes && !services(&sim).names["/web"].is_on_nodes, "{name:?}");
+
+    sim.put_app("/host", |app| app.instances = 1, true);
+    sim.settle();
+    let id = sim.state.tasks.keys().next().unwrap().clone();
+    let task = sim.state.tasks.get_mut(&id).unwrap();
+    (task.state, task.started_at) = (TaskState::Staging, None);
+    let node = task.address.unwrap();
+    assert_eq!(services(&sim).names["/host"].starting, [(node, None)]);
 }

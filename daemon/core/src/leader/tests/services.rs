@@ -282,13 +282,13 @@ fn an_instance_of_a_deleted_app_waits_for_its_requests() {
     assert_eq!(sim.apply(command).result, Ok(()));
     session.set_edges(Arc::new(edges.clone()), 7, sim.clock());
     assert!(said(session.applied(&sim.state)).is_empty(), "it still has visitors");
-    assert!(Tracker::new(&sim.state, sim.now).services().apps.is_empty(), "only edges still know the app");
+    assert_eq!(Tracker::new(&sim.state, sim.now).services().names["/web"].last_ports.len(), 1, "it keeps its names");
     let mut tracker = Tracker::for_edges(&sim.state, sim.now);
     let service = &tracker.services().apps["/web"];
     assert!(service.definition.ports.is_empty());
     for task in sim.state.tasks.values() {
         let instance = &service.instances[&task.id];
-        assert_eq!((instance.state, &instance.ports), (InstanceState::Draining, &task.allocation.ports));
+        assert_eq!((instance.state == InstanceState::Draining, &instance.ports), (task.id == ends, &task.allocation.ports));
     }
 
     edges.received(&edge, 1, EdgeReport { revision, drained: [ends.clone()].into(), ..EdgeReport::default() });
@@ -475,7 +475,7 @@ proptest! {
             copy.changes_to(&edge.copy).into_iter().for_each(|change| copy.apply(change));
             prop_assert_eq!(&copy, &edge.copy);
 
-            prop_assert_eq!(copy.apps.contains_key("/plain"), sim.state.is_network_in_use());
+            prop_assert!(copy.apps.contains_key("/plain"));
             let launched = sim.state.tasks.values().filter_map(|task| Some((&task.id, task.spec.cluster_address()?)));
             prop_assert!(launched.eq(copy.addresses.iter().map(|(task, entry)| (task, entry.address))));
             if let Some(network) = sim.state.apps.get("/web").and_then(|record| record.app.options.network.as_ref()) {

@@ -132,6 +132,10 @@ pub enum Feature {
     UnkeptPaths,
     /// Backups of volumes and of the masters.
     Backups,
+    /// The destination of backups can be removed.
+    RemovedDestinations,
+    /// Volumes, their copies and their backups record the version of the app that has had their data last.
+    DataVersions,
     /// The pins of nodes, and the rotation of keys.
     Rotations,
     /// Downloads of tasks.
@@ -152,6 +156,8 @@ pub enum Feature {
     ClusterNetwork,
     /// Apps on that network have addresses of their own.
     AppAddresses,
+    /// So have the apps outside that network, once it is in use.
+    AddressesOfAllApps,
     /// Instances get other resources without a restart.
     Resizes,
     /// Nodes restart instances while the masters are away.
@@ -290,6 +296,7 @@ impl Feature {
             | Files => 12,
             EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | ErrorLimits | EarlyRunNumbers | Prefetches
             | RuledOutJobs => 13,
+            AddressesOfAllApps | RemovedDestinations | DataVersions => 14,
             AppAddresses | Systems | Closures | SecretTemplates => 13,
             Ends | RestartLimits | Reruns => 14,
             Withdrawals | PortChecks => 14,

@@ -15,8 +15,8 @@ impl TaskSpec {
         let Some(addresses) = &agent.addresses else { return };
         if self.options.network.is_none() {
             let is_on_host = self.image.as_ref().is_none_or(|image| image.options.network == Network::Host);
-            let works = agent.info.network.as_ref().is_some_and(|network| network.problem.is_none());
-            if is_on_host && works && self.runs_in().is_none() {
+            // Also if its network has a problem: the task starts all the same, and gets the resolver when that works.
+            if is_on_host && agent.info.network.is_some() && self.runs_in().is_none() {
                 self.options.has_cluster_names = true;
             }
             return;

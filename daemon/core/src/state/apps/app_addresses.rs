@@ -1,4 +1,4 @@
-//! The addresses of apps. An app has one while its definition or one of its instances is on the cluster network.
+//! The addresses of apps. Once the cluster network is in use, an app has one from its creation until its last task has terminated.
 //!
 //! Clients may keep an address for as long as they run. So an app that is created again gets the one that it had, and other apps get it
 //! as late as possible.
@@ -7,6 +7,7 @@ use crate::model::cluster::feature::Feature;
 use crate::model::cluster::network::{Addresses, NetworkSettings, Subnet};
 use crate::model::event::{Event, EventKind};
 use crate::model::ids::AppId;
+use crate::model::tasks::task::Task;
 use crate::state::ClusterState;
 use std::sync::Arc;
 
@@ -24,10 +25,11 @@ impl ClusterState {
     pub(in crate::state) fn update_app_addresses(&mut self, events: &[Event]) {
         for event in events {
             match &event.kind {
+                EventKind::VersionRaised(_) if self.app_range.is_some() => self.update_all_app_addresses(),
                 EventKind::VersionRaised(_) | EventKind::NetworkChanged { node: None, .. } => self.reserve_app_range(),
                 EventKind::AppChanged(app) => self.update_app_address(&app.id),
                 EventKind::AppRemoved(app) => self.update_app_address(app),
-                EventKind::TaskChanged(task) if task.spec.cluster_address().is_some() => {
+                EventKind::TaskChanged(task) if self.keeps_app_address(task) => {
                     if let Some(app) = task.spec.instance_of() {
                         self.update_app_address(app);
                     }
@@ -43,14 +45,26 @@ impl ClusterState {
         let Some(range) = settings.and_then(|settings| settings.app_range()) else { return };
         if !self.subnets.values().any(|subnet| subnet.overlaps(range)) {
             self.app_range = Some(Arc::new(Addresses::new(range)));
-            self.apps.clone().keys().for_each(|app| self.update_app_address(app));
+            self.update_all_app_addresses();
         }
+    }
+
+    fn update_all_app_addresses(&mut self) {
+        self.apps.clone().keys().for_each(|app| self.update_app_address(app));
+    }
+
+    fn keeps_app_address(&self, task: &Task) -> bool {
+        let is_for_all = self.app_range.is_some() && self.has(Feature::AddressesOfAllApps);
+        task.spec.cluster_address().is_some() || (is_for_all && task.spec.instance_of().is_some())
     }
 
     fn update_app_address(&mut self, app: &AppId) {
         let current = self.app_addresses.get(app).copied();
-        let is_needed = self.apps.get(app).is_some_and(|record| record.app.options.network.is_some())
-            || (current.is_some() && self.tasks_of_app(app).any(|task| task.spec.cluster_address().is_some()));
+        // Half of the range is left to the apps on the cluster network, whose clients depend on the address.
+        let has_spare = current.is_some() || self.app_range.as_ref().is_some_and(|range| range.free_count() > range.used());
+        let is_for_all = has_spare && self.has(Feature::AddressesOfAllApps);
+        let is_needed = self.apps.get(app).is_some_and(|record| is_for_all || record.app.options.network.is_some())
+            || (current.is_some() && self.tasks_of_app(app).any(|task| self.keeps_app_address(task)));
         let Some(range) = self.app_range.as_mut().filter(|_| is_needed != current.is_some()) else { return };
         let holder = (app.clone(), None);
         if let Some(address) = current {

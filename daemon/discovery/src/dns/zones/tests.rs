@@ -1,5 +1,5 @@
 use super::*;
-use drover_core::decide::services::{AppName, Interest, Parts, Selection, ServiceChange, ServicePort};
+use drover_core::decide::services::{AppName, Interest, Parts, Selection, ServiceChange, ServiceDefinition};
 use drover_core::model::ids::AgentId;
 
 fn port(name: Option<&str>, tcp: bool, udp: bool) -> ServicePort {
@@ -228,9 +228,12 @@ fn names_change_with_the_services() {
     assert_eq!(ask(&zones, "web.drover.internal A"), "no such name");
     assert_eq!(ask(&zones, "api.marathon.mesos A"), "10.0.0.3");
     let (app, mut deleted) = service("/api", &[(3, InstanceState::Draining)]);
-    Arc::make_mut(&mut deleted).definition.ports.clear();
-    zones.set_services(&services([(app, deleted)]));
-    assert_eq!(ask(&zones, "_all.api.drover.internal A"), "no such name");
+    let last_ports = std::mem::take(&mut Arc::make_mut(&mut deleted).definition.ports);
+    let mut services = Services::clone(&services([(app.clone(), deleted)]));
+    services.names.insert(app, AppName { last_ports, ..AppName::default() });
+    zones.set_services(&Arc::new(services));
+    assert_eq!(ask(&zones, "_all.api.drover.internal A"), "10.0.0.3");
+    assert_eq!(ask(&zones, "_http._tcp._all.api.drover.internal SRV"), "0 1 31003 i3.api.drover.internal.");
 }
 
 #[test]
@@ -364,4 +367,37 @@ fn the_search_of_a_task_ends_at_the_nearest_app() {
     assert_eq!(ask(&zones, "_pg._tcp.db.staging.drover.internal SRV"), "0 0 0 .");
     assert_eq!(ask(&zones, "host-1.staging.drover.internal A"), "no such name");
     assert_eq!(ask(&zones, "one.staging.drover.internal A"), "no such name");
+}
+
+#[test]
+fn an_app_outside_the_cluster_network_has_its_names_before_an_instance_is_ready() {
+    use serde_json::json;
+    let unready = |node: &str| json!({"db.1": {"address": node, "ports": [], "state": "notReady", "number": 0}});
+    let services = json!({
+        "network": drover_core::model::cluster::network::NetworkSettings::default(),
+        "subnet": "10.208.0.0/24",
+        "nodes": {"a": {"name": "n1", "address": "10.0.1.1", "peer": {"subnet": "10.208.0.0/24"}}},
+        "apps": {
+            "/db": {"definition": {"ports": []}, "instances": unready("10.0.1.2")},
+            "/far": {"definition": {"ports": []}, "instances": unready("10.0.1.2")},
+        },
+        "names": {
+            "/db": {"address": "10.223.128.3", "isOnNodes": true, "numbered": 3, "starting": [["10.0.1.1", 1]]},
+            "/far": {"address": "10.223.128.4", "isOnNodes": true},
+        },
+    });
+    let mut zones = zones([]);
+    zones.set_services(&Arc::new(serde_json::from_value(services).unwrap()));
+    assert_eq!(ask(&zones, "db-1.drover.internal A"), "10.0.1.1", "from outside");
+    // Host 2 is the node, and host 3 a task on the cluster network.
+    for (client, name, answer) in [
+        (2, "db", "10.0.1.1, 10.0.1.2"),
+        (3, "db", "10.223.128.3"),
+        (2, "far", "10.223.128.4"),
+        (3, "db-1", "10.0.1.1"),
+        (2, "db-2", "10.208.0.255"),
+    ] {
+        zones.set_task([10, 208, 0, client].into());
+        assert_eq!(ask(&zones, &format!("{name}.drover.internal A")), answer, "{name} from {client}");
+    }
 }

@@ -32,7 +32,7 @@ const HEARTBEAT: Duration = Duration::from_secs(10);
 /// `GET /services`: all services. With `follow=1`, a stream that continues with their changes.
 pub(super) fn services(api: &Arc<Api>, parameters: &[(String, String)]) -> Result<Response<Body>, ProblemResponse> {
     if !parameters.iter().any(|(key, value)| key == "follow" && value != "0") {
-        let list = api.read(|state| ServiceList::from(Tracker::new(state, clock::now()).services()));
+        let list = api.read(|state| ServiceList::from(Tracker::for_clients(state, clock::now()).services()));
         return Ok(json(StatusCode::OK, &list));
     }
     let Ok(permit) = Arc::clone(&api.event_streams).try_acquire_owned() else {
@@ -40,7 +40,7 @@ pub(super) fn services(api: &Arc<Api>, parameters: &[(String, String)]) -> Resul
         return Ok(Dialect::Drover.limit_reached("event_subscribers", &message));
     };
     let (client, updates) = mpsc::channel(UNREAD_UPDATES_MAX);
-    let (watcher, stall_timeout) = (api.agents.follow_services(&api.consensus), api.config.limits.stall_timeout);
+    let (watcher, stall_timeout) = (api.agents.follow_services(&api.consensus).for_client(), api.config.limits.stall_timeout);
     tokio::spawn(async move {
         tokio::select! {
             () = send_updates(watcher, &client, stall_timeout) => {}
