@@ -197,7 +197,7 @@ impl Driver {
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
         let slices = Slices::new(&facts, tree.clone(), &manager, &config.data_dir.join("agent"));
         let usage = UsageMeter::new(tree, config.limits.usage_interval, manager, &facts.task_slice);
-        let condition = ConditionWatch::start(config, &facts);
+        let condition = ConditionWatch::start(config, &facts, ledger.reserve());
         let forks = facts
             .enforces
             .contains("pids")

@@ -6,9 +6,11 @@ use crate::metrics;
 use drover_core::model::ids::AgentId;
 use drover_core::node::unit::{self, CorruptLedger, FORMAT, Ledger, LedgerText, Record};
 use drover_files::Durability;
+use drover_files::reserve::{self, Reserve};
 use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, IoSlice, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Instant;
 use tracing::{info, warn};
 
@@ -48,6 +50,8 @@ pub(crate) enum LedgerError {
 pub(crate) struct LedgerFile {
     path: PathBuf,
     file: File,
+    reserve: Arc<Reserve>,
+    appender: reserve::Log,
     bytes: u64,
     lines: usize,
 }
@@ -61,6 +65,7 @@ impl LedgerFile {
             move |source| LedgerError::Io { doing, path, source }
         };
         std::fs::create_dir_all(directory).map_err(failed("created"))?;
+        let reserve = Reserve::keep(directory);
         let bytes = match std::fs::read(&path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -85,7 +90,8 @@ impl LedgerFile {
             warn!(path = %path.display(), bytes = bytes.len() - valid_bytes, "the ledger's last batch was incomplete and is dropped");
             file.set_len(valid_bytes as u64).and_then(|()| file.sync_all()).map_err(failed("repaired"))?;
         }
-        let mut opened = Self { path, file, bytes: valid_bytes as u64, lines };
+        let appender = reserve::Log::new(&path, &file, valid_bytes as u64);
+        let mut opened = Self { path, file, reserve, appender, bytes: valid_bytes as u64, lines };
         if ledger.agent.is_none() {
             let first = Record::Opened { format: FORMAT, agent: agent.clone() };
             ledger.apply(&first);
@@ -99,6 +105,11 @@ impl LedgerFile {
         Ok((opened, ledger))
     }
 
+    /// The reserve of its directory.
+    pub(crate) fn reserve(&self) -> Arc<Reserve> {
+        Arc::clone(&self.reserve)
+    }
+
     /// Size of the file.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
@@ -109,29 +120,36 @@ impl LedgerFile {
     pub(crate) fn append(&mut self, records: &[Record], after: &Ledger) -> Result<(), LedgerError> {
         let text = unit::ledger_text(records);
         let started = Instant::now();
-        self.file.write_all(&text).and_then(|()| self.file.sync_data()).map_err(|source| LedgerError::Io {
-            doing: "written",
-            path: self.path.clone(),
-            source,
-        })?;
+        let mut parts = Vec::from_iter((!text.is_empty()).then(|| IoSlice::new(&text)));
+        self.appender
+            .append(&self.file, self.bytes, &mut parts)
+            .and_then(|()| self.file.sync_data())
+            .map_err(|source| LedgerError::Io { doing: "written", path: self.path.clone(), source })?;
         metrics::LEDGER.observe_duration([], started.elapsed());
         metrics::LEDGER_RECORDS.observe([], records.len() as f64);
         self.bytes += text.len() as u64;
         self.lines += records.len();
         let needed = after.tasks.len() + 3;
-        if self.lines > needed + SPARE_LINES_MAX.max(needed) { self.compact(after) } else { Ok(()) }
+        // On a full disk, only this file has blocks for more records.
+        let is_due = self.lines > needed + SPARE_LINES_MAX.max(needed) && !self.reserve.is_in_use();
+        if is_due { self.compact(after) } else { Ok(()) }
     }
 
     /// Replaces the file by the shortest one with the same content.
     fn compact(&mut self, ledger: &Ledger) -> Result<(), LedgerError> {
         let records = ledger.compacted();
         let (text, draft) = (unit::ledger_text(&records), self.path.with_extension("new"));
-        self.file =
-            drover_files::replace_with(&self.path, &draft, 0o666, Durability::ContentAndName, |file| file.write_all(&text))
-                .map_err(|source| LedgerError::Io { doing: "rewritten", path: self.path.clone(), source })?;
+        let replace =
+            || drover_files::replace_with(&self.path, &draft, 0o666, Durability::ContentAndName, |file| file.write_all(&text));
+        self.file = reserve::draw(&self.path, text.len(), replace).map_err(|source| LedgerError::Io {
+            doing: "rewritten",
+            path: self.path.clone(),
+            source,
+        })?;
         info!(from = self.lines, to = records.len(), "compacted the ledger");
         self.lines = records.len();
         self.bytes = text.len() as u64;
+        self.appender = reserve::Log::new(&self.path, &self.file, self.bytes);
         Ok(())
     }
 }

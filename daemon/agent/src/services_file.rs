@@ -5,9 +5,9 @@
 //! them. It has a second name in a directory of its own, which is all that the resolver sees of the agent's files.
 
 use drover_core::decide::services::{ServiceChange, Services};
-use drover_files::Durability;
+use drover_files::{Durability, reserve};
 use std::fs::{self, File, Permissions};
-use std::io::{self, Read, Write};
+use std::io::{self, IoSlice, Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -90,7 +90,7 @@ enum FileState {
     /// This process has not written it.
     Untouched,
     /// It has the last services, of which `appended` bytes are changes and `first` bytes are not.
-    Current { file: File, first: usize, appended: usize },
+    Current { file: File, appender: reserve::Log, first: usize, appended: usize },
     /// A write has failed. The next attempt waits for [`ServicesFile::sync`].
     Outdated,
 }
@@ -111,11 +111,14 @@ impl ServicesFile {
     pub(crate) fn write(&mut self, services: &Services, difference: Option<Vec<ServiceChange>>) -> io::Result<()> {
         match (std::mem::replace(&mut self.state, FileState::Outdated), difference) {
             (FileState::Outdated, _) => Ok(()),
-            (FileState::Current { mut file, first, appended }, Some(changes)) if appended < first.max(APPENDED_BYTES_MIN) => {
+            // On a full disk, only this file has blocks for more changes.
+            (FileState::Current { file, mut appender, first, appended }, Some(changes))
+                if appended < first.max(APPENDED_BYTES_MIN) || reserve::is_in_use(&self.directory) =>
+            {
                 let mut line = drover_core::model::json::to_vec(&changes);
                 line.push(b'\n');
-                file.write_all(&line)?;
-                self.state = FileState::Current { file, first, appended: appended + line.len() };
+                appender.append(&file, (first + appended) as u64, &mut [IoSlice::new(&line)])?;
+                self.state = FileState::Current { file, appender, first, appended: appended + line.len() };
                 Ok(())
             }
             _ => self.replace(services),
@@ -144,16 +147,19 @@ impl ServicesFile {
         let of_resolver = names_directory(&self.directory).join(NAME);
         let mut text = drover_core::model::json::to_vec(services);
         text.push(b'\n');
-        let file = drover_files::replace_with(&of_resolver, &draft, 0o644, Durability::Content, |file| {
+        let write = |file: &mut File| {
             // The resolver has another user, and must read the file whatever the umask is.
             file.set_permissions(Permissions::from_mode(0o644))?;
             file.write_all(&text)
-        })?;
+        };
+        let replace = || drover_files::replace_with(&of_resolver, &draft, 0o644, Durability::Content, write);
+        let file = reserve::draw(&of_resolver, text.len(), replace)?;
         // It only exists after a crash.
         fs::remove_file(&link).ok();
         fs::hard_link(&of_resolver, &link)?;
         fs::rename(&link, self.directory.join(NAME))?;
-        self.state = FileState::Current { file, first: text.len(), appended: 0 };
+        let appender = reserve::Log::new(&of_resolver, &file, text.len() as u64);
+        self.state = FileState::Current { file, appender, first: text.len(), appended: 0 };
         Ok(())
     }
 }

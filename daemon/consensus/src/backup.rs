@@ -20,6 +20,9 @@ impl Consensus {
         let wanted = *self.applied().borrow();
         let mut metrics = self.inner.raft.metrics();
         while metrics.borrow_and_update().snapshot.is_none_or(|end| end.index < wanted) {
+            if self.inner.snapshots.is_disk_full() {
+                return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk of this master is full"));
+            }
             // Has no effect while a snapshot is being written.
             self.inner.raft.trigger().snapshot().await.map_err(io::Error::other)?;
             metrics.changed().await.map_err(io::Error::other)?;

@@ -1,9 +1,11 @@
 //! How full the disk with a master's log is. Every response to another master has that in a header, so the leader also knows it for
-//! masters without an agent.
+//! masters without an agent. The thread that measures it also refills the [reserve](drover_files::reserve).
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Instant;
 
+use drover_files::reserve::Reserve;
 use drover_files::space::{Gauge, Reading, Space};
 use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
@@ -14,20 +16,26 @@ const HEADER: HeaderName = HeaderName::from_static("drover-disk");
 /// A measurement, or why there is no current one.
 pub(crate) type Measured = Result<Space, String>;
 
-/// The disk of the local master.
-pub(crate) struct Disk(Gauge<Measured>);
+/// The disk of the local master, and whether its reserve is in use.
+pub(crate) struct Disk(Gauge<(Measured, bool)>);
 
 impl Disk {
-    pub(crate) fn watch(directory: &Path) -> Self {
+    pub(crate) fn watch(directory: &Path, reserve: Arc<Reserve>) -> Self {
         let directory = directory.to_owned();
-        Self(Gauge::start(move || Space::of(&directory).map_err(|error| format!("the disk of its master has failed: {error}"))))
+        let failed = |error: std::io::Error| format!("the disk of its master has failed: {error}");
+        Self(Gauge::start(move || (Space::of(&directory).map_err(failed), reserve.refill())))
+    }
+
+    /// See [`Member::is_on_reserve`](crate::Member::is_on_reserve).
+    pub(crate) fn is_on_reserve(&self) -> bool {
+        matches!(self.0.read(Instant::now()), Reading::Current((_, true)))
     }
 
     /// `None` just after the start.
     pub(crate) fn measured(&self) -> Option<Measured> {
         match self.0.read(Instant::now()) {
             Reading::Pending => None,
-            Reading::Current(measured) => Some(measured),
+            Reading::Current((measured, _)) => Some(measured),
             Reading::Stalled(time) => Some(Err(format!("the disk of its master has not responded for {} s", time.as_secs()))),
         }
     }

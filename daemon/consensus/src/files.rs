@@ -10,7 +10,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use drover_core::state::TooNew;
-use drover_files::{Durability, sync_parent};
+use drover_files::{Durability, reserve, sync_parent};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -171,8 +171,9 @@ pub(crate) fn create_dir(path: &Path) -> Result<(), StoreError> {
 /// Replaces a file durably. Returns the new file, open for reading and writing.
 pub(crate) fn write_atomically(path: &Path, parts: &[&[u8]]) -> Result<File, StoreError> {
     let write = |file: &mut File| parts.iter().try_for_each(|part| file.write_all(part));
-    drover_files::replace_with(path, &path.with_added_extension("new"), 0o600, Durability::ContentAndName, write)
-        .map_err(StoreError::io("write", path))
+    let replace =
+        || drover_files::replace_with(path, &path.with_added_extension("new"), 0o600, Durability::ContentAndName, write);
+    reserve::draw(path, parts.iter().map(|part| part.len()).sum(), replace).map_err(StoreError::io("write", path))
 }
 
 /// Replaces a file with a checksum. `kind` is stored in its header, and checked when it is read.

@@ -24,11 +24,11 @@ mod log;
 mod snapshot;
 
 mod batch;
+mod disk;
 mod events;
 mod progress;
 mod state_machine;
 
-mod disk;
 mod messages;
 mod network;
 mod peer;

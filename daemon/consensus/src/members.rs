@@ -30,6 +30,8 @@ pub struct Member {
     pub reason: Option<String>,
     /// How full the disk with its log is, or why it cannot measure that. Only on the leader and while it responds, except for the local master.
     pub disk: Option<Result<Space, String>>,
+    /// Whether its disk is full, so that it writes to its [reserve](drover_files::reserve). Only on the leader, except for the local master.
+    pub is_on_reserve: Option<bool>,
 }
 
 /// The role of a master in Raft.
@@ -47,7 +49,18 @@ impl Member {
     /// A member without status.
     fn new(id: u64, name: &str, address: &str, role: MemberRole) -> Self {
         let (name, address) = (name.to_owned(), address.to_owned());
-        Self { id, name, address, role, lag: None, seen_ago_ms: None, supported: None, reason: None, disk: None }
+        Self {
+            id,
+            name,
+            address,
+            role,
+            lag: None,
+            seen_ago_ms: None,
+            supported: None,
+            reason: None,
+            disk: None,
+            is_on_reserve: None,
+        }
     }
 }
 
@@ -73,6 +86,7 @@ impl Consensus {
             if *id == local.id {
                 member.supported = Some(SupportedVersion::current());
                 member.disk = self.inner.disk.measured();
+                member.is_on_reserve = Some(self.inner.disk.is_on_reserve());
                 member.seen_ago_ms = known.replication.as_ref().map(|_| 0);
                 member.reason = self.no_vote_reason().clone().filter(|reason| !reason.is_empty());
             }
@@ -86,6 +100,7 @@ impl Consensus {
                 member.seen_ago_ms = self.inner.network.last_response_at(*id).map(millis);
                 member.supported = self.inner.network.supported_version(*id);
                 member.disk = self.inner.network.disk_of(*id).filter(|_| self.is_reachable(*id));
+                member.is_on_reserve = self.inner.network.is_on_reserve(*id);
                 member.reason = self.inner.network.unreachable_reason(*id).or_else(|| match (role, member.lag) {
                     (MemberRole::Learner, Some(lag)) if lag > 0 => Some(format!("it is catching up: {lag} log entries to go")),
                     _ => None,

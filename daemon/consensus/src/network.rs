@@ -97,6 +97,11 @@ impl Network {
         self.known_peer(id).and_then(|peer| peer.last_response.borrow().as_ref().and_then(|response| response.disk.clone()))
     }
 
+    /// Whether a master has written to its reserve at its last response. `None`: it has not responded yet.
+    pub(crate) fn is_on_reserve(&self, id: u64) -> Option<bool> {
+        self.known_peer(id).and_then(|peer| peer.last_response.borrow().as_ref().map(|response| response.is_on_reserve))
+    }
+
     /// Waits for the response to a request that was sent after `start`.
     pub(crate) async fn response_after(&self, id: u64, start: Instant) -> Option<LastResponse> {
         let mut last_response = self.known_peer(id)?.last_response.subscribe();

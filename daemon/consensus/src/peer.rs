@@ -49,6 +49,8 @@ pub(crate) struct LastResponse {
     /// Whether its release has revision 2 of the protocol.
     pub(crate) has_revision_2: bool,
     pub(crate) disk: Option<disk::Measured>,
+    /// See [`Member::is_on_reserve`](crate::Member::is_on_reserve).
+    pub(crate) is_on_reserve: bool,
 }
 
 /// Why a call failed.
@@ -121,8 +123,16 @@ impl Peer {
         let sent_at = Instant::now();
         let (head, body) = client.send(request).await.map_err(|error| self.report_unreachable(&error))?.into_parts();
         let (supported, has_revision_2) = (SupportedVersion::read(&head.headers), wire::has_revision_2(&head.headers));
+        let is_on_reserve = wire::is_on_reserve(&head.headers);
         let (received_at, disk) = (Instant::now(), disk::read_header(&head.headers));
-        self.last_response.send_replace(Some(LastResponse { sent_at, received_at, supported, has_revision_2, disk }));
+        self.last_response.send_replace(Some(LastResponse {
+            sent_at,
+            received_at,
+            supported,
+            has_revision_2,
+            disk,
+            is_on_reserve,
+        }));
         if self.unreachable_reason().take().is_some() {
             tracing::info!(master = %self.node.name, address = %self.node.address, "master is reachable again");
         }

@@ -139,7 +139,14 @@ mod tests {
     #[test]
     fn a_master_that_sends_no_version_is_not_unresponsive() {
         let now = Instant::now();
-        let response = LastResponse { sent_at: now, received_at: now, supported: None, has_revision_2: false, disk: None };
+        let response = LastResponse {
+            sent_at: now,
+            received_at: now,
+            supported: None,
+            has_revision_2: false,
+            disk: None,
+            is_on_reserve: false,
+        };
         let listed = without_support(2, vec![("n1".to_owned(), version_in(Some(response)))]);
         assert_eq!(listed, [("n1".to_owned(), NO_VERSION.to_owned())]);
     }

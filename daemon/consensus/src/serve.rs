@@ -61,7 +61,7 @@ impl Consensus {
         };
         let mut response = Response::new(body);
         *response.status_mut() = status;
-        wire::write_headers(response.headers_mut());
+        wire::write_headers(response.headers_mut(), self.inner.disk.is_on_reserve());
         crate::disk::write_header(self.inner.disk.measured(), response.headers_mut());
         response
     }

@@ -127,6 +127,11 @@ impl SnapshotDir {
         self.replace(&unfinished, meta)
     }
 
+    /// Whether the master writes to its reserve.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        drover_files::reserve::is_in_use(&self.dir)
+    }
+
     /// Opens the newest snapshot, if there is one.
     pub(crate) fn newest(&self) -> Result<Option<Snapshot>, StoreError> {
         let newest = self.newest.lock().expect("nothing panics while it holds this");

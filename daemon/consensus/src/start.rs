@@ -73,6 +73,7 @@ impl Consensus {
         let local = Master { id, name: identity.name.clone(), address };
         let log_identity = LogIdentity { cluster: identity.cluster, node: id };
         let lock = prepare_dir(dir, log_identity, credentials, &local)?;
+        let reserve = drover_files::reserve::Reserve::keep(dir);
 
         let raft_dir = dir.to_owned();
         let opened = tokio::task::spawn_blocking(move || -> Result<_, StoreError> {
@@ -127,7 +128,7 @@ impl Consensus {
             view,
             leadership,
             catch_up,
-            disk: crate::disk::Disk::watch(dir),
+            disk: crate::disk::Disk::watch(dir, reserve),
             is_handing_over,
             writes,
             fatal,

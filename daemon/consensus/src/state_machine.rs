@@ -162,6 +162,11 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok(())
     }
 
+    /// On a full disk a snapshot would use up the reserve, and its failure would stop the master.
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
+        if force || !self.snapshots.is_disk_full() { Some(self.get_snapshot_builder().await) } else { None }
+    }
+
     async fn get_snapshot_builder(&mut self) -> Builder {
         Builder {
             state: self.shared.read().clone(),

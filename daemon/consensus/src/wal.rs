@@ -18,12 +18,13 @@
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{self, IoSlice, Write};
+use std::io::IoSlice;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use drover_files::reserve;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
@@ -74,6 +75,8 @@ struct Segment {
     length: u64,
     /// One more than the highest index in this segment or an older one.
     next_index: u64,
+    /// Set when it is first written.
+    appender: Option<reserve::Log>,
 }
 
 /// The log, for writing. One thread owns it.
@@ -138,7 +141,8 @@ impl Wal {
     /// Appends entries with consecutive indexes from `first` on, and syncs them. Returns their locations.
     pub(crate) fn append(&mut self, first: u64, entries: &[Vec<u8>]) -> Result<Vec<EntryLocation>, StoreError> {
         debug_assert!(!entries.is_empty());
-        if self.active().length > self.segment_bytes {
+        // On a full disk, only the active segment has blocks for more entries.
+        if self.active().length > self.segment_bytes && !reserve::is_in_use(&self.dir) {
             let next_index = self.active().next_index;
             self.start_segment(next_index)?;
         }
@@ -186,10 +190,10 @@ impl Wal {
         let mut parts = [&head[..]].iter().chain(payload).map(|part| IoSlice::new(part)).collect_vec();
         let length: usize = parts.iter().map(|part| part.len()).sum();
         let active = self.active();
-        let mut file = &active.file.file;
-        write_parts(&mut file, &mut parts)
-            .and_then(|()| file.sync_data())
-            .map_err(StoreError::io("write to", &active.file.path))?;
+        let SegmentFile { path, file } = &*active.file;
+        let appender = active.appender.get_or_insert_with(|| reserve::Log::new(path, file, active.length));
+        let written = appender.append(file, active.length, &mut parts);
+        written.and_then(|()| file.sync_data()).map_err(StoreError::io("write to", path))?;
         let at = active.length;
         active.length += length as u64;
         Ok(at)
@@ -203,7 +207,12 @@ impl Wal {
         let bytes = frame(HEADER, &[&drover_core::model::json::to_vec(&header)]);
         let file = files::write_atomically(&path, &[&bytes])?;
         let file = Arc::new(SegmentFile { path, file });
-        self.segments.push_back(Segment { file, number, length: bytes.len() as u64, next_index });
+        if let Some(last) = self.segments.back()
+            && let Err(error) = last.file.file.set_len(last.length)
+        {
+            tracing::warn!(path = %last.file.path.display(), %error, "cannot release the unused blocks of a segment, ignoring");
+        }
+        self.segments.push_back(Segment { file, number, length: bytes.len() as u64, next_index, appender: None });
         Ok(())
     }
 
@@ -265,7 +274,7 @@ impl Wal {
             return Err(StoreError::corrupt(path, 0, "the file is empty"));
         }
         let next_index = found.highest_next_index().max(self.segments.back().map_or(0, |segment| segment.next_index));
-        Ok(Segment { file, number, length: at as u64, next_index })
+        Ok(Segment { file, number, length: at as u64, next_index, appender: None })
     }
 
     fn check_header(&self, path: &Path, number: u64, payload: &[u8]) -> Result<(), StoreError> {
@@ -391,19 +400,6 @@ fn frame_head(kind: u8, payload: &[&[u8]]) -> Vec<u8> {
     bytes.extend_from_slice(&u32::try_from(length).expect("proposals are limited to far less than 4 GiB").to_le_bytes());
     bytes.extend_from_slice(&checksum(&bytes[4..12], payload).to_le_bytes());
     bytes
-}
-
-/// As `Write::write_all_vectored`, which is not stable.
-fn write_parts(file: &mut dyn Write, mut parts: &mut [IoSlice<'_>]) -> io::Result<()> {
-    while !parts.is_empty() {
-        match file.write_vectored(parts) {
-            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-            Ok(written) => IoSlice::advance_slices(&mut parts, written),
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
 }
 
 /// Decodes the frame at the start of `bytes`. `None` if it is incomplete or its checksum is wrong.

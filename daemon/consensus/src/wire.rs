@@ -52,6 +52,9 @@ const SUPPORTED_VERSION: HeaderName = HeaderName::from_static("drover-knows");
 const RELEASE: HeaderName = HeaderName::from_static("drover-release");
 const REVISION: HeaderName = HeaderName::from_static("drover-raft-revision");
 
+/// The header of a master that writes to its reserve.
+const ON_RESERVE: &str = "drover-on-reserve";
+
 impl SupportedVersion {
     /// The version that this build supports.
     pub fn current() -> Self {
@@ -66,11 +69,19 @@ impl SupportedVersion {
 }
 
 /// Adds the headers of every response.
-pub(crate) fn write_headers(headers: &mut HeaderMap) {
+pub(crate) fn write_headers(headers: &mut HeaderMap, is_on_reserve: bool) {
+    if is_on_reserve {
+        headers.insert(ON_RESERVE, HeaderValue::from_static("1"));
+    }
     let SupportedVersion { version, release } = SupportedVersion::current();
     headers.insert(SUPPORTED_VERSION, HeaderValue::from(version));
     headers.insert(RELEASE, HeaderValue::from_str(&release).expect("a release is digits and dots"));
     headers.insert(REVISION, HeaderValue::from_static("2"));
+}
+
+/// Whether the disk of the master that has responded is full.
+pub(crate) fn is_on_reserve(headers: &HeaderMap) -> bool {
+    headers.contains_key(ON_RESERVE)
 }
 
 /// Revision 1 does not have the header.

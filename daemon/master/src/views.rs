@@ -22,6 +22,7 @@ mod operator_warnings;
 pub(crate) mod problem_list;
 mod problems;
 mod progress;
+mod reserve_warnings;
 mod roles;
 pub(crate) mod rotation;
 mod routing_errors;

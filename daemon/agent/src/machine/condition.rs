@@ -7,6 +7,7 @@ use drover_api::drover::FileSystem;
 use drover_core::model::tasks::health::cut;
 use drover_core::model::tasks::written_paths::WrittenPaths;
 use drover_core::node::unit::{Ledger, NodeFacts, volumes_directory};
+use drover_files::reserve::Reserve;
 use drover_files::space::{Gauge, Reading, Space};
 use itertools::Itertools;
 use std::collections::BTreeSet;
@@ -48,7 +49,8 @@ struct Disks {
 }
 
 impl ConditionWatch {
-    pub(crate) fn start(config: &AgentConfig, facts: &NodeFacts) -> Self {
+    /// It also refills the agent's reserve.
+    pub(crate) fn start(config: &AgentConfig, facts: &NodeFacts, reserve: Arc<Reserve>) -> Self {
         let volumes = PathBuf::from(volumes_directory(&facts.data_dir));
         let mut directories = vec![config.data_dir.clone(), volumes.clone(), PathBuf::from(&facts.state_root)];
         directories.extend(config.images.as_ref().map(|images| images.settings.directory.clone()));
@@ -57,6 +59,7 @@ impl ConditionWatch {
         let ports_file = Path::new(&facts.runtime).join("network").join(super::findings::TAKEN_PORTS);
         let own = Gauge::start(move || {
             let findings = NodeCondition {
+                is_on_reserve: reserve.refill(),
                 cut_off: drover_network::cut_off(),
                 memory_shortage: std::fs::read_to_string(&shortage_file).ok(),
                 taken_ports: std::fs::read_to_string(&ports_file).ok(),

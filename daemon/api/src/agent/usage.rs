@@ -39,6 +39,9 @@ pub struct UsageReport {
 pub struct NodeCondition {
     /// How full its disks are.
     pub file_systems: Vec<FileSystem>,
+    /// Whether the disk of its ledger is full, so that it writes to its reserve.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_on_reserve: bool,
     /// Why tasks do not reach other machines, and the remedy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cut_off: Option<(String, String)>,
@@ -61,6 +64,9 @@ pub struct VolumeUsage {
     pub used_bytes: u64,
     /// Whether the file system keeps it within its size.
     pub is_enforced: bool,
+    /// When one of its files was last changed. `None`: a task may write it, or it is empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written_at: Option<drover_core::model::time::Timestamp>,
 }
 
 /// Resource usage of a control group. `None` if the kernel does not measure it there, or if it has not changed.

@@ -36,6 +36,7 @@ kinds! {
     FilesNotCopied "files_not_copied" Immediately,
     VolumeFull "volume_full" Immediately,
     DiskFull "disk_full" Immediately,
+    ReserveInUse "reserve_in_use" Immediately,
     NotMeasured "not_measured" IfItLasts,
     NoNodes "no_nodes" IfItLasts,
     StateFull "state_full" Immediately,

@@ -4,7 +4,7 @@ use super::app_states::{AppRow, AppStates};
 use super::job_states::JobStates;
 use super::problem_list::{Kind, Problems};
 use super::{backups, certificates, grants, job_warnings, key_warnings, masters, network, notifier_warnings};
-use super::{operator_warnings, rotation, spread_warnings, usage_warnings, volume_warnings, warnings};
+use super::{operator_warnings, reserve_warnings, rotation, spread_warnings, usage_warnings, volume_warnings, warnings};
 use super::{unmatched, waits};
 use crate::clock;
 use crate::http::api::Api;
@@ -67,6 +67,7 @@ pub(super) fn add_of_leader(api: &Api, state: &ClusterState, now: Timestamp, pro
     warnings::add_edges(state, &api.agents.edges(), problems);
     usage_warnings::add(state, &api.agents.usage(), &members, api.config.limits.disk_warning as u64, problems);
     spread_warnings::add(state, api.config.spread_after, now, problems);
+    reserve_warnings::add(state, &members, &api.agents.usage(), problems);
     network::add(state, &api.config.network, problems);
     backups::add_problems(api, state, now, problems);
     certificates::add(api, state, now, problems);

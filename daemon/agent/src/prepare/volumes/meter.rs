@@ -1,8 +1,10 @@
 //! Measures what volumes use. A project quota has the number. Without one the files are added up, in at most a fiftieth of the time.
+//! The files of a directory that no task writes any more are visited once, for the time of its last change.
 
 use super::tree::walk_tree;
 use drover_api::agent::VolumeUsage;
 use drover_core::model::ids::VolumeId;
+use drover_core::model::time::Timestamp;
 use drover_core::node::unit::is_volume_id;
 use itertools::Itertools;
 use std::collections::{HashMap, HashSet};
@@ -45,7 +47,7 @@ impl Meter {
             let last = self.0.entry(id).or_insert(Measurement { usage: None, next_at: started, is_outdated: true });
             last.is_outdated |= is_written;
             if last.is_outdated && last.next_at <= started {
-                let usage = usage_of(&path).map_err(|error| format!("{}: {error}", path.display()));
+                let usage = usage_of(&path, is_written).map_err(|error| format!("{}: {error}", path.display()));
                 let next_at = Instant::now() + INTERVAL_MIN.max(started.elapsed() * PAUSE_FACTOR);
                 // A failed measurement is repeated also if no task writes the volume.
                 *last = Measurement { is_outdated: is_written || usage.is_err(), usage: Some(usage), next_at };
@@ -73,23 +75,28 @@ pub(crate) fn has_project_quotas(directory: &str) -> bool {
     mounts.max_by_key(|(path, _)| path.len()).is_some_and(|(_, options)| options.split(',').any(|one| one == "prjquota"))
 }
 
-fn usage_of(volume: &Path) -> io::Result<VolumeUsage> {
+fn usage_of(volume: &Path, is_written: bool) -> io::Result<VolumeUsage> {
     // For a directory with an enforced quota, the kernel reports that in place of the file system.
     let (own, all) = (rustix::fs::statvfs(volume)?, rustix::fs::statvfs(volume.parent().unwrap_or(volume))?);
     let is_enforced = own.f_blocks != all.f_blocks;
     // Newer kernels report the free blocks of the file system if those are fewer.
-    if is_enforced && own.f_bavail < all.f_bavail {
-        return Ok(VolumeUsage { used_bytes: own.f_blocks.saturating_sub(own.f_bfree) * own.f_frsize, is_enforced });
+    let of_quota =
+        (is_enforced && own.f_bavail < all.f_bavail).then(|| own.f_blocks.saturating_sub(own.f_bfree) * own.f_frsize);
+    if let Some(used_bytes) = of_quota.filter(|_| is_written) {
+        return Ok(VolumeUsage { used_bytes, is_enforced, written_at: None });
     }
-    let mut used_bytes = 0_u64;
+    let (mut used_bytes, mut newest) = (0_u64, None);
     walk_tree(volume, &mut |entry| {
+        // Moves and imports keep the first time. A program can set it, but the second is never in the future.
+        newest = newest.max(Some(entry.stat.st_mtime.min(entry.stat.st_ctime)));
         // Each name of a file counts for its share, which needs no memory.
         let names = if entry.kind.is_dir() { 1 } else { u128::from(entry.stat.st_nlink).max(1) };
         let bytes = u128::try_from(entry.stat.st_blocks).unwrap_or(0) * u128::from(BLOCK_BYTES) / names;
         used_bytes = used_bytes.saturating_add(u64::try_from(bytes).unwrap_or(u64::MAX));
         Ok(())
     })?;
-    Ok(VolumeUsage { used_bytes, is_enforced })
+    let written_at = newest.filter(|_| !is_written).map(|seconds| Timestamp(seconds.max(0).saturating_mul(1000)));
+    Ok(VolumeUsage { used_bytes: of_quota.unwrap_or(used_bytes), is_enforced, written_at })
 }
 
 #[cfg(test)]
@@ -107,6 +114,18 @@ mod tests {
         fs::remove_file(&path).and_then(|()| fs::create_dir(&path)).unwrap();
         meter.0.values_mut().for_each(|last| last.next_at = Instant::now());
         assert_eq!((meter.measure(volumes.path(), &HashSet::new()).len(), meter.failure()), (1, None));
+    }
+
+    #[test]
+    fn a_directory_that_no_task_writes_has_the_time_of_its_newest_file() {
+        let volume = tempfile::tempdir().unwrap();
+        let written_at = |is_written| usage_of(volume.path(), is_written).unwrap().written_at;
+        assert_eq!(written_at(false), None);
+        for (name, seconds) in [("a", 1000), ("b", 3000), ("c", 2000)] {
+            let at = std::time::UNIX_EPOCH + Duration::from_secs(seconds);
+            fs::File::create(volume.path().join(name)).unwrap().set_modified(at).unwrap();
+        }
+        assert_eq!([false, true].map(written_at), [Some(Timestamp(3_000_000)), None]);
     }
 
     #[test]

@@ -174,7 +174,18 @@ fn the_disk_of_a_master_without_an_agent_is_measured() {
         (None, "", true),
     ] {
         let (name, address, role) = ("m1".to_owned(), String::new(), MemberRole::Follower);
-        let master = Member { id: 1, name, address, role, lag: None, seen_ago_ms: None, supported: None, reason: None, disk };
+        let master = Member {
+            id: 1,
+            name,
+            address,
+            role,
+            lag: None,
+            seen_ago_ms: None,
+            supported: None,
+            reason: None,
+            disk,
+            is_on_reserve: None,
+        };
         let mut problems = Problems::default();
         usage_warnings::add(&ClusterState::default(), &Reports::default().now(), &[master], 90, &mut problems);
         let messages: String = problems.to_api().into_iter().map(|warning| warning.message).collect();
