@@ -17,6 +17,9 @@ use serde_json::Value;
 /// Matches that an error lists at most.
 const CANDIDATES_MAX: usize = 12;
 
+/// What can precede a colon to select the kind of a name.
+const KINDS: [&str; 5] = ["app", "job", "task", "node", "framework"];
+
 /// What a name refers to, for commands that accept several kinds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Target {
@@ -249,13 +252,42 @@ async fn find_task(client: &Client, text: &str, choice: Choice) -> Result<Task, 
     Ok(all.tasks.into_iter().find(|task| task.id == id).expect("it is in the list"))
 }
 
+/// The app and the number in the name of an instance, as backups have it: `/shop/db:1`.
+pub(crate) fn split_instance(text: &str) -> Option<(&str, u32)> {
+    let (app, digits) = text.split_once(':').filter(|(app, _)| !app.is_empty() && !KINDS.contains(app))?;
+    Some((app, digits.parse().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()))?))
+}
+
+/// The present task of the instance with this number. `app` is an id.
+async fn instance(client: &Client, app: &str, number: u32) -> Result<Task, Failure> {
+    choose_instance(client.read(routes::ListTasks::at().with("app", app)).await?.tasks, app, number)
+}
+
+/// While an instance is replaced, it is the task that stays.
+fn choose_instance(mut tasks: Vec<Task>, app: &str, number: u32) -> Result<Task, Failure> {
+    tasks.retain(|task| task.one_off.is_none());
+    let has_numbers = tasks.is_empty() || tasks.iter().any(|task| task.instance.is_some());
+    let numbered = tasks.into_iter().filter(|task| task.instance == Some(number));
+    numbered.min_by_key(|task| (task.unreachable_since.is_some(), task.ending.is_some())).ok_or_else(|| {
+        let failure = Failure::new(Exit::NotFound, format!("{app} has no task of an instance {number}")).code(code::NOT_FOUND);
+        let failure = failure.remedy(format!("drover tasks list --app {app}"));
+        if has_numbers { failure } else { failure.because("only instances with volumes of their own have numbers") }
+    })
+}
+
 /// A task that a command kills.
 pub(crate) async fn exact_task_of(client: &Client, text: &str) -> Result<Task, Failure> {
+    if let Some((app, number)) = split_instance(text) {
+        return instance(client, &exact_app(client, app).await?, number).await;
+    }
     find_task(client, text, exact_task).await
 }
 
 /// A task that a command reads.
 pub(crate) async fn task(context: &CommandContext, text: &str) -> Result<Task, Failure> {
+    if let Some((name, number)) = split_instance(text) {
+        return instance(&context.client, &app(context, name).await?, number).await;
+    }
     let task =
         find_task(&context.client, text, |noun, text, ids| exact_task(noun, text, ids).or_else(|_| choose(noun, text, ids)));
     let task = task.await?;
@@ -335,6 +367,7 @@ pub(crate) async fn any(context: &CommandContext, text: &str) -> Result<Target, 
         Some(("framework", rest)) => return framework(context, rest).await.map(|one| Target::Framework(one.id)),
         // A job's task: its journal remains when it has finished.
         Some(("ct", _)) if text.ends_with(':') => return Ok(Target::Task(text.to_owned())),
+        Some(_) if split_instance(text).is_some() => return task(context, text).await.map(|task| Target::Task(task.id)),
         _ => {}
     }
     if text.starts_with('/') {
@@ -469,6 +502,22 @@ fn task_of_retry(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_instance_is_named_by_its_app_and_its_number() {
+        assert_eq!(["/shop/db:1", "db:0"].map(split_instance), [Some(("/shop/db", 1)), Some(("db", 0))]);
+        assert_eq!(["/db", "/db:+1", "/db:data:0", "node:7", ":1", "ct:1:0:etl:"].map(split_instance), [None; 6]);
+        let task = |(id, instance, ending): (&str, u32, Option<&str>)| {
+            let task = serde_json::json!({
+                "id": id, "instance": instance, "ending": ending, "node": "n1", "state": "running", "reason": "normal", "unit": "u",
+                "stagedAt": "2026-11-22T10:00:00.000Z",
+            });
+            serde_json::from_value::<Task>(task).unwrap()
+        };
+        let tasks = [("a", 0, None), ("b", 1, Some("replaced")), ("c", 1, None)].map(task);
+        let chosen = [0, 1, 2].map(|number| choose_instance(tasks.to_vec(), "/db", number).ok().map(|task| task.id));
+        assert_eq!(chosen.each_ref().map(Option::as_deref), [Some("a"), Some("c"), None]);
+    }
     use serde_json::json;
 
     fn framework(id: &str, name: &str) -> Framework {

@@ -2,9 +2,10 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::setup::from_backups::time;
 use crate::setup::key_file;
 use deletion::DeleteArgs;
-use drover_api::drover::BackupRequest;
+use drover_api::drover::{BackupCheck, BackupRequest};
 use drover_api::routes;
 use drover_pki::recovery::RecoveryKey;
 use init::InitArgs;
@@ -64,10 +65,14 @@ Examples:
     #[command(after_help = "\
 Examples:
   drover backups check /shop/db
+  drover backups check /shop/db --at '2027-03-01 09:00:12'
   drover backups check              of every instance, and of the masters")]
     Check {
-        /// An app, `APP:INSTANCE`, a job, or `@masters` [default: all]
+        /// An app, also a deleted one, `APP:INSTANCE`, a job, or `@masters` [default: all]
         name: Option<String>,
+        /// The backup of exactly this time, as `drover backups list NAME` shows it [default: the newest]
+        #[arg(long, value_name = "TIME", requires = "name")]
+        at: Option<String>,
     },
     /// Replace the volumes of an app or a job with a backup
     #[command(after_help = "\
@@ -95,6 +100,18 @@ Examples:
   drover backups delete /shop/db --at '2027-03-01 09:00:12'
   drover backups delete /staging/db --all      after the app was deleted")]
     Delete(DeleteArgs),
+    /// Stop all backups, and forget their destination. The backups stay there
+    #[command(after_help = "\
+Examples:
+  drover backups remove-destination
+  drover backups remove-destination --yes
+
+The masters forget the credentials and the recovery key. To use the backups again, run `drover backups init` with --key-file.")]
+    RemoveDestination {
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
+    },
 }
 
 /// `drover backups …`.
@@ -119,12 +136,27 @@ pub(crate) async fn run(context: &CommandContext, command: BackupsCommand) -> Re
             }
             follow::report(context, &finished)
         }
-        BackupsCommand::Check { name } => {
-            let started = client.send(routes::CheckBackups::at(), &BackupRequest { name }).await?.decode()?;
+        BackupsCommand::RemoveDestination { yes } => remove_destination(context, yes).await,
+        BackupsCommand::Check { name, at } => {
+            let request = BackupCheck { name, at: at.map(|at| time(context, &at)).transpose()? };
+            let started = client.send(routes::CheckBackups::at(), &request).await?.decode()?;
             follow::report(context, &follow::wait(context, started.operations).await?)
         }
     }
     .map(|()| Exit::Ok)
+}
+
+async fn remove_destination(context: &CommandContext, yes: bool) -> Result<(), Failure> {
+    if let Some(present) = context.client.read(routes::ListBackups::at().with("name", "@masters")).await?.destination {
+        let (address, id) = (present.repository, present.key_id);
+        context.confirm(
+            &format!("This stops all backups. Those in {address} can then only be read with your recovery key {id}"),
+            yes,
+        )?;
+    }
+    let reply = context.client.call(routes::RemoveDestination::at()).await?;
+    let address = reply.decode()?.destination.repository;
+    context.screen.object(&reply.json, &address, || format!("nothing is backed up any more; {address} keeps its backups\n"))
 }
 
 fn new_key(context: &CommandContext, file: Option<PathBuf>) -> Result<(), Failure> {

@@ -29,9 +29,10 @@ The command has the task's user, environment, files and network. drover exits wi
 Examples:
   drover exec /shop/web                              a shell in one of its instances
   drover exec /shop/db -- pg_dump shop > shop.sql
+  drover exec /shop/db:1 -- psql                     in the instance with the number 1
   drover exec backup -- ps ax                        in the running run of a job")]
 pub(crate) struct ExecArgs {
-    /// An app, a job, a run or a task
+    /// An app, `APP:INSTANCE`, a job, a run or a task
     #[arg(value_name = "APP|TASK")]
     name: String,
     /// Give the command a terminal [default: if standard input and output are one]

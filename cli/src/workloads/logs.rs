@@ -28,7 +28,7 @@ const JOINED_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A target is an app, a group (/shop/), a job, a run (JOB@SLOT, JOB@last), a task or a node; app:, job:, task: or node: before it selects the kind.
+A target is an app, the present task of an instance (/shop/db:1), a group (/shop/), a job, a run (JOB@SLOT, JOB@last), a task or a node; app:, job:, task: or node: before it selects the kind.
 With -f the stream of a task or a run ends with it, and the exit code is that of its process.
 
 Examples:

@@ -129,6 +129,7 @@ fn owner(task: &Task) -> String {
     let framework = task.framework_name.as_ref().or(task.framework.as_ref());
     let owner = task.app.as_ref().or(task.run.as_ref()).or(task.job.as_ref()).or(framework).cloned().unwrap_or_default();
     match task.one_off.as_deref().or(task.is_executor.then_some("executor")) {
+        None if let Some(number) = task.instance.filter(|_| task.app.is_some()) => format!("{owner}:{number}"),
         Some("requested") => format!("{owner} one-off"),
         Some(kind) => format!("{owner} {kind}"),
         None => owner,
@@ -180,6 +181,7 @@ fn page(task: &Task, style: Style, zone: &TimeZone, now: Timestamp) -> String {
     let when = |at| format!("{}; {}", text::instant(at, zone), text::relative(at, now));
     let mut list = KeyValueList::default();
     list.line("App", task.app.clone().unwrap_or_default());
+    list.line("Instance", task.instance.filter(|_| task.app.is_some()).map(|number| number.to_string()).unwrap_or_default());
     list.line("One-off", task.one_off.clone().unwrap_or_default());
     list.line("Job", task.job.clone().unwrap_or_default());
     list.line(
@@ -273,6 +275,7 @@ mod tests {
         assert_eq!(owner(&executor), "Spark executor");
         let migration = Task { app: Some("/web".into()), one_off: Some("before-deploy".into()), ..task.clone() };
         assert_eq!(owner(&migration), "/web before-deploy");
+        assert_eq!(owner(&Task { app: Some("/db".into()), instance: Some(1), ..task.clone() }), "/db:1");
         assert_eq!(owner(&Task { framework_name: None, ..task }), "spark-0f8f", "the framework was removed");
     }
 

@@ -6,7 +6,7 @@ use crate::follow::poll;
 use crate::screen::{Format, Listing};
 use crate::{names, text};
 use archives::{ExportArgs, ImportArgs};
-use drover_api::drover::{Volume, VolumeState};
+use drover_api::drover::{Volume, VolumeDetail, VolumeState};
 use drover_api::routes;
 use moves::MoveArgs;
 use std::time::Duration;
@@ -123,10 +123,11 @@ pub(crate) async fn run(context: &CommandContext, command: VolumesCommand) -> Re
         VolumesCommand::Move(args) => moves::run(context, args).await?,
         VolumesCommand::Adopt { volume } => {
             let reply = context.client.call(routes::AdoptVolume::at(&volume)).await?;
-            let Volume { reference, directory, node, .. } = reply.decode()?.volume;
-            context
-                .screen
-                .object(&reply.json, &reference, || format!("{reference} is the directory {directory} on {node}\n"))?;
+            let VolumeDetail { volume: Volume { reference, directory, node, .. }, superseded, .. } = reply.decode()?;
+            let copies =
+                superseded.iter().map(|copy| format!("what it replaces stays as {} on {}\n", copy.reference, copy.node));
+            let lines = [format!("{reference} is the directory {directory} on {node}\n")].into_iter().chain(copies);
+            context.screen.object(&reply.json, &reference, || lines.collect())?;
         }
         VolumesCommand::Delete { volumes, force, yes } => delete(context, &volumes, force, yes).await?,
     }

@@ -70,8 +70,8 @@ pub use app::{
 };
 pub use apply::{APPLY_BYTES_DEFAULT, Applied, ApplyRequest, Change, OwnerChange};
 pub use backup::{
-    BackupDeletion, BackupDestination, BackupGeneration, BackupOperation, BackupOperations, BackupRequest, BackupSet,
-    BackupState, BackupStatus, Backups, DestinationRequest, DestinationSet, RestoreRequest,
+    BackupCheck, BackupDeletion, BackupDestination, BackupGeneration, BackupOperation, BackupOperations, BackupRequest,
+    BackupSet, BackupState, BackupStatus, Backups, DestinationRemoved, DestinationRequest, DestinationSet, RestoreRequest,
 };
 pub use certificate::{CertificateItem, CertificateState, Certificates};
 pub use closure::{Closure, ClosureOffer, ClosureReceipt, Closures, PathInfo};

@@ -468,10 +468,12 @@ table! {
         ] };
         /// Tests a destination from the nodes, and sends all further backups there.
         SetDestination PUT "/drover/v1/backups/destination" WriteCluster, () d::DestinationRequest => d::DestinationSet { is_slow: true };
+        /// Stops all backups, and forgets their destination, its credentials and the recovery key. The backups stay there.
+        RemoveDestination DELETE "/drover/v1/backups/destination" WriteCluster, () () => d::DestinationRemoved;
         /// Starts backups now.
         CreateBackups POST "/drover/v1/backups/create" WriteApps, () d::BackupRequest => d::BackupOperations { statuses: &[202], is_body_optional: true };
         /// Starts to restore the newest backups into scratch directories.
-        CheckBackups POST "/drover/v1/backups/check" WriteApps, () d::BackupRequest => d::BackupOperations { statuses: &[202], is_body_optional: true };
+        CheckBackups POST "/drover/v1/backups/check" WriteApps, () d::BackupCheck => d::BackupOperations { statuses: &[202], is_body_optional: true };
         /// Stops instances, and starts to replace their volumes with a backup. The former content stays as superseded copies.
         RestoreBackup POST "/drover/v1/backups/restore" WriteApps, () d::RestoreRequest => d::BackupOperations { statuses: &[202], is_slow: true };
         /// Ends the backups, checks, restores and deletions in progress, and responds with their results.

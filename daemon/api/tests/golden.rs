@@ -31,6 +31,7 @@ bodies! {
     DrainRequest DrainPreview Images PullRequest ImageOperation Network NetworkTest Certificates Closures ClosureOffer ClosureReceipt
     Volumes VolumeDetail MoveRequest RebalanceRequest RebalancePlan RolloutRequest RolloutChanged OneOffCommand OneOffQueued
     Backups BackupDeletion BackupOperations BackupRequest DestinationRequest DestinationSet RestoreRequest
+    BackupCheck DestinationRemoved
     RotationRequest RotationStatus RecoveryKeyRequest UnsavedKey
     UpgradeRequest UpgradeCancellation UpgradeStatus
     RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled

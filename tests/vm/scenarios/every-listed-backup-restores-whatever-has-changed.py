@@ -42,7 +42,8 @@ with subtest("the recovery key's file is written once, and never overwritten"):
     assert "overwrites no key" in backups(f"init {MOUNT} --save-key /root/other", fails=True)
     backups(f"init {MOUNT} --save-key /root/none/key", fails=True)
     assert "destination" not in ask("GET", "/drover/v1/backups")
-    assert "drover-recovery-key-" not in backups(INIT)
+    out = backups(INIT)
+    assert "drover-recovery-key-" not in out and "every node can delete" in out, out
     key = n1.succeed("cat /root/recovery.key")
     backups(INIT)
     assert "without --save-key" in backups(f"init {MOUNT} --save-key /root/second.key", fails=True)
@@ -68,8 +69,11 @@ with subtest("an added volume starts empty, and an adoption brings its data back
     wait_running("/db", 2)
     assert (read("/db:data:0"), read("/db:cache:0")) == ("saved-data:0", "")
     [copy] = [each for each in ask("GET", "/drover/v1/volumes?copies=true&state=superseded")["volumes"] if ":cache:" in each["reference"]]
-    n1.succeed(f"drover volumes adopt {copy['reference']}")
+    shown = eventually("it is measured", lambda: json.loads(n1.succeed(f"drover volumes show {copy['reference']} -o json"))["volume"].get("writtenAt"))
+    assert shown <= copy["createdAt"] and copy["version"] > backup_set("/db:0")["generations"][0]["version"], copy
+    assert "stays as /db:cache:0@" in n1.succeed(f"drover volumes adopt {copy['reference']}")
     assert read("/db:cache:0") == "later"
+    assert "/db:1 " in n1.succeed("drover tasks list") and n1.succeed("drover exec /db:1 -- cat data/text") == "saved-data:1\n"
 
 with subtest("a renamed volume gets its data, and a removed one waits with it"):
     define("rows=data", instances=2)
@@ -125,12 +129,29 @@ with subtest("a deletion removes exactly what it names, with any recovery key"):
     newest, *older = generations("/db:0")
     assert "--yes" in backups(f"delete /db:0 --at {newest}", fails=True)
     backups("delete /db:0 --at '2020-01-01 00:00' --yes", fails=True)
+    backups(f"check /db:0 --at {older[-1]}")
     backups(f"delete /db:0 --at {older[-1]} --yes")
     assert generations("/db:0") == [newest, *older[:-1]]
     restore("/db:0")
     assert read("/db:data:0") == "later"
     ask("DELETE", "/v2/apps/db?force=true")
+    backups("check /db:0")
+    assert generations("/db:0") == [newest, *older[:-1]]
     backups("delete /db --all --yes")
     assert not ask("GET", "/drover/v1/backups?name=/db")["backups"]
     assert not n1.succeed(f"find {MOUNT}/db-*/data {MOUNT}/db-*/snapshots -type f")
     backups("check @masters")
+
+with subtest("a check notices that backups with a former key are gone"):
+    n1.succeed(f"rm -r {MOUNT}/{backup_set('dump')['repository']}")
+    assert "no longer has" in backups("check dump", fails=True)
+    assert not ask("GET", "/drover/v1/backups?name=dump")["backups"]
+
+with subtest("the destination is removed, and its key brings its backups back"):
+    saved = generations("@masters")[0]
+    assert "--yes" in backups("remove-destination", fails=True)
+    backups("remove-destination --yes")
+    assert "destination" not in ask("GET", "/drover/v1/backups") and "no destination" in backups("create", fails=True)
+    backups(f"init {MOUNT} --key-file /root/new.key")
+    backups("create @masters")
+    assert saved in generations("@masters")

@@ -125,7 +125,7 @@ def fails_for(*reasons):
 with subtest("a wrong password is rejected, and the right one is never shown"):
     serve("s3cret")
     assert "401" in backups(f"init {address('wrong')}", fails=True)
-    n1.succeed(f"drover backups init {address('s3cret')} --save-key /root/recovery.key")
+    assert "every node can delete" in backups(f"init {address('s3cret')} --save-key /root/recovery.key")
     backups("create")
     assert "s3cret" not in backups("list -o json") + backups("list -o wide") + n1.execute("drover status")[1]
 
@@ -203,6 +203,9 @@ for name, fault in [("the leader changes", change_leader), ("the power fails", c
 
 with subtest("a destination that only accepts new files keeps all backups, and restores them"):
     serve("new-s3cret", "--append-only")
+    # Only other settings cause the test.
+    n1.succeed("echo RESTIC_COMPRESSION=auto > /root/rest.env")
+    assert "does not let nodes delete" in backups(f"init {address('new-s3cret')} --env-file /root/rest.env")
     files = set(server.succeed("find /srv -type f ! -path '*/locks/*'").split())
     moment = bank.back_up()
     assert backup_set("/bank")["pruneError"] and "not removed" in backups("list")

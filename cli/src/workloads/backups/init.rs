@@ -59,6 +59,14 @@ pub(super) async fn run(
     if let Some(other) = other {
         warn(screen, &[format!("this replaces the destination {other}, which gets no further backups")]);
     }
+    match set.nodes_can_delete {
+        Some(true) => {
+            screen.notice("every node can delete these backups, and so can its thief; an append-only destination prevents that")
+        }
+        Some(false) => screen
+            .notice("the destination does not let nodes delete backups, so remove expired ones from a machine that you trust"),
+        None => {}
+    }
     let saved = save_key.as_deref().filter(|_| request.key.is_none()).map(|file| match &set.key {
         Some(key) => key_file::save(file, key).map(|()| file),
         // The first response was lost, and the request was repeated.

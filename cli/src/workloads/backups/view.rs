@@ -103,19 +103,20 @@ fn sets(sets: &[BackupSet], wide: bool, now: Timestamp) -> Table {
 }
 
 fn generations(context: &CommandContext, sets: &[BackupSet]) -> Table {
-    let (mut table, now) = (Table::new(&["NAME", "TIME", "AGE", "SIZE"]), context.screen.now_zoned());
+    let (mut table, now) = (Table::new(&["NAME", "TIME", "AGE", "SIZE", "VERSION"]), context.screen.now_zoned());
     for set in sets {
         for one in &set.generations {
             // As `--at` takes it.
             let at = Timestamp::from_microsecond(one.at.0)
                 .map(|at| at.to_zoned(now.time_zone().clone()).strftime("%F %T").to_string());
+            let (age, version) = (text::relative(one.at, now.timestamp()), one.version.map(|version| version.to_string()));
             table.row(
                 None,
-                vec![set.name.clone(), at.unwrap_or_default(), text::relative(one.at, now.timestamp()), text::size(one.bytes)],
+                vec![set.name.clone(), at.unwrap_or_default(), age, text::size(one.bytes), version.unwrap_or_default()],
             );
         }
         if set.generations.is_empty() {
-            table.row(None, vec![set.name.clone(), set.state.label().to_owned(), String::new(), String::new()]);
+            table.row(None, vec![set.name.clone(), set.state.label().to_owned(), String::new(), String::new(), String::new()]);
         }
     }
     table

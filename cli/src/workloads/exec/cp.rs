@@ -21,7 +21,7 @@ Examples:
   drover cp /shop/web:/tmp/heap.dump .
   drover cp fixtures /shop/web:/tmp")]
 pub(crate) struct CpArgs {
-    /// A local path, or APP:PATH or TASK:PATH
+    /// A local path, or APP:PATH, APP:INSTANCE:PATH or TASK:PATH
     source: String,
     /// The other kind
     destination: String,
@@ -84,8 +84,9 @@ pub(crate) async fn run(context: &CommandContext, CpArgs { source, destination }
 
 /// The name and the path of `NAME:PATH`. The task of a run has colons itself: `ct:SLOT:ATTEMPT:JOB:`.
 fn in_task(text: &str) -> Option<(&str, &str)> {
-    let (at, _) =
-        text.match_indices(':').nth(if text.starts_with("ct:") { 4 } else { 0 }).filter(|_| !text.starts_with('.'))?;
+    let has_number = text.match_indices(':').nth(1).is_some_and(|(at, _)| crate::names::split_instance(&text[..at]).is_some());
+    let colons = if text.starts_with("ct:") { 4 } else { usize::from(has_number) };
+    let (at, _) = text.match_indices(':').nth(colons).filter(|_| !text.starts_with('.'))?;
     Some((&text[..at], Some(&text[at + 1..]).filter(|path| !path.is_empty()).unwrap_or(".")))
 }
 

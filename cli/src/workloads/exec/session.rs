@@ -39,6 +39,9 @@ pub(super) struct Input(pub(super) mpsc::Sender<Bytes>);
 
 /// The id of the task that a complete name means: for an app or a job, one that runs.
 pub(super) async fn running_task(client: &Client, name: &str) -> Result<String, Failure> {
+    if names::split_instance(name).is_some() {
+        return names::exact_task_of(client, name).await.map(|task| task.id);
+    }
     let app = format!("/{}", name.trim_matches('/'));
     let target = routes::ListTasks::at();
     // `forward` asks for each connection, so the master filters. The id of a run is `JOB@SLOT`.

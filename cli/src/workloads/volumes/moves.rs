@@ -5,7 +5,7 @@ use super::view;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::follow::{detachable, poll};
-use drover_api::drover::{MoveRequest, Volume};
+use drover_api::drover::{MoveRequest, Volume, Volumes};
 use drover_api::routes;
 use futures_util::future::join_all;
 use serde_json::json;
@@ -53,7 +53,8 @@ pub(super) async fn run(context: &CommandContext, args: MoveArgs) -> Result<(), 
 
 /// Requests a move. Returns the volumes that move together.
 pub(crate) async fn start(context: &CommandContext, volume: &str, request: &MoveRequest) -> Result<Vec<Volume>, Failure> {
-    let volumes = context.client.send(routes::MoveVolume::at(volume), request).await?.decode()?.volumes;
+    let Volumes { volumes, warnings, .. } = context.client.send(routes::MoveVolume::at(volume), request).await?.decode()?;
+    crate::warning::warn(&context.screen, &warnings);
     if let Some(transfer) = volumes.first().and_then(|volume| volume.transfer.as_ref()) {
         let verb = if request.dry_run { "would move" } else { "moving" };
         context.screen.notice(&format!("{verb} {} to {}", view::listed(&volumes), transfer.to));

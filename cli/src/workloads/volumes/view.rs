@@ -11,16 +11,19 @@ const LISTED_MAX: usize = 10;
 /// The table of `volumes list`.
 pub(super) fn table(volumes: &[Volume], wide: bool, now: Timestamp) -> Table {
     let mut headings = vec!["VOLUME", "STATE", "NODE", "USED", "SIZE", "CREATED"];
+    let has_copies = volumes.iter().any(|volume| volume.state.is_copy());
+    headings.extend(has_copies.then_some("WRITTEN"));
     if wide {
-        headings.extend(["TASKS", "DIRECTORY"]);
+        headings.extend(["TASKS", "DIRECTORY", "VERSION"]);
     }
     let mut table = Table::new(&headings);
     for volume in volumes {
         let [used, size] = [volume.used_bytes, volume.size_bytes].map(|bytes| bytes.map(text::size).unwrap_or_default());
         let created = text::relative(volume.created_at, now);
         let mut cells = vec![volume.reference.clone(), label(volume), volume.node.clone(), used, size, created];
+        cells.extend(has_copies.then(|| written(volume, now)));
         if wide {
-            cells.extend([volume.tasks.join(" "), volume.directory.clone()]);
+            cells.extend([volume.tasks.join(" "), volume.directory.clone(), version(volume)]);
         }
         table.row(Some(status_dot(volume)), cells);
     }
@@ -51,6 +54,8 @@ pub(super) fn page(volume: &Volume, style: Style, now: Timestamp) -> String {
     list.line("Way out", volume.way_out.clone().unwrap_or_default());
     list.line("Tasks", volume.tasks.join("\n"));
     list.line("Created", text::relative(volume.created_at, now));
+    list.line("Written", written(volume, now));
+    list.line("Version", version(volume));
     list.line("Directory", volume.directory.clone());
     list.line("Id", volume.id.clone());
     format!("{} {}  {}\n{}", style.dot(status_dot(volume)), volume.reference, label(volume), list.render())
@@ -78,6 +83,14 @@ pub(super) fn step(transfer: &VolumeTransfer) -> String {
 /// `1G of 2G`, or `1G`.
 pub(super) fn amount(bytes: u64, total: Option<u64>) -> String {
     total.map_or_else(|| text::size(bytes), |total| format!("{} of {}", text::size(bytes), text::size(total)))
+}
+
+fn written(volume: &Volume, now: Timestamp) -> String {
+    volume.written_at.map(|at| text::relative(at, now)).unwrap_or_default()
+}
+
+fn version(volume: &Volume) -> String {
+    volume.version.map(|version| version.to_string()).unwrap_or_default()
 }
 
 fn label(volume: &Volume) -> String {

@@ -133,6 +133,9 @@ pub struct BackupGeneration {
     pub at: Time,
     /// The size of its archives, before deduplication and compression.
     pub bytes: u64,
+    /// The version of the app whose data it has, if the list of backups knows that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Time>,
 }
 
 /// A backup, a check, a restore or a deletion for one instance. A change of the leader aborts it, and the new leader does not list it.
@@ -206,9 +209,36 @@ pub struct DestinationSet {
     /// The recovery key, if this request has made it. No other response has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
+    /// Whether a node can delete backups there. Missing if the address and the credentials are unchanged, or the test had no result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes_can_delete: Option<bool>,
 }
 
-/// Request to make or to check backups, or to cancel what is in progress. The body is optional.
+/// Response of `DELETE /backups/destination`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct DestinationRemoved {
+    /// Always `drover/v1`.
+    pub api_version: ApiVersion,
+    /// The former destination, which keeps its backups.
+    pub destination: BackupDestination,
+}
+
+/// Request to check backups. The body is optional.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BackupCheck {
+    /// An app, also a deleted one, `APP:INSTANCE`, a job, or `@masters`. Default: all that have volumes and that the caller may write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The backup of exactly this second is checked. Default: the newest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<Time>,
+}
+
+/// Request to make backups, or to cancel what is in progress. The body is optional.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

@@ -24,6 +24,9 @@ pub struct Volumes {
     /// Their number.
     #[serde(flatten)]
     pub counts: ListCounts,
+    /// What a user should know about a move.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// Response about one volume.
@@ -35,6 +38,9 @@ pub struct VolumeDetail {
     pub api_version: ApiVersion,
     /// The volume.
     pub volume: Volume,
+    /// The copies that an adoption has made of the other directories of this volume.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub superseded: Vec<Volume>,
 }
 
 /// Response about a volume that may be mounted as one file.
@@ -92,6 +98,12 @@ pub struct Volume {
     pub tasks: Vec<String>,
     /// When it was created.
     pub created_at: Time,
+    /// When one of its files was last changed. Missing while a task may write it, and unless its node has reported that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written_at: Option<Time>,
+    /// The version of its app that was last launched with this data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Time>,
     /// The move or import in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer: Option<VolumeTransfer>,

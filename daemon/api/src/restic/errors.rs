@@ -101,7 +101,12 @@ pub fn is_retrying(output: &str) -> bool {
 /// Whether that request is for a deletion which an append-only destination refuses. restic 0.14 repeats even that, for a minute.
 pub fn is_refused_expiry(output: &str) -> bool {
     let last = output.lines().rfind(|line| failed_request(line).is_some()).unwrap_or_default();
-    last.starts_with("Remove(<snapshot/") && ["Forbidden", "Access Denied"].iter().any(|words| last.contains(words))
+    last.starts_with("Remove(<snapshot/") && is_refusal(last)
+}
+
+/// Whether an error says that the destination does not allow a request.
+pub fn is_refusal(error: &str) -> bool {
+    ["Forbidden", "Access Denied", "(403)"].iter().any(|words| error.contains(words))
 }
 
 /// A sentence if the standard error of `restic snapshots` shows that its list lacks some. It exits with 0 all the same.

@@ -1,7 +1,7 @@
 //! Which backups, checks and deletions run at the same time. Each repository and each node has one at a time. Requests of clients wait in a
 //! queue in the leader's memory. What is [due](super::backups) takes the turns that they leave.
 
-use super::backups::{Kind, has_present_keys, next_work, node_of, saved_before, waits_for_dependency};
+use super::backups::{Kind, checking_node, has_present_keys, next_work, node_of, saved_before, waits_for_dependency};
 use crate::model::cluster::agent::Agent;
 use crate::model::ids::{AgentId, AppId};
 use crate::model::time::Timestamp;
@@ -141,7 +141,7 @@ impl<'a> Turns<'a> {
 
     /// The backup of the masters only passes through a node, so nothing there can delay it.
     fn node_taken_by(&self, subject: &BackupSubject) -> Option<&'a Agent> {
-        subject.owner().and_then(|_| node_of(self.state, subject).ok())
+        subject.owner().and_then(|_| checking_node(self.state, subject).ok())
     }
 }
 

@@ -94,6 +94,14 @@ pub fn node_of<'a>(state: &'a ClusterState, subject: &BackupSubject) -> Result<&
     state.agents.get(&first.agent).filter(|agent| agent.is_up()).ok_or_else(|| format!("{} is not up", first.host))
 }
 
+/// The node that checks the backups of a subject now. Any node can read those of an instance that has no volumes any more.
+///
+/// # Errors
+/// As for [`node_of`].
+pub fn checking_node<'a>(state: &'a ClusterState, subject: &BackupSubject) -> Result<&'a Agent, String> {
+    node_of(state, if state.volumes_to_back_up(subject).is_empty() { &BackupSubject::Masters } else { subject })
+}
+
 /// Whether no rotation is due, and the leader's disk has the `authority` of the last one. A backup of the masters has the keys from that disk.
 pub fn has_present_keys(state: &ClusterState, authority: u32) -> bool {
     !state.rotation.is_due && authority >= state.rotation.number()

@@ -137,8 +137,19 @@ mod tests {
         for VolumeRequest { name, .. } in app(now).options.volumes.iter().filter(|request| request.name != "later") {
             let (id, agent, host) = (VolumeId::new(name.as_str()), AgentId::new("a"), "n1".to_owned());
             let (name, created_at, phase) = (name.clone(), Timestamp(0), Phase::Ready);
-            let volume =
-                Volume { id, owner: owner(), name, instance: 0, agent, host, size: None, created_at, is_new: false, phase };
+            let volume = Volume {
+                id,
+                owner: owner(),
+                name,
+                instance: 0,
+                agent,
+                host,
+                size: None,
+                version: None,
+                created_at,
+                is_new: false,
+                phase,
+            };
             state.volumes.insert(volume.id.clone(), volume);
         }
         state.rebuild_indexes();

@@ -57,6 +57,10 @@ impl Command {
                 used.add_if(changes.iter().any(|change| change.has_custom_resources()), Feature::CustomResources);
             }
             Self::ChangeVolumes { change, .. } => used.add(match &**change {
+                VolumeChange::RecordListing { copies, .. } if copies.iter().any(|copy| copy.version.is_some()) => {
+                    Feature::DataVersions
+                }
+                VolumeChange::StartFirstImport { volume, .. } if volume.version.is_some() => Feature::DataVersions,
                 VolumeChange::RecordListing { .. } | VolumeChange::RecordNoListing { .. } | VolumeChange::Adopt { .. } => {
                     Feature::VolumeCopies
                 }

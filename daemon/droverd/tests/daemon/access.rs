@@ -247,6 +247,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("PUT /drover/v1/closures/archives", "   a"),
     ("GET /drover/v1/backups", "vdra"),
     ("PUT /drover/v1/backups/destination", "   a"),
+    ("DELETE /drover/v1/backups/destination", "   a"),
     ("POST /drover/v1/backups/*", " dra"),
     ("GET /drover/v1/volumes", "vdra"),
     ("GET /drover/v1/volumes/*", "vdra"),

@@ -8,13 +8,14 @@ use crate::work::backups::Reach;
 use crate::work::backups::operation::generation_to_api;
 use crate::work::backups::vault::Vault;
 use drover_api::drover::{
-    ApiVersion, BackupDestination, BackupSet, BackupState, BackupStatus, Backups, Severity, SubjectKind, Warning,
+    ApiVersion, BackupDestination, BackupGeneration, BackupSet, BackupState, BackupStatus, Backups, Severity, SubjectKind,
+    Warning,
 };
 use drover_api::restic::repository_name;
 use drover_core::decide::backups::{self as decide, LATE_AFTER, due_at, node_of};
 use drover_core::model::tasks::written_paths::WrittenPaths;
 use drover_core::model::time::{Millis, Timestamp};
-use drover_core::model::volumes::backup::{BackupRecord, BackupSubject, Destination};
+use drover_core::model::volumes::backup::{BackupRecord, BackupSubject, Destination, Entry};
 use drover_core::model::volumes::volume::VolumeOwner;
 use drover_core::state::ClusterState;
 use itertools::Itertools;
@@ -139,6 +140,10 @@ pub(super) fn add_problems(api: &Api, state: &ClusterState, now: Timestamp, prob
     }
 }
 
+fn entry_to_api(entry: Entry<'_>) -> BackupGeneration {
+    BackupGeneration { version: entry.version.map(Into::into), ..generation_to_api(entry.generation) }
+}
+
 fn destination_of(api: &Api, state: &ClusterState) -> Option<BackupDestination> {
     let error = if let Reach::Fails(why) = &*api.backups.reach.borrow() { Some(why.clone()) } else { None };
     Some(BackupDestination { error, ..destination(state.backups.destination.as_ref()?, state.backups.is_rehearsal) })
@@ -223,7 +228,7 @@ impl<'a> Row<'a> {
             is_node_lost: volumes
                 .iter()
                 .any(|volume| !state.agents.get(&volume.agent).is_some_and(|agent| agent.tasks_count_as_running())),
-            generations: self.record.iter().flat_map(|record| record.all()).copied().map(generation_to_api).collect_vec(),
+            generations: self.record.into_iter().flat_map(BackupRecord::entries).map(entry_to_api).collect_vec(),
             next_at: self.due_at.map(Into::into),
             checked_at: self.record.and_then(|record| record.checked_at).map(Into::into),
             error: self.error().map(str::to_owned),

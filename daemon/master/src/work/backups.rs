@@ -3,6 +3,7 @@
 //! A restore is in the replicated state, and continues with the next leader. Of the others only the results are replicated. They end with
 //! their leader, and the next one finds a backup still due.
 
+mod check;
 pub(crate) mod listing;
 pub(crate) mod local;
 mod masters;
@@ -142,7 +143,7 @@ impl Backups {
         let (requested, (_, state)) = (subjects.into_iter().map(request).collect_vec(), self.consensus.copy());
         let queued = self.lock().iter().filter(|one| one.is_queued()).cloned().collect_vec();
         let waiting: HashMap<&String, &Arc<Operation>> =
-            queued.iter().filter(|one| one.is_waiting()).map(|one| (&one.request.id, one)).collect();
+            queued.iter().filter(|one| one.is_waiting() && one.at.is_none()).map(|one| (&one.request.id, one)).collect();
         let (mut queue, mut added, mut operations) =
             (queued.iter().map(|one| &one.request).collect_vec(), Vec::new(), Vec::new());
         for new in &requested {
@@ -159,9 +160,9 @@ impl Backups {
         operations
     }
 
-    /// Queues the deletion of the backups of one second, or of all.
-    pub(crate) fn request_deletion(&self, subject: BackupSubject, at: Option<Time>) -> Arc<Operation> {
-        self.add(Operation::of_deletion(subject, at))
+    /// Queues the check or the deletion of the backups of one second, or the deletion of all.
+    pub(crate) fn request_at(&self, kind: Kind, subject: BackupSubject, at: Option<Time>) -> Arc<Operation> {
+        self.add(Operation::of_second(kind, subject, at))
     }
 
     /// Tells the requests with these ids what they wait for.
@@ -220,7 +221,12 @@ impl Backups {
 
     /// This master no longer leads.
     pub(crate) fn end_term(&self) {
-        self.lock().iter().filter(|one| !one.is_in_state).for_each(|one| one.finish(Err(LEADER_CHANGED.to_owned())));
+        self.end_all(LEADER_CHANGED);
+    }
+
+    /// Ends the operations that the state does not record.
+    pub(crate) fn end_all(&self, why: &str) {
+        self.lock().iter().filter(|one| !one.is_in_state).for_each(|one| one.finish(Err(why.to_owned())));
     }
 
     /// After `drover cluster init --restore`, the address and the credentials that have worked there replace those in the restored state.

@@ -46,6 +46,7 @@ fn cluster(policy: BackupPolicy) -> ClusterState {
         size: None,
         created_at: minute(100),
         is_new: false,
+        version: None,
         phase: Phase::Ready,
     };
     state.volumes.insert(volume.id.clone(), volume);
@@ -291,4 +292,23 @@ proptest! {
         let keep = Keep { within: Millis::from_secs(within * 3600), daily, monthly };
         prop_assert!(expired(&db(), &times, times[0], keep).iter().all(|at| *at + keep.within < times[0]));
     }
+}
+
+#[test]
+fn a_record_has_the_versions_of_the_backups_that_it_lists_until_the_destination_is_removed() {
+    let mut state = cluster(BackupPolicy::default());
+    let mut record = saved(db(), &[500, 400]);
+    record.earlier.push(("former".to_owned(), saved(db(), &[100]).generations));
+    record.versions = [500, 300, 100].map(|at| (minute(at), minute(at - 1))).into();
+    change(&mut state, BackupChange::Record { record, since: minute(0) }).unwrap();
+    let record = state.backups.record_of(&db()).unwrap();
+    let entries = record.entries().map(|entry| (entry.former_key, entry.version)).collect_vec();
+    assert_eq!(entries, [(None, Some(minute(499))), (None, None), (Some("former"), Some(minute(99)))]);
+    assert_eq!(record.versions.len(), 2, "one has expired");
+
+    let key_id = state.backups.destination.as_ref().unwrap().key_id.clone();
+    assert!(change(&mut state, BackupChange::RemoveDestination { since: minute(1) }).is_err());
+    change(&mut state, BackupChange::RemoveDestination { since: minute(0) }).unwrap();
+    assert_eq!((state.backups.records.len(), &state.backups.removed_key_id), (0, &Some(key_id)));
+    assert_eq!([db(), BackupSubject::Masters].map(|subject| next_work(&state, &subject, minute(9000))), [None; 2]);
 }

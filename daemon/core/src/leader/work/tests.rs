@@ -35,7 +35,19 @@ fn cluster(apps: &str) -> ClusterState {
         state.apps.insert(id.clone(), serde_json::from_value::<crate::state::AppRecord>(record).unwrap());
         let (owner, agent, host) = (VolumeOwner::App(id), AgentId::new(node), node.to_owned());
         let (id, name, phase) = (VolumeId::new(name), "data".to_owned(), Phase::Ready);
-        let volume = Volume { id, owner, name, instance: 0, agent, host, size: None, created_at: at, is_new: false, phase };
+        let volume = Volume {
+            id,
+            owner,
+            name,
+            instance: 0,
+            agent,
+            host,
+            size: None,
+            version: None,
+            created_at: at,
+            is_new: false,
+            phase,
+        };
         state.volumes.insert(volume.id.clone(), volume);
     }
     state.rebuild_indexes();

@@ -87,6 +87,9 @@ pub struct Backups {
     /// The last restores that have finished, the oldest first. A client learns its result from here, whichever master leads by then.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub finished_restores: Arc<Vec<RestoreStatus>>,
+    /// The id of the recovery key of the last destination that was removed. Backups with that key are this cluster's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub removed_key_id: Option<String>,
 }
 
 /// Where backups go.
@@ -134,6 +137,20 @@ pub struct BackupRecord {
     /// For the masters: the [last change](Backups::changed_at) in their last backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saved_up_to: Option<Timestamp>,
+    /// The moments of its backups, each with the [version](super::volume::Volume::version) of its data, as far as that is known.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub versions: Vec<(Timestamp, Timestamp)>,
+}
+
+/// What the cluster knows about one backup. The list, checks and deletions all read this.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Entry<'a> {
+    /// Its moment and its size.
+    pub generation: Generation,
+    /// Its place: the id of the former recovery key whose repository has it. `None`: the repository of the present key.
+    pub former_key: Option<&'a str>,
+    /// The version of the app whose data it has.
+    pub version: Option<Timestamp>,
 }
 
 /// Consecutive failures.
@@ -156,6 +173,8 @@ pub enum BackupChange {
     SetDestination { destination: Destination, key_before: Option<SecretKeyId> },
     /// Replaces a record. Rejected unless the destination has this `since`.
     Record { record: BackupRecord, since: Timestamp },
+    /// Removes the destination and the records. The backups stay there. Rejected unless the destination has this `since`.
+    RemoveDestination { since: Timestamp },
     /// Makes the cluster a rehearsal, permanently.
     Rehearse,
     /// Sets [`BackupRecord::paused_until`].
@@ -166,6 +185,8 @@ impl BackupChange {
     /// What a cluster needs for it.
     pub(crate) fn feature(&self) -> Feature {
         match self {
+            Self::RemoveDestination { .. } => Feature::RemovedDestinations,
+            Self::Record { record, .. } if !record.versions.is_empty() => Feature::DataVersions,
             Self::Pause { .. } => Feature::PromptBackups,
             Self::Record { record, .. } if record.paused_until.or(record.saved_up_to).is_some() => Feature::PromptBackups,
             Self::SetDestination { .. } | Self::Record { .. } | Self::Rehearse => Feature::Backups,
@@ -196,12 +217,22 @@ impl BackupRecord {
             replaced_at: None,
             paused_until: None,
             saved_up_to: None,
+            versions: Vec::new(),
         }
     }
 
     /// Its backups with any key, the newest first.
     pub fn all(&self) -> impl Iterator<Item = &Generation> {
         self.generations.iter().chain(self.earlier.iter().flat_map(|(_, generations)| generations))
+    }
+
+    /// The same with their places and versions.
+    pub fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
+        let earlier = self.earlier.iter().flat_map(|(id, all)| all.iter().map(move |one| (Some(id.as_str()), one)));
+        self.generations.iter().map(|one| (None, one)).chain(earlier).map(|(former_key, generation)| {
+            let version = self.versions.iter().find(|(at, _)| *at == generation.at).map(|(_, version)| *version);
+            Entry { generation: *generation, former_key, version }
+        })
     }
 
     /// The first of these.
@@ -223,6 +254,7 @@ impl fmt::Display for BackupChange {
         match self {
             Self::SetDestination { destination, .. } => write!(f, "backups go to {}", destination.address),
             Self::Record { record, .. } => write!(f, "{} has {} backups", record.subject, record.generations.len()),
+            Self::RemoveDestination { .. } => f.write_str("backups have no destination any more"),
             Self::Rehearse => f.write_str("the cluster is a rehearsal"),
             Self::Pause { subject, until } => write!(f, "the backups of {subject} pause until {until}"),
         }

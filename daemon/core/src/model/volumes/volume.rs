@@ -93,6 +93,9 @@ pub struct Volume {
     pub size: Option<u64>,
     /// When it was created.
     pub created_at: Timestamp,
+    /// The version of its app that was last launched with this data. A copy keeps it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Timestamp>,
     /// Whether no task that has terminated can have written it, and none is known to have started. Its directory need not exist.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_new: bool,

@@ -56,6 +56,7 @@ fn record(id: &str, owner: &str, name: &str, instance: u32, host: &str) -> Volum
         size: None,
         created_at: NOW,
         is_new: false,
+        version: None,
         phase: Phase::Ready,
     }
 }
@@ -148,7 +149,9 @@ fn apply(state: &mut ClusterState, step: &str) -> bool {
     assert!(state.volumes.keys().all(|id| !state.discarded.contains_key(id)), "after {step}, a directory in use is deleted");
     assert!(state.copies.all().all(|copy| !state.volumes.contains_key(&copy.id) && !state.discarded.contains_key(&copy.id)));
     let has_event = applied.events.iter().any(|event| matches!(event.kind, EventKind::VolumeChanged { .. }));
-    assert!(has_event || state.volumes == before.volumes || step == "recover", "{step} has no event");
+    // A launch only records its version, and has the event of its task.
+    let is_silent = step == "recover" || step.starts_with("launch");
+    assert!(has_event || state.volumes == before.volumes || is_silent, "{step} has no event");
     applied.result.is_ok()
 }
 

@@ -112,13 +112,23 @@ impl ClusterState {
                 self.secret_key = Some(destination.settings.key.clone());
                 self.backups.destination = Some(Arc::new(destination.clone()));
             }
-            BackupChange::Record { since, .. } if known_since != Some(*since) => {
+            BackupChange::Record { since, .. } | BackupChange::RemoveDestination { since } if known_since != Some(*since) => {
                 return Err(Rejection::Stale("the destination of backups".to_owned()));
+            }
+            BackupChange::RemoveDestination { .. } if self.sources_of_restores().next().is_some() => {
+                return Err(Rejection::Stale("the restores in progress".to_owned()));
+            }
+            BackupChange::RemoveDestination { .. } => {
+                self.backups.removed_key_id = self.backups.destination.take().map(|removed| removed.key_id.clone());
+                self.backups.records.clear();
+                (self.backups.changed_at, self.rotation.has_unsaved_key) = (None, false);
             }
             BackupChange::Record { record, .. } => {
                 let old = self.backups.record_of(&record.subject);
                 let (replaced_at, paused_until) = (old.and_then(|old| old.replaced_at), old.and_then(|old| old.paused_until));
-                self.backups.records.insert(record.subject.key(), BackupRecord { replaced_at, paused_until, ..record.clone() });
+                let versions = record.entries().filter_map(|entry| Some((entry.generation.at, entry.version?))).collect_vec();
+                let record = BackupRecord { replaced_at, paused_until, versions, ..record.clone() };
+                self.backups.records.insert(record.subject.key(), record);
             }
             BackupChange::Pause { subject, until } => {
                 let old = self.backups.record_of(subject).cloned().unwrap_or_else(|| BackupRecord::new(subject.clone()));
@@ -164,7 +174,8 @@ impl ClusterState {
         for (key, record) in &self.backups.records.clone() {
             let last = (!record.generations.is_empty()).then(|| (before.key_id.clone(), record.generations.clone()));
             let earlier = last.into_iter().chain(record.earlier.clone()).collect_vec();
-            self.backups.records.insert(key.clone(), BackupRecord { earlier, ..BackupRecord::new(record.subject.clone()) });
+            let (versions, empty) = (record.versions.clone(), BackupRecord::new(record.subject.clone()));
+            self.backups.records.insert(key.clone(), BackupRecord { earlier, versions, ..empty });
         }
     }
 

@@ -312,6 +312,7 @@ impl ClusterState {
         let Some((mut new, is_first)) = copy_of(&old) else { return };
         let is_imported = old.phase.is_being_replaced();
         new.is_new &= !is_imported;
+        new.version = new.version.filter(|_| !is_imported);
         let event = match old.phase.source() {
             Some(Source::Backup(_)) => VolumeEvent::Restored,
             Some(Source::Archive) => VolumeEvent::Imported,

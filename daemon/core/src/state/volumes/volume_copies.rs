@@ -37,7 +37,19 @@ impl ClusterState {
             let unknown = || Some((VolumeOwner::Job { name: JobName::parse(UNKNOWN_OWNER).ok()?, group: None }, 0, id.stem()));
             let (owner, instance, name) = of_volume.or_else(|| directory.slot()).or_else(unknown)?;
             let (id, name, agent, host, created_at) = (id.clone(), name.to_owned(), agent.clone(), host.clone(), *created_at);
-            Some(Volume { id, owner, name, instance, agent, host, size: None, created_at, is_new: false, phase: Phase::Ready })
+            Some(Volume {
+                id,
+                owner,
+                name,
+                instance,
+                agent,
+                host,
+                size: None,
+                version: None,
+                created_at,
+                is_new: false,
+                phase: Phase::Ready,
+            })
         };
         let unused = listed().filter(|one| one.id.as_str().len() <= NAME_BYTES_MAX && !self.is_directory_used(&one.id));
         let copies = unused.filter_map(copy_in).take(self.room_for_copies()).collect_vec();

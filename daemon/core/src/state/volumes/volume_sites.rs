@@ -6,9 +6,12 @@
 
 use super::volume_copies::UNKNOWN_OWNER;
 use crate::model::cluster::agent::Agent;
+use crate::model::cluster::feature::Feature;
 use crate::model::frameworks::framework::Launch;
 use crate::model::ids::{AgentId, AppId, VolumeId};
-use crate::model::tasks::task::Task;
+use crate::model::tasks::container::Network;
+use crate::model::tasks::image::Container;
+use crate::model::tasks::task::{Task, Workload};
 use crate::model::time::Timestamp;
 use crate::model::volumes::volume::{BoundVolume, VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
 use crate::model::volumes::volume_transfer::Phase;
@@ -305,15 +308,32 @@ impl ClusterState {
         if is_valid { Ok(()) } else { Err(stale()) }
     }
 
-    /// Creates the records of the volumes that a launched task is the first to have, and records the sizes of the others.
+    /// Whether the tasks of an app or a job have the host name of their node, which changes when their volumes move.
+    pub fn has_host_name_of_node(&self, owner: &VolumeOwner) -> bool {
+        let container = match owner {
+            VolumeOwner::App(id) => self.apps.get(id).and_then(|record| record.app.container.as_deref()),
+            VolumeOwner::Job { name, .. } => self.jobs.get(name).and_then(|entry| entry.job.container.as_deref()),
+        };
+        let Some(options) = self.options_of(owner) else { return false };
+        container.is_none_or(|Container { options: own, .. }| {
+            let is_named = own.parameters.iter().any(|parameter| ["h", "hostname"].contains(&parameter.key.as_str()));
+            options.network.is_none() && own.network == Network::Host && !is_named
+        })
+    }
+
+    /// Creates the records of the volumes that a launched task is the first to have, and records the sizes and the version of the others.
     pub(in crate::state) fn record_volumes(&mut self, task: &Task, at: Timestamp) {
         let Some(user) = VolumeOwner::of_task(&task.spec) else { return };
         let number = task.spec.instance_number().unwrap_or(0);
+        let version = match task.spec.workload {
+            Workload::App { version, .. } if self.has(Feature::DataVersions) => Some(version),
+            _ => None,
+        };
         for request in &task.spec.options.volumes {
             let Some((id, (owner, instance))) = request.id().zip(request.created_for(&user, number)) else { continue };
             let volume = match self.volumes.get(id) {
-                Some(known) if known.size == request.size || !request.is_own() => continue,
-                Some(known) => Volume { size: request.size, ..known.clone() },
+                Some(known) if (known.size, known.version) == (request.size, version) || !request.is_own() => continue,
+                Some(known) => Volume { size: request.size, version, ..known.clone() },
                 None => Volume {
                     id: id.clone(),
                     owner,
@@ -323,6 +343,7 @@ impl ClusterState {
                     host: task.host.clone(),
                     size: request.size,
                     created_at: at,
+                    version: version.filter(|_| request.is_own()),
                     is_new: true,
                     phase: Phase::Ready,
                 },

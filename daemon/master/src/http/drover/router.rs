@@ -19,7 +19,6 @@ use crate::views;
 use bytes::Bytes;
 use drover_api::routes::{self as r, Call, Drover};
 use drover_consensus::computing;
-use drover_core::decide::backups::Kind;
 use drover_core::leader::LaunchQueue;
 use drover_core::model::cluster::principal::Grant;
 use drover_core::model::ids::FrameworkId;
@@ -189,8 +188,9 @@ async fn respond(
             ok::<r::ListBackups>(&run_blocking(api, move |api| views::backups::list(api, &parameters)).await)
         }
         Drover::SetDestination => ok::<r::SetDestination>(&backups::destination::set(api, caller, &body).await?),
-        Drover::CreateBackups => ok::<r::CreateBackups>(&backups::start(api, caller, Kind::Backup, &body)?),
-        Drover::CheckBackups => ok::<r::CheckBackups>(&backups::start(api, caller, Kind::Check, &body)?),
+        Drover::RemoveDestination => ok::<r::RemoveDestination>(&backups::destination::remove(api, caller).await?),
+        Drover::CreateBackups => ok::<r::CreateBackups>(&backups::create(api, caller, &body)?),
+        Drover::CheckBackups => ok::<r::CheckBackups>(&backups::check(api, caller, &body)?),
         Drover::CancelBackups => ok::<r::CancelBackups>(&backups::cancel(api, caller, &body).await?),
         Drover::DeleteBackups => ok::<r::DeleteBackups>(&backups::deletion::start(api, caller, &body)?),
         Drover::RestoreBackup => ok::<r::RestoreBackup>(&backups::restore::start(api, caller, &body).await?),
@@ -334,7 +334,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
         | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove | Drover::AdoptVolume
         | Drover::ShowRotation | Drover::RemoveCompromised | Drover::TakeRecoveryKey
-        | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups | Drover::CancelBackups
+        | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups | Drover::RemoveDestination | Drover::CancelBackups
         | Drover::ListClosures | Drover::UploadClosures
         | Drover::ShowOnlyFile | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate

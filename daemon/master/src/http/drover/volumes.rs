@@ -59,7 +59,7 @@ pub(super) fn list(api: &Api, parameters: &Parameters) -> Result<Volumes, Proble
             state.volumes.values().chain(copies).chain(state.discarded.values()).filter(is_wanted).collect_vec();
         found.sort_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
         let (volumes, counts) = query.select(found.into_iter().map(|volume| view(api, state, volume)));
-        Ok(Volumes { api_version: ApiVersion, volumes, counts })
+        Ok(Volumes { api_version: ApiVersion, volumes, counts, warnings: Vec::new() })
     })
 }
 
@@ -102,13 +102,14 @@ pub(super) async fn start_move(api: &Api, caller: &Caller, text: &str, body: &[u
     let moving = |volume: &&Volume| Volume { phase: Phase::Copying(Box::new(transfer.clone())), ..(*volume).clone() };
     let shown = volumes.iter().map(|volume| view(api, &state, &moving(volume)));
     let (shown, counts) = ListQuery::default().select(shown);
+    let warnings = plan::warnings_of_move(&state, &volumes, &transfer.host);
     let volumes = volumes.iter().map(|volume| volume.id.clone()).collect_vec();
     let change = match is_lost {
         true => VolumeChange::Reattach { volumes, to: transfer.to },
         false => VolumeChange::StartMove { volumes, transfer },
     };
     submit(api, caller, &state, change, dry_run).await?;
-    Ok(Volumes { api_version: ApiVersion, volumes: shown, counts })
+    Ok(Volumes { api_version: ApiVersion, volumes: shown, counts, warnings })
 }
 
 pub(super) async fn adopt(api: &Api, caller: &Caller, text: &str) -> Result<VolumeDetail, ProblemResponse> {
@@ -123,7 +124,12 @@ pub(super) async fn adopt(api: &Api, caller: &Caller, text: &str) -> Result<Volu
         )));
     }
     submit(api, caller, &state, VolumeChange::Adopt { volume: volume.id.clone() }, false).await?;
-    show(api, volume.id.as_str())
+    let is_new = |copy: &&Volume| {
+        copy.slot() == volume.slot() && (state.copies.found.contains_key(&copy.id) || state.copies.get(&copy.id).is_none())
+    };
+    let superseded =
+        api.read(|now| now.copies.superseded.values().filter(is_new).map(|copy| view(api, now, copy)).collect_vec());
+    Ok(VolumeDetail { superseded, ..show(api, volume.id.as_str())? })
 }
 
 pub(super) async fn cancel(api: &Api, caller: &Caller, text: &str) -> Result<VolumeDetail, ProblemResponse> {
@@ -237,7 +243,7 @@ async fn submit(
 }
 
 fn detail(api: &Api, state: &ClusterState, volume: &Volume) -> VolumeDetail {
-    VolumeDetail { api_version: ApiVersion, volume: view(api, state, volume) }
+    VolumeDetail { api_version: ApiVersion, volume: view(api, state, volume), superseded: Vec::new() }
 }
 
 fn failure(what: String, error: &TransferError) -> ProblemResponse {

@@ -21,8 +21,8 @@ pub(crate) struct Operation {
     /// For a restore, its subject is the instance that gets the data.
     pub(crate) request: Request,
     pub(super) since: Timestamp,
-    /// Of a deletion: the second whose backups it deletes. `None`: all backups.
-    pub(super) deletes_at: Option<Time>,
+    /// The second whose backups it deletes or checks. `None`: it deletes all backups, or checks the newest.
+    pub(super) at: Option<Time>,
     /// Of a restore: the id of its transfer.
     pub(super) transfer: Option<String>,
     /// Whether it is a restore whose result the replicated state records.
@@ -59,15 +59,13 @@ impl Drop for FailOnDrop<'_> {
 
 impl Operation {
     pub(super) fn new(request: Request) -> Self {
-        let (deletes_at, transfer, is_in_state, obstacle, status) = Default::default();
-        Self { request, since: clock::now(), deletes_at, transfer, is_in_state, obstacle, status }
+        let (at, transfer, is_in_state, obstacle, status) = Default::default();
+        Self { request, since: clock::now(), at, transfer, is_in_state, obstacle, status }
     }
 
-    pub(crate) fn of_deletion(subject: BackupSubject, deletes_at: Option<Time>) -> Self {
-        Self {
-            deletes_at,
-            ..Self::new(Request { id: clock::new_id(), kind: Kind::Deletion, subject, follows_instances: false })
-        }
+    /// A deletion or a check.
+    pub(crate) fn of_second(kind: Kind, subject: BackupSubject, at: Option<Time>) -> Self {
+        Self { at, ..Self::new(Request { id: clock::new_id(), kind, subject, follows_instances: false }) }
     }
 
     pub(crate) fn of_restore(restore: RestoreStatus, is_in_state: bool) -> Self {
@@ -174,5 +172,5 @@ impl Operation {
 }
 
 pub(crate) fn generation_to_api(Generation { at, bytes }: Generation) -> BackupGeneration {
-    BackupGeneration { at: at.into(), bytes }
+    BackupGeneration { at: at.into(), bytes, version: None }
 }

@@ -6,8 +6,8 @@ use super::vault::Vault;
 use crate::agents::Agents;
 use crate::agents::transfers::TransferError;
 use drover_api::agent::{BackupOrder, NodeBackup, TransferProgress};
-use drover_api::restic::errors::Fault;
-use drover_api::restic::{self, Repository};
+use drover_api::restic::errors::{Fault, is_refusal};
+use drover_api::restic::{self, Repository, Snapshot};
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::{Agent, AgentInfo};
 use drover_core::model::volumes::backup::BackupSubject;
@@ -114,6 +114,32 @@ impl Remote {
     }
 
     pub(crate) async fn list(&self) -> Result<Listing, String> {
+        let (json, warning) = self.list_snapshots().await?;
+        Ok(Listing { backups: restic::backups(&json)?, warning, foreign_at: None })
+    }
+
+    /// Whether the destination lets this node delete a snapshot. The repository must be missing, and stays. The error says why that is unknown.
+    pub(crate) async fn test_deletion(&self) -> Result<bool, String> {
+        self.order(BackupOrder::Open { may_be_empty: true, must_exist: false }).await?;
+        // That makes a snapshot of one line.
+        self.order(BackupOrder::Retire).await?;
+        let ids = async || {
+            let all =
+                serde_json::from_slice::<Vec<Snapshot>>(&self.list_snapshots().await?.0).map_err(|error| error.to_string())?;
+            Ok::<Vec<String>, String>(all.into_iter().map(|snapshot| snapshot.id).collect())
+        };
+        let snapshots =
+            Some(ids().await?).filter(|ids| !ids.is_empty()).ok_or("it does not list a snapshot that it has accepted")?;
+        let forgotten = self.order(BackupOrder::Forget { snapshots }).await;
+        // Some versions of restic exit with 0 if the destination refuses.
+        match (ids().await?.is_empty(), forgotten) {
+            (false, Err(why)) if !is_refusal(&why) => Err(why),
+            (is_gone, _) => Ok(is_gone),
+        }
+    }
+
+    /// restic's JSON, and a warning if that lacks some.
+    async fn list_snapshots(&self) -> Result<(Vec<u8>, Option<String>), String> {
         let mut json = Vec::new();
         let collect = |bytes: &[u8]| {
             json.extend_from_slice(bytes);
@@ -124,7 +150,7 @@ impl Remote {
             }
         };
         let warning = self.stream(BackupOrder::List, empty(), &watch::Sender::default(), collect).await?;
-        Ok(Listing { backups: restic::backups(&json)?, warning, foreign_at: None })
+        Ok((json, warning))
     }
 
     /// `output` gets what the node sends. Returns what it has done for a consistent state.

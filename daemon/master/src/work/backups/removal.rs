@@ -49,7 +49,7 @@ impl Backups {
 
     /// Deletes the backups of one second, or all, with any recovery key. Records which remain.
     pub(super) async fn delete(&self, operation: &Operation) -> Result<(), String> {
-        let ((_, state), subject, at) = (self.consensus.copy(), &operation.request.subject, operation.deletes_at);
+        let ((_, state), subject, at) = (self.consensus.copy(), &operation.request.subject, operation.at);
         let vault = self.vault(&state)?;
         let node = node_of(&state, subject).or_else(|_| node_of(&state, &BackupSubject::Masters))?;
         let present = Remote::new(&self.agents, node, vault.repository_of(subject))?.serving(operation);
@@ -95,13 +95,13 @@ pub(crate) fn outcome(deleted: usize, left: usize) -> String {
 }
 
 /// The backups that a record lists with a former key, or else with the present one.
-fn known_with<'a>(record: &'a BackupRecord, key: Option<&str>) -> &'a [Generation] {
+pub(super) fn known_with<'a>(record: &'a BackupRecord, key: Option<&str>) -> &'a [Generation] {
     let Some(key) = key else { return &record.generations };
     record.earlier.iter().find(|(id, _)| id == key).map_or(&[], |(_, known)| known)
 }
 
 /// Lists what a repository has. A thief of a former key could have added others to those that were `known`.
-fn set_remaining(record: &mut BackupRecord, key: Option<&str>, known: &[Generation], left: &[Backup]) {
+pub(super) fn set_remaining(record: &mut BackupRecord, key: Option<&str>, known: &[Generation], left: &[Backup]) {
     let complete = left.iter().filter_map(|backup| backup.generation);
     let generations = complete.filter(|one| key.is_none() || known.contains(one)).take(GENERATIONS_MAX).collect_vec();
     if let Some(key) = key {

@@ -1,18 +1,18 @@
-//! The orders with which a node makes and checks a backup. Each error is a sentence.
+//! The orders with which a node makes a backup, and the record of a backup or a [check](super::check). Each error is a sentence.
 
 use super::Backups;
+use super::check::{check, with_unsaved_paths};
 use super::listing::{Listing, new_id, set_generations, snapshots_of, to_forget};
 use super::operation::Operation;
 use super::remote::Remote;
 use super::vault::Vault;
 use crate::clock;
-use drover_api::agent::{BackupOrder, BackupSource, BackupTarget};
-use drover_api::restic::{MASTERS_REPOSITORY, Snapshot};
-use drover_core::decide::backups::{Kind, node_of};
+use drover_api::agent::{BackupOrder, BackupSource};
+use drover_api::restic::MASTERS_REPOSITORY;
+use drover_core::decide::backups::{Kind, checking_node, node_of};
 use drover_core::model::tasks::task::TaskState;
 use drover_core::model::volumes::backup::{BackupChange, BackupFailure, BackupRecord, BackupSubject, MAX_FREEZE_DEFAULT};
 use drover_core::state::ClusterState;
-use drover_pki::recovery::Opener;
 use drover_transport::client::empty;
 use futures_util::TryFutureExt;
 use itertools::Itertools;
@@ -32,7 +32,8 @@ impl Backups {
         let is_backup = operation.request.kind == Kind::Backup;
         let mut record = state.backups.record_of(subject).cloned().unwrap_or_else(|| BackupRecord::new(subject.clone()));
         let result = async {
-            let (vault, node) = (self.vault(&state)?, node_of(&state, subject)?);
+            let vault = self.vault(&state)?;
+            let node = if is_backup { node_of(&state, subject) } else { checking_node(&state, subject) }?;
             let remote = Remote::new(&self.agents, node, vault.repository_of(subject))?.serving(operation);
             operation.start_on(&node.info.host);
             match is_backup {
@@ -45,6 +46,10 @@ impl Backups {
         let cause = |now: &ClusterState| changed_policy(&state, now, subject).or_else(|| changed_volume(&state, now, subject));
         if let Some(why) = result.as_ref().err().and_then(|_| self.consensus.read(cause)) {
             return Err(why);
+        }
+        // The record says whether the newest backup is whole.
+        if operation.at.is_some() {
+            return result;
         }
         let failure = if is_backup { &mut record.failure } else { &mut record.check_failure };
         *failure = result.clone().err().map(|why| BackupFailure::after(failure.as_ref(), clock::now(), why));
@@ -108,6 +113,8 @@ impl Backups {
         // A new backup shares the data of older ones, also if that is damaged.
         let doubt = warning.or_else(|| record.check_failure.is_some().then(|| "the last check has failed".to_owned()));
         (record.saved_at, record.failure, record.prune_error) = (Some(made.at), None, doubt);
+        let version = state.volumes_to_back_up(subject).iter().filter_map(|volume| volume.version).max();
+        record.versions.extend(version.map(|version| (made.at, version)));
         record.saved_up_to = up_to.filter(|_| *subject == BackupSubject::Masters);
 
         // Also those for placement, which the backups of 0.2.0 have.
@@ -136,43 +143,6 @@ impl Backups {
     }
 }
 
-async fn check(
-    state: &ClusterState,
-    vault: &Vault,
-    remote: &Remote,
-    operation: &Operation,
-    record: &mut BackupRecord,
-) -> Result<(), String> {
-    let listing = remote.open_and_list().await?.without_foreign(state);
-    listing.warning.clone().map_or(Ok(()), Err)?;
-    set_generations(record, &listing.backups);
-    let (backup, generation) = listing.newest(None).ok_or("the destination has no backup of it")?;
-    operation.set_backup(generation, with_unsaved_paths(state, &operation.request.subject, None));
-    for archive in &backup.archives {
-        let progress = watch::Sender::default();
-        operation.count(&progress);
-        if operation.request.subject != BackupSubject::Masters {
-            let beside = *state.volumes_to_back_up(&operation.request.subject).first().ok_or("it has no volume")?;
-            let target = BackupTarget::Scratch { beside: beside.id.clone(), is_privileged: !backup.is_of_command };
-            remote.stream(read(archive, target), empty(), &progress, |_| Ok(())).await?;
-        } else {
-            let mut opener = Opener::new(&vault.key);
-            let open = |bytes: &[u8]| opener.push(bytes).map(drop).map_err(|error| error.to_string());
-            remote.stream(read(archive, BackupTarget::Leader), empty(), &progress, open).await?;
-            opener.finish().map_err(|error| error.to_string())?;
-        }
-    }
-    record.checked_at = Some(clock::now());
-    Ok(())
-}
-
-/// Adds what the backups of a subject lack to a message.
-fn with_unsaved_paths(state: &ClusterState, subject: &BackupSubject, message: Option<String>) -> Option<String> {
-    let paths = subject.owner().map(|owner| state.unsaved_paths(owner)).unwrap_or_default();
-    let unsaved = paths.iter().map(|path| format!("{path} is a path of the node, and not backed up"));
-    Some(message.into_iter().chain(unsaved).join("; ")).filter(|message| !message.is_empty())
-}
-
 fn changed_policy(before: &ClusterState, now: &ClusterState, subject: &BackupSubject) -> Option<String> {
     let (before, now) = (before.backup_policy(subject), now.backup_policy(subject));
     (before.is_off != now.is_off || before.command != now.command).then(|| "its `backup` has been changed".to_owned())
@@ -197,8 +167,4 @@ fn source_of(state: &ClusterState, subject: &BackupSubject) -> BackupSource {
         }
         _ => BackupSource::Volumes { volumes, max_freeze: policy.max_freeze.unwrap_or(MAX_FREEZE_DEFAULT) },
     }
-}
-
-fn read(archive: &Snapshot, target: BackupTarget) -> BackupOrder {
-    BackupOrder::Read { snapshot: archive.id.clone(), file: archive.file().to_owned(), target }
 }

@@ -8,6 +8,7 @@ use crate::work::backups::operation::{Operation, generation_to_api};
 use crate::work::backups::removal::outcome;
 use drover_api::drover::{ApiVersion, BackupDeletion, BackupOperation, BackupOperations, ValidationError};
 use drover_api::restic::is_made_at;
+use drover_core::decide::backups::Kind;
 use drover_core::model::volumes::backup::{BackupSubject, Generation};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
@@ -23,11 +24,11 @@ pub(in crate::http::drover) fn start(api: &Api, caller: &Caller, body: &[u8]) ->
     }
     let start = |(subject, doomed): (BackupSubject, Vec<Generation>)| {
         if !request.dry_run {
-            return api.backups.request_deletion(subject, request.at).to_api();
+            return api.backups.request_at(Kind::Deletion, subject, request.at).to_api();
         }
         let left = state.backups.record_of(&subject).map_or(0, |record| record.all().count()) - doomed.len();
         let (backup, message) = (doomed.first().copied().map(generation_to_api), Some(outcome(doomed.len(), left)));
-        BackupOperation { backup, message, ..Operation::of_deletion(subject, request.at).to_plan() }
+        BackupOperation { backup, message, ..Operation::of_second(Kind::Deletion, subject, request.at).to_plan() }
     };
     Ok(BackupOperations { api_version: ApiVersion, operations: planned.into_iter().map(start).collect_vec() })
 }
@@ -43,7 +44,7 @@ pub(in crate::http::drover) fn plan(
     }
     let named = state.backups.records.values().filter(|record| record.subject.is_named(name));
     let doomed = named.map(|record| {
-        let generations = record.all().copied().filter(|one| at.is_none_or(|at| is_made_at(*one, at)));
+        let generations = record.entries().map(|entry| entry.generation).filter(|one| at.is_none_or(|at| is_made_at(*one, at)));
         (record.subject.clone(), generations.collect_vec())
     });
     // Without listed ones, `all` still removes what an interrupted deletion has left.

@@ -1,4 +1,4 @@
-//! `PUT /backups/destination`: tests a destination from the nodes, and seals its credentials in the state.
+//! `/backups/destination`: tests a destination from the nodes and seals its credentials in the state, or removes it.
 
 use super::reject_rehearsal;
 use crate::agents::transfers::TransferError;
@@ -10,21 +10,26 @@ use crate::views;
 use crate::work::backups::remote::Remote;
 use crate::work::backups::vault::Vault;
 use drover_api::agent::BackupOrder;
-use drover_api::drover::{ApiVersion, DestinationRequest, DestinationSet, ValidationError};
+use drover_api::drover::{ApiVersion, DestinationRemoved, DestinationRequest, DestinationSet, ValidationError};
 use drover_api::restic::errors::Fault;
 use drover_api::restic::{Access, Repository};
 use drover_consensus::ProposeError;
 use drover_core::decide::backups::able_nodes;
 use drover_core::model::cluster::feature::Feature;
-use drover_core::model::volumes::backup::{BackupSubject, Destination};
+use drover_core::model::volumes::backup::{BackupChange, BackupSubject, Destination};
 use drover_core::state::{ClusterState, Command};
 use drover_pki::recovery::RecoveryKey;
 use futures_util::future::join_all;
 use itertools::Itertools;
 use std::collections::BTreeSet;
+use std::time::Duration;
+use tracing::warn;
 
 /// Most nodes that test it.
 const NODES_MAX: usize = 8;
+
+/// restic 0.14 repeats a deletion that is refused for a minute.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(100);
 
 pub(in crate::http::drover) async fn set(api: &Api, caller: &Caller, body: &[u8]) -> Result<DestinationSet, ProblemResponse> {
     let (access, at_home, given) = read_request(body)?;
@@ -42,17 +47,19 @@ pub(in crate::http::drover) async fn set(api: &Api, caller: &Caller, body: &[u8]
         (None, Some(vault)) if vault.access.shown() == address => Some(vault.key.clone()),
         (given, _) => given,
     };
+    let has_same_access = present.as_ref().is_some_and(|vault| vault.access == access);
     let former = present.map(|vault| vault.former).unwrap_or_default();
     let is_new = known.is_none();
     let vault = Vault { access, key: known.unwrap_or_else(|| unsaved_key.get_or_init(RecoveryKey::generate).clone()), former };
 
     let has_backups = test(api, &state, &vault).await?;
     let before = before.filter(|before| before.key_id == vault.key.id());
-    if has_backups && before.is_none() {
+    if has_backups && before.is_none() && state.backups.removed_key_id.as_deref() != Some(vault.key.id()) {
         return Err(ProblemResponse::conflict(format!("{address} has the backups of another cluster"))
             .because("a restore would find this cluster in its place")
             .remedy("choose another path; or restore that cluster on a new machine: drover cluster init --restore"));
     }
+    let nodes_can_delete = if has_same_access { None } else { can_delete(api, &state, &vault).await };
     // If it has been emptied, the list starts again, and all backups are due.
     let is_same = |before: &&Destination| has_backups || (before.address == address && !lists_masters(&state));
     let since = before.filter(is_same).map_or_else(clock::now, |before| before.since);
@@ -60,7 +67,45 @@ pub(in crate::http::drover) async fn set(api: &Api, caller: &Caller, body: &[u8]
     api.propose(caller, Command::ChangeBackups { change: Box::new(change), at: clock::now() }).await?;
     let shown = views::backups::destination(&destination, false);
     unsaved_key.take();
-    Ok(DestinationSet { api_version: ApiVersion, destination: shown, key: is_new.then(|| vault.key.to_text()) })
+    Ok(DestinationSet {
+        api_version: ApiVersion,
+        destination: shown,
+        key: is_new.then(|| vault.key.to_text()),
+        nodes_can_delete,
+    })
+}
+
+pub(in crate::http::drover) async fn remove(api: &Api, caller: &Caller) -> Result<DestinationRemoved, ProblemResponse> {
+    let _no_rotation = api.backups.setting_up.lock().await;
+    let (_, state) = api.consensus.copy();
+    let destination =
+        state.backups.destination.as_deref().ok_or_else(|| ProblemResponse::not_found("destination of backups"))?;
+    ProposeError::require(state.version, Feature::RemovedDestinations)?;
+    if state.rotation.has_unsaved_key {
+        return Err(ProblemResponse::conflict("only the masters have the present recovery key")
+            .because("without the destination they would forget it, and nobody could read the newest backups")
+            .remedy("drover cluster rotate --save-key NEW_FILE"));
+    }
+    if let Some(source) = state.sources_of_restores().next() {
+        return Err(ProblemResponse::conflict(format!("a restore reads the backups of {source}"))
+            .remedy("drover backups cancel   # or wait until it has finished"));
+    }
+    let change = Box::new(BackupChange::RemoveDestination { since: destination.since });
+    api.propose(caller, Command::ChangeBackups { change, at: clock::now() }).await?;
+    api.backups.end_all("the destination was removed");
+    Ok(DestinationRemoved { api_version: ApiVersion, destination: views::backups::destination(destination, false) })
+}
+
+/// Whether nodes can delete backups, as far as that can be found out. The test has a repository of its own, so that it locks no other.
+async fn can_delete(api: &Api, state: &ClusterState, vault: &Vault) -> Option<bool> {
+    if vault.access.directory().is_some() {
+        return Some(true);
+    }
+    let name = format!("test-{}", clock::new_id());
+    let repository = Repository { access: vault.access.clone(), password: vault.key.password_of(&name), name };
+    let remote = Remote::new(&api.agents, able_nodes(state).next()?, repository).ok()?;
+    let result = tokio::time::timeout(DELETION_TIMEOUT, remote.test_deletion()).await.map_err(|error| error.to_string());
+    result.flatten().inspect_err(|why| warn!("cannot test whether nodes can delete backups, ignoring: {why}")).ok()
 }
 
 /// The destination, what it means [unless it is the present one](Access::at_home), and the key if the request has one.

@@ -82,6 +82,20 @@ pub(super) fn start_move<'a>(
     Ok((volumes, request.transfer(to, false)))
 }
 
+/// Programs such as RabbitMQ store their data under their host name, and start empty with another.
+pub(super) fn warnings_of_move(state: &ClusterState, volumes: &[&Volume], to: &str) -> Vec<String> {
+    let moved =
+        volumes.iter().filter(|volume| !volume.is_new && volume.host != to && state.has_host_name_of_node(&volume.owner));
+    let warning = |volume: &&Volume| {
+        format!(
+            "{} has the host name of its node, which changes from {} to {to}: if its program stores data under that name, it will not \
+             find that data",
+            volume.owner, volume.host
+        )
+    };
+    moved.map(warning).unique().collect_vec()
+}
+
 /// The volumes that a node takes over as they are, if the request is to move one of a removed node. `has`: whether an agent reports
 /// the directory of a volume. No other directory ever gets that name, so it is the volume's data.
 pub(super) fn reattach<'a>(
@@ -287,6 +301,7 @@ fn unplaced(
         created_at,
         // If the masters ever lose the end of the import, no task gets an empty directory in its place.
         is_new: false,
+        version: None,
         phase: Phase::Ready,
     }
 }

@@ -244,3 +244,24 @@ fn a_volume_only_goes_to_a_node_in_maintenance_if_there_is_no_other() {
     check(&state, &Grant::Admin, "import /new:data", "on n1");
     check(&state, &Grant::Admin, "move /shop/db:data", "to n2");
 }
+
+#[test]
+fn a_move_warns_if_it_changes_the_host_name() {
+    let hostname = json!({"type": "DOCKER", "docker": {"image": "db", "parameters": [{"key": "hostname", "value": "db"}]}});
+    for (mut app, warns) in [
+        (json!({"cmd": "db"}), true),
+        (json!({"cmd": "db", "network": "cluster"}), true),
+        (json!({"image": "db", "network": "host"}), true),
+        (json!({"image": "db"}), false),
+        (json!({"container": hostname, "network": "host"}), false),
+    ] {
+        let mut state = state();
+        (app["id"], app["volumes"]) = (json!("/shop/db"), json!([{"name": "data", "path": "/data"}]));
+        for command in plan_on(&state, json!({"apps": [app]}).to_string().as_bytes(), NOW).unwrap().commands {
+            assert_eq!(state.apply(&command).result, Ok(()));
+        }
+        let volumes: Vec<_> = state.volumes.values().filter(|volume| volume.host == "n1").collect();
+        let warnings = plan::warnings_of_move(&state, &volumes, "n2");
+        assert_eq!(warnings.len(), usize::from(warns), "{app}: {warnings:?}");
+    }
+}

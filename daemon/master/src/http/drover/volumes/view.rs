@@ -69,6 +69,8 @@ pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Vol
         used_bytes: usage.map(|usage| usage.used_bytes),
         is_size_enforced: usage.filter(|_| volume.size.is_some()).map(|usage| usage.is_enforced),
         created_at: volume.created_at.into(),
+        written_at: usage.and_then(|usage| usage.written_at).map(Into::into),
+        version: volume.version.map(Into::into),
         transfer: volume.phase.transfer().map(transfer),
         last_error: if let Phase::Aborted(why) = &volume.phase { Some(why.clone()) } else { None },
         way_out: way_out(state, volume),

@@ -72,6 +72,7 @@ fn a_plan_warns_of_data_that_is_no_longer_mounted() {
         size: None,
         created_at: Timestamp(0),
         is_new: false,
+        version: None,
         phase: Default::default(),
     };
     cluster.state.volumes.insert(volume.id.clone(), volume);
