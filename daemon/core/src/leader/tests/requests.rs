@@ -133,6 +133,7 @@ fn a_port_that_never_listens_does_not_stop_a_deployment() {
             true => Arc::make_mut(&mut sim.state.tasks.get_mut(&old).unwrap().spec).options = Default::default(),
             false => close(&mut sim, "v1", &[80]),
         }
+        sim.state.rebuild_indexes();
         let mut sim = replacing(sim);
         sim.pass_with_decisions(LISTENING.0 / 1000 - 1);
         assert!(sim.state.tasks[&old].is_running());
