@@ -98,6 +98,12 @@ async fn a_master_with_the_data_of_a_release_gives_its_responses() {
             if line == "GET /drover/v1/backups" {
                 response["body"]["backups"].as_array_mut().unwrap().retain(|set| set["state"] != "unsaved");
             }
+            // No agent reports its measurements here, and the disk of the master is that of the machine that runs the test.
+            if line == "GET /drover/v1/status" {
+                let is_of_disks =
+                    |warning: &serde_json::Value| warning["code"] == "not_measured" || warning["code"] == "disk_full";
+                response["body"]["warnings"].as_array_mut().unwrap().retain(|warning| !is_of_disks(warning));
+            }
             for (pointer, what) in differences(expected, &response) {
                 if !release.is_corrected(line, &pointer) {
                     report.push_str(&format!("{line} => {pointer}\n    {what}\n"));
