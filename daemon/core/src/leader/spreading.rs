@@ -135,7 +135,7 @@ impl Scheduler {
             task: idle.max_by_key(|instance| instance.staged_at())?.id().clone(),
             to: to.clone(),
             failures: recent_failures(state, &key, now.time).get(to).copied(),
-            deadline: (now.monotonic + MOVE_TIMEOUT).saturating_add(Settling::longest(app).0.to_duration()),
+            deadline: (now.monotonic + MOVE_TIMEOUT).saturating_add(Settling::longest(app).time.to_duration()),
             is_replaced: false,
         };
         Some((one, app.last_config_change_at))
