@@ -222,8 +222,9 @@ impl Volumes {
                 read(&|volume| Ok(NodeReply::FileComparison(volume.compare(&wanted, assumed.clone(), is_shared))))
             }
             VolumeFilesQuery::OnlyFile => read(&|volume| Ok(NodeReply::OnlyFile { name: volume.only_file()? })),
-            VolumeFilesQuery::Record { mark, files } => {
-                let order = VolumeOrder::RecordFiles { directory: directory.clone(), copied: CopiedFiles { mark, files } };
+            VolumeFilesQuery::Record { mark, files, wanted } => {
+                let copied = CopiedFiles { mark, files, only_for: Some(wanted) };
+                let order = VolumeOrder::RecordFiles { directory: directory.clone(), copied };
                 self.run(&format!("droverd-prepare-files-{id}.service"), &order, &systemd)
                     .await
                     .map(|_| NodeReply::FilesRecorded)

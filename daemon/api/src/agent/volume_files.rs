@@ -23,6 +23,8 @@ pub enum VolumeFilesQuery {
         mark: String,
         /// The versions.
         files: Versions,
+        /// They only count for a definition with these files. The request may still fail, and then nothing must be overwritten.
+        wanted: Versions,
     },
     /// The name of its only entry, if that is a file.
     OnlyFile,

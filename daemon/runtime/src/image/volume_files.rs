@@ -49,13 +49,13 @@ pub(super) fn writable_in(plan: &ContainerPlan, volume: &PlannedVolume) -> io::R
 pub(super) fn copy(directory: &Path, files: &Files, is_shared: bool) -> io::Result<Vec<String>> {
     let wanted: Versions = files.iter().map(|(path, (bytes, mode))| (path.clone(), Version(hash_of(bytes), *mode))).collect();
     let volume = VolumeFiles::of(directory)?;
-    let recorded = volume.recorded();
-    if files.is_empty() || recorded.as_ref() == Some(&wanted) {
+    let recorded = volume.recorded(&wanted);
+    if files.is_empty() || recorded.as_ref().is_some_and(|record| record.files == wanted && record.only_for.is_none()) {
         return Ok(Vec::new());
     }
     let mark = mark_of(files.iter().map(|(path, (bytes, mode))| (path.as_str(), bytes.as_slice(), *mode)));
     if recorded.is_some() || volume.mark() != mark {
-        let copied = recorded.or_else(|| volume.unchanged(&wanted)).unwrap_or_default();
+        let copied = recorded.map(|record| record.files).or_else(|| volume.unchanged(&wanted)).unwrap_or_default();
         let changes = compare(&copied, &wanted, is_shared, &|path| volume.find(path));
         let obstacles = match changes.conflicts.is_empty() {
             true => Vec::from_iter(change(&volume, &changes, files, is_shared)?),
@@ -71,7 +71,7 @@ pub(super) fn copy(directory: &Path, files: &Files, is_shared: bool) -> io::Resu
         }
     }
     // On a full disk a task must still start. An earlier record must not stay, because the mark may be the same.
-    if let Err(error) = record_files(&volume, &CopiedFiles { mark: volume.mark(), files: wanted }) {
+    if let Err(error) = record_files(&volume, &CopiedFiles { mark: volume.mark(), files: wanted, only_for: None }) {
         eprintln!("drover: cannot write {}, ignoring: {error}", volume.record.display());
         fs::remove_file(&volume.record).ok();
     }

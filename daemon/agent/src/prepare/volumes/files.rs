@@ -31,6 +31,9 @@ pub struct CopiedFiles {
     pub mark: String,
     /// What counts as copied.
     pub files: Versions,
+    /// If the record has the choices of an operator, it only counts for a definition with these files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_for: Option<Versions>,
 }
 
 /// An open volume.
@@ -58,10 +61,10 @@ impl VolumeFiles {
         String::from_utf8_lossy(&mark[..length]).into_owned()
     }
 
-    /// What its record has, unless that is missing or outdated.
-    pub fn recorded(&self) -> Option<Versions> {
+    /// What its record has, unless that is missing, outdated, or only for other files than `wanted`.
+    pub fn recorded(&self, wanted: &Versions) -> Option<CopiedFiles> {
         let record: CopiedFiles = serde_json::from_slice(&fs::read(&self.record).ok()?).ok()?;
-        (record.mark == self.mark()).then_some(record.files)
+        (record.mark == self.mark() && record.only_for.as_ref().is_none_or(|files| files == wanted)).then_some(record)
     }
 
     /// The files that it has at the paths of `wanted`, if they are those of its mark.
@@ -126,7 +129,7 @@ impl VolumeFiles {
 
     /// Says what a start would do now. `assumed` takes the place of the record.
     pub(crate) fn compare(&self, wanted: &Versions, assumed: Option<Versions>, is_shared: bool) -> FileComparison {
-        let copied = assumed.or_else(|| self.recorded()).or_else(|| self.unchanged(wanted));
+        let copied = assumed.or_else(|| Some(self.recorded(wanted)?.files)).or_else(|| self.unchanged(wanted));
         let changes = compare(copied.as_ref().unwrap_or(&Versions::new()), wanted, is_shared, &|path| self.find(path));
         FileComparison { mark: self.mark(), copied, conflicts: changes.conflicts, is_pending: !changes.contents.is_empty() }
     }

@@ -78,8 +78,7 @@ pub fn wanted_in(options: &TaskOptions, volume: &VolumeRequest) -> Versions {
 /// Compares the three versions. `find` is only asked for the files that the definition has changed, and for their journals.
 pub fn compare(copied: &Versions, wanted: &Versions, is_shared: bool, find: &dyn Fn(&str) -> Found) -> Changes {
     let nothing = Versions::new();
-    // Otherwise they may be the files of another user of the volume.
-    let copied = if !is_shared || wanted.keys().any(|path| copied.contains_key(path)) { copied } else { &nothing };
+    let copied = if is_own(copied, wanted, is_shared) { copied } else { &nothing };
     let hashes = |path: &str| [copied, wanted].map(|all| all.get(path).map(|version| &version.0));
     let is_changed = |path: &str| matches!(hashes(path), [before, after] if before != after);
     let is = |found: &Found, hash: Option<&ContentHash>| match found {
@@ -116,13 +115,37 @@ pub fn compare(copied: &Versions, wanted: &Versions, is_shared: bool, find: &dyn
     changes
 }
 
-/// Ends the conflict about a file, by a change of what counts as copied. `found`: the content that the volume has.
-pub fn resolve(copied: &mut Versions, wanted: &Versions, path: &str, found: Option<&ContentHash>, keeps_volume: bool) {
-    let version = if keeps_volume { wanted.get(path).cloned() } else { found.map(|hash| Version(hash.clone(), 0)) };
-    match version {
-        Some(version) => copied.insert(path.to_owned(), version),
-        None => copied.remove(path),
-    };
+/// Ends conflicts by a change of what counts as copied, and returns that; `None` if nothing is chosen for any of them. `keeps`: whether the
+/// operator keeps the volume's version of a path, or overwrites it.
+///
+/// A directory that is kept stays as a whole, because files of two moments can ruin a database.
+pub fn resolve(
+    copied: &Versions,
+    wanted: &Versions,
+    is_shared: bool,
+    conflicts: &Conflicts,
+    keeps: &dyn Fn(&str) -> Option<bool>,
+) -> Option<Versions> {
+    conflicts.keys().find_map(|path| keeps(path))?;
+    let mut resolved = if is_own(copied, wanted, is_shared) { copied.clone() } else { Versions::new() };
+    let paths: BTreeSet<String> = resolved.keys().chain(wanted.keys()).chain(conflicts.keys()).cloned().collect();
+    for path in paths {
+        let version = match (keeps(&path), conflicts.get(&path)) {
+            (Some(true), _) => wanted.get(&path).cloned(),
+            (Some(false), Some(found)) => found.clone().map(|hash| Version(hash, 0)),
+            _ => continue,
+        };
+        match version {
+            Some(version) => resolved.insert(path, version),
+            None => resolved.remove(&path),
+        };
+    }
+    Some(resolved)
+}
+
+/// Whether the files that were copied last are an earlier version of `wanted`, and not those of another user of the volume.
+fn is_own(copied: &Versions, wanted: &Versions, is_shared: bool) -> bool {
+    !is_shared || wanted.keys().any(|path| copied.contains_key(path))
 }
 
 #[cfg(test)]
@@ -181,18 +204,25 @@ mod tests {
     }
 
     #[test]
+    fn a_choice_leaves_the_files_of_other_users_of_the_volume_alone() {
+        let (wanted, conflicts) = (versions("a=1"), Conflicts::from([("a".to_owned(), Some(ContentHash::new("x")))]));
+        assert_eq!(resolve(&versions("b=1"), &wanted, true, &conflicts, &|_| Some(true)), Some(wanted));
+    }
+
+    #[test]
     fn either_side_can_be_chosen() {
         for (before, wanted, volume, overwritten) in [
             ("a=1", "a=2", "a=x", "a"),
             ("a=1", "a=2", "", "a"),
             ("a=1 b=1", "a=1", "a=1 b=x", "b"),
             ("db=1", "db=2", "db=1 db-wal=x", "db db-wal"),
+            ("CURRENT=1 5.ldb=1", "CURRENT=2 9.ldb=1", "CURRENT=x 5.ldb=1 7.ldb=x", "5.ldb 9.ldb CURRENT"),
         ] {
             for keeps_volume in [true, false] {
-                let (mut copied, wanted) = (versions(before), versions(wanted));
-                for (path, found) in changes(&copied, &wanted, volume).conflicts {
-                    resolve(&mut copied, &wanted, &path, found.as_ref(), keeps_volume);
-                }
+                let (copied, wanted) = (versions(before), versions(wanted));
+                let conflicts = changes(&copied, &wanted, volume).conflicts;
+                assert_eq!(resolve(&copied, &wanted, false, &conflicts, &|_| None), None);
+                let copied = resolve(&copied, &wanted, false, &conflicts, &|_| Some(keeps_volume)).unwrap();
                 let after = changes(&copied, &wanted, volume);
                 assert_eq!(
                     [names(&after.contents), names(&after.conflicts)],

@@ -150,12 +150,9 @@ impl Target<'_> {
             found = self.query(api, assumed.clone()).await?;
         }
         let is_known = found.copied.is_some();
-        for (path, content) in &found.conflicts {
-            if let Some(keeps_volume) = choice(request, self.user.as_str(), &self.shown(path)) {
-                let copied = assumed.get_or_insert_with(|| found.copied.clone().unwrap_or_default());
-                resolve(copied, &self.wanted, path, content.as_ref(), keeps_volume);
-            }
-        }
+        let copied = found.copied.clone().unwrap_or_default();
+        let keeps = |path: &str| choice(request, self.user.as_str(), &self.shown(path));
+        assumed = resolve(&copied, &self.wanted, self.mount.is_shared, &found.conflicts, &keeps).or(assumed);
         if assumed.is_some() && assumed != found.copied {
             found = self.query(api, assumed.clone()).await?;
         }
@@ -174,7 +171,8 @@ impl Target<'_> {
             _ => None,
         };
         conflicts.retain(|_| warning.is_none());
-        Ok(Finding { conflicts, warning, record: assumed.map(|files| VolumeFilesQuery::Record { mark: found.mark, files }) })
+        let record = assumed.map(|files| VolumeFilesQuery::Record { mark: found.mark, files, wanted: self.wanted.clone() });
+        Ok(Finding { conflicts, warning, record })
     }
 
     async fn query(&self, api: &Api, assumed: Option<Versions>) -> Result<FileComparison, String> {
