@@ -1,4 +1,4 @@
-//! Runs the `beforeDeploy` of an app without instances again, after a volume that it writes was deleted or restored. That is how the
+//! Runs the `beforeDeploy` of an app without instances again, after a volume that it writes was deleted. That is how the
 //! services of Compose that run once get their effect back. Called by the leader.
 //!
 //! The state [marks](AppRecord::is_rerun_due) such an app, and its next version runs the command. `apply` makes that version in the order of

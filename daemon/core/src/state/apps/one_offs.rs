@@ -193,8 +193,8 @@ impl ClusterState {
         }
     }
 
-    /// Must be called before a volume is deleted, or gets the data of a backup or an archive. What the apps that only run a command
-    /// have written there is then lost.
+    /// Must be called before a volume is deleted. What the apps that only run a command have written there is then lost.
+    /// After a restore or an import no command runs again, because it could overwrite the data that an operator has just brought back.
     pub(in crate::state) fn request_reruns(&mut self, volume: &Volume) {
         let writes = |app: &App| {
             let user = VolumeOwner::App(app.id.clone());

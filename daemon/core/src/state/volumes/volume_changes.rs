@@ -307,7 +307,6 @@ impl ClusterState {
     }
 
     fn switch_volume(&mut self, id: &VolumeId, events: &mut EventSink) {
-        self.volumes.share(id).iter().filter(|old| old.phase.is_being_replaced()).for_each(|old| self.request_reruns(old));
         let Some(old) = self.take_volume(id) else { return };
         let Some((mut new, is_first)) = copy_of(&old) else { return };
         let is_imported = old.phase.is_being_replaced();

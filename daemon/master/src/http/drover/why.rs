@@ -132,7 +132,7 @@ pub(crate) fn of_app(
             _ if record.has_finished() => format!("it has finished; `drover apps restart {id}` runs it again"),
             n if n > record.wanted() => format!("{} of its {n} instances finished, and the rest run", record.finished.len()),
             0 if record.is_rerun_due => {
-                "its volume has other data, so its beforeDeploy runs again when the apps around it run".to_owned()
+                "its volume was deleted, so its beforeDeploy runs again when the apps around it run".to_owned()
             }
             0 => "it is scaled to 0 instances".to_owned(),
             1 => "its instance runs".to_owned(),
