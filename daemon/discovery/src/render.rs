@@ -455,6 +455,7 @@ fn entries<'a>(
         });
         apps.push((app, &service.definition, served, deployment));
     }
+    drop_lost_hosts(apps.iter_mut().map(|(_, _, served, _)| served).collect());
     // The oldest app of a deployment group defines the settings and the names of the backends, and all provide instances.
     apps.sort_by_key(|(.., deployment)| deployment.as_ref().map(|group| group.started_at.clone()));
     let mut oldest: HashMap<String, &Vec<ServicePort>> = HashMap::new();
@@ -508,6 +509,25 @@ fn entries<'a>(
     // A host name that has moved to another app belongs to that app.
     entries.sort_by_key(|entry| entry.is_earlier);
     entries
+}
+
+/// Takes from the earlier rules of each app the host names that it has given up, if another app has them now. Otherwise its old instances
+/// would get the cookies and the passwords of that app.
+fn drop_lost_hosts(apps: Vec<&mut Vec<Served<'_>>>) {
+    fn present_hosts(served: &[Served<'_>]) -> BTreeSet<String> {
+        served.iter().filter(|served| !served.is_earlier).flat_map(|served| served.rule.hosts.iter().cloned()).collect()
+    }
+    if !apps.iter().any(|served| served.iter().any(|served| served.is_earlier)) {
+        return;
+    }
+    let taken: BTreeSet<String> = apps.iter().flat_map(|served| present_hosts(served)).collect();
+    for served in apps {
+        let own = present_hosts(served);
+        for earlier in served.iter_mut().filter(|served| served.is_earlier) {
+            earlier.rule.hosts.retain(|host| own.contains(host) || !taken.contains(host));
+        }
+        served.retain(|served| !served.is_earlier || !served.rule.hosts.is_empty());
+    }
 }
 
 /// The name of the backend for a rule, without suffixes, and its [identity](Backend::identity) unless it is for routes. `group`: the key

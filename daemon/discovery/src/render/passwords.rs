@@ -41,19 +41,21 @@ pub(super) struct Passwords<'a> {
 }
 
 impl<'a> Passwords<'a> {
-    /// Those of the `present` definition, or `with_earlier` also of the routes that only earlier versions have.
+    /// The rules are about the routes of all versions, since each backend can lead to old instances. The guards are about those of the
+    /// `present` definition, or `with_earlier` also about the routes that only earlier versions have.
     pub(super) fn of(app: &'a AppId, present: &'a ServiceDefinition, served: &[Served<'a>], with_earlier: bool) -> Self {
         let route = |served: &Served<'a>| match served.rule.origin {
             Origin::Route(index) => Some(&served.definition.routes[index].route),
             Origin::Labels(_) => None,
         };
-        let served = served.iter().filter(|served| with_earlier || !served.is_earlier);
-        let earlier = served.clone().filter(|served| served.is_earlier).filter_map(route);
-        let routes = present.routes.iter().map(|served| &served.route).chain(earlier).collect();
+        let guards = |it: &Self| it.protected().next().map(|_| [false, true].map(|with_users| it.digest(with_users)));
+        let routes = present.routes.iter().map(|served| &served.route).collect();
         let mut passwords =
-            Self { app, routes, served: served.filter_map(route).collect(), guards: Default::default(), section: None };
+            Self { app, routes, served: served.iter().filter_map(route).collect(), guards: Default::default(), section: None };
+        let present_guards = guards(&passwords);
+        passwords.routes.extend(served.iter().filter(|served| served.is_earlier).filter_map(route));
+        passwords.guards = if with_earlier { guards(&passwords) } else { present_guards }.unwrap_or_default();
         if passwords.protected().next().is_some() {
-            passwords.guards = [false, true].map(|with_users| passwords.digest(with_users));
             passwords.section =
                 Some(format!("passwords_{}", digest_of(format!("{app} {}", passwords.rules().concat()).as_bytes())));
         }

@@ -41,7 +41,8 @@ impl Holds {
 
     /// Follows the services and the time.
     pub fn update(&mut self, services: &Arc<Services>, now: Duration) {
-        self.ends.retain(|_, end| *end > now);
+        // The old instance may take long to stop.
+        self.ends.retain(|app, end| *end > now || self.services.gaps.get(app).is_some_and(|gap| gap.is_planned));
         let before = std::mem::replace(&mut self.services, Arc::clone(services));
         if Arc::ptr_eq(&before, services) {
             return;
@@ -115,7 +116,7 @@ mod tests {
     fn only_a_planned_gap_is_held_and_not_for_long() {
         check("0:ready 1:stops+ 9:starts+ 20:ready+ 29:ready+ 30:ready");
         check("0:ready 1:stops+ 9:starts+ 38:starts+ 39:starts 40:ready");
-        check("0:ready 1:stops+ 31:stops 32:starts");
+        check("0:ready 1:stops+ 31:stops+ 32:starts+ 61:starts+ 62:starts");
         check("0:ready 1:stops+ 2:starts+ 3:fails 4:starts");
         check("0:ready 1:stops+ 2:ready+ 3:fails");
         check("0:ready 1:stops+ 2:suspended");

@@ -4,6 +4,7 @@
 
 use super::labels::{InstanceProtocol, Labels, Origin, Rule};
 use super::{ServiceDefinition, ServiceInstance, Target};
+use crate::model::apps::route::wildcard_of;
 use crate::model::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,7 +92,8 @@ pub fn served(definition: &ServiceDefinition, rules: Vec<Rule>) -> Vec<Served<'_
             // An earlier rule is no exception to a newer password.
             let is_free = |host: &str, path: &str| {
                 let has_it = |other: &Served<'_>| other.rule.hosts.contains(host) && other.rule.paths.contains(path);
-                !served.iter().any(has_it) && !rule_for(&rules, host, path).is_some_and(|newer| is_protected(definition, newer))
+                let newer = rule_for(&rules, host, path).or_else(|| rule_for(&rules, &wildcard_of(host)?, path));
+                !served.iter().any(has_it) && !newer.is_some_and(|newer| is_protected(definition, newer))
             };
             let hosts = rule.hosts.iter().filter(|host| rule.paths.iter().all(|path| is_free(host, path)));
             for (ways, hosts) in hosts_by_ways(hosts, |host| ways_of(rule, host)) {
