@@ -162,7 +162,8 @@ fn add_permissions(table: &mut Table, plan: &Plan, audiences: &BTreeSet<String>)
         table.sets.entry(name).or_insert_with(|| Set::of_addresses(addresses));
         names.push(audience.as_str());
     }
-    rules.push(DENY.to_owned());
+    // A node that only knows a part of the cluster may have resolved a name a moment before it gets the rule for that address.
+    rules.push(if plan.is_partial { DENY_LATER } else { DENY }.to_owned());
     let name = identifier("from", &names);
     table.add_chain(&name, None, rules);
     name

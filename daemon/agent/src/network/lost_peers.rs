@@ -17,6 +17,9 @@ use tracing::{info, warn};
 /// The pause after all suspects were probed.
 const PAUSE: Duration = Duration::from_millis(500);
 
+/// How often in a row a node must fail its probe. The refusal closes open connections, which would survive a short stall of the link.
+const ROUNDS: usize = 3;
+
 /// Returns their subnets. `known`: those that an earlier agent has found.
 pub(super) fn watch(
     mut services: watch::Receiver<ServicesRevision>,
@@ -26,7 +29,12 @@ pub(super) fn watch(
     tokio::spawn(async move {
         while !sender.is_closed() {
             let suspects = suspects(&services.borrow_and_update().services);
-            let lost = unresponsive(&suspects, responds).await;
+            let mut lost = unresponsive(&suspects, responds).await;
+            for _ in 1..ROUNDS {
+                if !lost.is_subset(&sender.borrow()) {
+                    lost = unresponsive(&lost, responds).await;
+                }
+            }
             sender.send_if_modified(|before| {
                 lost.difference(before).for_each(|subnet| warn!("the node with {subnet} is lost, so its clients are refused"));
                 before.difference(&lost).for_each(|subnet| info!("the node with {subnet} is no longer lost"));

@@ -17,6 +17,8 @@ const CLOSED_PORT: u16 = 9;
 /// Sizes of packets that are tried besides the MTU. The largest come first, because the kernel limits the rate of its responses.
 const SIZES: [u16; 7] = [1420, 1370, 1320, 1280, 1200, 576, 64];
 
+const ANY_ADDRESS: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
+
 /// The headers of IPv4 and UDP.
 const HEADER_BYTES: u16 = 28;
 
@@ -29,14 +31,16 @@ pub(super) async fn probe(routers: &[Ipv4Addr], mtu: u16) -> Vec<PeerProbe> {
     join_all(routers.iter().map(|router| probe_one(SocketAddrV4::new(*router, CLOSED_PORT), mtu))).await
 }
 
-/// Whether a router responds to a small packet.
+/// Whether a router responds to a small packet. A probe for which this node has no socket proves nothing, and counts as a response.
 pub(super) async fn responds(router: Ipv4Addr) -> bool {
-    round_trip(SocketAddrV4::new(router, CLOSED_PORT), HEADER_BYTES + 1).await.is_some()
+    let Ok(socket) = UdpSocket::bind(ANY_ADDRESS).await else { return true };
+    round_trip(socket, SocketAddrV4::new(router, CLOSED_PORT), HEADER_BYTES + 1).await.is_some()
 }
 
 async fn probe_one(target: SocketAddrV4, mtu: u16) -> PeerProbe {
     let sizes = [mtu].into_iter().chain(SIZES.into_iter().filter(|size| *size < mtu));
-    let mut trips: FuturesUnordered<_> = sizes.map(|size| round_trip(target, size)).collect();
+    let mut trips: FuturesUnordered<_> =
+        sizes.map(|size| async move { round_trip(UdpSocket::bind(ANY_ADDRESS).await.ok()?, target, size).await }).collect();
     let mut best = None;
     while let Some(trip) = trips.next().await {
         best = best.max(trip);
@@ -49,8 +53,7 @@ async fn probe_one(target: SocketAddrV4, mtu: u16) -> PeerProbe {
 }
 
 /// Returns `size` and the microseconds until the response. `None`: there is none, or the packet cannot be sent.
-async fn round_trip(target: SocketAddrV4, size: u16) -> Option<(u16, u64)> {
-    let socket = UdpSocket::bind(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0)).await.ok()?;
+async fn round_trip(socket: UdpSocket, target: SocketAddrV4, size: u16) -> Option<(u16, u64)> {
     socket.connect(target).await.ok()?;
     let payload = vec![0; size.saturating_sub(HEADER_BYTES).into()];
     for _ in 0..ATTEMPTS {
