@@ -129,7 +129,10 @@ impl SnapshotDir {
 
     /// Whether the master writes to its reserve.
     pub(crate) fn is_disk_full(&self) -> bool {
-        drover_files::reserve::is_in_use(&self.dir)
+        // The next snapshot is about as large as the last one, and is written beside it.
+        let needed = self.dir.join(NAME).metadata().map_or(0, |file| file.len());
+        let is_tight = |space: drover_files::space::Space| space.total_bytes - space.used_bytes < needed;
+        drover_files::reserve::is_in_use(&self.dir) || drover_files::space::Space::of(&self.dir).is_ok_and(is_tight)
     }
 
     /// Opens the newest snapshot, if there is one.
