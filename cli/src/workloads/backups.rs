@@ -150,7 +150,8 @@ async fn remove_destination(context: &CommandContext, yes: bool) -> Result<(), F
     if let Some(present) = context.client.read(routes::ListBackups::at().with("name", "@masters")).await?.destination {
         let (address, id) = (present.repository, present.key_id);
         context.confirm(
-            &format!("This stops all backups. Those in {address} can then only be read with your recovery key {id}"),
+            &format!("This stops all backups. Those in {address} can then only be read with your recovery key {id}, and those from before a \
+                 rotation only with the key of their time"),
             yes,
         )?;
     }

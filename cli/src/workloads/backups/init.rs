@@ -90,7 +90,10 @@ pub(super) async fn run(
     let key = set.key.take().unwrap_or_default();
     screen.object(&reply.json, &key, || key.lines().map(|key| format!("{key}\n")).collect())?;
     saved.transpose()?;
-    if let Some(file) = &record {
+    // It is not written again at each boot, where a power cut could empty it.
+    if let Some(file) = &record
+        && read_record(file)?.as_ref() != Some(&set.destination.repository)
+    {
         std::fs::write(file, &set.destination.repository).map_err(|error| bad_record(file, &error))?;
     }
     view::warn_of_unsaved(context).await;

@@ -8,7 +8,7 @@ use super::remote::Remote;
 use super::vault::Vault;
 use crate::clock;
 use drover_api::agent::{BackupOrder, BackupSource};
-use drover_api::restic::MASTERS_REPOSITORY;
+use drover_api::restic::{MASTERS_REPOSITORY, is_made_at};
 use drover_core::decide::backups::{Kind, checking_node, node_of};
 use drover_core::model::tasks::task::TaskState;
 use drover_core::model::volumes::backup::{BackupChange, BackupFailure, BackupRecord, BackupSubject, MAX_FREEZE_DEFAULT};
@@ -48,7 +48,7 @@ impl Backups {
             return Err(why);
         }
         // The record says whether the newest backup is whole.
-        if operation.at.is_some() {
+        if operation.at.is_some_and(|at| !record.newest().is_some_and(|newest| is_made_at(*newest, at))) {
             return result;
         }
         let failure = if is_backup { &mut record.failure } else { &mut record.check_failure };
