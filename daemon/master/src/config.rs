@@ -254,8 +254,8 @@ impl MasterConfig {
             election_timeout: Duration::from_secs(1),
             snapshot_every: 10_000,
             agent_timeout: Millis::from_secs(15),
-            // One heartbeat interval, a pause of 3 s, and a second in reserve.
             spread_after: Some(Millis::from_secs(600)),
+            // One heartbeat interval, a pause of 3 s, and a second in reserve.
             silence_timeout: Some(Millis::from_secs(7)),
             agent_heartbeat: Millis::from_secs(3),
             offer_timeout: OFFER_TIMEOUT,

@@ -129,8 +129,8 @@ impl LostApp {
     /// How bad the loss is for this app.
     pub fn outcome(&self) -> LossOutcome {
         match () {
-            () if self.waiting > 0 => LossOutcome::Waits,
             () if self.unplaced > 0 || (self.remaining == 0 && self.lost > 1) => LossOutcome::Fails,
+            () if self.waiting > 0 => LossOutcome::Waits,
             () => LossOutcome::Recovers,
         }
     }

@@ -93,7 +93,7 @@ impl Scheduler {
             }
         }
         let is_upgrading = state.upgrade.as_deref().is_some_and(|upgrade| upgrade.is_in_progress());
-        if is_upgrading || self.crowding.moves.len() >= MOVES_MAX || !state.has(Feature::Rebalancing) {
+        if is_upgrading || self.crowding.moves.len() >= MOVES_MAX || !state.has(Feature::Spreading) {
             return None;
         }
         for _ in 0..SEARCHES_MAX {

@@ -178,6 +178,8 @@ pub enum Feature {
     Groups,
     /// Instances are moved to other nodes on request.
     Rebalancing,
+    /// The leader moves an instance by itself. An older master would neither know where it must go, nor end a move that fails.
+    Spreading,
     /// `highPriority` of apps.
     AppPriorities,
     /// Marathon's `check`, and its result.
@@ -252,7 +254,7 @@ pub enum Feature {
     Ends,
     /// `restart = "never"`, and a number of restarts.
     RestartLimits,
-    /// The `beforeDeploy` of an app without instances runs again when the data of one of its volumes was replaced.
+    /// The `beforeDeploy` of an app without instances runs again when one of its volumes was deleted.
     Reruns,
     /// A transfer names the backup that it reads, so a restore survives an election and stops its tasks only for the switch.
     Restores,
@@ -276,8 +278,7 @@ impl Feature {
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ImageArchives => 12,
-            EmptyVolumes => 14,
-            AppPriorities => 14,
+            EmptyVolumes | Spreading | AppPriorities => 14,
             BridgeSizes => 13,
             OwnDependencies | NamedDefaults | PathsInFiles => 14,
             Maintenance | RepeatedCommands | UnitParameters => 13,

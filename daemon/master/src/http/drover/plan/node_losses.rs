@@ -129,7 +129,7 @@ fn to_api(state: &ClusterState, machine: Machine<'_>, masters: Remaining, loss: 
     let remaining = count(state.admitted_edges().filter(|edge| edge.tasks_count_as_running() && Some(&edge.info.id) != id));
     let edges = Remaining { total, remaining, needed: total.min(1) };
     let (every_node, apps): (Vec<_>, Vec<_>) =
-        loss.apps.into_iter().partition(|(_, it)| it.obstacle == Some(Obstacle::EveryNode));
+        loss.apps.into_iter().partition(|(_, it)| it.obstacle == Some(Obstacle::EveryNode) && it.remaining > 0);
     let apps = apps.into_iter().map(|(app, loss)| lost_app(state, &app, &loss)).collect_vec();
     let jobs = loss.jobs.iter().map(|(job, nodes)| LostJob { job: job.to_string(), because: no_room(nodes) }).collect_vec();
     let volumes = volumes.iter().filter(|volume| state.is_volume_named(volume)).sorted_by_key(|volume| volume.slot());
@@ -155,7 +155,10 @@ fn to_api(state: &ClusterState, machine: Machine<'_>, masters: Remaining, loss: 
 
 fn lost_app(state: &ClusterState, id: &AppId, loss: &AppLoss) -> LostApp {
     let because = match &loss.obstacle {
-        None | Some(Obstacle::EveryNode | Obstacle::Data) => None,
+        None | Some(Obstacle::Data) => None,
+        Some(Obstacle::EveryNode) => {
+            Some("it runs on every node that meets its constraints, and no other node does".to_owned())
+        }
         Some(Obstacle::NoLeader) => Some("the masters have no majority".to_owned()),
         Some(Obstacle::Strategy) => Some("its unreachableStrategy is disabled".to_owned()),
         Some(Obstacle::Deployment) => Some("its deployment starts no instance now".to_owned()),

@@ -466,6 +466,13 @@ fn a_loss_has_its_outcome() {
         (&three[..], json!({}), "recovers", "/apps/0/moves", json!({"n2": 1})),
         (&three, json!({"mem": 600}), "fails", "/apps/0/because", json!("n2: mem: 600 MiB needed, 424 MiB free")),
         (&three, volume, "waits", "/volumes", json!([{"volume": "/web:data:0"}])),
+        (
+            &three,
+            json!({"everyNode": true, "instances": null, "constraints": on_n1["constraints"]}),
+            "fails",
+            "/apps/0/unplaced",
+            json!(1),
+        ),
         (&three, on_n1, "fails", "/apps/0/remaining", json!(0)),
         (&three[1..], json!({}), "fails", "/apps/0/because", json!("the masters have no majority")),
     ] {
