@@ -27,6 +27,8 @@ pub(crate) struct Withdrawal {
     listener: Option<UnixListener>,
     /// The connection of the unit, and since when it waits.
     waiting: Option<(UnixStream, Instant)>,
+    /// When the agent has had a leader last.
+    led_at: Instant,
 }
 
 /// Returns when systemd may stop the tasks. `runtime`: the agent's runtime directory.
@@ -44,7 +46,7 @@ impl Withdrawal {
         std::fs::remove_file(&path).ok();
         let listener = UnixListener::bind(&path)
             .inspect_err(|error| warn!("cannot listen on {}, so a shutdown does not wait for edges: {error}", path.display()));
-        Self { listener: listener.ok(), waiting: None }
+        Self { listener: listener.ok(), waiting: None, led_at: Instant::now() }
     }
 
     /// Waits until the unit is stopped. It continues when the result is dropped. Cancel safe.
@@ -71,11 +73,14 @@ impl Withdrawal {
 
     /// Lets the shutdown continue if it has waited for too long.
     pub(crate) fn time_out(&mut self, has_leader: bool) {
-        let timeout = if has_leader { TIMEOUT } else { LEADER_TIMEOUT };
-        if self.waiting.take_if(|(_, since)| since.elapsed() >= timeout).is_some() {
+        if has_leader {
+            self.led_at = Instant::now();
+        }
+        let is_over = |since: Instant| since.elapsed() >= TIMEOUT || since.max(self.led_at).elapsed() >= LEADER_TIMEOUT;
+        if let Some((_, since)) = self.waiting.take_if(|(_, since)| is_over(*since)) {
             warn!(
                 "no leader has confirmed within {} s that edges have finished their requests; the tasks stop now",
-                timeout.as_secs()
+                since.elapsed().as_secs()
             );
         }
     }
@@ -96,7 +101,8 @@ mod tests {
             let stream = withdrawal.next().await;
             withdrawal.start(stream);
             for (waited, waits) in [(timeout / 2, true), (timeout, false)] {
-                withdrawal.waiting.as_mut().unwrap().1 = Instant::now() - waited;
+                withdrawal.led_at = Instant::now() - waited;
+                withdrawal.waiting.as_mut().unwrap().1 = Instant::now() - if has_leader { waited } else { TIMEOUT / 2 };
                 withdrawal.time_out(has_leader);
                 assert_eq!(withdrawal.waiting.is_some(), waits);
             }
