@@ -1,8 +1,10 @@
 //! What a real HAProxy does with requests: what it forwards, redirects and rewrites, and which certificate it shows.
 
+use drover_core::decide::services::{EarlierDefinition, EarlierPorts};
 use drover_core::decide::services::{InstanceState, Service, ServiceInstance, ServicePort, ServiceRoute, Services, Target};
 use drover_core::model::apps::route::Route;
 use drover_core::model::ids::{AppId, TaskId};
+use drover_core::model::time::Timestamp;
 use drover_discovery::{Certificate, EdgeConfig, NodeConditions, render};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +17,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 /// An app with its labels, without `HAPROXY_0_`. `ROUTE` is a route to its port instead, and `PLAIN` one without the redirect.
-/// `OPTIONS` has those of the route before it, as JSON.
+/// `OPTIONS` has those of the route before it, as JSON. `NEXT` starts a new version, which has no instance yet.
 type App<'a> = (&'a str, &'a [(&'a str, &'a str)]);
 
 const WEB: (&str, &str) = ("VHOST", "web.example,www.example");
@@ -114,12 +116,14 @@ impl Edge {
         services.certificates.insert("web.example".to_owned(), 7);
         services.certificates.insert("new.example".to_owned(), 0);
         for (app, labels) in apps {
-            let (mut service, port) = (Service::default(), free_port());
+            let (mut service, port, mut old_routes) = (Service::default(), free_port(), None);
             for (name, value) in *labels {
                 if ["ROUTE", "PLAIN"].contains(name) {
                     let (host, path) = value.split_at(value.find('/').unwrap());
                     let route = Route { path: path.to_owned(), redirect: *name == "ROUTE", ..Route::new(host.to_owned()) };
                     service.definition.routes.push(ServiceRoute { route, target: Target::Declared(0) });
+                } else if *name == "NEXT" {
+                    old_routes = Some(std::mem::take(&mut service.definition.routes));
                 } else if *name == "OPTIONS" {
                     service.definition.routes.last_mut().unwrap().route.options = serde_json::from_str(value).unwrap();
                 } else {
@@ -137,6 +141,14 @@ impl Edge {
             for task in ["one", "two"] {
                 let instance = ServiceInstance::new(config.listen[0], vec![instance()], InstanceState::Ready);
                 service.instances.insert(TaskId::new(task), instance);
+            }
+            if let Some(routes) = old_routes {
+                let (version, mut definition) = (Timestamp(1), service.definition.clone());
+                definition.routes = routes;
+                service.definition.earlier.push(EarlierDefinition { version, definition, same_ports: vec![Some(0)] });
+                for instance in service.instances.values_mut() {
+                    instance.earlier = Some(Box::new(EarlierPorts { version, ports: instance.ports.clone(), own: None }));
+                }
             }
             services.apps.insert(AppId::parse(app).unwrap(), Arc::new(service));
             service_ports.push(port);
@@ -608,6 +620,24 @@ fn a_route_redirects_strips_its_prefix_sets_headers_and_compresses() {
 
 fn send(port: u16, method: &str, target: &str, headers: &str) -> Response {
     exchange(port, &request(target, headers).replacen("GET", method, 1))
+}
+
+#[test]
+fn the_routes_of_an_old_version_are_no_way_around_a_password() {
+    let ann = json!({"basicAuth": {"realm": "a", "users": [ANN]}}).to_string();
+    let (at, closed, next) = (|route| ("PLAIN", route), ("OPTIONS", ann.as_str()), ("NEXT", ""));
+    let moved = [at("web.example/"), at("web.example/admin"), closed, next, at("web.example/"), at("web.example/new"), closed];
+    let widened = [at("a.all.example/"), next, at("*.all.example/"), closed];
+    let left = [at("shop.example/api"), at("old.example/"), next, at("api.example/")];
+    let apps: [App<'_>; 4] =
+        [("/moved", &moved), ("/widened", &widened), ("/left", &left), ("/shop", &[at("shop.example/"), closed])];
+    let edge = Edge::start(&apps, |_, _| {});
+    for (targets, expect) in [
+        ("web.example/ old.example/", "200"),
+        ("web.example/admin web.example/%61dmin web.example/ADMIN a.all.example/ shop.example/api", "401"),
+    ] {
+        targets.split(' ').for_each(|target| assert_eq!(&get(edge.http, target, "").0[9..12], expect, "{target}"));
+    }
 }
 
 #[test]
