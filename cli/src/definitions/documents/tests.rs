@@ -190,7 +190,7 @@ fn every_field_has_its_type_in_every_format_and_as_a_variable() {
             let mut documents = format.parse(&text).unwrap();
             assert_eq!(Variables::default().substitute(&mut documents).unwrap_or_default(), [""; 0]);
             units::convert(&mut documents[0], shape::Shape::of_file());
-            assert_eq!(documents, [expect.clone()], "{text}");
+            assert_eq!(documents, std::slice::from_ref(&expect), "{text}");
         }
     }
 }

@@ -141,8 +141,7 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
         follow::wait(context, started).await.map(Ok)
     };
     // Without the nodes of the plan, each must be placed beside the data of those before it.
-    let mut results =
-        stream::iter(&requests).map(|request| restore(request)).buffer_unordered(if keeps_nodes { PARALLEL } else { 1 });
+    let mut results = stream::iter(&requests).map(restore).buffer_unordered(if keeps_nodes { PARALLEL } else { 1 });
     let mut finished = Vec::new();
     while let Some(result) = results.next().await {
         match result? {

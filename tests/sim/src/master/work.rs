@@ -194,8 +194,10 @@ impl World {
         let (Some(destination), subject) = (&state.backups.destination, &request.subject) else { return Next::Finish(None) };
         let (key, backups) = (&destination.key_id, &mut self.reference.backups);
         let mut record = state.backups.record_of(subject).cloned().unwrap_or_else(|| BackupRecord::new(subject.clone()));
-        let command =
-            |record| Command::ChangeBackups { change: Box::new(BackupChange::Record { record, since: destination.since }), at };
+        let command = |record| Command::ChangeBackups {
+            change: Box::new(BackupChange::Record { record: Box::new(record), since: destination.since }),
+            at,
+        };
         if let Some(newest) = task.saved {
             if !state.sources_of_restores().any(|source| source == subject) {
                 let verdict = backups.prune(subject, key, &expired(subject, &backups.times(subject, key), newest, KEEP));

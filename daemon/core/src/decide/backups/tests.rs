@@ -63,7 +63,7 @@ fn saved(subject: BackupSubject, minutes: &[i64]) -> BackupRecord {
 }
 
 fn record(state: &mut ClusterState, record: BackupRecord) {
-    change(state, BackupChange::Record { record, since: minute(0) }).unwrap();
+    change(state, BackupChange::Record { record: Box::new(record), since: minute(0) }).unwrap();
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn another_destination_has_no_backups_and_gets_no_late_record() {
     set_destination(&mut state, 0);
     assert_eq!(due_at(&state, &db(), minute(500)), Some(minute(1440)));
     set_destination(&mut state, 500);
-    assert!(change(&mut state, BackupChange::Record { record: saved(db(), &[500]), since: minute(0) }).is_err());
+    assert!(change(&mut state, BackupChange::Record { record: Box::new(saved(db(), &[500])), since: minute(0) }).is_err());
     assert_eq!(due_at(&state, &db(), minute(500)), Some(minute(500)));
 }
 
@@ -300,7 +300,7 @@ fn a_record_has_the_versions_of_the_backups_that_it_lists_until_the_destination_
     let mut record = saved(db(), &[500, 400]);
     record.earlier.push(("former".to_owned(), saved(db(), &[100]).generations));
     record.versions = [500, 300, 100].map(|at| (minute(at), minute(at - 1))).into();
-    change(&mut state, BackupChange::Record { record, since: minute(0) }).unwrap();
+    change(&mut state, BackupChange::Record { record: Box::new(record), since: minute(0) }).unwrap();
     let record = state.backups.record_of(&db()).unwrap();
     let entries = record.entries().map(|entry| (entry.former_key, entry.version)).collect_vec();
     assert_eq!(entries, [(None, Some(minute(499))), (None, None), (Some("former"), Some(minute(99)))]);

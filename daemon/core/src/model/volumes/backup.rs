@@ -172,7 +172,7 @@ pub enum BackupChange {
     /// Rejected unless that is `key_before`.
     SetDestination { destination: Destination, key_before: Option<SecretKeyId> },
     /// Replaces a record. Rejected unless the destination has this `since`.
-    Record { record: BackupRecord, since: Timestamp },
+    Record { record: Box<BackupRecord>, since: Timestamp },
     /// Removes the destination and the records. The backups stay there. Rejected unless the destination has this `since`.
     RemoveDestination { since: Timestamp },
     /// Makes the cluster a rehearsal, permanently.

@@ -127,7 +127,7 @@ impl ClusterState {
                 let old = self.backups.record_of(&record.subject);
                 let (replaced_at, paused_until) = (old.and_then(|old| old.replaced_at), old.and_then(|old| old.paused_until));
                 let versions = record.entries().filter_map(|entry| Some((entry.generation.at, entry.version?))).collect_vec();
-                let record = BackupRecord { replaced_at, paused_until, versions, ..record.clone() };
+                let record = BackupRecord { replaced_at, paused_until, versions, ..(**record).clone() };
                 self.backups.records.insert(record.subject.key(), record);
             }
             BackupChange::Pause { subject, until } => {

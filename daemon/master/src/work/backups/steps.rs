@@ -139,7 +139,7 @@ impl Backups {
     /// `state`: the one with the destination that the record is about.
     pub(super) async fn record(&self, state: &ClusterState, record: BackupRecord) {
         let Some(since) = state.backups.destination.as_ref().map(|destination| destination.since) else { return };
-        self.propose(BackupChange::Record { record, since }).await;
+        self.propose(BackupChange::Record { record: Box::new(record), since }).await;
     }
 }
 
