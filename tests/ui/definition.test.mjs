@@ -52,7 +52,7 @@ test("a field can parse its own text and keeps everything else", () => {
     labels: { team: "shop", HAPROXY_0_VHOST: "a.example,b.example" }, dependencies: ["/db"],
     portDefinitions: [{ port: 10004, protocol: "tcp", name: "http", labels: { VIP: "x" } }, { port: 0, protocol: "udp", name: "53" }, { port: 10005, protocol: "tcp" }],
     healthChecks: [{ protocol: "HTTP", path: "/health", intervalSeconds: 5 }], upgradeStrategy: { minimumHealthCapacity: 0.75, maximumOverCapacity: 0 },
-    constraints: [["zone", "GROUP_BY", "3"], ["rack", "UNIQUE"], ["disk", "LIKE", "ssd.*"]], taskKillGracePeriodSeconds: 10, restart: "on-failure:3",
+    constraints: [["zone", "GROUP_BY", "3"], ["rack", "UNIQUE"], ["disk", "LIKE", "ssd.*"]], taskKillGracePeriodSeconds: 10, restart: "on-failure:3", highPriority: true,
     resourceLimits: { cpus: "unlimited", mem: 1024 }, notify: ["ops", "mail"], fetch: [{ uri: "https://a.example/x?a=b", extract: false, executable: true, cache: true, destPath: "bin/x=1", sha256: "ab" }],
     networks: [{ mode: "container", name: "cluster" }], reachableFrom: ["/reports", "role:ml"],
     routes: [{ host: "a.example", path: "/", port: 8000, https: true, redirect: true }, { host: "b.example", path: "/x", portIndex: 0, https: false, redirect: false, shared: true }],

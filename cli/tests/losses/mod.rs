@@ -28,6 +28,7 @@ fn the_losses_of_all_nodes_are_collected_and_the_worst_is_the_exit_code() {
             "volume /db:data:0: no backup",
             "without n2: the cluster recovers by itself",
         ];
-        run(&server, &["plan", "--without", "each"]).expect(code, &said);
+        let result = run(&server, &["plan", "--without", "each"]);
+        assert!(said.iter().all(|part| result.expect(code, &[]).out.contains(part)), "{result:#?}");
     }
 }

@@ -230,9 +230,9 @@ with subtest("an image with high ids and a closed root runs, and its volumes are
 
 with subtest("the log names what replaces the user and the port of an image"):
     docker = {**ODD, "network": "BRIDGE", "parameters": parameters(read_only="true")}
-    user, data, deep, port, written = output_of("/replaced", "touch /new/deep/a && echo written", docker=docker, user="root")
+    data, user, port, written = output_of("/replaced", "touch /new/deep/a && echo written", docker=docker, user="root")
     assert "not as the image's user web" in user and "$PORT is not the image's 8080" in port and written == "written", (user, port, written)
-    assert "VOLUME /data is lost" in data and "VOLUME /new/deep is lost" in deep, (data, deep)
+    assert "VOLUME /data, /new/deep is lost" in data, data
 
 with subtest("a program that cannot be executed is reported with the reason"):
     fails(app("/needs-bash", ODD, args=["needs-bash"]), "needs the interpreter /bin/bash")
