@@ -58,8 +58,10 @@ with subtest("a file that both have changed stops nothing, until one version is 
     assert "--overwrite-file /shop/web:/app/main" in out and "/app/db" not in out, out
     t.assertEqual(ids(running("/shop/web")), before)
     compose("--keep-file /app --overwrite-file /shop/web:/app/main")
-    t.assertEqual(run("cat /app/main /app/db /app/new"), ["four", "row", "four"])
+    t.assertEqual(run("cat /app/main /app/db /app/new"), ["four", "row", "two"], "the rest of the directory is kept")
     drover_on(master, "plan -f /root/shop/compose.yaml")
+    # With the project's content, the file follows the project again.
+    run("echo four > /app/new")
 
 with subtest("a file that the task changes while it stops is kept, and that is an error and a problem"):
     script = "trap 'echo late > /app/new; exit 0' TERM; sleep 1d & wait"
