@@ -74,7 +74,8 @@ pub(crate) fn summary(status: &BackupStatus, now: Timestamp) -> String {
         Some(destination) if destination.is_rehearsal => "none: this is a rehearsal".to_owned(),
         Some(destination) => format!("to {}", destination.repository),
     }];
-    parts.extend(status.oldest_at.map(|at| format!("oldest {}", text::relative(at, now))));
+    let age = status.oldest_at.map(|at| text::span_short((now.as_millisecond() - at.millis()).max(0)));
+    parts.extend(age.map(|age| format!("the last ones are at most {age} old")));
     parts.extend((status.missing_count > 0 && status.destination.is_some()).then(|| format!("none yet of {missing}")));
     let unsaved = text::listed(status.unsaved.iter().map(String::as_str), status.unsaved_count as usize);
     parts.extend((status.unsaved_count > 0).then(|| format!("not backed up: {unsaved}")));
