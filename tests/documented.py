@@ -29,7 +29,10 @@ def errors_in_configuration(text: str) -> str:
 
 def commands(*path: str) -> set[str]:
     text = subprocess.run([DROVER, *path, "-h"], capture_output=True, text=True, check=True).stdout
-    return set(re.findall(r"^  ([a-z-]+)", text.partition("\nCommands:\n")[2].partition("\n\n")[0], re.MULTILINE)) - {"help"}
+    blocks = {heading: lines for heading, _, lines in (block.partition(":\n") for block in text.split("\n\n"))}
+    described = re.findall(r"^  ([a-z-]+)", blocks.get("Commands" if path else "Daily commands", ""), re.MULTILINE)
+    named = re.findall(r"(?:  |, )([a-z-]+)", blocks.get("More commands", ""))
+    return {*described, *named} - {"help"}
 
 
 class Manual(unittest.TestCase):

@@ -4,6 +4,7 @@
 //! There is one module per command, most of them in [`definitions`], [`workloads`], [`operate`] and [`setup`].
 //! They share [`context`] (client and output), [`wait`] (until a change is deployed), [`names`] (what users
 //! type), [`client`], [`endpoint`] and [`stream`] (HTTP), [`screen`] and [`text`] (output), and [`exit`] (exit codes).
+//! A new command needs a group in [`help`].
 
 mod client;
 mod context;
@@ -15,6 +16,7 @@ mod exit;
 mod follow;
 mod former_authority;
 mod generate;
+mod help;
 mod names;
 mod operate;
 mod other_systems;
@@ -39,8 +41,6 @@ use screen::{Color, ColorChoice, Format, Screen};
 use std::process::ExitCode;
 
 /// Runs apps and jobs on a cluster of systemd machines.
-///
-/// Without a command, it shows the state of the cluster.
 #[derive(Debug, Parser)]
 #[command(
     name = "drover",
@@ -49,10 +49,9 @@ use std::process::ExitCode;
     infer_subcommands = false,
     after_help = "\
 Examples:
-  drover apply -f web.toml           create or update apps and jobs, and wait until they are deployed
-  drover why /web                    show why it is not running
-
-Exit codes: drover exit-codes"
+  drover                      without a command, show the state of the cluster
+  drover apply -f web.toml    deploy the apps and jobs of this file
+  drover why /web             show why this app is not running"
 )]
 struct Cli {
     #[command(flatten)]
@@ -79,7 +78,7 @@ struct Options {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show the state of the cluster, or of an app, job, task or node with its last log lines
+    /// Show the state of the cluster, or of an app, job, task or node
     Status(status::StatusArgs),
     /// Apps: programs that are kept running
     #[command(subcommand, visible_alias = "app")]
@@ -95,7 +94,7 @@ enum Command {
     Tasks(workloads::tasks::TasksCommand),
     /// Show the tasks or nodes that use most CPU and memory
     Top(workloads::top::TopArgs),
-    /// Show the logs of apps, jobs, runs, tasks and nodes, from all machines in one stream
+    /// Show the logs of apps and jobs, from all machines in one stream
     #[command(visible_alias = "log")]
     Logs(workloads::logs::LogsArgs),
     /// Run a command or a shell in a running task
@@ -113,9 +112,9 @@ enum Command {
     /// Notifiers: the webhooks, mail servers and jobs to which the leader reports problems
     #[command(subcommand, visible_alias = "notifier")]
     Notifiers(operate::notifiers::NotifiersCommand),
-    /// Show why an app, job or task is not running, or why a framework gets no offers, with the reasons of each node
+    /// Show why an app, job or task is not running
     Why(workloads::why::WhyArgs),
-    /// Show what applying files would change, and the effect on running tasks
+    /// Show what applying files would change, and its effect on tasks
     Plan(definitions::plan::PlanArgs),
     /// Check files without a cluster
     Validate(definitions::validate::ValidateArgs),
@@ -125,7 +124,7 @@ enum Command {
     /// Print a JSON Schema of the files, for editors
     #[command(after_help = definitions::schema::AFTER_HELP)]
     Schema,
-    /// Apply app and job definitions from files and wait until they are deployed
+    /// Apply the definitions in files, and wait until they are deployed
     Apply(definitions::apply::ApplyArgs),
     /// Frameworks: programs that launch tasks themselves, with offered resources
     #[command(visible_alias = "framework")]
@@ -181,6 +180,9 @@ enum Command {
     Cluster(operate::cluster::ClusterCommand),
     /// Check whether this machine works as a node, with a remedy for each problem
     Doctor(setup::doctor::DoctorArgs),
+    /// List the options that every command accepts
+    #[command(after_help = help::OPTIONS_EXAMPLES)]
+    Options,
     /// List the exit codes
     #[command(after_help = exit::TABLE)]
     ExitCodes,
@@ -225,6 +227,7 @@ impl Command {
             | Self::Validate(_)
             | Self::Convert(_)
             | Self::Schema
+            | Self::Options
             | Self::ExitCodes
             | Self::Completion(_)
             | Self::ManPages(_) => Reach::Files,
@@ -234,7 +237,8 @@ impl Command {
 }
 
 fn main() -> ExitCode {
-    let parsed = Cli::command().try_get_matches().and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
+    let parsed =
+        help::shortened(Cli::command()).try_get_matches().and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
     let (cli, matches) = parsed.unwrap_or_else(|error| other_systems::with_equivalent_command(error).exit());
     let screen = Screen::new(cli.options.output, cli.options.color, !cli.options.no_legend);
     let runtime =
@@ -310,6 +314,7 @@ async fn run_command(context: &CommandContext, cli: Cli, matches: &ArgMatches) -
         Some(Command::Doctor(args)) => setup::doctor::run(context, &args).await,
         Some(Command::Completion(args)) => generate::completion(context, &args, Cli::command()),
         Some(Command::ManPages(args)) => generate::man_pages(context, &args, Cli::command()),
+        Some(Command::Options) => help::options(context, &Cli::command()),
         Some(Command::ExitCodes) => {
             context.screen.print(&format!("{}\n", exit::TABLE))?;
             Ok(Exit::Ok)

@@ -689,6 +689,21 @@ fn following_a_task_ends_with_it_and_with_its_exit_code() {
 }
 
 #[test]
+fn logs_can_leave_out_the_lines_of_systemd() {
+    let server = Server::start();
+    server.on("GET /v2/apps/web", [shown(app("/web", 1, V1, &[]))]);
+    let lines = [line(1, "Started").replace(r#""pid":7"#, r#""pid":1"#), line(2, "hello")].concat();
+    // The nodes count the lines, so the request must have the filter.
+    for more in ["", "&programs=1"] {
+        server.on(&format!("GET /drover/v1/logs?app=/web&lines=2{more}"), [Answer::stream(NDJSON, &[&lines], End::Orderly)]);
+    }
+    assert!(run(&server, &["logs", "/web", "-n", "2"]).out.contains("systemd[1]: Started"));
+    assert_eq!(run(&server, &["logs", "/web", "-n", "2", "--no-systemd"]).out, "Nov 22 10:00:00 n1 web.1[7]: hello\n");
+    assert_eq!(run(&server, &["logs", "/web", "-n", "2", "--no-systemd", "-o", "jsonl"]).out, line(2, "hello"));
+    assert_eq!(server.asked_of("GET /drover/v1/logs?app=/web&lines=2&programs=1").len(), 2);
+}
+
+#[test]
 fn a_run_that_is_named_twice_is_followed_once() {
     let server = Server::start();
     server.on("GET /drover/v1/jobs/etl", [job(&[etl_run(json!({"state": "active"}))])]);
@@ -946,4 +961,17 @@ fn completions_and_man_pages_know_every_command() {
     // `man drover node join` looks for this one.
     assert_eq!(std::fs::read_to_string(dir.path().join("drover-node-join.1")).unwrap(), ".so man1/drover-nodes-join.1\n");
     finish(drover(&["man-pages", "/nowhere"])).expect(1, &["cannot be written to /nowhere", "because: "]);
+}
+
+#[test]
+fn the_options_of_every_command_are_in_their_own_help_the_completions_and_the_man_page() {
+    let dir = tempfile::tempdir().unwrap();
+    finish(drover(&["man-pages", dir.path().to_str().unwrap()])).expect(0, &[]);
+    let page = std::fs::read_to_string(dir.path().join("drover.1")).unwrap();
+    assert!(page.contains("legend") && page.contains("offers"), "{page}");
+    for (words, has_them) in [(&["options"][..], true), (&["completion", "fish"], true), (&["logs", "--help"], false)] {
+        let outcome = finish(drover(words));
+        outcome.expect(0, &[]);
+        assert_eq!(["no-legend", "api-token-file"].map(|option| outcome.out.contains(option)), [has_them; 2], "{words:?}");
+    }
 }

@@ -33,6 +33,7 @@ With -f the stream of a task or a run ends with it, and the exit code is that of
 
 Examples:
   drover logs -f /shop/web
+  drover logs /shop/web --no-systemd -n 20
   drover logs etl@last -S yesterday
   drover logs /git --unit forgejo
   drover logs /shop/web /shop/api -n 50 -p warning")]
@@ -56,6 +57,9 @@ pub(crate) struct LogsArgs {
     /// Only lines of this unit of a system, or of this entry of `init` or `sidecars`
     #[arg(short, long, value_name = "NAME")]
     unit: Option<String>,
+    /// Leave out what systemd says about the units, such as their starts and stops; -n then counts the other lines
+    #[arg(long)]
+    no_systemd: bool,
     /// Only the output of the programs, without time, origin and messages of systemd
     #[arg(long)]
     raw: bool,
@@ -65,6 +69,12 @@ pub(crate) struct LogsArgs {
     /// Whether the caller reports how the task has terminated.
     #[arg(skip)]
     is_output_only: bool,
+}
+
+impl LogsArgs {
+    fn is_programs_only(&self) -> bool {
+        self.no_systemd || self.raw
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -172,6 +182,7 @@ pub(crate) async fn follow_output(context: &CommandContext, task: &str) -> Resul
         since: None,
         priority: None,
         unit: None,
+        no_systemd: true,
         raw: true,
         full: false,
         is_output_only: true,
@@ -330,7 +341,7 @@ impl LogTail<'_> {
             // The nodes count the newest lines, so they have to apply the filters.
             .with_all("priority", self.args.priority)
             .with_all("unit", self.args.unit.as_ref())
-            .with_all("programs", self.args.raw.then_some(1))
+            .with_all("programs", self.args.is_programs_only().then_some(1))
             .with_all("since", since)
     }
 
@@ -416,7 +427,7 @@ impl LogTail<'_> {
     fn push(&self, line: &str, entry: LogEntry, progress: &mut Progress) {
         let screen = &self.context.screen;
         match screen.format {
-            _ if self.args.raw && is_of_systemd(&entry) => {}
+            _ if self.args.is_programs_only() && is_of_systemd(&entry) => {}
             _ if self.args.raw => progress.join(entry),
             Format::Json | Format::Jsonl | Format::Name => {
                 progress.out.push_str(line);
