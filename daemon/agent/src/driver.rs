@@ -13,6 +13,7 @@
 use crate::clock::{now, sleep_until};
 use crate::config::AgentConfig;
 use crate::executors::Executors;
+use crate::inspect::edge_counters::EdgeCounters;
 use crate::inspect::exec::Execs;
 use crate::inspect::journal_health::JournalHealth;
 use crate::inspect::logs::Logs;
@@ -119,6 +120,8 @@ pub(crate) struct Node {
     /// `None` on a node that runs no images.
     pub(crate) images: Option<Images>,
     pub(crate) network: Network,
+    /// `None` unless the node is an edge.
+    pub(crate) edge: Option<EdgeCounters>,
 }
 
 pub(crate) struct Driver {
@@ -172,7 +175,7 @@ impl Driver {
         config: &AgentConfig,
     ) -> Self {
         let Persisted { ledger, recorded, last_contact, last_contact_at } = persisted;
-        let Node { facts, address, permissions, store, images, network } = node;
+        let Node { facts, address, permissions, store, images, network, edge } = node;
         let info = session.hello.borrow().info.clone();
         let prober = Prober::new(facts.clone(), address.clone());
         let volumes = Volumes::new(&facts, &recorded, prober.freezes.clone());
@@ -192,7 +195,8 @@ impl Driver {
             network.clone(),
             upgrader,
             prober.freezes.clone(),
-        );
+        )
+        .with_edge(edge);
         let execs = Execs::new(session.streams.clone(), &facts, config);
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
         let slices = Slices::new(&facts, tree.clone(), &manager, &config.data_dir.join("agent"));
@@ -798,7 +802,7 @@ mod tests {
         let ready = watch::channel(false).0;
         let permissions = watch::channel(Permissions::default()).1;
         let facts = NodeFacts { runtime: directory.display().to_string(), ..prober::facts() };
-        let node = Node { facts, address, permissions, store: None, images: None, network: Network::default() };
+        let node = Node { facts, address, permissions, store: None, images: None, network: Network::default(), edge: None };
         let driver = Driver::new(Persisted { ledger, recorded, last_contact, last_contact_at }, node, session, ready, &config);
         (driver, to_driver, sent)
     }

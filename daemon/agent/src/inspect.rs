@@ -1,5 +1,6 @@
 //! Looks into tasks: their logs, files, processes and resource usage, and commands that run in them.
 
+pub(crate) mod edge_counters;
 pub(crate) mod exec;
 pub(crate) mod files;
 pub(crate) mod journal_health;

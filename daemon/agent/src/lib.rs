@@ -75,6 +75,7 @@ pub use bridge::{BridgeConfig, BridgeSettings, CONNECTIONS, NodeBridge, of_stopp
 pub use certificates::certificates_directory;
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides, host_name};
 pub use drover_core::model::tasks::sandbox::Manager;
+pub use inspect::edge_counters::EdgeCounters;
 pub use inspect::logs::{to_line, to_query};
 pub use listeners::Sockets;
 pub use machine::ports::listening_tcp_ports;
@@ -153,6 +154,7 @@ pub async fn run(
     let executor_socket = listeners::executor_listener::open(sockets.executors).await;
     let executor_api = executor_socket.as_ref().and_then(|socket| socket.local_addr().ok());
     let is_edge = discovery.as_ref().is_some_and(|discovery| discovery.applied.is_some());
+    let edge = discovery.as_ref().and_then(|discovery| discovery.counters.clone());
     let other_metrics = discovery.as_ref().map_or(&[][..], |discovery| discovery.metrics);
     let nodes = discovery.as_ref().map(|discovery| discovery.services.subscribe());
     // Available immediately: a node without a connection to the masters uses the services it knew last.
@@ -249,7 +251,7 @@ pub async fn run(
     let closures = prepare::closures::Closures { leaders: session.streams.clone(), are_trusted: config.trusts_closures };
     let store = store.map(|store| store.with_closures(closures));
     let persisted = Persisted { ledger, recorded, last_contact, last_contact_at };
-    let node = Node { facts, address, permissions, store, images, network };
+    let node = Node { facts, address, permissions, store, images, network, edge };
     let mut driver = Driver::new(persisted, node, session, ready, &config);
     if let Some(listener) = executor_socket {
         let (to_driver, requests) = mpsc::channel(64);

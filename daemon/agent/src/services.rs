@@ -7,6 +7,7 @@
 //!     └───── session ◀────┴───────── Discovery::applied ◀───────┘
 //! ```
 
+use crate::inspect::edge_counters::EdgeCounters;
 use crate::services_file::{ServicesFile, names_directory};
 use crate::{asked_topics, last_contact};
 use drover_api::agent::{AgentMessage, MasterMessage};
@@ -46,6 +47,8 @@ pub struct Discovery {
     /// What the edge has applied. The leader waits for that before it stops an instance or gives its port to another
     /// app. `None`: this node only answers DNS queries, for which the leader does not wait.
     pub applied: Option<watch::Receiver<EdgeReport>>,
+    /// `None` as for `applied`.
+    pub counters: Option<EdgeCounters>,
     /// Whether the node has neither, so that only the cluster network needs the services.
     pub is_only_for_network: bool,
     /// Its metrics, which this agent's `/metrics` includes.
@@ -308,7 +311,8 @@ mod tests {
     fn start(directory: &Path) -> Handles {
         let (offered, services) = watch::channel(ServicesRevision::default());
         let (applied, from_edge) = watch::channel(EdgeReport::default());
-        let discovery = Discovery { services: offered, applied: Some(from_edge), is_only_for_network: false, metrics: &[] };
+        let discovery =
+            Discovery { services: offered, applied: Some(from_edge), counters: None, is_only_for_network: false, metrics: &[] };
         let (copy, Follower { updates, topics, .. }) = open(discovery, directory);
         let (sender, to_leader) = mpsc::channel(8);
         let (leader, found) = watch::channel(None);

@@ -56,6 +56,7 @@ mod services;
 mod session;
 mod task;
 mod timeline;
+mod traffic;
 mod upgrade;
 mod usage;
 mod volume;
@@ -120,6 +121,7 @@ pub use task::{
     ExitStatus, Stopped, Task, TaskDetail, TaskHealth, TaskProcess, TaskState, TaskUnit, TaskVolume, Tasks, health_cause,
 };
 pub use timeline::{Slot, Timeline};
+pub use traffic::{CanaryTraffic, EdgeTraffic, Traffic, TrafficCounter};
 pub use upgrade::{REBOOTS, Upgrade, UpgradeCancellation, UpgradeRequest, UpgradeStatus, UpgradedNode};
 pub use usage::{Amounts, FileSystem, Pressure, UsageHistory, UsageSeries, Use};
 pub use volume::{

@@ -295,6 +295,8 @@ table! {
             one("node", Text, "The node, in place of a task."),
             one("range", OneOf(&["5m", "1h", "24h"]), "How far back."),
         ] };
+        /// The HTTP requests that edges have counted for an app, and for its canaries.
+        ShowTraffic GET "/drover/v1/traffic/{id+}" Read, (id) () => d::Traffic;
         /// Applies definitions of apps and jobs.
         Apply POST "/drover/v1/apply" WriteApps, () d::ApplyRequest => d::Applied { body_limit: BodyLimit::Proposal };
         // Writes nothing, but reveals whether a guessed value is that of an environment variable.
@@ -468,6 +470,8 @@ table! {
         ] };
         /// Tests a destination from the nodes, and sends all further backups there.
         SetDestination PUT "/drover/v1/backups/destination" WriteCluster, () d::DestinationRequest => d::DestinationSet { is_slow: true };
+        /// A new recovery key, which a client saves before it sets the destination with it. The masters do not keep it.
+        MakeRecoveryKey POST "/drover/v1/backups/destination/key" WriteCluster, () () => d::UnsavedKey { only_reads: true };
         /// Stops all backups, and forgets their destination, its credentials and the recovery key. The backups stay there.
         RemoveDestination DELETE "/drover/v1/backups/destination" WriteCluster, () () => d::DestinationRemoved;
         /// Starts backups now.

@@ -33,6 +33,7 @@ bodies! {
     Backups BackupDeletion BackupOperations BackupRequest DestinationRequest DestinationSet RestoreRequest
     BackupCheck DestinationRemoved
     RotationRequest RotationStatus RecoveryKeyRequest UnsavedKey
+    Traffic
     UpgradeRequest UpgradeCancellation UpgradeStatus
     RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled
     JobHistory RecordedChanges Losses

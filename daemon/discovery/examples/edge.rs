@@ -85,7 +85,14 @@ async fn main() -> Result<(), Failure> {
     let (offer, offered) = watch::channel(ServicesRevision { number: 1, services: Arc::new(services.clone()) });
     let (tell, mut applied) = watch::channel(EdgeReport::default());
     let shutdown = CancellationToken::new();
-    let running = tokio::spawn(edge::run(config, || Ok(BTreeSet::new()), offered, tell, shutdown.clone()));
+    let running = tokio::spawn(edge::run(
+        config,
+        || Ok(BTreeSet::new()),
+        offered,
+        tell,
+        tokio::sync::mpsc::channel(1).1,
+        shutdown.clone(),
+    ));
     drop(applied.wait_for(|applied| applied.revision == 1).await?);
     let mut haproxy = Command::new("haproxy");
     haproxy.arg("-W").arg("-f").arg(directory.path().join(edge::FILE)).arg("-S").arg(directory.path().join(edge::SOCKET));

@@ -39,7 +39,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use waiting_rooms::WaitingRooms;
@@ -51,7 +51,10 @@ mod reach;
 mod socket_user;
 #[cfg(test)]
 mod tests;
+mod traffic;
 mod waiting_rooms;
+
+pub use traffic::CounterQuery;
 
 /// Name of HAProxy's configuration file, in [`EdgeConfig::directory`].
 pub const FILE: &str = "haproxy.cfg";
@@ -102,11 +105,12 @@ pub async fn run(
     listening_ports: ListeningPorts,
     mut services: watch::Receiver<ServicesRevision>,
     applied: watch::Sender<EdgeReport>,
+    mut queries: mpsc::Receiver<CounterQuery>,
     shutdown: CancellationToken,
 ) {
     let mut edge = Edge::new(config, listening_ports);
     tokio::select! {
-        () = edge.run(&mut services, &applied) => {}
+        () = edge.run(&mut services, &applied, &mut queries) => {}
         () = shutdown.cancelled() => {}
     }
     if let Err(error) = edge.save_instances() {
@@ -253,7 +257,12 @@ impl Edge {
     }
 
     /// Applies the services forever. Cancel safe, because each iteration compares everything.
-    async fn run(&mut self, services: &mut watch::Receiver<ServicesRevision>, applied: &watch::Sender<EdgeReport>) {
+    async fn run(
+        &mut self,
+        services: &mut watch::Receiver<ServicesRevision>,
+        applied: &watch::Sender<EdgeReport>,
+        queries: &mut mpsc::Receiver<CounterQuery>,
+    ) {
         let mut last_error = String::new();
         let mut validated = None;
         loop {
@@ -298,6 +307,7 @@ impl Edge {
                     std::future::pending().await
                 }
             };
+            let replies = traffic::reply(queries, &self.cli, self.rendered.as_ref().map(|rendered| &*rendered.configuration));
             let errors = async {
                 match &mut self.reload {
                     Some(Reload::Validating(check)) => check.errors().await,
@@ -306,6 +316,7 @@ impl Edge {
             };
             tokio::select! {
                 () = changed => {}
+                () = replies => {}
                 errors = errors => validated = Some(errors),
                 () = tokio::time::sleep(pause) => {}
             }

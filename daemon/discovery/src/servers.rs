@@ -42,9 +42,9 @@ pub(crate) struct Statistics {
 /// The requests of a server since its worker has started, whichever instances it has had.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Counters {
-    responses: u64,
+    pub(crate) responses: u64,
     /// Those with a status of 5xx.
-    errors: u64,
+    pub(crate) errors: u64,
     /// The instance has closed the connection, and HAProxy has repeated the request. A connection that fails, as it may just after a
     /// start, is not counted here if another instance takes it.
     repeated: u64,

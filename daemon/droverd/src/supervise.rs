@@ -53,14 +53,14 @@ impl Running {
             let needs_services = !is_only_for_network || agent.network.is_enabled;
             let managed_certificates = Some(drover_agent::certificates_directory(&agent.data_dir));
             let edge = config.edge.map(|edge| EdgeConfig { managed_certificates, ..edge });
-            let applied = start_edge(edge, current.clone(), shutdown, &mut roles);
+            let (applied, counters) = start_edge(edge, current.clone(), shutdown, &mut roles).unzip();
             let kept = drover_agent::Sockets::take(|name| sockets.remove(name));
             match config.dns {
                 Some(dns) => start_dns(dns, sockets, current, &agent.data_dir),
                 None => _ = sockets.keep_only_at(None),
             }
             let metrics = if applied.is_some() { drover_discovery::METRICS } else { &[] };
-            let discovery = drover_agent::Discovery { services, applied, is_only_for_network, metrics };
+            let discovery = drover_agent::Discovery { services, applied, counters, is_only_for_network, metrics };
             let discovery = needs_services.then_some(discovery);
             let run = drover_agent::run(agent, permissions, discovery, kept, sender, shutdown.clone());
             roles.spawn(async move {
@@ -123,15 +123,16 @@ fn start_edge(
     services: watch::Receiver<ServicesRevision>,
     shutdown: &CancellationToken,
     roles: &mut JoinSet<anyhow::Result<()>>,
-) -> Option<watch::Receiver<EdgeReport>> {
+) -> Option<(watch::Receiver<EdgeReport>, drover_agent::EdgeCounters)> {
     let config = config?;
     let (sender, applied) = watch::channel(EdgeReport::default());
-    let run = edge::run(config, drover_agent::listening_tcp_ports, services, sender, shutdown.clone());
+    let (counters, queries) = tokio::sync::mpsc::channel(16);
+    let run = edge::run(config, drover_agent::listening_tcp_ports, services, sender, queries, shutdown.clone());
     roles.spawn(async {
         run.await;
         Ok(())
     });
-    Some(applied)
+    Some((applied, drover_agent::EdgeCounters(counters)))
 }
 
 /// Starts the DNS server on its own thread, so that many queries cannot delay the agent. It responds until the process exits.

@@ -4,6 +4,7 @@
 use crate::backups::{self, restores::Restores};
 use crate::clock::now;
 use crate::freezes::Freezes;
+use crate::inspect::edge_counters::EdgeCounters;
 use crate::inspect::exec;
 use crate::inspect::files::Files;
 use crate::inspect::usage::UsageMeter;
@@ -53,6 +54,8 @@ pub(crate) struct NodeQueries {
     images: Option<Images>,
     network: Network,
     upgrader: Upgrader,
+    /// `None` unless the node is an edge.
+    edge: Option<EdgeCounters>,
     /// The newest connection.
     systemd: Option<Systemd>,
 }
@@ -92,8 +95,14 @@ impl NodeQueries {
             images,
             network,
             upgrader,
+            edge: None,
             systemd: None,
         }
+    }
+
+    /// Passes the queries about requests to this edge.
+    pub(crate) fn with_edge(self, edge: Option<EdgeCounters>) -> Self {
+        Self { edge, ..self }
     }
 
     /// Uses this connection for all further queries.
@@ -163,6 +172,10 @@ impl NodeQueries {
                 return send(self.opener.clone(), name, self.upgrader.clone().reply(order, self.systemd.clone()));
             }
             NodeQuery::Instances => NodeReply::Instances { instances: ledger.instances() },
+            NodeQuery::Requests { app } => match &self.edge {
+                None => failed("it is no edge"),
+                Some(edge) => return send(self.opener.clone(), name, edge.clone().reply(app)),
+            },
             NodeQuery::PullProgress { task } => Images::progress(&task, ledger),
             NodeQuery::Transfer(transfer) => return self.transfers.start(name, transfer, ledger, self.systemd.clone()),
             NodeQuery::ProbeNetwork { routers } => {

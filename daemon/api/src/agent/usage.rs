@@ -5,9 +5,10 @@ use super::transfers::NodeTransfer;
 use super::volume_files::{FileComparison, VolumeFilesQuery};
 use crate::drover::{FileSystem, ImageOperation, Images, Pressure, PullProgress, TaskProcess, TaskUnit, UsageSeries, Use};
 use crate::exec::NodeExec;
+use drover_core::decide::services::RequestCounter;
 use drover_core::model::cluster::assignment::AssignedInstance;
 use drover_core::model::cluster::node_upgrade::{UpgradeOrder, UpgradeReport};
-use drover_core::model::ids::{TaskId, VolumeId};
+use drover_core::model::ids::{AppId, TaskId, VolumeId};
 use drover_core::model::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;
@@ -212,6 +213,11 @@ pub enum NodeQuery {
     },
     /// The instances that are assigned to the node. Restored masters ask before their first assignment.
     Instances,
+    /// What an edge has counted for an app.
+    Requests {
+        /// The app.
+        app: AppId,
+    },
     /// A query of a later release.
     #[serde(other)]
     Unknown,
@@ -305,6 +311,12 @@ pub enum NodeReply {
     Instances {
         /// All of them.
         instances: Vec<AssignedInstance>,
+    },
+    /// What an edge has counted for an app.
+    Requests {
+        /// `None` if it serves no HTTP port of the app.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        counter: Option<RequestCounter>,
     },
     /// The query failed.
     Failed {

@@ -77,7 +77,7 @@ pub(crate) fn decide(
             let is_untouched = !rollout.seats.values().contains(&SeatUse::Updated);
             (cause, app.rollout.rollback || (is_untouched && state.instances_of_app(&app.id).all(stays)))
         }
-        Next::TooManyErrors(errors) => (Cause::own(errors.to_string(), Some(errors.worst)), app.rollout.rollback),
+        Next::TooManyErrors(errors) => (Cause::own(errors.to_string(), Some(errors.counted.worst)), app.rollout.rollback),
         Next::Fail(mut reason) => {
             let last = record.current_failure();
             let mut starting = state.instances_of_app(&app.id).filter(|it| is_current(app, *it) && !it.has_started());

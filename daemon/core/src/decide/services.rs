@@ -326,6 +326,17 @@ pub struct OwnNetwork {
     pub ports: Vec<u16>,
 }
 
+/// The responses that an edge has sent for an app, as one process of its HAProxy has counted them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestCounter {
+    /// The id of that process.
+    pub process: u32,
+    /// All responses.
+    pub total: u64,
+    /// Those with a status of 5xx.
+    pub failed: u64,
+}
+
 /// Whether an instance receives traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -1,4 +1,4 @@
-//! Counts the requests of canaries, for `rollout.maxErrors`.
+//! Counts the requests of canaries, for `rollout.maxErrors` and for the operator who promotes them.
 //!
 //! HAProxy's counters belong to a server of one worker. They include the earlier instances of that server, and start again at a reload.
 //! So only the differences between two readings are added up.

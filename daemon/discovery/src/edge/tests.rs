@@ -58,8 +58,9 @@ async fn an_edge_that_applies_nothing_for_long_is_stuck() {
     assert_eq!(edge.why_stuck(), None);
     let mut until = async |edge: &mut Edge, is_stuck: bool| {
         let report = tokio::time::timeout(BEHIND_MAX / 2, reports.wait_for(|report| report.error.is_some() == is_stuck));
+        let (_, mut queries) = tokio::sync::mpsc::channel(1);
         tokio::select! {
-            () = edge.run(&mut services, &applied) => unreachable!(),
+            () = edge.run(&mut services, &applied, &mut queries) => unreachable!(),
             report = report => report.unwrap().unwrap().clone(),
         }
     };

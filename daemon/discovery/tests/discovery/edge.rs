@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// HAProxy, whose checks of a configuration wait while there is a file [`HELD`] beside it.
@@ -169,6 +169,7 @@ struct Edge {
     current: ServicesRevision,
     services: watch::Sender<ServicesRevision>,
     applied: watch::Receiver<EdgeReport>,
+    queries: mpsc::Sender<edge::CounterQuery>,
     _ends: DropGuard,
 }
 
@@ -181,9 +182,10 @@ impl Edge {
     async fn start_for_names(services: Services, names: Option<(u16, SocketAddr)>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let current = ServicesRevision { number: 1, services: Arc::new(services) };
-        let (services, applied, ends) = Self::run(directory.path(), current.clone(), names);
+        let (queries, asked) = mpsc::channel(1);
+        let (services, applied, ends) = Self::run(directory.path(), current.clone(), names, asked);
         let haproxy = start_haproxy(directory.path()).await;
-        let edge = Self { directory, haproxy, current, services, applied, _ends: ends };
+        let edge = Self { directory, haproxy, current, services, applied, queries, _ends: ends };
         edge.until("HAProxy runs", |edge| edge.reloads().is_some()).await;
         edge
     }
@@ -193,6 +195,7 @@ impl Edge {
         directory: &Path,
         current: ServicesRevision,
         names: Option<(u16, SocketAddr)>,
+        asked: mpsc::Receiver<edge::CounterQuery>,
     ) -> (watch::Sender<ServicesRevision>, watch::Receiver<EdgeReport>, DropGuard) {
         let config = EdgeConfig {
             directory: directory.to_owned(),
@@ -211,7 +214,7 @@ impl Edge {
         let (sender, receiver) = watch::channel(current);
         let (tell, applied) = watch::channel(EdgeReport::default());
         let shutdown = CancellationToken::new();
-        tokio::spawn(edge::run(config, listened, receiver, tell, shutdown.clone()));
+        tokio::spawn(edge::run(config, listened, receiver, tell, asked, shutdown.clone()));
         (sender, applied, shutdown.drop_guard())
     }
 
@@ -636,7 +639,7 @@ async fn an_agent_that_has_just_begun_leaves_haproxy_as_it_is() {
     // What was on its disk is older than the app.
     let older = Services { apps: [(AppId::parse("/old").unwrap(), with(free_port(), &[]))].into(), ..Services::default() };
     (edge.services, edge.applied, edge._ends) =
-        Edge::run(edge.directory.path(), ServicesRevision { number: 0, services: Arc::new(older) }, None);
+        Edge::run(edge.directory.path(), ServicesRevision { number: 0, services: Arc::new(older) }, None, mpsc::channel(1).1);
     // Otherwise it would have changed something by then, at once or by a reload.
     let has_changed = async {
         while get(web, "web").is_ok_and(|(status, _)| status == 200) && edge.reloads().unwrap_or(0) == 0 {
@@ -645,6 +648,25 @@ async fn an_agent_that_has_just_begun_leaves_haproxy_as_it_is() {
     };
     assert!(tokio::time::timeout(Duration::from_secs(1), has_changed).await.is_err());
     assert_eq!(edge.applied.borrow().revision, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_counter_of_an_app_has_its_own_requests_and_those_that_no_instance_took() {
+    let (web, empty, instance) = (free_port(), free_port(), Instance::start("one"));
+    let apps = [("/web", with(web, &[("one", &instance)])), ("/empty", with(empty, &[]))];
+    let apps = apps.map(|(id, service)| (AppId::parse(id).unwrap(), service)).into();
+    let edge = Edge::start(Services { apps, ..Services::default() }).await;
+    let status = |port: u16, path: &str| get_path(port, "web", path).map_or(0, |(status, _)| status);
+    edge.until("the instance responds", |_| status(web, "/") == 200).await;
+    let counter = async |app: &str| {
+        let (asker, reply) = oneshot::channel();
+        edge.queries.send((AppId::parse(app).unwrap(), asker)).await.unwrap();
+        reply.await.unwrap().unwrap().map(|counter| (counter.failed, counter.total))
+    };
+    let (failed, total) = counter("/web").await.unwrap();
+    assert_eq!([status(web, "/"), status(web, "/500"), status(empty, "/")], [200, 500, 503]);
+    assert_eq!(counter("/web").await, Some((failed + 1, total + 2)));
+    assert_eq!((counter("/empty").await, counter("/other").await), (Some((1, 1)), None));
 }
 
 #[tokio::test(flavor = "multi_thread")]

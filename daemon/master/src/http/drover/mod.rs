@@ -32,6 +32,7 @@ mod secrets;
 mod services;
 mod state;
 mod time_span;
+mod traffic;
 mod upgrades;
 mod volumes;
 pub(crate) mod why;

@@ -4,7 +4,7 @@ use super::operations::{raise_version, remove_framework, remove_master, remove_n
 use super::{
     agent_details, apply, backups, certificates, closures, drains, files, graph, history, images, join_tokens, logs,
     network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, rotation, runs, schedule,
-    secrets, services, state, upgrades, volumes, why, why_framework,
+    secrets, services, state, traffic, upgrades, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -93,6 +93,7 @@ async fn respond(
         Drover::ListTasks => ok::<r::ListTasks>(&run_blocking(api, move |api| views::tasks(api, &parameters)).await?),
         Drover::ShowTask => ok::<r::ShowTask>(&agent_details::task_detail(api, caller, id).await?),
         Drover::ShowUsage => ok::<r::ShowUsage>(&agent_details::usage_history(api, &parameters).await?),
+        Drover::ShowTraffic => ok::<r::ShowTraffic>(&traffic::of_app(api, &app_id(id)).await?),
         Drover::StopTask => ok::<r::StopTask>(&stop_task(api, caller, id).await?),
         Drover::Apply => {
             let preconditions = Preconditions::from_headers(&head.headers);
@@ -188,6 +189,7 @@ async fn respond(
             ok::<r::ListBackups>(&run_blocking(api, move |api| views::backups::list(api, &parameters)).await)
         }
         Drover::SetDestination => ok::<r::SetDestination>(&backups::destination::set(api, caller, &body).await?),
+        Drover::MakeRecoveryKey => ok::<r::MakeRecoveryKey>(&backups::destination::new_key()),
         Drover::RemoveDestination => ok::<r::RemoveDestination>(&backups::destination::remove(api, caller).await?),
         Drover::CreateBackups => ok::<r::CreateBackups>(&backups::create(api, caller, &body)?),
         Drover::CheckBackups => ok::<r::CheckBackups>(&backups::check(api, caller, &body)?),
@@ -335,7 +337,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove | Drover::AdoptVolume
         | Drover::ShowRotation | Drover::RemoveCompromised | Drover::TakeRecoveryKey
         | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups | Drover::RemoveDestination | Drover::CancelBackups
-        | Drover::ListClosures | Drover::UploadClosures
+        | Drover::ListClosures | Drover::UploadClosures | Drover::ShowTraffic | Drover::MakeRecoveryKey
         | Drover::ShowOnlyFile | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier

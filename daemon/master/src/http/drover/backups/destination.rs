@@ -10,7 +10,7 @@ use crate::views;
 use crate::work::backups::remote::Remote;
 use crate::work::backups::vault::Vault;
 use drover_api::agent::BackupOrder;
-use drover_api::drover::{ApiVersion, DestinationRemoved, DestinationRequest, DestinationSet, ValidationError};
+use drover_api::drover::{ApiVersion, DestinationRemoved, DestinationRequest, DestinationSet, UnsavedKey, ValidationError};
 use drover_api::restic::errors::Fault;
 use drover_api::restic::{Access, Repository};
 use drover_consensus::ProposeError;
@@ -73,6 +73,12 @@ pub(in crate::http::drover) async fn set(api: &Api, caller: &Caller, body: &[u8]
         key: is_new.then(|| vault.key.to_text()),
         nodes_can_delete,
     })
+}
+
+/// For clients that cannot make a key themselves. With a key that they have saved first, a lost response of [`set`] loses nothing.
+pub(in crate::http::drover) fn new_key() -> UnsavedKey {
+    let key = RecoveryKey::generate();
+    UnsavedKey { api_version: ApiVersion, id: key.id().to_owned(), key: Some(key.to_text()) }
 }
 
 pub(in crate::http::drover) async fn remove(api: &Api, caller: &Caller) -> Result<DestinationRemoved, ProblemResponse> {
