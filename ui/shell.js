@@ -12,7 +12,7 @@ import { go, href, route } from "./lib/router.js";
 import { Find } from "./lib/find.js";
 
 /** The navigation: screen, text, and the kind of thing whose problems are counted next to it. @type {[string, string, string?][]} */
-const SCREENS = [["", "Overview"], ["apps", "Apps", "app"], ["jobs", "Jobs", "job"], ["tasks", "Tasks"], ["nodes", "Nodes", "node"], ["volumes", "Volumes"], ["backups", "Backups"], ["secrets", "Secrets"], ["notifiers", "Notifiers"], ["network", "Network"], ["frameworks", "Frameworks"], ["settings", "Settings"]];
+const SCREENS = [["", "Overview"], ["apps", "Apps", "app"], ["jobs", "Jobs", "job"], ["tasks", "Tasks"], ["nodes", "Nodes", "node"], ["volumes", "Volumes"], ["backups", "Backups", "backup"], ["secrets", "Secrets"], ["notifiers", "Notifiers"], ["network", "Network"], ["frameworks", "Frameworks"], ["settings", "Settings"]];
 
 /** Screens without an entry of their own, and the entry to which they belong. @type {Record<string, string>} */
 const BELOW = { edit: "apps", new: "apps", graph: "jobs", "new-job": "jobs" };
@@ -24,7 +24,8 @@ function trouble(kind) {
   const counts = kind && { app: status.value?.apps.states, job: status.value?.jobs.states, node: status.value?.agents.states }[kind];
   const bad = Object.entries(counts ?? {}).map(([state, n]) => ({ mark: markOf(kind ?? "", state), n })).filter(({ mark, n }) => n > 0 && TROUBLE.includes(mark));
   // The list of problems is cut off, so it only counts what no state shows, such as a full disk.
-  if (kind && !bad.length) bad.push(...problemsOf(kind).map(({ state = "warn" }) => ({ mark: state, n: 1 })));
+  const listed = kind === "backup" ? (status.value?.warnings ?? []).filter(({ code }) => code?.startsWith("backup_")) : problemsOf(kind ?? "");
+  if (kind && !bad.length) bad.push(...listed.map(({ state = "warn" }) => ({ mark: state, n: 1 })));
   const mark = worst(bad.map(({ mark }) => mark));
   return bad.length ? { mark, n: bad.reduce((sum, one) => sum + (one.mark === mark ? one.n : 0), 0) } : null;
 }
@@ -33,12 +34,12 @@ function Navigation() {
   const name = route.value.path[0] ?? "";
   const screen = BELOW[name] ?? name;
   const frameworks = useLive("/drover/v1/frameworks", {}, { every: 600_000, concerns: ({ type }) => type.startsWith("framework-") });
-  // Most clusters have no frameworks, and backups, notifiers and the network rarely need a look. The footer always links to their screens.
-  const shown = SCREENS.filter(([name]) => name === screen || (name === "frameworks" ? frameworks.data?.frameworks.length : !["backups", "notifiers", "network"].includes(name)));
+  // Most clusters have no frameworks, and notifiers and the network rarely need a look. The footer always links to their screens.
+  const shown = SCREENS.filter(([name]) => name === screen || (name === "frameworks" ? frameworks.data?.frameworks.length : !["notifiers", "network"].includes(name)));
   // A narrow screen has no space for some of them. The name `drover` and the footer link to them, too.
   return html`<nav aria-label="Screens"><ul>${shown.map(([name, text, kind]) => {
     const found = trouble(kind);
-    return html`<li class=${["volumes", "backups", "secrets", "notifiers", "network", "settings"].includes(name) ? "w" : name ? undefined : "m"}><a href=${href(name)} aria-current=${screen === name ? "page" : undefined}>${text}${found && html` <span class=${`st ${found.mark}`}><${Icon} mark=${found.mark} />${number(found.n)}<span class="vh"> with problems</span></span>`}</a></li>`;
+    return html`<li class=${["volumes", "secrets", "notifiers", "network", "settings"].includes(name) ? "w" : name ? undefined : "m"}><a href=${href(name)} aria-current=${screen === name ? "page" : undefined}>${text}${found && html` <span class=${`st ${found.mark}`}><${Icon} mark=${found.mark} />${number(found.n)}<span class="vh"> with problems</span></span>`}</a></li>`;
   })}</ul></nav>`;
 }
 

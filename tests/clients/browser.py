@@ -4,7 +4,7 @@
     python tests/clients/browser.py http://127.0.0.1:7070 TOKEN_FILE [--pictures DIRECTORY]
 
 Each screen is tested in both themes, with axe, and with a width of 320 pixels. A violation of the content security policy is a failure. With
-`--pictures`, each screen is saved as an image. The token needs the role `admin`."""
+`--pictures`, each screen is saved as an image, also with a width of 390 pixels. The token needs the role `admin`."""
 
 import argparse
 import json
@@ -23,6 +23,15 @@ TREE = pathlib.Path(__file__).parents[2]
 TIMEOUT_MS = 30_000
 RESTIC = pathlib.Path("/usr/bin/restic")
 HOSTILE = "<img src=x onerror=document.title='stolen'>"
+# It responds with the status in its path: /500.
+STATUS_SERVER = """
+import http.server, os
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(int(self.path[1:] or 200))
+        self.end_headers()
+http.server.ThreadingHTTPServer(("", int(os.environ["PORT0"])), Handler).serve_forever()
+"""
 REPORT_VIOLATIONS = "addEventListener('securitypolicyviolation', (event) => console.error('policy: ' + event.violatedDirective + ' ' + event.blockedURI))"
 
 APPS = [
@@ -77,7 +86,7 @@ def main() -> None:
                 page.change_group("/team")
             with step("an app gets a new secret, a file and a volume, which is moved and exported"):
                 page.keep_data("/shop/db")
-            with step("its volume is backed up, checked and restored, and the editor keeps its `backup`"):
+            with step("backups are set up with a saved key; the volume is backed up, checked and restored, and the editor keeps its `backup`"):
                 page.back_up("/shop/db")
             with step("a job without a schedule gets a notifier and a limit, and the notifier is tested"):
                 page.notify("by-hand")
@@ -85,6 +94,10 @@ def main() -> None:
                 page.route("/shop/front")
             with step("an app gets a rollout and a beforeDeploy in the editor, whose log is found"):
                 page.set_rollout("/shop/web")
+            with step("an app shows its address, its requests and errors, and those of its canary beside Promote"):
+                page.watch_traffic("/shop/site")
+            with step("the tabs of an app follow the keyboard and earlier addresses, and its log starts without systemd's lines"):
+                page.use_tabs("/shop/web")
             with step("a terminal runs a shell in a task, and explains why it cannot"):
                 page.use_terminal("/shop/web")
             with step("a token is revoked with those that it has created"):
@@ -160,15 +173,25 @@ class Cluster:
     def try_(self, *arguments: str, stdin: bytes | None = None) -> None:
         subprocess.run([TREE / "try", *arguments], input=stdin, check=True, stdout=subprocess.DEVNULL)
 
-    def set_destination(self) -> None:
-        """Gives the nodes restic, and sends the backups to an app."""
+    def make_edge(self) -> str:
+        node = self.ask("GET", "/drover/v1/nodes")["nodes"][0]["name"]
+        self.ask("POST", f"/drover/v1/edges/{node}/admit")
+        self.try_("shell", node, "sh", "-c", "printf '\\n[edge]\\n' >> /etc/drover/drover.toml && systemctl restart droverd-agent")
+        self.wait_for("the edge is current", lambda: any(edge["isCurrent"] for edge in self.ask("GET", "/drover/v1/edges")["edges"]))
+        return node
+
+    def visit(self, edge: str, host: str, status: int, times: int) -> None:
+        self.try_("shell", edge, "curl", "--silent", "--header", f"Host: {host}", *[f"http://127.0.0.1/{status}"] * times)
+
+    def start_destination(self) -> str:
+        """Gives the nodes restic, starts an app that takes backups, and returns its address."""
         for node in self.ask("GET", "/drover/v1/nodes")["nodes"]:
             self.try_("shell", node["name"], "sh", "-c", "cat > /usr/local/bin/restic && chmod 755 /usr/local/bin/restic", stdin=RESTIC.read_bytes())
         server = {"args": ["python3", "-c", (TREE / "tests/clients/rest_server.py").read_text()], "cpus": 0.05, "mem": 64}
         self.ask("PUT", "/v2/apps/destination", {**server, "healthChecks": [{"path": "/", "intervalSeconds": 1, "maxConsecutiveFailures": 0}]})
         self.wait_for("the destination is up", lambda: self.is_settled("/destination"))
         (task,) = self.ask("GET", "/v2/apps/destination/tasks")["tasks"]
-        self.ask("PUT", "/drover/v1/backups/destination", {"repository": f"rest:http://{task['host']}:{task['ports'][0]}/shop"})
+        return f"rest:http://{task['host']}:{task['ports'][0]}/shop"
 
 
 class Page:
@@ -191,6 +214,11 @@ class Page:
         self.page.goto(f"{self.cluster.address}/ui/{address}")
         expect(self.page.locator("main h1").first).to_be_visible()
         return self.page
+
+    def tab(self, name: str):
+        """Opens a tab of an app, and returns its content."""
+        self.page.get_by_role("tab", name=name).click()
+        return self.page.get_by_role("tabpanel", name=name)
 
     def sign_in(self) -> None:
         page = self.open("apps/shop/web")
@@ -229,14 +257,15 @@ class Page:
         page.get_by_label("Memory").first.fill("32")
         page.locator("main").get_by_label("Command").first.fill("sleep infinity")
         expect(page.locator("#text")).to_have_value(re.compile('cmd = "sleep infinity"'))
+        page.get_by_text("More settings").click()
         page.locator("#text").fill('env = { FROM = "toml" }\n' + page.locator("#text").input_value())
         expect(page.get_by_label("Environment")).to_have_value("FROM=toml")
         page.get_by_role("button", name="Deploy", exact=True).click()
         expect(page.get_by_role("heading", level=1)).to_have_text(f"{app}: both instances are up")
         tasks = self.cluster.ask("GET", f"/drover/v1/tasks?app={app}")["tasks"]
         assert [task["state"] for task in tasks] == ["running"] * 2, tasks
-        expect(page.locator("main dl").first).to_contain_text("here.made.drover.internal")
-        expect(page.locator("#versions")).to_contain_text("by browser")
+        expect(self.tab("Details")).to_contain_text("here.made.drover.internal")
+        expect(self.tab("History").locator("#versions")).to_contain_text("by browser")
 
     def press(self, name: str) -> None:
         """Selects a button with the Tab key, and presses it with Enter."""
@@ -268,6 +297,7 @@ class Page:
         assert self.cluster.ask("GET", f"/v2/apps{app}")["app"]["instances"] == 3
         self.cluster.ask("PUT", f"/v2/apps{app}", {"cmd": "sleep 1000000"})
         self.cluster.wait_for("its new command is deployed", lambda: self.cluster.is_settled(app))
+        page.get_by_role("tab", name="Overview").press("End")
         expect(page.locator("#versions li")).to_have_count(3)
         page.locator("#versions a").nth(1).focus()
         keyboard.press("Enter")
@@ -413,6 +443,7 @@ class Page:
         expect(page.get_by_role("row", name="/shop/key")).to_contain_text("no app or job")
         self.open(f"new?id={app}")
         page.locator("#f-cmd").fill('echo "$KEY $(cat motd)" >> data/starts; exec sleep infinity')
+        page.get_by_text("More settings").click()
         page.locator("#f-secret-env").fill("KEY=/shop/key")
         page.locator("#f-volumes").fill("data:data size=8M")
         page.get_by_role("button", name="Add file").click()
@@ -420,7 +451,7 @@ class Page:
         page.locator("#file-text").fill(HOSTILE)
         page.get_by_role("button", name="Deploy", exact=True).click()
         expect(page.get_by_role("heading", level=1)).to_have_text(f"{app}: its instance is up")
-        page.get_by_role("link", name=f"{app}:data:0").click()
+        self.tab("Details").get_by_role("link", name=f"{app}:data:0").click()
         before = self.cluster.ask("GET", "/drover/v1/volumes")["volumes"][0]["node"]
         expect(page.locator("main dl").get_by_role("link", name=before, exact=True)).to_be_visible()
         page.get_by_role("button", name="Move", exact=True).click()
@@ -436,15 +467,34 @@ class Page:
         # The second start may not have written its line yet.
         assert starts in (f"sesame {HOSTILE}\n" * count for count in (1, 2)), starts
 
-    def back_up(self, app: str) -> None:
-        page, name = self.open("backups"), f"{app}:0"
-        dialog, operations = page.get_by_role("dialog"), page.locator("#operations")
+    def set_up_backups(self) -> None:
+        repository, page = self.cluster.start_destination(), self.open("")
+        page.get_by_role("navigation").get_by_role("link", name="Backups").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Backups have no destination")
-        self.cluster.set_destination()
+        with page.expect_download() as download:
+            page.get_by_role("button", name="Download a new key").click()
+        key = download.value.path().read_text().strip()
+        expect(page.locator("#new-key")).to_have_text(key)
+        # The saved key outlives the page, which stores nothing of it.
+        page.reload()
+        page.get_by_label("Repository").fill(repository)
+        start = page.get_by_role("button", name="Test and start backups")
+        expect(start).to_be_disabled()
+        page.get_by_label("File of the key").set_input_files(download.value.path())
+        assert not (violations := Axe().run(page).response["violations"]), violations
+        start.click()
+        expect(page.locator("main")).to_contain_text("Backups are set up", timeout=4 * TIMEOUT_MS)
+        assert self.cluster.ask("GET", "/drover/v1/backups")["destination"]["keyId"] in key
+        assert key not in page.evaluate("JSON.stringify([{ ...localStorage }, { ...sessionStorage }])")
+
+    def back_up(self, app: str) -> None:
+        self.set_up_backups()
+        page, name = self.page, f"{app}:0"
+        dialog, operations = page.get_by_role("dialog"), page.locator("#operations")
         self.cluster.ask("PUT", f"/v2/apps{app}", {"backup": {"keep": {"daily": 3}}})
         self.open(f"edit{app}").get_by_label("Memory").first.fill("48")
         page.get_by_role("button", name="Deploy", exact=True).click()
-        expect(page.locator("main dl").first).to_contain_text("3 daily")
+        expect(self.tab("Details")).to_contain_text("3 daily")
         self.cluster.wait_for("the deployment", lambda: self.cluster.is_settled(app))
 
         page.locator("#volumes").get_by_role("link", name="none").click()
@@ -493,7 +543,8 @@ class Page:
         page.get_by_label("Reachable from").fill("/reports")
         page.get_by_label("Routes").fill("shop.example.org port=8000")
         page.get_by_role("button", name="Deploy", exact=True).click()
-        expect(page.locator("main")).to_contain_text(re.compile(r"from /shop and /reports.*https://shop\.example\.org/ to port 8000", re.DOTALL))
+        expect(self.tab("Details")).to_contain_text(re.compile(r"from /shop and /reports.*shop\.example\.org/ to port 8000", re.DOTALL))
+        expect(page.locator("main")).not_to_contain_text("https://")
         expect(page.locator("#certificates")).to_contain_text("shop.example.org")
         self.cluster.wait_for("the deployment", lambda: self.cluster.is_settled(app))
         task = next(task for task in self.cluster.ask("GET", f"/drover/v1/tasks?app={app}")["tasks"] if "clusterAddress" in task)
@@ -516,12 +567,56 @@ class Page:
         page.get_by_role("button", name="Deploy", exact=True).click()
         page.wait_for_url(f"**/ui/apps{app}")
         assert self.cluster.ask("GET", f"/v2/apps{app}")["app"]["rollout"] == {"canary": 1, "promote": "PT2M", "rollback": False}
-        expect(page.locator("main dl").first).to_contain_text("for at most 10min")
-        expect(page.locator("#one-offs tbody tr")).to_contain_text([re.compile("Before deployment.*succeeded")])
+        expect(self.tab("Details")).to_contain_text("for at most 10min")
+        expect(self.tab("Instances").locator("#one-offs tbody tr")).to_contain_text([re.compile("Before deployment.*succeeded")])
         page.locator("#one-offs").get_by_role("link", name="Log").click()
         expect(page.get_by_role("heading", level=1)).to_have_text(f"The beforeDeploy of {app} succeeded")
         expect(page.locator(".log")).to_contain_text("migrated 42")
         self.expects_no_errors = True
+
+    def watch_traffic(self, app: str) -> None:
+        cluster, host = self.cluster, "site.example.org"
+        definition = {"args": ["python3", "-c", STATUS_SERVER], "cpus": 0.05, "mem": 64, "routes": [{"host": host}], "rollout": {"canary": 1}}
+        cluster.ask("POST", "/drover/v1/apply", {"apps": [{"id": app, **definition}]})
+        page = self.open(f"apps{app}")
+        requests, errors = (page.get_by_role("figure").filter(has=page.get_by_role("heading", name=name)) for name in ("Requests", "Errors"))
+        expect(requests).to_contain_text("The cluster has no edge")
+        edge = cluster.make_edge()
+        expect(page.get_by_role("list", name="Addresses")).to_have_text(f"http://{host} no certificate")
+        cluster.wait_for("the deployment", lambda: cluster.is_settled(app))
+        expect(errors.get_by_role("heading")).to_have_text("Errors 0/s")
+        cluster.visit(edge, host, 500, 10)
+        expect(errors.get_by_role("img")).to_have_attribute("aria-label", re.compile(r"at most (?!0/s)"))
+        expect(page.get_by_role("img", name="CPU:")).to_be_visible()
+
+        cluster.ask("POST", "/drover/v1/apply", {"apps": [{"id": app, **definition, "env": {"VERSION": "2"}}]})
+        promote, canaries = page.get_by_role("button", name="Promote"), page.locator("#canaries")
+        expect(promote).to_be_visible()
+        expect(canaries).to_have_text("No request to the canaries was counted yet")
+        cluster.visit(edge, host, 200, 10)
+        cluster.visit(edge, host, 500, 4)
+        expect(canaries).to_contain_text(re.compile(r"Canaries: \d+ requests, [1-4] error"))
+        assert not (violations := Axe().run(page).response["violations"]), violations
+        promote.click()
+        expect(canaries).to_have_count(0)
+
+    def use_tabs(self, app: str) -> None:
+        page = self.open(f"apps{app}")
+        chosen = page.get_by_role("tab", selected=True)
+        expect(page.locator(".log")).to_contain_text("GET /orders")
+        expect(page.locator(".log .own")).to_have_count(0)
+        page.get_by_label("Lines", exact=True).select_option("2000")
+        page.get_by_label("systemd's lines").check()
+        expect(page.locator(".log .own").first).to_be_attached()
+        chosen.focus()
+        for key, name in [("ArrowRight", "Instances"), ("End", "History"), ("ArrowRight", "Overview"), ("ArrowLeft", "History")]:
+            page.keyboard.press(key)
+            expect(chosen).to_have_text(name)
+            expect(chosen).to_be_focused()
+        page.reload()
+        expect(chosen).to_have_text("History")
+        expect(self.open(f"apps{app}#one-offs").locator("#one-offs")).to_be_focused()
+        expect(self.open(f"apps{app}?versions=all").locator("#versions")).to_be_visible()
 
     def use_terminal(self, app: str) -> None:
         task = self.cluster.ask("GET", f"/drover/v1/tasks?app={app}")["tasks"][0]["id"]
@@ -572,7 +667,7 @@ class Page:
         # The browser reports the rejected WebSocket, so this page's errors are not noted.
         other = Page(page.context.browser.new_page(), self.cluster)
         token = self.cluster.ask("POST", "/drover/v1/access", {"name": "no-exec", "role": "deployer", "path": "/"})["token"]
-        other.open(f"apps{app}").get_by_label("Token").fill(token)
+        other.open(f"apps{app}?tab=instances").get_by_label("Token").fill(token)
         other.page.keyboard.press("Enter")
         other.page.get_by_role("button", name="Terminal").first.click()
         expect(other.page.get_by_role("dialog").get_by_role("status")).to_contain_text("created with --exec")
@@ -590,7 +685,8 @@ class Page:
     def read_hostile(self) -> None:
         page = self.open("apps/hostile")
         expect(page.locator(".log")).to_contain_text(HOSTILE)
-        expect(page.locator("main dl").first).to_contain_text(HOSTILE)
+        assert page.locator("main img").count() == 0
+        expect(self.tab("Details")).to_contain_text(HOSTILE)
         assert page.locator("main img").count() == 0 and page.title() != "stolen"
 
     def check_screens(self, pictures, framework: str) -> None:
@@ -599,13 +695,13 @@ class Page:
         screens += ["jobs/backup", "jobs/extract?range=month&result=failed", "jobs?range=hour", "jobs?range=week"]
         screens += ["events", "tasks", f"tasks/{task['id']}", "nodes", f"nodes/{task['node']}", "frameworks", f"frameworks/{framework}", "settings"]
         screens += ["volumes", f"volumes/{self.cluster.ask('GET', '/drover/v1/volumes')['volumes'][0]['id']}", "secrets", "notifiers", "network", "apps/shop/front"]
-        screens += ["backups", "backups/shop/db:0"]
+        screens += ["backups", "backups/shop/db:0", "apps/shop/site", "apps/shop/api?tab=instances", "apps/shop/db?tab=details", "apps/shop/web?tab=history"]
         problems = []
         for screen in screens:
-            page = self.open(screen)
+            page, name = self.open(screen), re.sub(r"\W+", "-", screen) or "overview"
             # Wait until all parts of the screen are loaded.
             expect(page.locator("main [aria-busy=true]")).to_have_count(0)
-            if screen == "apps/shop/web":
+            if screen.endswith("history"):
                 expect(page.locator("#versions")).to_contain_text("by browser")
             if screen == "apps/batch/ml":
                 expect(page.get_by_role("row", name=task["node"])).to_contain_text("mem")
@@ -617,9 +713,10 @@ class Page:
                 for violation in Axe().run(page).response["violations"]:
                     problems += [f"/ui/{screen} ({theme}): {violation['help']}: {node['html'][:200]}" for node in violation["nodes"]]
                 if pictures:
-                    pictures.mkdir(parents=True, exist_ok=True)
-                    name = re.sub(r"\W+", "-", screen)
-                    page.screenshot(path=pictures / f"{name or 'overview'}-{theme}.png", full_page=True)
+                    page.screenshot(path=pictures / f"{name}-{theme}.png", full_page=True)
+            if pictures:
+                page.set_viewport_size({"width": 390, "height": 844})
+                page.screenshot(path=pictures / f"{name}-narrow.png", full_page=True)
             page.set_viewport_size({"width": 320, "height": 640})
             width = page.evaluate("document.documentElement.scrollWidth")
             problems += [f"/ui/{screen} is {width} pixels wide on a 320-pixel screen"] if width > 320 else []

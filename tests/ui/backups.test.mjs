@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 const { Problem } = await import("../../ui/lib/api.js");
-const { status, who } = await import("../../ui/lib/live.js");
+const { now, status, who } = await import("../../ui/lib/live.js");
 const { href } = await import("../../ui/lib/router.js");
 const { BackupSummary, nameIn, progressOf } = await import("../../ui/lib/backups.js");
 const { changeOf, definitionOf } = await import("../../ui/lib/definition.js");
@@ -14,7 +14,7 @@ const { backupFacts } = await import("../../ui/lib/task-data.js");
 const { VolumesOf } = await import("../../ui/lib/volumes.js");
 const { default: Backups } = await import("../../ui/screens/backups.js");
 
-const ago = (hours) => new Date(Date.now() - hours * 3_600_000 - 10_000).toISOString();
+const ago = (hours) => new Date(now.value - hours * 3_600_000 - 10_000).toISOString();
 const GENERATIONS = [{ at: ago(3), bytes: 2 ** 31 }, { at: ago(27), bytes: 2 ** 30 }];
 const SET = { name: "/shop/db:0", app: "/shop/db", state: "saved", repository: "shop-db-0-x", node: "n1", generations: GENERATIONS };
 const VOLUME = { id: "v1", directory: "d1", reference: "/shop/db:data:0", app: "/shop/db", name: "data", instance: 0, node: "n1", state: "in-use", createdAt: ago(99) };
@@ -120,9 +120,10 @@ test("a volume shows the age of its instance's backup, and a copy does not", asy
 
 test("the overview says what has no backup", async (test) => {
   test.after(() => (status.value = null));
+  who.value = { role: "admin" };
   status.value = { backups: { missingCount: 2 } };
   const page = await draw(test, BackupSummary, {});
-  assert.equal(page.textContent, "no destination 2 instances have none");
+  assert.equal(page.textContent, "no destination: set them up 2 instances have none");
   status.value = { backups: { destination: DESTINATION, oldestAt: ago(3), missingCount: 0 } };
   await until(() => /at most 3 h old/.test(page.textContent) && !/none/.test(page.textContent));
 });
@@ -141,4 +142,28 @@ test("the backup of a definition is described with what it sets", () => {
   assert.deepEqual(backupFacts({ backup: false }), [["Backups", "", "none"]]);
   assert.deepEqual(backupFacts({ backup: { schedule: "@hourly", keep: { within: "PT12H", daily: 0 }, maxFreeze: "PT30S", check: "PT0S", cmd: "dump" } }),
     [["Backups", "@hourly", "keeps all for 12h and 0 daily; freezes for at most 30s; never checked"], ["Backup command", "dump", ""]]);
+});
+
+test("backups are only set up with a key that the user gives back, and never over another destination", async (test) => {
+  let destination;
+  const { page, requests } = await drawBackups(test, "", {}, {
+    "GET /drover/v1/backups": () => ({ destination, backups: [], operations: [] }),
+    "PUT /drover/v1/backups/destination": () => ({ destination: DESTINATION, nodesCanDelete: true }),
+  });
+  const start = page.find("button", "Test and start"), sent = () => requests.filter(({ request }) => request.startsWith("PUT")).map(({ body }) => body);
+  control(page, "repository").enter(" /mnt/backups ");
+  page.find("textarea").enter("# comment\nexport A='b=c'\nsesame");
+  await until(() => /line 3 is not/.test(page.textContent) && !/sesame/.test(page.textContent));
+  page.find("textarea").enter("export A='b=c'");
+  await until(() => /saved recovery key/.test(start.attributes.title));
+  control(page, "key").enter("saved-key");
+  await until(() => !isOff(start));
+  destination = { repository: "/mnt/theirs" };
+  start.dispatch("click");
+  await until(() => /already \/mnt\/theirs/.test(page.textContent) && !isOff(start));
+  assert.deepEqual(sent(), []);
+  destination = undefined;
+  start.dispatch("click");
+  await until(() => /Backups are set up.*Every node can delete/.test(page.textContent));
+  assert.deepEqual(sent(), [{ repository: "/mnt/backups", env: { A: "b=c" }, key: "saved-key" }]);
 });

@@ -71,6 +71,7 @@ test("the headline counts no copy, and nothing on a silent node, as available", 
     [{ "in-use": 1, superseded: 2 }, "The only volume is available"], [{ "in-use": 2, deleting: 1 }, "All 2 volumes are available"], [{ superseded: 2 }, "No volumes"],
     [{ "in-use": 1, awaited: 2 }, "2 of 3 volumes cannot be reached"], [{ lost: 1, superseded: 1 }, "1 of 1 volume cannot be reached"],
     [{ "in-use": 1, importing: 1 }, "1 of 2 volumes is being restored or imported"], [{ "in-use": 1, found: 1 }, "1 copy must be adopted or superseded"],
+    [{ "in-use": 2, moving: 1 }, "1 of 3 volumes is being moved"], [{ unused: 1, unknown: 1 }, "1 of 2 volumes is not known to be available"],
   ]) {
     const page = await draw(test, Headline, { counts: { total: Object.values(states).reduce((sum, n) => sum + n), states }, where: "" });
     assert.equal(page.find("h1").textContent.trim(), title);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { execFileSync } from "node:child_process";
-import { bytesOf, shell, shortTask, span, taskWord } from "../../ui/lib/format.js";
+import { bytesOf, shell, shortTask, span, taskWord, rate, withTimes } from "../../ui/lib/format.js";
 
 test("the short name of a task is the beginning of its id, or its job and slot", () => {
   const slot = new Date(2026, 10, 22, 3, 10).getTime();
@@ -24,4 +24,13 @@ test("amounts and times are short", () => {
   assert.equal(bytesOf(489 * 2 ** 20, 2 ** 29), "489 of 512 MiB");
   assert.equal(span(81_000), "1 min 21 s");
   assert.equal(span(0), "0 s");
+});
+
+test("times in sentences are local, but not in commands", () => {
+  const at = new Date(2027, 0, 5, 9, 30).toISOString();
+  assert.equal(withTimes(`version ${at} has failed; drover apps rollback /web ${at}`, at), `version today 09:30 has failed; drover apps rollback /web ${at}`);
+});
+
+test("a rate above zero is never shown as zero", () => {
+  assert.deepEqual([0, 0.001, 0.254, 9.96, 1234.5].map(rate), ["0/s", "< 0.01/s", "0.25/s", "10/s", "1\u202f235/s"]);
 });

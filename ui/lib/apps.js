@@ -53,7 +53,7 @@ export function factsOf(app) {
     ["Writes", unit?.ReadWritePaths, "on its node"],
     ["Network", isOnCluster && "cluster", reachableFrom.includes("/") ? "reachable from all tasks" : `reachable from ${list([group, ...reachableFrom])}`],
     ...routes.map(({ host, path, port, portIndex = 0, https, redirect, ...options }) =>
-      ["Route", `${https ? "https" : "http"}://${host}${path}`, `to ${port === undefined ? `$PORT${portIndex}` : `port ${port}`}${https && !redirect ? ", also with HTTP" : ""}${optionsOf(options)}`]),
+      ["Route", `${host}${path}`, `to ${port === undefined ? `$PORT${portIndex}` : `port ${port}`}${!https ? ", only with HTTP" : redirect ? "" : ", without a redirect to HTTPS"}${optionsOf(options)}`]),
     ["DNS name", hasName && `${id.split("/").filter(Boolean).reverse().join(".")}.drover.internal`, "with the default [dns] domain"],
   ];
   return /** @type {[string, string, string?][]} */ (facts.filter(([, text]) => text));

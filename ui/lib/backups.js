@@ -4,7 +4,7 @@
 import { html } from "./html.js";
 import { Ago, State } from "./parts.js";
 import { bytes, bytesOf, count } from "./format.js";
-import { status, useLive } from "./live.js";
+import { myRole, status, useLive } from "./live.js";
 import { markOf } from "./marks.js";
 import { href } from "./router.js";
 
@@ -50,6 +50,6 @@ export function BackupSummary() {
   const { destination, oldestAt, missingCount = 0, unsavedCount = 0 } = status.value?.backups ?? {};
   const missing = missingCount > 0 && html`<${State} mark="warn">${count(missingCount, "instance has", "instances have")} none<//>`;
   const unsaved = unsavedCount > 0 && html` <${State} mark="warn">${count(unsavedCount, "path of a node is", "paths of nodes are")} not backed up<//>`;
-  return html`<span class="dim">${!destination ? "no destination" : destination.isRehearsal ? "none are written in a rehearsal"
+  return html`<span class="dim">${!destination ? html`no destination${myRole() === "admin" && html`: <a href=${href("backups")}>set them up</a>`}` : destination.isRehearsal ? "none are written in a rehearsal"
     : oldestAt ? html`the last ones are at most <${Ago} at=${oldestAt} plain /> old` : "none yet"}</span> ${missing}${unsaved}`;
 }

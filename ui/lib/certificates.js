@@ -15,9 +15,13 @@ const STATES = { expired: "bad", expiring: "warn", failing: "warn", pending: "bu
 
 const rankOf = (/** @type {{ state: string }} */ { state }) => Object.keys(STATES).indexOf(state);
 
+/** @param {boolean} [isWanted] */
+export const useCertificates = (isWanted = true) =>
+  useLive(isWanted ? "/drover/v1/certificates" : null, {}, { every: 15_000, concerns: ({ type }) => ["certificate-changed", "app-changed", "node-changed"].includes(type) });
+
 /** A section with those of all apps, or of one. It is omitted if there are none. @param {{ app?: string }} props */
 export function Certificates({ app }) {
-  const answer = useLive("/drover/v1/certificates", {}, { every: 60_000, concerns: ({ type }) => type === "certificate-changed" || type === "app-changed" });
+  const answer = useCertificates();
   const all = (answer.data?.certificates ?? []).filter(({ apps }) => !app || apps.includes(app)).toSorted((a, b) => rankOf(a) - rankOf(b));
   const retry = (/** @type {string} */ host) => request("POST", pathTo("/drover/v1/certificates/{host}/retry", { host })).then(answer.reload);
   return all.length > 0 && html`<${Section} id="certificates" title="Certificates" command="drover proxy certificates"><table>

@@ -1,5 +1,5 @@
 // @ts-check
-// Charts of the resource usage of a task or node over time. Pointing at one chart shows the values of all charts at that time. Each chart is
+// Charts of values over time, and those of the resource usage of a task or a node. Pointing at one chart shows the values of all charts at that time. Each chart is
 // also available as a table.
 
 import { html, useState } from "./html.js";
@@ -9,8 +9,18 @@ import { limitsOf } from "./limits.js";
 import { useLive } from "./live.js";
 import { route, withQuery } from "./router.js";
 
-/** The ranges that nodes store: value in the address, text, heading. @type {[string, string, string][]} */
-const RANGES = [["5m", "5 min", "The last 5 minutes"], ["1h", "1 hour", "The last hour"], ["24h", "24 hours", "The last 24 hours"]];
+/** The ranges that nodes store: value in the address, text, heading, and length in milliseconds. */
+const RANGES = [
+  { word: "5m", text: "5 min", title: "The last 5 minutes", length: 300_000 },
+  { word: "1h", text: "1 hour", title: "The last hour", length: 3_600_000 },
+  { word: "24h", text: "24 hours", title: "The last 24 hours", length: 86_400_000 },
+];
+
+/** The range in the address. @param {string} usual  the one without a parameter */
+export const useRange = (usual) => [route.value.query.get("range"), usual].flatMap((wanted) => RANGES.filter(({ word }) => word === wanted))[0];
+
+/** @param {{ chosen: string, usual: string }} props */
+export const Ranges = ({ chosen, usual }) => html`<${Chips} label="Time range" items=${RANGES.map(({ word, text }) => [text, withQuery({ range: word === usual ? null : word }), word === chosen])} />`;
 
 /** From this share of waiting time on, a task is marked as slow. */
 export const SLOW = 0.1;
@@ -20,25 +30,31 @@ export const FULL = 0.95;
 
 /**
  * @typedef {import("./limits.js").Limits} Limits
- * @typedef {{ series: keyof Api["UsageSeries"], title: string, text: (value: number, limits: Limits) => string, top: (peak: number, limits: Limits) => number,
+ * @typedef {{ title: string, text: (value: number, limits: Limits) => string, top: (peak: number, limits: Limits) => number,
  *   limit?: (limits: Limits) => number | undefined, isHot?: (value: number, limits: Limits) => boolean }} Kind
  * top: the value at the upper edge of the chart
  */
 
-/** @type {Kind[]} */
+/** @type {Kind} */
+export const MEMORY = {
+  title: "Memory", text: (value, { memBytes }) => (memBytes ? bytesOf(value, memBytes) : bytes(value)),
+  top: (peak, { memBytes = 0 }) => 1.15 * Math.max(peak, memBytes), limit: ({ memBytes }) => memBytes || undefined,
+  isHot: (value, { memBytes }) => Boolean(memBytes) && value >= FULL * Number(memBytes),
+};
+
+/** @type {Kind} */
+export const CPU = {
+  title: "CPU", text: (value, { cpus: reserved, cpuLimit = reserved }) => (cpuLimit ? `${cpus(value)} of ${cpus(cpuLimit)}` : cpus(value)),
+  top: (peak, { cpuLimit = 0 }) => Math.max(1.3 * peak, 1.15 * cpuLimit, 0.02), limit: ({ cpuLimit }) => cpuLimit,
+  isHot: (value, { cpuLimit = Infinity }) => value >= FULL * cpuLimit,
+};
+
+/** @type {[keyof Api["UsageSeries"], Kind][]} */
 const KINDS = [
-  {
-    series: "memBytes", title: "Memory", text: (value, { memBytes }) => (memBytes ? bytesOf(value, memBytes) : bytes(value)),
-    top: (peak, { memBytes = 0 }) => 1.15 * Math.max(peak, memBytes), limit: ({ memBytes }) => memBytes || undefined,
-    isHot: (value, { memBytes }) => Boolean(memBytes) && value >= FULL * Number(memBytes),
-  },
-  { series: "memPressure", title: "Waiting for memory", text: (value) => `${percent(value)} of the time`, top: (peak) => Math.max(1.3 * peak, 0.05), isHot: (value) => value >= SLOW },
-  {
-    series: "cpus", title: "CPU", text: (value, { cpus: reserved, cpuLimit = reserved }) => (cpuLimit ? `${cpus(value)} of ${cpus(cpuLimit)}` : cpus(value)),
-    top: (peak, { cpuLimit = 0 }) => Math.max(1.3 * peak, 1.15 * cpuLimit, 0.02), limit: ({ cpuLimit }) => cpuLimit,
-    isHot: (value, { cpuLimit = Infinity }) => value >= FULL * cpuLimit,
-  },
-  { series: "ioBytes", title: "Disk", text: (value) => `${bytes(value)}/s`, top: (peak) => Math.max(1.3 * peak, 65536) },
+  ["memBytes", MEMORY],
+  ["memPressure", { title: "Waiting for memory", text: (value) => `${percent(value)} of the time`, top: (peak) => Math.max(1.3 * peak, 0.05), isHot: (value) => value >= SLOW }],
+  ["cpus", CPU],
+  ["ioBytes", { title: "Disk", text: (value) => `${bytes(value)}/s`, top: (peak) => Math.max(1.3 * peak, 65536) }],
 ];
 
 /** @typedef {{ at: import("./format.js").When, text: string }} Mark  something that happened */
@@ -48,15 +64,14 @@ const KINDS = [
  * @param {{ of: { task: string } | { node: string }, marks?: Mark[], resourceLimits?: import("./limits.js").ResourceLimits }} props
  */
 export function Usage({ of, marks = [], resourceLimits }) {
-  const range = RANGES.find(([word]) => word === route.value.query.get("range")) ?? RANGES[1];
-  const usage = useLive("/drover/v1/usage", { ...of, range: range[0] }, { every: range[0] === "5m" ? 2000 : 10_000, concerns: () => false });
+  const range = useRange("1h");
+  const usage = useLive("/drover/v1/usage", { ...of, range: range.word }, { every: range.word === "5m" ? 2000 : 10_000, concerns: () => false });
   const [pointed, point] = useState(/** @type {number | null} */ (null));
-  const chips = RANGES.map(([word, text]) => /** @type {[string, string, boolean]} */ ([text, withQuery({ range: word === "1h" ? null : word }), word === range[0]]));
-  return html`<${Section} title=${range[2]} between=${html`<${Chips} label="Time range" items=${chips} />`}>
+  return html`<${Section} title=${range.title} between=${html`<${Ranges} chosen=${range.word} usual="1h" />`}>
     <${Loaded} of=${usage}>${(/** @type {Data<typeof usage>} */ { from, stepMs, series, limits }) => {
-      const drawn = KINDS.filter((kind) => series[kind.series]?.some((/** @type {number | null} */ value) => value !== null));
+      const drawn = KINDS.filter(([name]) => series[name]?.some((/** @type {number | null} */ value) => value !== null));
       if (!drawn.length) return html`<${Empty} title="There are no measurements yet"><p class="dim">A node measures its tasks every 10 seconds.</p><//>`;
-      return html`<div class="charts">${drawn.map((kind) => html`<${Chart} key=${kind.series} kind=${kind} from=${millis(from)} step=${stepMs} values=${series[kind.series]}
+      return html`<div class="charts">${drawn.map(([name, kind]) => html`<${Chart} key=${name} kind=${kind} from=${millis(from)} step=${stepMs} values=${series[name]}
         limits=${limitsOf(limits, resourceLimits)} marks=${marks} pointed=${pointed} point=${point} />`)}</div>`;
     }}<//>
   <//>`;
@@ -68,7 +83,7 @@ const WIDTH = 600, HEIGHT = 100;
  * @param {{ kind: Kind, from: number, step: number, values: (number | null)[], limits: Limits, marks: Mark[], pointed: number | null, point: (share: number | null) => void }} props
  * pointed: the position of the pointer, as a share of the width
  */
-function Chart({ kind, from, step, values, limits, marks, pointed, point }) {
+export function Chart({ kind, from, step, values, limits, marks, pointed, point }) {
   const span = step * Math.max(1, values.length - 1), to = from + span;
   const known = /** @type {number[]} */ (values.filter((value) => value !== null));
   const peak = Math.max(...known), top = kind.top(peak, limits) || 1;
@@ -100,6 +115,9 @@ function Chart({ kind, from, step, values, limits, marks, pointed, point }) {
   </figure>`;
 }
 
+/** In place of a chart without values, so that it does not look like zero. @param {{ title: string, children?: any }} props  children: the reason */
+export const NoChart = ({ title, children }) => html`<figure class="chart"><h3>${title} <span class="dim">–</span></h3><p class="plot none">${children}</p></figure>`;
+
 /** The lines through consecutive values. Missing values are gaps. @param {(number | null)[]} values @param {(index: number) => number} x @param {(value: number) => number} y */
 function pathsOf(values, x, y) {
   /** @type {{ line: string, start: number, end: number }[]} */ const lines = [];
@@ -109,6 +127,8 @@ function pathsOf(values, x, y) {
     if (!isNext) lines.push({ line: "", start: x(index), end: 0 });
     const current = lines[lines.length - 1];
     current.line += `${isNext ? "L" : "M"}${x(index)} ${y(value)}`;
+    // A value between two gaps is a dot.
+    if (!isNext) current.line += "h0";
     current.end = x(index);
   });
   return lines;

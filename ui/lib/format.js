@@ -92,6 +92,15 @@ export const number = (n) => String(n).replace(/\B(?=(\d{3})+$)/g, "\u202f");
 /** `18 %`. @param {number} share of 1 */
 export const percent = (share) => `${Math.round(share * 100)} %`;
 
+/** `0.25/s`, `12/s`. A rate above zero never looks like zero. @param {number} n  per second */
+export const rate = (n) => `${n >= 10 ? number(Math.round(n)) : n > 0 && n < 0.01 ? "< 0.01" : Number(n.toPrecision(2))}/s`;
+
+/** A sentence of the masters with `today 10:55` in place of each time in UTC. Its commands must stay as they are. @param {string} text @param {When} [now] */
+export const withTimes = (text, now = Date.now()) => text.replace(/`[^`]*`|\bdrover [a-z].*|\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g, (found) => (/^\d/.test(found) ? dayAndClock(found, now) : found));
+
+/** `today 10:54`, `Friday 16:20`. @param {When} at @param {When} [now] @param {boolean} [seconds] */
+export const dayAndClock = (at, now, seconds) => `${day(at, now).replace(/^(Today|Yesterday|Tomorrow)$/, (word) => word.toLowerCase())} ${clock(at, seconds)}`;
+
 /** `a, b and c`. @param {string[]} items */
 export const list = (items) => (items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`);
 

@@ -214,14 +214,16 @@ const FILTERS = /** @type {[string, number][]} */ ([["All", 7], ["Warnings", 4],
 
 /**
  * A log with its filters. It scrolls with new lines while its end is visible. With a title it is a complete section.
- * @param {{ query: Query, follows?: boolean, one?: boolean, label?: string, title?: string, command?: string }} props  one: the log of one task, whose name is omitted
+ * @param {{ query: Query, follows?: boolean, one?: boolean, label?: string, title?: string, command?: string, isOwn?: boolean }} props
+ *   one: the log of one task, whose name is omitted; isOwn: it starts without systemd's lines
  */
-export function Log({ query, follows = true, one, title, label = title ?? "Log", command }) {
+export function Log({ query, follows = true, one, title, label = title ?? "Log", command, isOwn = false }) {
+  const [hasSystemd, setSystemd] = useState(!isOwn);
   const [filter, setFilter] = useState(0);
   const [size, setSize] = useState(SIZES[0]);
   // The nodes search for the newest errors, which may be much older than the newest lines. But they only find those with a priority.
   const hasWords = useRef(false);
-  const { lines, problem } = useLog({ lines: size, priority: filter && !hasWords.current ? FILTERS[filter][1] : undefined, ...query }, follows);
+  const { lines, problem } = useLog({ lines: size, programs: !hasSystemd && 1, priority: filter && !hasWords.current ? FILTERS[filter][1] : undefined, ...query }, follows);
   if (!filter) hasWords.current = lines.some(({ worded }) => worded);
   const [search, setSearch] = useState("");
   const [seen, setSeen] = useState(/** @type {number | null} */ (null));
@@ -249,6 +251,7 @@ export function Log({ query, follows = true, one, title, label = title ?? "Log",
       })}</fieldset>
       <select aria-label="Lines" value=${size} onChange=${(/** @type {any} */ event) => setSize(Number(event.target.value))}>${SIZES.map((size) => html`<option value=${size}>newest ${number(size)}</option>`)}</select>
       <input type="search" aria-label="Search the log" placeholder="Search the log" value=${search} onInput=${(/** @type {any} */ event) => setSearch(event.target.value)} />
+      <label class="check"><input type="checkbox" checked=${hasSystemd} onChange=${(/** @type {any} */ event) => setSystemd(event.target.checked)} /> systemd's lines</label>
       ${command && html`<${Command} command=${command} />`}
     </div>
     ${problem && html`<${ErrorMessage} problem=${problem} />`}

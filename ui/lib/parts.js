@@ -2,7 +2,7 @@
 // The components of screens. Colours, shapes and distances are in drover.css. Text from users and tasks is never interpreted as markup.
 
 import { html, useEffect, useRef, useState } from "./html.js";
-import { bytes, bytesOf, millis, moment, number, span } from "./format.js";
+import { bytes, bytesOf, clock, date, millis, moment, number, span, withTimes } from "./format.js";
 import { announce, createAnnouncer } from "./announce.js";
 import { isUnknown } from "./api.js";
 import { canChange, now, who } from "./live.js";
@@ -90,9 +90,9 @@ export const Reasons = ({ warnings, actions }) => warnings.length > 0 && html`<o
   const { message, subject, state = "warn", since, detail, because, next, try: command } = warning;
   const when = [since && `since ${moment(since)}`, detail].filter(Boolean).join(", ");
   return html`<li key=${`${subject?.kind} ${subject?.name} ${message}`}>
-    <div><h2><${Icon} mark=${state} /><span><${Linked} text=${message} subject=${subject} /></span></h2>${when && html`<p>${when}</p>`}</div>
-    <p>${because && html`<b>Why</b> ${because}`}</p>
-    <div>${next && html`<p><b>Next</b> ${next}</p>`}
+    <div><h2><${Icon} mark=${state} /><span><${Linked} text=${withTimes(message)} subject=${subject} /></span></h2>${when && html`<p>${withTimes(when)}</p>`}</div>
+    <p>${because && html`<b>Why</b> ${withTimes(because)}`}</p>
+    <div>${next && html`<p><b>Next</b> ${withTimes(next)}</p>`}
       <div class="btns">${actions?.(warning)}${command && html`<${Command} command=${command} />`}</div></div>
   </li>`;
 })}</ol>`;
@@ -140,7 +140,7 @@ export function Memory({ used, limit }) {
 export function Ago({ at, plain }) {
   const ms = now.value - millis(at);
   const text = plain ? span(Math.abs(ms)) : ms >= 0 ? `${span(ms)} ago` : `in ${span(-ms)}`;
-  return html`<time dateTime=${new Date(millis(at)).toISOString()} title=${new Date(millis(at)).toString()}>${text}</time>`;
+  return html`<time dateTime=${new Date(millis(at)).toISOString()} title=${`${date(at)}, ${clock(at, true)}`}>${text}</time>`;
 }
 
 /** Filters as links: `[text, address, isChosen, mark?]`. @param {{ items: [any, string, boolean, Mark?][], label?: string }} props */

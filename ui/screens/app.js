@@ -1,17 +1,20 @@
 // @ts-check
-// One app: its state with the reason, its deployment, its instances, the differences between its versions, and its log.
+// One app: its addresses, its state with the reason, and its deployment. Tabs have its charts and its log, its instances, its details and its history.
 
 import { Fragment, html, useState } from "../lib/html.js";
-import { Ago, Button, Command, Empty, Head, Icon, Loaded, Loading, mayWrite, Memory, More, Reasons, ErrorMessage, Section, State } from "../lib/parts.js";
-import { bytes, clock, count, cpus, day, moment, number, shortTask, span } from "../lib/format.js";
-import { differences, fieldsOf, isDefault, valueText } from "../lib/definition.js";
+import { Ago, Button, Empty, Head, Loaded, Loading, mayWrite, Memory, More, Reasons, Section, State } from "../lib/parts.js";
+import { bytes, count, cpus, dayAndClock, moment, number, shortTask } from "../lib/format.js";
 import { Delete, LastChange, Rebalance, Restart, RollBack, Scale, Stop, endBackoff, Undo } from "./app-changes.js";
+import { Addresses } from "./app-addresses.js";
+import { Charts } from "./app-charts.js";
+import { Deployment } from "./app-deployment.js";
 import { Ends } from "./app-ends.js";
 import { OneOffs } from "./app-one-offs.js";
 import { RolloutControl } from "./app-rollout.js";
+import { useVersion, Versions } from "./app-versions.js";
 import { now, problemsOf, useLive } from "../lib/live.js";
 import { MARKS, markOf, taskState } from "../lib/marks.js";
-import { href, withQuery } from "../lib/router.js";
+import { href } from "../lib/router.js";
 import { ChangeLog, useChanges } from "../lib/changes.js";
 import { Certificates } from "../lib/certificates.js";
 import { limitsOf } from "../lib/limits.js";
@@ -19,14 +22,30 @@ import { Log } from "../lib/log.js";
 import { useStableRows, useHighlight } from "../lib/lists.js";
 import { canEnter, StopTask, Ports } from "../lib/tasks.js";
 import { TaskTerminal } from "../lib/terminal.js";
+import { Tabs } from "../lib/tabs.js";
+import { useTraffic } from "../lib/traffic.js";
 import { Why } from "../lib/why.js";
 import { crumbsOf, factsOf } from "../lib/apps.js";
 import { pathTo } from "../lib/api.js";
 import { backupFacts, contentFacts, Facts, notifyFacts, resourceFacts, volumeFacts } from "../lib/task-data.js";
 import { VolumesOf } from "../lib/volumes.js";
 
-/** The number of instances and versions that are shown at first. */
-const INSTANCES_MAX = 50, VERSIONS_MAX = 8;
+/** The number of instances that are shown. */
+const INSTANCES_MAX = 50;
+
+/** `has`: the sections and parameters that lead to a tab, in an address that names none. @type {Record<string, { title: string, has: string[] }>} */
+const TABS = {
+  overview: { title: "Overview", has: [] },
+  instances: { title: "Instances", has: ["ends", "one-offs"] },
+  details: { title: "Details", has: ["volumes", "certificates"] },
+  history: { title: "History", has: ["versions", "version", "changes"] },
+};
+
+/** @param {URLSearchParams} query @param {string} [hash] */
+export function tabOf(query, hash) {
+  const names = Object.keys(TABS);
+  return names.find((name) => name === query.get("tab")) ?? names.find((name) => TABS[name].has.some((part) => query.has(part) || hash === `#${part}`)) ?? "overview";
+}
 
 /** @param {{ id: string, query: URLSearchParams }} props */
 export default function App({ id, query }) {
@@ -34,6 +53,7 @@ export default function App({ id, query }) {
   const app = useLive(pathTo("/drover/v1/apps/{id}", { id }), { progress: true }, { every: 5000, concerns });
   const listed = useLive(pathTo("/v2/apps/{id}/versions", { id }), {}, { every: 60_000, concerns: ({ type, app }) => app === id && type === "app-changed" });
   const changes = useChanges({ app: id });
+  const definition = useVersion(id, app.data?.app.version).data, traffic = useTraffic(id), tab = tabOf(query, location.hash);
   const [Asked, ask] = useState(/** @type {any} */ (null));
   if (app.problem?.status === 404) return html`<${Missing} id=${id} />`;
   return html`<${Loaded} of=${app}>${(/** @type {Data<typeof app>} */ data) => {
@@ -47,7 +67,8 @@ export default function App({ id, query }) {
     };
     const open = (/** @type {any} */ View, more = {}) => () => ask({ View, more });
     return html`<${Fragment}>
-      <${Headline} data=${data} />
+      <${Headline} data=${data} actions=${mayWrite(id) && html`<${Actions} app=${data.app} versions=${versions} open=${open} />`} />
+      ${definition && html`<${Addresses} app=${definition} />`}
       <${LastChange} id=${id} data=${data} />
       <${Reasons} warnings=${[...data.warnings, ...others]} actions=${(/** @type {Api["Warning"]} */ { state, code }) => !code && html`
         ${state === "bad" && data.app.state === "failing" && data.app.progress?.wayBack?.version && html`<${Button} kind="main" allowed=${mayWrite(id)} onClick=${open(RollBack, { versions })}>Roll back<//>`}
@@ -55,17 +76,18 @@ export default function App({ id, query }) {
         ${isDelayed(data) && html`<${Button} allowed=${mayWrite(id)} onClick=${() => endBackoff(id).then(app.reload)}>Try now<//>`}
         ${mayWrite(id) && html`<a class="btn" href=${href("edit", id)}>Edit</a>`}`} />
       ${data.app.cells.waiting > 0 && html`<${Why} app=${id} command=${`drover why ${id}`} />`}
-      ${(data.rollout || data.rolloutStatus) && html`<${RolloutControl} id=${id} status=${data.rolloutStatus} />`}
-      ${data.rollout && html`<${Rollout} id=${id} data=${data} versions=${versions} undo=${open(Undo)} />`}
-      <${Instances} data=${data} versions=${versions} open=${open} />
-      <${Ends} id=${id} ends=${data.ends} />
-      <${OneOffs} id=${id} oneOffs=${data.oneOffs} />
-      <${VolumesOf} of=${{ app: id }} />
-      <${Certificates} app=${id} />
-      <${About} app=${data.app} />
-      <${Versions} id=${id} data=${data} versions=${versions} changes=${changes} chosen=${query.get("version")} isAll=${query.has("versions")} open=${open} />
-      <${ChangeLog} of=${{ app: id }} changes=${changes} />
-      <${Section} title=${data.app.instances === 1 ? "Log" : "Log of all instances"} command=${`drover logs -f ${id}`}><${Log} query=${{ app: id }} label=${`Log of ${id}`} /><//>
+      ${(data.rollout || data.rolloutStatus) && html`<${RolloutControl} id=${id} status=${data.rolloutStatus} traffic=${traffic} />`}
+      ${data.rollout && html`<${Deployment} id=${id} data=${data} versions=${versions} undo=${open(Undo)} />`}
+      <${Tabs} label=${id} chosen=${tab} tabs=${Object.entries(TABS).map(([name, { title }]) => ({ name, title, to: href("app", id, { tab: name !== "overview" && name }) }))}>
+        ${tab === "overview" && html`
+          <${Charts} data=${data} traffic=${traffic} />
+          <${Log} title="Log" command=${`drover logs -f ${id}`} query=${{ app: id }} label=${`Log of ${id}`} isOwn />`}
+        ${tab === "instances" && html`<${Instances} data=${data} open=${open} /><${Ends} id=${id} ends=${data.ends} /><${OneOffs} id=${id} oneOffs=${data.oneOffs} />`}
+        ${tab === "details" && html`<${About} app=${data.app} definition=${definition} /><${VolumesOf} of=${{ app: id }} /><${Certificates} app=${id} />`}
+        ${tab === "history" && html`
+          <${Versions} id=${id} data=${data} versions=${versions} changes=${changes} chosen=${query.get("version")} isAll=${query.has("versions")} open=${open} />
+          <${ChangeLog} of=${{ app: id }} changes=${changes} />`}
+      <//>
       ${Asked && html`<${Asked.View} app=${data.app} rollout=${data.rollout} close=${close} ...${Asked.more} />`}
     <//>`;
   }}<//>`;
@@ -84,8 +106,8 @@ function Missing({ id }) {
     <div class="btns"><a class="btn" href=${href("apps")}>All apps</a>${!apps && mayWrite(id) && html`<a class="btn" href=${href("new", "", { id })}>New app ${id}</a>`}</div><//>`;
 }
 
-/** @param {{ data: Api["AppDetail"] }} props */
-function Headline({ data: { app, rollout } }) {
+/** @param {{ data: Api["AppDetail"], actions: any }} props */
+function Headline({ data: { app, rollout }, actions }) {
   const { id, state, instances, up, cells, version } = app, { memBytes } = limitsOf(app, app.resourceLimits);
   const isStuck = rollout?.steps.some((step) => step.state === "stuck");
   const all = instances === 1 ? "Its instance" : instances === 2 ? "Both instances" : `All ${number(instances)} instances`;
@@ -101,89 +123,30 @@ function Headline({ data: { app, rollout } }) {
     : state === "finished" ? "It has finished"
     : state === "suspended" ? (app.everyNode ? "No node fits its constraints" : "It is suspended") : `${number(up)} of ${count(instances, "instance")} are up`;
   const rest = state === "suspended" ? "It has no instances." : state === "finished" ? "A restart or a new version runs it again." : isStuck || state === "healthy" || state === "deploying" ? "" : `${number(up)} of ${count(instances, "instance")} ${up === 1 || instances === 1 ? "is" : "are"} up.`;
-  return html`<${Head} mark=${isStuck ? "bad" : markOf("app", state)} title=${`${id}: ${title[0].toLowerCase()}${title.slice(1)}`} crumbs=${crumbsOf(id)} command=${`drover status ${id}`}>
-    ${rest} Version of ${versionText(version)}; ${memBytes === undefined ? "no memory limit" : `memory limit per instance: ${bytes(memBytes)}`}.
+  return html`<${Head} mark=${isStuck ? "bad" : markOf("app", state)} title=${`${id}: ${title[0].toLowerCase()}${title.slice(1)}`} crumbs=${crumbsOf(id)} end=${actions} command=${`drover status ${id}`}>
+    ${rest} Version of ${dayAndClock(version, now.value)}; ${memBytes === undefined ? "no memory limit" : `memory limit per instance: ${bytes(memBytes)}`}.
   <//>`;
 }
 
-/** `today 10:54`, `Friday 16:20`: the time of a version. @param {string} version @param {boolean} [seconds] */
-const versionText = (version, seconds) => `${day(version, now.value).replace(/^(Today|Yesterday)$/, (word) => word.toLowerCase())} ${clock(version, seconds)}`;
+/** @typedef {(View: any, more?: any) => () => void} Open  returns the function that opens a dialog */
 
-/** Like `versionText`, as precise as necessary to distinguish the version from others. @param {string} version @param {string[]} all */
-function labelOf(version, all) {
-  const texts = [versionText, (/** @type {string} */ of) => versionText(of, true)];
-  const text = texts.find((text) => !all.some((other) => other !== version && text(other) === text(version)));
-  return text ? text(version) : `${versionText(version, true)}.${String(new Date(version).getMilliseconds()).padStart(3, "0")}`;
-}
+/** @param {{ app: Api["AppItem"], versions: string[], open: Open }} props */
+const Actions = ({ app: { id, instances, everyNode }, versions, open }) => html`
+  <a class="btn" href=${href("edit", id)}>Edit</a>
+  ${!everyNode && html`<${Button} onClick=${open(Scale, { versions })}>${instances ? "Scale" : "Start"}<//>`}
+  ${instances > 0 && html`<${Button} onClick=${open(Restart)}>Restart<//>`}
+  ${instances > 0 && !everyNode && html`<${Button} onClick=${open(Stop)}>Stop app<//>`}
+  <${Button} kind="danger" onClick=${open(Delete, { versions: versions.length })}>Delete<//>`;
 
-/** The effect of a step on an app: before, during and after it. @type {Record<string, [string, (up: string) => string, string]>} */
-const ACTIONS = {
-  start: ["starts later", (up) => `starting: ${up} up`, "started"],
-  scale: ["is scaled later", (up) => `${up} up`, "scaled"],
-  restart: ["is replaced later", (up) => `${up} replaced`, "replaced"],
-  stop: ["stops later", () => "stopping", "stopped"],
-};
-
-const STEPS = /** @type {Record<string, [string, import("../lib/marks.js").Mark]>} */ ({ done: ["done", "ok"], now: ["now", "busy"], stuck: ["bad", "bad"], later: ["", "off"] });
-
-/** The number of steps shown around the current one, of apps in one step, and of pairs of instances. */
-const STEPS_MAX = 6, APPS_MAX = 4, PAIRS_MAX = 20;
-
-/** @param {{ id: string, data: Api["AppDetail"] & { rollout: Api["Rollout"] }, versions: string[], undo: () => void }} props */
-function Rollout({ id, data: { app, rollout, tasks }, versions, undo }) {
-  const { steps, step, startedAt, instances = [] } = rollout;
-  const first = Math.max(0, Math.min(step - 2, steps.length - STEPS_MAX));
-  const shown = steps.slice(first, first + STEPS_MAX);
-  const before = tasks.find((task) => task.version && task.version !== app.version)?.version;
-  const isOver = (/** @type {Api["Replacement"]} */ { waitsFor }) => !waitsFor;
-  // If there are many, the ones that are waiting come first.
-  const pairs = instances.length > PAIRS_MAX ? [...instances].sort((a, b) => Number(isOver(a)) - Number(isOver(b))) : instances;
-  const isReplaced = steps.some((step) => step.apps.some((one) => one.app === id && one.action === "restart"));
-  return html`<${Section} title="Deployment" note=${`step ${Math.min(step, steps.length)} of ${steps.length}, for ${span(now.value - new Date(startedAt).getTime())}`} end=${html`<div class="btns"><${Button} allowed=${mayWrite(id)} onClick=${undo}>Undo<//><${Command} command="drover events -f" /></div>`}>
-    <ol class="steps" start=${first + 1}>${shown.map(({ state, apps, more = 0 }) => {
-      const [kind, mark] = STEPS[state] ?? STEPS.later;
-      const left = Math.max(0, apps.length - APPS_MAX) + more;
-      return html`<li class=${kind} aria-current=${kind === "now" || kind === "bad" ? "step" : undefined}><${Icon} mark=${mark} /><div>
-        ${apps.slice(0, APPS_MAX).map((one) => html`<p><b>${one.app === id ? id : html`<a href=${href("app", one.app)}>${one.app}</a>`}</b> <span class="dim">${stepText(state, one)}</span></p>`)}
-        ${left > 0 && html`<p class="dim">and ${count(left, "more app")}</p>`}</div></li>`;
-    })}</ol>
-    ${pairs.length > 0 && html`<table>
-      <thead><tr>${isReplaced && html`<th scope="col">${before ? `Version of ${labelOf(before, versions)}` : "Before"}</th><th scope="col" class="m"><span class="vh">replaced by</span></th>`}<th scope="col">Version of ${labelOf(app.version, versions)}</th><th scope="col" class="say">Waiting for</th></tr></thead>
-      <tbody>${pairs.slice(0, PAIRS_MAX).map((pair) => html`<tr key=${pair.new?.task ?? pair.old?.task}>
-        ${isReplaced && html`<td><${Side} of=${pair.old} none="stopped" /></td><td class="dim m">→</td>`}<td><${Side} of=${pair.new} none="not yet" /></td>
-        <td class=${isOver(pair) ? "dim" : undefined}>${pair.waitsFor || "nothing"}</td></tr>`)}</tbody></table>
-      <${More} shown=${PAIRS_MAX} total=${pairs.length} noun="instances" />`}
-  <//>`;
-}
-
-/** @param {string} state @param {Api["StepApp"]} app */
-function stepText(state, { action, up, instances }) {
-  const [later, now, done] = ACTIONS[action] ?? ["changes later", (/** @type {string} */ text) => text, "changed"];
-  return state === "done" ? done : state === "later" ? later : `${now(`${number(up)} of ${number(instances)}`)}${state === "stuck" ? ", and stuck" : ""}`;
-}
-
-/** An instance before or after a deployment. @param {{ of?: Api["Instance"], none: string }} props */
-function Side({ of, none }) {
-  if (!of) return html`<${State} mark="off">${none}<//>`;
-  return html`<${State} mark=${markOf("task", of.state)}>${of.state}<//> <span class="dim m">on <a href=${href("task", of.task)}>${of.node}</a></span>`;
-}
-
-/** @param {{ data: Api["AppDetail"], versions: string[], open: (View: any, more?: any) => () => void }} props */
-function Instances({ data: { app, tasks }, versions, open }) {
+/** @param {{ data: Api["AppDetail"], open: Open }} props */
+function Instances({ data: { app, tasks }, open }) {
   const { id, instances, up, everyNode } = app;
   const { table, sort } = useStableRows();
   const urgency = (/** @type {Api["Task"]} */ task) => MARKS.indexOf(taskState(task).mark);
   const sorted = sort(tasks, ({ id }) => id, (a, b) => urgency(a) - urgency(b) || b.stagedAt.localeCompare(a.stagedAt) || a.id.localeCompare(b.id));
   const allowed = mayWrite(id);
-  const buttons = allowed && html`<div class="btns">
-    <a class="btn" href=${href("edit", id)}>Edit</a>
-    ${!everyNode && html`<${Button} onClick=${open(Scale, { versions })}>${instances ? "Scale" : "Start"}<//>`}
-    ${instances > 0 && html`<${Button} onClick=${open(Restart)}>Restart<//>`}
-    ${instances > 1 && !everyNode && html`<${Button} onClick=${open(Rebalance)}>Rebalance<//>`}
-    ${instances > 0 && !everyNode && html`<${Button} onClick=${open(Stop)}>Stop app<//>`}
-    <${Button} kind="danger" onClick=${open(Delete, { versions: versions.length })}>Delete<//>
-  </div>`;
-  return html`<${Section} title="Instances" note=${instances || tasks.length ? `${number(up)} of ${number(instances)} up${everyNode ? ", one on every node" : ""}` : "none"} end=${buttons}>
+  return html`<${Section} title="Instances" note=${instances || tasks.length ? `${number(up)} of ${number(instances)} up${everyNode ? ", one on every node" : ""}` : "none"}
+    end=${allowed && instances > 1 && !everyNode && html`<div class="btns"><${Button} onClick=${open(Rebalance)}>Rebalance<//></div>`}>
     ${sorted.length === 0 ? html`<p class="dim">${instances ? "No instance is running at the moment." : everyNode ? "No node fits its constraints." : "The app is stopped. Its definition is kept."}</p>` : html`<table ...${table}>
       <thead><tr><th scope="col">Task</th><th scope="col">Node</th><th scope="col">State</th><th scope="col" class="m">Version</th><th scope="col" class="n w">CPUs</th><th scope="col" class="n m">Memory</th><th scope="col" class="n w">Since</th>${allowed && html`<th scope="col" class="min"><span class="vh">Change</span></th>`}</tr></thead>
       <tbody>${sorted.slice(0, INSTANCES_MAX).map((task) => html`<${Instance} key=${task.id} task=${task} end=${allowed && open(StopTask, { task })} enter=${open(TaskTerminal, { task })} />`)}</tbody></table>`}
@@ -208,61 +171,12 @@ function Instance({ task, end, enter }) {
   </tr>`;
 }
 
-/** A version never changes. @param {string} id @param {string | undefined} version */
-const useVersion = (id, version) => useLive(version ? pathTo("/v2/apps/{id}/versions/{version}", { id, version }) : null, { embed: ["unit", "settling"] }, { every: 3_600_000, concerns: () => false });
-
-/** What the app runs, where its data is, and how it is reached. @param {{ app: Api["AppItem"] }} props */
-function About({ app: { id, version, owner } }) {
-  const definition = useVersion(id, version).data;
-  return definition && html`<${Section} title="About" command=${`drover apps show ${id}`}><dl class="facts">
+/** What the app runs, where its data is, and how it is reached. @param {{ app: Api["AppItem"], definition?: Api["MarathonApp"] }} props */
+function About({ app: { id, owner }, definition }) {
+  if (!definition) return html`<${Loading} />`;
+  return html`<${Section} title="About" command=${`drover apps show ${id}`}><dl class="facts">
     ${factsOf(definition).map(([name, text, note]) => html`<dt>${name}</dt><dd><code>${text}</code> ${note && html`<span class="dim">${note}</span>`}</dd>`)}
     <${Facts} facts=${[...volumeFacts(definition), ...backupFacts(definition), ...contentFacts(definition), ...resourceFacts(definition), ...notifyFacts(definition, "it is down")]} />
     ${owner && html`<dt>Owner</dt><dd>It belongs to the files of <b>${owner}</b>. When they are applied again, changes made here are undone.</dd>`}
   </dl><//>`;
-}
-
-/** @param {{ id: string, data: Api["AppDetail"], versions: string[], changes: Api["RecordedChange"][], chosen: string | null, isAll: boolean, open: (View: any, more?: any) => () => void }} props */
-function Versions({ id, data: { app, tasks, rollout }, versions, changes, chosen, isAll, open }) {
-  const at = Math.max(0, versions.indexOf(chosen ?? ""));
-  const version = useVersion(id, versions[at]), before = useVersion(id, versions[at + 1]);
-  const authorOf = (/** @type {string} */ of) => changes.find(({ type, appVersion }) => type === "app-changed" && appVersion === of)?.by;
-  const shown = isAll ? versions : versions.slice(0, Math.max(VERSIONS_MAX, at + 1));
-  const label = (/** @type {string} */ of) => labelOf(of, versions);
-  const capital = (/** @type {string} */ text) => text[0].toUpperCase() + text.slice(1);
-  // The response contains at most a hundred instances. If there are more, the number for each version is unknown.
-  const runs = (/** @type {string} */ of) => (tasks.length < 100 ? tasks.filter((task) => task.version === of).length : 0);
-  const mark = (/** @type {string} */ of, /** @type {number} */ n) => (of === app.version && rollout ? "busy" : n || (of === app.version && app.running > 0) ? "ok" : "off");
-  if (!versions.length) return null;
-  const end = at > 0 && html`<div class="btns"><${Button} allowed=${mayWrite(id)} onClick=${open(RollBack, { versions, to: versions[at] })}>Roll back to it<//><${Command} command=${`drover apps rollback ${id} ${versions[at]}`} /></div>`;
-  return html`<div class="cols">
-    <${Section} class="third" id="versions" title="Versions">
-      <ol class="versions">${shown.map((of, index) => html`<li key=${of}><a href=${withQuery({ version: index ? of : null })} aria-current=${index === at ? "true" : undefined}>
-        <${Icon} mark=${mark(of, runs(of))} />${capital(label(of))}${authorOf(of) && ` by ${authorOf(of)}`} <span class="dim">${runs(of) > 0 ? count(runs(of), "instance") : index === 0 ? "current definition" : ""}</span></a></li>`)}</ol>
-      <${More} shown=${shown.length} total=${versions.length} noun="versions" to=${withQuery({ versions: "all" })} />
-    <//>
-    <${Section} class="twothirds" title=${versions[at + 1] ? `What ${label(versions[at])} changed` : `Version of ${label(versions[at])}`} end=${end} command=${at === 0 ? `drover apps history ${id}` : undefined}>
-      ${version.problem || before.problem ? html`<${ErrorMessage} problem=${version.problem ?? before.problem} />`
-        : !version.data || (versions[at + 1] && !before.data) ? html`<${Loading} />`
-        : html`<${Changes} before=${before.data} after=${version.data} titles=${[versions[at + 1], versions[at]].map((of) => of && capital(label(of)))} />`}
-    <//>
-  </div>`;
-}
-
-/** @param {{ before?: Api["MarathonApp"], after: Api["MarathonApp"], titles: string[] }} props */
-function Changes({ before, after, titles }) {
-  const fields = [...fieldsOf(after)].filter(([path]) => path !== "id");
-  const changes = differences(before ?? after, after);
-  const changed = new Set(changes.map(({ path }) => path));
-  // For the first version, show all fields that do not have their default.
-  const own = before ? [] : fields.filter(([path, value]) => !isDefault(path, value));
-  const rest = fields.filter((field) => !changed.has(field[0]) && !own.includes(field));
-  const value = (/** @type {Api["Instance"]} */ of) => (of === undefined ? html`<span class="dim">not set</span>` : html`<code>${valueText(of)}</code>`);
-  const facts = (/** @type {[string, any][]} */ some) => html`<dl class="facts">${some.map(([path, of]) => html`<dt><code>${path}</code></dt><dd>${value(of)}</dd>`)}</dl>`;
-  return html`
-    ${own.length > 0 && facts(own)}
-    ${before && !changes.length && html`<p class="dim">No field: the app was restarted, or one of its secrets has a new value.</p>`}
-    ${changes.length > 0 && html`<table class="diff">
-      <thead><tr><th scope="col">Field</th>${titles.map((title) => html`<th scope="col">${title}</th>`)}</tr></thead>
-      <tbody>${changes.map(({ path, before: old, after: fresh }) => html`<tr><th scope="row"><code>${path}</code></th><td><del>${value(old)}</del></td><td><ins>${value(fresh)}</ins></td></tr>`)}</tbody></table>`}
-    ${rest.length > 0 && html`<details class="more"><summary>${before ? `${count(rest.length, "field is", "fields are")} the same` : `${count(rest.length, "more field has", "more fields have")} the default value`}</summary>${facts(rest)}</details>`}`;
 }

@@ -12,6 +12,7 @@ import { request } from "../lib/api.js";
 import { definitionPath } from "../lib/jobs.js";
 import { isActive, MASTERS, nameIn, progressOf } from "../lib/backups.js";
 import { Restore } from "./backup-restore.js";
+import { SetUp, Setup } from "./backup-setup.js";
 
 /** Progress is no event, so it is requested at this interval while an operation is in progress, in milliseconds. */
 const EVERY = 1000;
@@ -45,6 +46,7 @@ export default function Backups({ path, query }) {
 /** @param {{ data: Api["Backups"], query: URLSearchParams, reload: () => void }} props */
 function List({ data: { destination, backups, operations }, query, reload }) {
   const { table, sort } = useStableRows();
+  const [setUp, showSetUp] = useState(/** @type {Api["DestinationSet"] | null} */ (null));
   const [state, search] = [query.get("state"), query.get("search")?.toLowerCase() ?? ""];
   /** @type {Record<string, number>} */ const states = {};
   for (const set of backups) states[set.state] = (states[set.state] ?? 0) + 1;
@@ -62,7 +64,12 @@ function List({ data: { destination, backups, operations }, query, reload }) {
       end=${destination && myRole() !== "viewer" && html`<${Starters} destination=${destination} canCheck=${backups.some((set) => set.generations.length)} reload=${reload} />`}>
       ${destination ? html`They are in <code class="wrap">${destination.repository}</code>.` : "The data of a volume is lost with its node."}<//>
     <${Reasons} warnings=${(status.value?.warnings ?? []).filter(({ code }) => code?.startsWith("backup_"))} />
-    ${!destination && html`<${Empty} title="One command backs up every volume and the masters daily"><p class="dim">An administrator runs it. It writes the recovery key to a file.</p>
+    ${setUp && html`<${SetUp} set=${setUp} />`}
+    ${!destination && !setUp && myRole() === "admin" && html`<${Setup} done=${(/** @type {Api["DestinationSet"]} */ set) => {
+      showSetUp(set);
+      reload();
+    }} />`}
+    ${!destination && myRole() !== "admin" && html`<${Empty} title="One command backs up every volume and the masters daily"><p class="dim">An administrator runs it, or sets backups up on this screen.</p>
       <${Command} command="drover backups init REPOSITORY --env-file FILE --save-key recovery.key" /><//>`}
     <${Operations} operations=${operations} reload=${reload} isNamed />
     ${backups.length > 0 && html`<${Section} title="Instances and masters" between=${html`<${States} kind="backup" states=${states} total=${backups.length} /><${Search} label="Find backups" />`}>

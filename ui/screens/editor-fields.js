@@ -324,7 +324,7 @@ const ROUTES = {
   },
   // A line has no place for the options, and a changed host name must not lose its password.
   fits: ({ routes = [] }) => Array.isArray(routes) && routes.every((route) => route?.host && Object.keys(route).every((name) => /^(host|path|port|portIndex|https|redirect|shared)$/.test(name))),
-  hint: () => "served by the edges, with HTTPS: shop.example.org/api port=8000",
+  hint: () => "served by the edges: shop.example.org/api port=8000",
 };
 
 const HOSTS_LABEL = "HAPROXY_0_VHOST";
@@ -462,11 +462,43 @@ export const NAME = {
   hint: () => "groups first, with slashes between: /shop/api",
 };
 
+/** @param {Definition} app */
+const commandOf = (app) => (app.args && !app.cmd ? ARGUMENTS : COMMAND);
+
+/** Whether the app has no route, or one with no more than a host name, a path and a port. @param {Definition} app */
+const hasPlainRoute = (app) => Boolean(ROUTES.fits?.(app)) && /^(\S+( port=\S+)?)?$/.test(ROUTES.show(app));
+
+/** The first word of the only route. @type {Field} */
+const HOST = {
+  id: "host", member: "routes", label: "Host name", isCode: true, fits: hasPlainRoute,
+  show: (app) => ROUTES.show(app).split(" ")[0],
+  read: (text, app) => {
+    const host = text.trim().replace(/^https?:\/\//, ""), [, port = ""] = ROUTES.show(app).split(" ");
+    if (/[\s:]|^\//.test(host)) throw "must be one name, such as shop.example.org";
+    return ROUTES.read(host && `${host} ${port}`, app);
+  },
+  hint: (app) => (app.routes?.length ? "" : "none: it is not public; example: shop.example.org"),
+};
+
+/** @type {Field} */
+const HOST_PORT = {
+  id: "host-port", member: "routes", label: "Port", fits: hasPlainRoute,
+  show: (app) => String(app.routes[0].port ?? ""),
+  read: (text, app) => {
+    if (!/^\S*$/.test(text.trim())) throw "must be one port, such as 8000";
+    return ROUTES.read(`${HOST.show(app)} ${text.trim() && `port=${text.trim()}`}`, app);
+  },
+  hint: (app) => (hasImage(app) ? "on which the image listens, such as 80" : "on which the command listens; $PORT0 if empty"),
+};
+
+/** The fields with which the form of a new app starts. @param {Definition} app @returns {Field[]} */
+export const firstFields = (app) => [NAME, IMAGE, commandOf(app), HOST, ...(app.routes?.length && hasPlainRoute(app) ? [HOST_PORT] : []), VOLUMES];
+
 /** Groups of fields: heading, note, fields. @type {[string, string, (app: Definition) => Field[]][]} */
 export const PARTS = [
   ["Size", "changed most often", () => [INSTANCES, numeric("cpus", "CPUs", "0.5", { hint: (_, use) => (use ? `current usage: ${use.cpus}` : "") }), numeric("mem", "Memory", "512", { unit: "MiB", hint: (_, use) => (use?.mem ? `current usage: ${use.mem}` : "") })]],
   ["Limits", "above what is reserved", () => LIMITS],
-  ["Program", "", (app) => [app.args && !app.cmd ? ARGUMENTS : COMMAND, IMAGE, USER, ENVIRONMENT, SECRETS, TEMPLATES]],
+  ["Program", "", (app) => [IMAGE, commandOf(app), USER, ENVIRONMENT, SECRETS, TEMPLATES]],
   ["Data", "", (app) => [VOLUMES, hasImage(app) ? MOUNTS : WRITES, DOWNLOADS]],
   ["Network", "", (app) => [APP_NETWORK, REACHABLE, PORTS, HEALTH, ROUTES, ...(HOSTS.show(app) ? [HOSTS] : [])]],
   ["Placement", "", () => [SPREAD, ONLY, AFTER, choice("highPriority", "Priority", { false: "normal", true: "high: placed before other apps" })]],

@@ -14,7 +14,7 @@ import { crumbsOf } from "../lib/apps.js";
 import { FIELDS_MAX, Outdated, NameTaken, useDraft, usePlan } from "../lib/drafts.js";
 import { follow } from "./app-changes.js";
 import { FileChanges, Files } from "./editor-files.js";
-import { NAME, PARTS, SHOWN } from "./editor-fields.js";
+import { firstFields, NAME, PARTS, SHOWN } from "./editor-fields.js";
 import { Line, Part } from "./editor-line.js";
 
 /** @typedef {import("../lib/definition.js").Definition} Definition */
@@ -69,6 +69,7 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
   const begin = () => ({ base: definition, version, draft: definition, typed: {} });
   const [{ base, version: baseVersion, draft, typed, text, format = "TOML" }, change, forget] = useDraft(id ?? "new", /** @type {() => Draft} */ (begin));
   const [refused, setRefused] = useState(/** @type {any} */ (null));
+  const [hasMore, showMore] = useState(false);
   const use = useOf(useLive(id ? pathTo("/drover/v1/apps/{id}", { id }) : null, {}, { every: 30_000, concerns: () => false }).data?.tasks ?? []);
   const changes = differences(id ? base : {}, draft);
   const isUntouched = changes.length === 0 && text === undefined && !Object.keys(typed).length;
@@ -77,7 +78,9 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
     if (isOutdated && isUntouched) forget();
   }, [version]);
 
-  const fields = [...(id ? [] : [NAME]), ...PARTS.flatMap(([, , of]) => of(draft))];
+  const first = id ? [] : firstFields(draft);
+  const [size, ...others] = PARTS.map(([heading, note, of]) => ({ heading, note, some: of(draft).filter((field) => !first.includes(field)) }));
+  const fields = [...first, ...[size, ...others].flatMap(({ some }) => some)];
   /** @type {Fault[]} */ const faults = [];
   for (const field of fields) {
     try {
@@ -115,8 +118,8 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
   };
   const leave = (/** @type {string} */ field) => {
     if (faults.some(({ member }) => member === field)) return;
-    const { [field]: _, ...others } = typed;
-    change({ typed: others });
+    const { [field]: _, ...kept } = typed;
+    change({ typed: kept });
   };
   const write = (/** @type {string} */ value) => {
     setRefused(null);
@@ -156,9 +159,14 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
   const formats = html`<fieldset class="tabs"><legend class="vh">Format</legend>${Object.keys(FORMATS).map((name) => html`
     <label><input type="radio" name="format" checked=${name === format} onChange=${() => change({ format: name, text: textError ? text : undefined })} />${name}</label>`)}</fieldset>`;
   const title = !id ? "New app, not deployed yet" : isUntouched ? "No changes yet" : changes.length === 1 ? "One change, not deployed yet" : `${count(changes.length, "change")}, not deployed yet`;
-  const part = (/** @type {string} */ heading, /** @type {string} */ note, /** @type {any[]} */ some) => html`<${Part} key=${heading} title=${heading} note=${note}>${some.map((field) => html`
+  const part = (/** @type {typeof size} */ { heading, note, some }) => html`<${Part} key=${heading} title=${heading} note=${note}>${some.map((field) => html`
     <${Line} key=${field.id} field=${field} app=${draft} use=${use} base=${id ? base : null} typed=${typed[field.id]} fault=${isFaulty(field)?.message} isOff=${Boolean(textError)}
       onType=${(/** @type {string} */ value) => type(field, value)} onLeave=${() => leave(field.id)} />`)}<//>`;
+  const rest = html`${others.map(part)}
+    <${Part} title="Files"><${Files} files=${draft.files} stored=${definition.files} of=${id && { app: id, version }} isOff=${Boolean(textError)} onChange=${(/** @type {unknown[]} */ files) => {
+      setRefused(null);
+      change({ text: undefined, draft: { ...draft, files } });
+    }} /><//>`;
   return html`
     <${Head} mark="off" title=${title} crumbs=${id ? [...crumbsOf(id), ["Edit", href("edit", id)]] : [["Apps", href("apps")], ["New app", href("new")]]} command=${id ? `drover apps show ${id} -o json` : undefined}>
       ${id && `Based on the version of ${day(baseVersion).toLowerCase()} ${clock(baseVersion)}. `}Nothing is saved before you deploy.<//>
@@ -168,12 +176,10 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
     }} />`}
     <form class="editor" onSubmit=${(/** @type {Event} */ event) => event.preventDefault()}>
       <div class="parts">
-        ${!id && part("Identity", "", [NAME])}
-        ${PARTS.map(([heading, note, of]) => part(heading, note, of(draft)))}
-        <${Part} title="Files"><${Files} files=${draft.files} stored=${definition.files} of=${id && { app: id, version }} isOff=${Boolean(textError)} onChange=${(/** @type {unknown[]} */ files) => {
-          setRefused(null);
-          change({ text: undefined, draft: { ...draft, files } });
-        }} /><//>
+        ${!id && part({ heading: "App", note: "an image, a command, or both", some: first })}
+        ${part(id ? size : { ...size, note: "" })}
+        ${id ? rest : html`<details class="rest" open=${hasMore || others.some(({ some }) => some.some(isFaulty))} onToggle=${(/** @type {any} */ event) => showMore(event.target.open)}>
+          <summary>More settings: environment, health check, limits, placement, rollout, files</summary>${rest}</details>`}
         <${Others} app=${draft} />
       </div>
       <div class="beside">

@@ -47,12 +47,14 @@ function List({ query }) {
 export function Headline({ counts: { total, states }, where }) {
   const sum = (/** @type {string[]} */ ...some) => some.reduce((all, state) => all + (states[state] ?? 0), 0);
   // Copies and directories that are being deleted are no volumes, and may be on any node.
-  const volumes = total - sum("found", "superseded", "deleting"), away = sum("lost", "unreachable", "awaited");
+  const volumes = total - sum("found", "superseded", "deleting"), away = sum("lost", "unreachable", "awaited"), unsure = volumes - sum("in-use", "unused");
   const present = Object.keys(states).filter((state) => states[state] > 0);
   const title = away ? `${number(away)} of ${count(volumes, "volume")}${where} cannot be reached`
     : states.found ? `${count(states.found, "copy", "copies")}${where} must be adopted or superseded`
     : states.importing ? `${number(states.importing)} of ${count(volumes, "volume")}${where} ${states.importing === 1 ? "is" : "are"} being restored or imported`
     : !volumes ? `No volumes${where}`
+    // A volume that is being moved may be on a node that is not up.
+    : unsure ? `${number(unsure)} of ${count(volumes, "volume")}${where} ${unsure === 1 ? "is" : "are"} ${unsure === states.moving ? "being moved" : "not known to be available"}`
     : volumes === 1 ? `The only volume${where} is available` : `All ${number(volumes)} volumes${where} are available`;
   const said = present.filter((state) => state !== "in-use").map((state) => `${number(states[state])} ${NAMES[state] ?? state}`);
   return html`<${Head} mark=${total ? worst(present.map((state) => markOf("volume", state)).filter((mark) => mark !== "off")) : "off"} title=${title} command="drover volumes list">

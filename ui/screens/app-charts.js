@@ -1,0 +1,65 @@
+// @ts-check
+// The charts of an app. Nodes have the recent usage of its instances. Its requests are only known since its screen was opened.
+
+import { html, useState } from "../lib/html.js";
+import { request } from "../lib/api.js";
+import { Chart, CPU, MEMORY, NoChart, Ranges, useRange } from "../lib/chart.js";
+import { count, millis, number, rate } from "../lib/format.js";
+import { limitsOf } from "../lib/limits.js";
+import { now, useLive } from "../lib/live.js";
+import { Section } from "../lib/parts.js";
+import { ratesOf, whyUncounted } from "../lib/traffic.js";
+
+/** The number of instances whose nodes are queried, and of steps in the charts of requests. */
+const INSTANCES_MAX = 8, STEPS = 60;
+
+/** @type {import("../lib/chart.js").Kind} */
+const REQUESTS = { title: "Requests", text: rate, top: (peak) => Math.max(1.3 * peak, 1) };
+
+/** @type {import("../lib/chart.js").Kind} */
+const ERRORS = { ...REQUESTS, title: "Errors", isHot: (value) => value > 0 };
+
+/**
+ * The highest value of several histories in each step of the first one. The clocks and the steps of their nodes may differ.
+ * @param {Api["UsageHistory"][]} histories @param {"cpus" | "memBytes"} series
+ */
+export function highestOf(histories, series) {
+  const measured = histories.filter((history) => history.series[series]?.some((value) => value !== null));
+  if (!measured.length) return null;
+  const [{ from, stepMs: step = 0, series: first }] = measured;
+  const valueAt = (/** @type {Api["UsageHistory"]} */ history, /** @type {number} */ at) => history.series[series]?.[Math.round((at - millis(history.from)) / (history.stepMs ?? step))] ?? [];
+  const values = (first[series] ?? []).map((_, index) => measured.flatMap((history) => valueAt(history, millis(from) + index * step)));
+  return { from: millis(from), step, values: values.map((some) => (some.length ? Math.max(...some) : null)) };
+}
+
+/** @type {import("../lib/live.js").Ask<"/drover/v1/usage", Api["UsageHistory"][]>} */
+const askEach = (method, path, { query, signal }) => Promise.all([query?.task ?? []].flat().map((task) => request(method, path, { query: { ...query, task }, signal })
+  // The task may have terminated since the list was read.
+  .catch((problem) => (problem.status === 404 ? { apiVersion: "drover/v1", series: {}, limits: {}, missing: problem.message } : Promise.reject(problem)))));
+
+/** @param {{ data: Api["AppDetail"], traffic: import("../lib/traffic.js").Traffic }} props */
+export function Charts({ data: { app, tasks }, traffic }) {
+  const range = useRange("5m");
+  const [pointed, point] = useState(/** @type {number | null} */ (null));
+  const task = tasks.filter(({ state }) => state === "running").map(({ id }) => id).sort().slice(0, INSTANCES_MAX);
+  const usage = useLive(task.length ? "/drover/v1/usage" : null, { task, range: range.word }, { every: 10_000, concerns: () => false, ask: askEach });
+  const histories = usage.problem ? [] : usage.data ?? [], failures = histories.flatMap(({ missing }) => missing ?? []);
+  const shared = { limits: limitsOf(app, app.resourceLimits), marks: [{ at: app.version, text: "deployed" }], pointed, point };
+  const ofUsage = (/** @type {import("../lib/chart.js").Kind} */ kind, /** @type {"cpus" | "memBytes"} */ series) => {
+    const highest = highestOf(histories, series), reason = usage.problem?.message ?? failures[0];
+    return highest ? html`<${Chart} kind=${kind} ...${highest} ...${shared} />`
+      : html`<${NoChart} title=${kind.title}>${!task.length ? "No instance is running" : reason ? `Unknown: ${reason}` : usage.data ? "Not measured yet" : "Asking the nodes"}<//>`;
+  };
+  const step = range.length / STEPS, from = Math.ceil(now.value / step) * step - range.length;
+  const rates = ratesOf(traffic.intervals, from, step, STEPS), uncounted = whyUncounted(traffic);
+  const ofRequests = (/** @type {import("../lib/chart.js").Kind} */ kind, /** @type {(number | null)[]} */ values) => (!uncounted && values.some((value) => value !== null)
+    ? html`<${Chart} kind=${kind} from=${from} step=${step} values=${values} ...${shared} />` : html`<${NoChart} title=${kind.title}>${uncounted || "Counting from now on"}<//>`);
+  const measured = histories.length - failures.length;
+  const lacking = [...(measured ? failures : []), ...(uncounted ? [] : traffic.data?.edges.flatMap(({ missing }) => missing ?? []) ?? [])];
+  return html`<${Section} id="charts" title=${range.title} between=${html`<${Ranges} chosen=${range.word} usual="5m" />`}>
+    <div class="charts">${ofUsage(CPU, "cpus")}${ofUsage(MEMORY, "memBytes")}${ofRequests(REQUESTS, rates.total)}${ofRequests(ERRORS, rates.failed)}</div>
+    <p class="note">${app.running > 1 && measured > 0 && `CPU and memory are those of the busiest of ${measured < app.running ? `${number(measured)} of the ` : "the "}${count(app.running, "running instance")}. `}
+      ${!uncounted && "Requests and errors (status 5xx) are not stored: their charts fill while this page is open. "}
+      ${lacking.length > 0 && html`<span class="warn">Figures are missing: ${[...new Set(lacking)].join("; ")}.</span>`}</p>
+  <//>`;
+}
