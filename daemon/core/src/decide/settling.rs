@@ -2,6 +2,9 @@
 //! An instance is therefore up when it has been running for its settling time. Then the deployment continues: it kills
 //! instances of older versions and starts the apps that depend on this one.
 //!
+//! The leader's own clock does not prove that: the report of an exit may be late, or the agent may be down. So before working instances are
+//! killed, the agent must [confirm](to_confirm) that the new one has run for that long.
+//!
 //! With checks, an instance is up while it passes them. An instance with `Type=notify` is not `TASK_RUNNING` before it has
 //! notified systemd that it is ready. In both cases the default settling time is zero.
 //!
@@ -111,9 +114,21 @@ impl Settling {
         // A system outlives the crash of a service, which would end another task. Traffic does not wait for this.
         let recovers =
             self.time > FIRST && matches!(instance.task().condition(), Some(Condition::Recovers(_) | Condition::Fails(_)));
-        let is_open_ended = recovers || ports == ClosedPorts::Block;
+        // The app's time may have been lowered since the launch.
+        let is_unconfirmed =
+            instance.task().health.is_settling && instance.task().spec.options.settling.is_some_and(|own| own <= self.time);
+        let is_open_ended = recovers || is_unconfirmed || ports == ClosedPorts::Block;
         clock.running_until(instance.id().as_str(), since, time).or(is_open_ended.then(|| clock.now + FIRST))
     }
+}
+
+/// The settling time that the agent of a new instance has to confirm. A confirmation is one more write, which [`FIRST`] is not worth.
+pub fn to_confirm(state: &ClusterState, app: &App) -> Option<Millis> {
+    let replaces = || {
+        state.deployments_of(&app.id).any(|deployment| deployment.restarts(&app.id))
+            || state.apps.get(&app.id).is_some_and(|record| record.rollout.is_some() && record.versions.len() > 1)
+    };
+    app.settling.or_else(|| (!reports_readiness(app) && replaces()).then_some(REPLACING)).filter(|time| *time > FIRST)
 }
 
 /// Whether an instance does not listen on a routed port. If it was kept when the routes changed, no route may lead there any more.

@@ -12,6 +12,7 @@ use crate::decide::released_ports::ReleasedPorts;
 use crate::decide::runs;
 use crate::decide::service_places::ServicePlaces;
 use crate::decide::services::routed_ports;
+use crate::decide::settling;
 use crate::decide::sharers::volume_places;
 use crate::decide::volume_places::VolumePlaces;
 use crate::model::apps::app::{App, Constraint, Operator};
@@ -306,6 +307,12 @@ impl<'a> LaunchRequest<'a> {
                     if !ports.is_empty() {
                         spec.options.routed_ports = ports;
                     }
+                }
+                if self.state.has(Feature::ConfirmedSettling)
+                    && info.can(Ability::ConfirmedSettling)
+                    && let Some(time) = settling::to_confirm(self.state, app)
+                {
+                    spec.options.settling = Some(time);
                 }
                 (task, spec)
             }

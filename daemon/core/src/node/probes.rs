@@ -62,6 +62,8 @@ pub struct ProbeSchedule {
     next_command_at: Duration,
     /// When the health of tasks is to be reported.
     reports: BTreeSet<(Duration, TaskId)>,
+    /// When the settling times of tasks end.
+    settling: BTreeSet<(Duration, TaskId)>,
 }
 
 /// When a check of a task is due.
@@ -95,6 +97,8 @@ struct CheckedTask {
     status: Option<CheckStatus>,
     /// The routed ports that were closed when this agent first saw the task.
     ports: Vec<u16>,
+    /// The end of its settling time, until that is reported.
+    settles_at: Option<Duration>,
     /// State of the health checks in their order, then of the readiness check, then of the `ports`, then of the status check.
     states: Vec<CheckState>,
     /// The checks whose running probe was started for an earlier invocation. Its result does not count, but the next probe waits for it:
@@ -114,6 +118,7 @@ impl ProbeSchedule {
         let is_unchecked = |id: &TaskId, _: &mut CheckedTask| !ledger.tasks.get(id).is_some_and(is_checked);
         let removed: Vec<(TaskId, CheckedTask)> = self.tasks.extract_if(.., is_unchecked).collect_vec();
         for (id, checked) in &removed {
+            checked.settles_at.into_iter().for_each(|at| _ = self.settling.remove(&(at, id.clone())));
             // Remove it from the queue now, because its next check may be a day away.
             for (check, state) in checked.states.iter().enumerate() {
                 let due = state.next_at().map(|at| (at, id.clone(), check));
@@ -144,6 +149,7 @@ impl ProbeSchedule {
                 self.schedule(id, check, &checked);
             }
         }
+        self.settling.extend(checked.settles_at.map(|at| (at, id.clone())));
         self.tasks.insert(id.clone(), checked);
     }
 
@@ -161,8 +167,8 @@ impl ProbeSchedule {
     pub fn next_at(&self) -> Option<Duration> {
         let network = self.network.next_at(PROBES_MAX);
         let command = self.commands.next_at(COMMANDS_MAX).map(|at| at.max(self.next_command_at));
-        let report = self.reports.first().map(|(at, _)| *at);
-        [network, command, report].into_iter().flatten().min()
+        let [report, settled] = [&self.reports, &self.settling].map(|times| times.first().map(|(at, _)| *at));
+        [network, command, report, settled].into_iter().flatten().min()
     }
 
     /// Returns the probes to start now. Each counts as running until [`ProbeSchedule::record`].
@@ -200,6 +206,14 @@ impl ProbeSchedule {
     /// Returns the tasks whose health has changed in a way that the masters need to know.
     pub fn take_changes(&mut self, now: Now) -> Vec<(TaskId, Health)> {
         let mut reports = Vec::new();
+        while self.settling.first().is_some_and(|(at, _)| *at <= now.monotonic)
+            && let Some((_, id)) = self.settling.pop_first()
+            && let Some(checked) = self.tasks.get_mut(&id)
+        {
+            checked.settles_at = None;
+            checked.reported = checked.health();
+            reports.push((id, checked.reported.clone()));
+        }
         while self.reports.first().is_some_and(|(at, _)| *at <= now.monotonic)
             && let Some((_, id)) = self.reports.pop_first()
         {
@@ -287,8 +301,10 @@ impl CheckedTask {
         });
         let status = status_check.iter().map(|check| CheckState::for_health_check(check, running_for, None, seed(0), now));
         let ports = last.closed_ports.iter().map(|port| CheckState::for_port(running_for, seed(usize::from(*port)), now));
+        let settling = spec.options.settling.filter(|_| last.is_settling);
         let mut checked = Self {
             app,
+            settles_at: settling.map(|time| now.monotonic + time.to_duration().saturating_sub(running_for.to_duration())),
             ports: last.closed_ports.clone(),
             states: health.chain(readiness).chain(ports).chain(status).collect(),
             outdated: BTreeSet::new(),
@@ -381,6 +397,7 @@ impl CheckedTask {
         let closed = self.states.iter().enumerate().filter(|(_, state)| state.result().verdict != Verdict::Healthy);
         Health {
             closed_ports: closed.filter_map(|(check, _)| self.port(check)).collect(),
+            is_settling: self.settles_at.is_some(),
             checks: health.iter().map(|state| state.result().clone()).collect(),
             readiness: readiness
                 .first()

@@ -227,8 +227,8 @@ impl DryRun {
 
 /// What the agent of a task reports next if all goes well.
 fn expected_status(task: &Task, at: Timestamp) -> Option<TaskStatus> {
-    let is_starting =
-        !(task.is_running() && task.is_ready()) || task.verdict() == Verdict::Unknown || !task.health.closed_ports.is_empty();
+    let is_awaited = !task.health.closed_ports.is_empty() || task.health.is_settling;
+    let is_starting = !(task.is_running() && task.is_ready()) || task.verdict() == Verdict::Unknown || is_awaited;
     let (state, reason) = match () {
         () if task.unreachable_since.is_some() => return None,
         () if task.kill.is_some() => (TaskState::Killed, Reason::KillRequested),

@@ -138,6 +138,7 @@ impl Command {
                 used.add_if(status.health.unkept_paths.is_some(), Feature::UnkeptPaths);
                 used.add_if(!status.health.start_notes.is_empty() || status.health.is_stop_forced, Feature::Ends);
                 used.add_if(!status.health.closed_ports.is_empty(), Feature::PortChecks);
+                used.add_if(status.health.is_settling, Feature::ConfirmedSettling);
                 used.add_if(status.update.is_some(), Feature::Executors);
                 used.add_if(status.update.as_ref().is_some_and(|update| update.details.is_some()), Feature::WholeStatuses);
                 used.add_if(status.usage.is_some_and(|usage| usage.has_io()), Feature::RunRecords);

@@ -125,6 +125,21 @@ fn an_instance_that_listens_serves_until_its_replacement_does() {
 }
 
 #[test]
+fn an_instance_serves_until_the_agent_of_its_replacement_has_confirmed_the_settling_time() {
+    let mut sim = deployed("x/=80");
+    assert_eq!(task_of(&sim, "v1").spec.options.settling, None);
+    sim.put(|app| define(app, "v2", "x/=80"));
+    sim.step();
+    assert_eq!(task_of(&sim, "v2").spec.options.settling, Some(crate::decide::settling::REPLACING));
+    sim.tell_health(&task_of(&sim, "v2"), Health { is_settling: true, ..Health::default() });
+    sim.pass_with_decisions(60);
+    assert_eq!(routing(&sim), "x/=v1:80,v2:80");
+    sim.tell_health(&task_of(&sim, "v2"), Health::default());
+    sim.pass_with_decisions(1);
+    assert_eq!((routing(&sim).as_str(), sim.state.deployments.len()), ("x/=v2:80", 0));
+}
+
+#[test]
 fn a_port_that_never_listens_does_not_stop_a_deployment() {
     for is_of_earlier_release in [false, true] {
         let mut sim = deployed("x/=80 y/=81");

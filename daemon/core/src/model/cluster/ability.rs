@@ -72,6 +72,8 @@ pub enum Ability {
     RouteOptions,
     /// It checks whether instances listen on their routed ports. No task needs this.
     PortChecks,
+    /// It reports that an instance has run for its settling time. No task needs this.
+    ConfirmedSettling,
     /// It runs the `init` and the `sidecars` of apps, and makes scratch directories.
     Sidecars,
     /// It connects tasks to the [cluster network](crate::model::cluster::network).
@@ -108,7 +110,7 @@ macro_rules! named {
     };
 }
 
-named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", PortChecks "port-checks", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
+named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -163,6 +165,7 @@ impl fmt::Display for Ability {
             Self::RequestCounts => ("maxErrors", "it"),
             Self::RouteOptions => ("options of routes", "them"),
             Self::PortChecks => ("checks of routed ports", "them"),
+            Self::ConfirmedSettling => ("reports of settling times", "them"),
             Self::Sidecars => ("init, sidecars and scratch", "them"),
             Self::Files => ("files", "them"),
             Self::PathsInFiles => ("files", "store paths in their text"),

@@ -248,6 +248,8 @@ pub enum Feature {
     Withdrawals,
     /// Agents report the routed ports on which an instance does not listen yet.
     PortChecks,
+    /// Agents report that an instance has run for its settling time.
+    ConfirmedSettling,
     /// A failed rollout records whether it has only waited for another app.
     FailureCauses,
     /// Apps record how their instances have ended, and tasks and runs have the notes of their start.
@@ -300,7 +302,7 @@ impl Feature {
             AddressesOfAllApps | RemovedDestinations | DataVersions => 14,
             AppAddresses | Systems | Closures | SecretTemplates => 13,
             Ends | RestartLimits | Reruns => 14,
-            Withdrawals | PortChecks => 14,
+            Withdrawals | PortChecks | ConfirmedSettling => 14,
             PromptBackups | FailureCauses | Restores => 14,
         }
     }

@@ -256,6 +256,9 @@ pub struct Health {
     /// The [routed ports](crate::model::tasks::task_options::TaskOptions::routed_ports) that have not accepted a connection yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub closed_ports: Vec<u16>,
+    /// Whether its agent has not yet seen it run for its [settling time](crate::model::tasks::task_options::TaskOptions::settling).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_settling: bool,
     /// The program's `STATUS=` text (sd_notify(3)). A change of it alone is rarely replicated: see [`crate::node`].
     #[serde(default, skip_serializing_if = "str::is_empty")]
     pub status_text: Box<str>,
@@ -465,12 +468,13 @@ impl Health {
         self.has_same_verdicts(other) && self.status_check == other.status_check
     }
 
-    /// Whether the health checks, the readiness check and the checks of ports have the same results.
+    /// Whether the health checks, the readiness check, the checks of ports and the settling time have the same results.
     pub fn has_same_verdicts(&self, other: &Self) -> bool {
         // The first failure of a starting instance is also replicated, because it explains why the start takes long.
         let essence = |check: &CheckResult| (check.verdict, check.verdict == Verdict::Unknown && check.last_failure.is_some());
         self.checks.iter().map(essence).eq(other.checks.iter().map(essence))
             && self.readiness.as_deref().map(essence) == other.readiness.as_deref().map(essence)
             && self.closed_ports == other.closed_ports
+            && self.is_settling == other.is_settling
     }
 }

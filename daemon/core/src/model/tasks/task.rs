@@ -429,7 +429,11 @@ impl TaskSpec {
 
     /// Whether its agent runs any check for it.
     pub fn is_probed(&self) -> bool {
-        !self.checks.is_empty() || self.options.status_check.is_some() || !self.options.routed_ports.is_empty()
+        let options = &self.options;
+        !self.checks.is_empty()
+            || options.status_check.is_some()
+            || !options.routed_ports.is_empty()
+            || options.settling.is_some()
     }
 
     /// What it fetches, if that is [all it does](OneOffKind::Prefetch): the reference of an image, or store paths.

@@ -15,6 +15,7 @@ use crate::model::tasks::health::HealthCheck;
 use crate::model::tasks::resource_limits::ResourceLimits;
 use crate::model::tasks::secret_template::{SecretTemplate, SecretVariable};
 use crate::model::tasks::system::Service;
+use crate::model::time::Millis;
 use crate::model::volumes::volume::VolumeRequest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -73,6 +74,10 @@ pub struct TaskOptions {
     /// [closed](crate::model::tasks::health::Health::closed_ports). The leader sets them at the launch; a definition never has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routed_ports: Vec<u16>,
+    /// The settling time whose end its agent [confirms](crate::model::tasks::health::Health::is_settling). The leader sets it at the launch;
+    /// a definition never has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settling: Option<Millis>,
     /// Set if it is a [one-off task](crate::model::apps::one_off) of its app. The leader sets it at the launch; a definition never has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_off: Option<OneOffKind>,
@@ -141,6 +146,7 @@ impl TaskOptions {
             network,
             has_cluster_names,
             routed_ports: _,
+            settling: _,
             one_off,
             init: _,
             sidecars: _,

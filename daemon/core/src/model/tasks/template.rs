@@ -236,6 +236,7 @@ impl<'a> Template<'a> {
         newest.add_if(!self.resources.custom.is_empty(), Feature::CustomResources);
         newest.add_if(self.options.is_user_optional, Feature::OptionalUsers);
         newest.add_if(!self.options.routed_ports.is_empty(), Feature::PortChecks);
+        newest.add_if(self.options.settling.is_some(), Feature::ConfirmedSettling);
         let of_sidecars = self.options.all_sidecars().filter_map(|one| Some(&one.container.as_ref()?.options));
         newest
             .add_if(of_sidecars.chain(self.container_options()).any(ContainerOptions::has_properties), Feature::UnitParameters);

@@ -253,3 +253,21 @@ fn a_routed_port_is_probed_until_it_accepts_a_connection() {
     assert_eq!(schedule.take_changes(at(3_600_000)), [(request.task, Health::default())]);
     assert_eq!(schedule.next_at(), None);
 }
+
+#[test]
+fn the_end_of_the_settling_time_is_reported_once_while_the_task_runs() {
+    let mut ledger = ledger(2, &tcp());
+    for task in ledger.tasks.values_mut() {
+        let mut spec = TaskSpec { checks: Checks::default().into(), ..TaskSpec::clone(&task.spec) };
+        spec.options.settling = Some(Millis(5000));
+        (task.spec, task.status.as_mut().unwrap().health.is_settling) = (spec.into(), true);
+    }
+    // The agent starts when the tasks have run for a second, and then one of them fails.
+    let mut schedule = ProbeSchedule::default();
+    schedule.update(&ledger, at(1000));
+    ledger.tasks.values_mut().next().unwrap().status.as_mut().unwrap().state = TaskState::Failed;
+    schedule.update(&ledger, at(2000));
+    assert_eq!((schedule.take_changes(at(4999)), schedule.next_at()), (vec![], Some(at(5000).monotonic)));
+    assert_eq!(schedule.take_changes(at(5000)), [(ledger.tasks.keys().last().unwrap().clone(), Health::default())]);
+    assert_eq!(schedule.next_at(), None);
+}

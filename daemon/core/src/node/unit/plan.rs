@@ -281,6 +281,7 @@ fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
         network: _,
         has_cluster_names: _,
         routed_ports: _,
+        settling: _,
         one_off: _,
         init: _,
         sidecars: _,

@@ -620,6 +620,7 @@ impl<'a> TaskInput<'a> {
                 let mut health = last.map(|last| last.health.clone()).unwrap_or_default();
                 if last.is_none_or(|last| last.state != TaskState::Running) {
                     health.closed_ports.clone_from(&self.task.spec.options.routed_ports);
+                    health.is_settling = self.task.spec.options.settling.is_some();
                 }
                 health
             }),
