@@ -40,5 +40,7 @@ pub(super) fn message_with_hint(derived: &DerivedStatus, spec: &TaskSpec, facts:
         _ => return derived.message.clone(),
     };
     let or_script = if spec.options.files.is_empty() { "" } else { "; or a script in `files` has CRLF: save it with LF" };
-    format!("{}; {hint}{or_script}", derived.message)
+    // The loader also exits with 127 if a library is missing, and only the log has its message.
+    let unless = if derived.reason == Reason::ExitCode { "unless its log names another cause, " } else { "" };
+    format!("{}; {unless}{hint}{or_script}", derived.message)
 }

@@ -177,7 +177,7 @@ fn a_missing_program_has_the_remedy_of_the_node() {
     for (row, spec, is_nixos, end) in [
         (by_shell, spec(), false, "install it on the node, or name its full path"),
         (by_shell, spec(), true, "add its package to services.drover.agent.path, or name its store path"),
-        (by_shell, own_path, true, "127; a program is probably not in the PATH that its definition sets"),
+        (by_shell, own_path, true, "names another cause, a program is probably not in the PATH that its definition sets"),
         (by_systemd, argv("web"), true, "add its package to services.drover.agent.path, or name its store path"),
         (by_systemd, argv("/bin/web"), true, "name a store path, or a program of services.drover.agent.path"),
         (by_systemd, argv("/nix/store/a-web/bin/web"), true, "(systemd's exit status 203)"),
