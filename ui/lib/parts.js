@@ -82,6 +82,9 @@ export function Linked({ text, subject }) {
   return html`${text.slice(0, at)}<a href=${href(subject.kind, subject.id ?? subject.name)}>${subject.name}</a>${text.slice(end)}`;
 }
 
+/** The parts of a warning are texts of the masters, or markup of a screen. @param {any} part */
+const inWords = (part) => (typeof part === "string" ? withTimes(part) : part);
+
 /**
  * The warnings of the master: problem, cause, and what happens next. `actions(warning)` can add buttons.
  * @param {{ warnings: any[], actions?: (warning: any) => any }} props
@@ -90,9 +93,9 @@ export const Reasons = ({ warnings, actions }) => warnings.length > 0 && html`<o
   const { message, subject, state = "warn", since, detail, because, next, try: command } = warning;
   const when = [since && `since ${moment(since)}`, detail].filter(Boolean).join(", ");
   return html`<li key=${`${subject?.kind} ${subject?.name} ${message}`}>
-    <div><h2><${Icon} mark=${state} /><span><${Linked} text=${withTimes(message)} subject=${subject} /></span></h2>${when && html`<p>${withTimes(when)}</p>`}</div>
-    <p>${because && html`<b>Why</b> ${withTimes(because)}`}</p>
-    <div>${next && html`<p><b>Next</b> ${withTimes(next)}</p>`}
+    <div><h2><${Icon} mark=${state} /><span><${Linked} text=${inWords(message)} subject=${subject} /></span></h2>${when && html`<p>${withTimes(when)}</p>`}</div>
+    <p>${because && html`<b>Why</b> ${inWords(because)}`}</p>
+    <div>${next && html`<p><b>Next</b> ${inWords(next)}</p>`}
       <div class="btns">${actions?.(warning)}${command && html`<${Command} command=${command} />`}</div></div>
   </li>`;
 })}</ol>`;
