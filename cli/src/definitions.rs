@@ -1,4 +1,4 @@
-//! Commands that read files with definitions, and check, convert, plan or apply them.
+//! Commands that read files with definitions, and check, convert, plan, apply or delete them.
 
 pub(crate) mod apply;
 pub(crate) mod apply_request;
@@ -12,6 +12,7 @@ pub(crate) mod local_store;
 pub(crate) mod nix_program;
 mod node_losses;
 mod path_guard;
+mod pending_jobs;
 pub(crate) mod plan;
 pub(crate) mod project_guard;
 mod project_ports;

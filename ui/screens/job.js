@@ -84,6 +84,7 @@ function Headline({ job, group, runs, graph }) {
       ${last && `${last.result === "finished" ? state === "succeeded" ? "Succeeded" : "Its last run succeeded" : `Failed: ${resultText(last)}`} ${when(last.endedAt)}, after ${durationText(last)}. `}
       ${streak(runs)}
       ${job.skipped && `${skippedText(job.skipped)}. `}
+      ${job.pending && `Pending: ${job.pending.summary}. `}
       ${!job.disabled && (job.next ? html`The next run is <${Until} at=${job.nextDue ?? job.next} />.` : isOnRequest(job) && "It runs on request.")}
     <//>
     <${Reasons} warnings=${waits.map(withOutput)} actions=${() => run} />

@@ -6,6 +6,7 @@ use crate::definitions::changes::{kind_of, print_change};
 use crate::definitions::closures;
 use crate::definitions::copy_to::{self, CopyArgs};
 use crate::definitions::documents::{Documents, FileChoices};
+use crate::definitions::pending_jobs;
 use crate::definitions::plan;
 use crate::definitions::record::Attempt;
 use crate::definitions::sources::SourceArgs;
@@ -29,6 +30,7 @@ Files are JSON, TOML or YAML: one app (has an id) or job (has a name), a list of
 A definition replaces the previous one: fields that it leaves out get their defaults. Only the number of instances of an app, and
 whether a job is disabled, stay as they are unless the file sets them.
 Apps and jobs that are removed from the files continue to run: delete them with drover apps delete and drover jobs delete.
+A job that changes together with apps of its group gets its new definition when these are up.
 With --owner NAME the files are complete: apps, jobs and notifiers of this owner that are not in them are deleted. Those of other owners are
 rejected, and those without an owner get this one. drover plan shows the changes first. Hidden files, files of other types
 and, without -R, subdirectories are skipped and named; if one of them defines what would be deleted, nothing is changed.
@@ -244,7 +246,8 @@ pub(crate) async fn apply_documents(
     }
     let change =
         Change { deployment: applied.deployment, version: applied.version, apps, removed, removed_jobs, may_scale: false };
-    let exit = finish(context, watch, change, &wait).await?;
+    let result = finish(context, watch, change, &wait).await;
+    let exit = if wait.no_block { result } else { pending_jobs::report(context, &applied.jobs, result).await }?;
     if !wait.no_block && documents.apps.values().any(has_image_and_volumes) {
         warn_of_unkept_data(context, documents).await;
         check_files_were_copied(context, documents, &changed).await?;

@@ -18,6 +18,14 @@ const LISTS: [&str; 4] = ["init", "sidecars", "containers", "parameters"];
 
 /// Prints a change of an app or job. `file`: its new definition as it was sent.
 pub(crate) fn print_change(screen: &Screen, kind: &str, change: &Change, file: Option<&Value>) {
+    print_fields(screen, kind, change, file);
+    if !change.waits_for.is_empty() {
+        let apps = text::listed(change.waits_for.iter().take(FIELDS_MAX).map(String::as_str), change.waits_for.len());
+        screen.notice(&format!("  its new definition waits for {apps}"));
+    }
+}
+
+fn print_fields(screen: &Screen, kind: &str, change: &Change, file: Option<&Value>) {
     let (name, change_kind) = (&change.name, kind_of(change));
     let verb = match change_kind {
         ChangeKind::Create => "created",
@@ -113,7 +121,7 @@ mod tests {
 
     #[test]
     fn masters_may_leave_out_definitions_that_do_not_change() {
-        let change = |before, after| Change { name: "/web".into(), before, after, owner: None };
+        let change = |before, after| Change { name: "/web".into(), before, after, owner: None, waits_for: Vec::new() };
         assert_eq!(kind_of(&change(Some(json!({})), Some(json!({})))), ChangeKind::None);
         assert_eq!(kind_of(&change(None, Some(json!({})))), ChangeKind::Create);
     }

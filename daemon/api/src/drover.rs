@@ -92,7 +92,9 @@ pub use history::{
     SkippedSlots,
 };
 pub use image::{Image, ImageOperation, Images, PullProgress, PullRequest};
-pub use job::{Attempt, Cause, Job, JobDetail, JobState, Jobs, Run, RunRequest, RunStarted, RunState, RunUsage, Skipped};
+pub use job::{
+    Attempt, Cause, Job, JobDetail, JobState, Jobs, PendingDefinition, Run, RunRequest, RunStarted, RunState, RunUsage, Skipped,
+};
 pub use list::ListCounts;
 pub use log::{Ended, LogEntry, LogItem, LogPosition, Missing};
 pub use loss::{LossOutcome, Losses, LostApp, LostJob, LostVolume, NodeLoss, Remaining};

@@ -39,7 +39,7 @@ fn put(version: i64, based_on: Option<i64>, password: &str) -> Command {
     job.changed_at = Timestamp(version);
     job.env.insert("PASSWORD".into(), password.into());
     let based_on = based_on.map(Timestamp);
-    Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on, ownership: None, at: NOW }
+    Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on, ownership: None, pending: None, at: NOW }
 }
 
 /// The run of second `n`: it is `n` ms late, takes `n` ms and uses `n` MiB. Every tenth fails on another node.

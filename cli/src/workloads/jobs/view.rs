@@ -146,6 +146,11 @@ pub(super) fn page(detail: &JobDetail, definition: &Value, style: Style, zone: &
         let (slots, last) = (text::count(skipped.count, "slot"), text::instant(skipped.last, zone));
         list.line("Skipped", format!("{slots} up to {last} ({})", skipped.reason));
     }
+    if let Some(pending) = &job.pending {
+        let fields: Vec<&str> = pending.fields.iter().map(|path| path.trim_start_matches('/')).collect();
+        let changes = if fields.is_empty() { String::new() } else { format!("; the new one changes {}", fields.join(", ")) };
+        list.line("Pending", format!("{}{changes}", pending.summary));
+    }
     list.line("Repair", job.repair.as_ref().map(|repair| repair.summary.clone()).unwrap_or_default());
     let number = |key: &str| definition[key].as_f64().unwrap_or(0.0);
     // Chronos counts memory in MiB.

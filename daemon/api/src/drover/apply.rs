@@ -129,6 +129,9 @@ pub struct Change {
     /// Change of the owner of an existing app or job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<OwnerChange>,
+    /// The apps whose new versions must be up before the job gets its new definition.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waits_for: Vec<String>,
 }
 
 /// A change of owner.

@@ -81,6 +81,9 @@ pub struct Job {
     /// The repair in progress that has the job in its chain, or else the last one that was requested for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<Repair>,
+    /// The new definition that is not in effect yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending: Option<PendingDefinition>,
     /// Unfinished runs, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub live: Vec<Run>,
@@ -102,6 +105,24 @@ pub struct Job {
     /// `description` in the definition.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
+}
+
+/// A definition of a job that waits for the apps which the same apply has changed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct PendingDefinition {
+    /// `waiting`, `ready` (it is about to take effect), or `stopped` (an app has failed or has another version, or the definition has
+    /// become invalid).
+    pub state: String,
+    /// The state as a sentence about the job, with its reason.
+    pub summary: String,
+    /// All apps that it was made to wait for.
+    pub apps: Vec<String>,
+    /// When it was applied.
+    pub since: Time,
+    /// The paths of the fields that it changes. Empty for a new job.
+    pub fields: Vec<String>,
 }
 
 /// Status of a job, the most urgent first.

@@ -109,14 +109,14 @@ fn has_data(app: &App) -> bool {
 }
 
 /// Whether both run the same, whatever their resources and the values of their secrets.
-fn has_code_of(state: &ClusterState, app: &App, other: &App) -> bool {
+pub(super) fn has_code_of(state: &ClusterState, app: &App, other: &App) -> bool {
     // The first comparisons avoid the copies.
     app.program == other.program
         && app.env == other.env
         && with_current_secrets(state, app).prepares_like(&with_current_secrets(state, other))
 }
 
-fn with_current_secrets(state: &ClusterState, app: &App) -> App {
+pub(super) fn with_current_secrets(state: &ClusterState, app: &App) -> App {
     let mut app = app.clone();
     state.fill_in_secrets(&mut app.options);
     app

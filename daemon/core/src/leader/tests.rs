@@ -47,6 +47,7 @@ mod notices;
 mod one_offs;
 mod one_writer;
 mod order;
+mod pending_jobs;
 mod placement;
 mod placement_preview;
 mod policies;

@@ -7,7 +7,7 @@ use super::{LaunchKey, QueuedLaunch, Scheduler, role_of_app, role_of_jobs};
 use crate::decide::canary_errors::CanaryErrors;
 use crate::decide::runs::{self, RunDecision};
 use crate::decide::scaling::{Group, Plan, Planner, Replacement};
-use crate::decide::{alarms, deployment_steps, one_off_steps, reruns, rollout_steps};
+use crate::decide::{alarms, deployment_steps, one_off_steps, pending_jobs, reruns, rollout_steps};
 use crate::model::apps::app::App;
 use crate::model::clock::Clock;
 use crate::model::cluster::notice::Subject;
@@ -158,6 +158,8 @@ impl Scheduler {
     }
 
     fn examine_jobs(&mut self, state: &ClusterState, jobs: &BTreeSet<JobName>, clock: Clock<'_>, examined: &mut Examined<'_>) {
+        // They precede the step that ends the deployment, so a client that has waited for that finds the new definitions.
+        examined.steps.extend(pending_jobs::decide(state, jobs, clock));
         let runs = runs::decide(state, jobs, clock);
         self.enqueue_runs(jobs, &runs);
         // These are in the order of the jobs.
@@ -169,7 +171,8 @@ impl Scheduler {
             let own = std::iter::from_fn(|| wakes.next_if(|(_, job)| job == name)).map(|(at, _)| at);
             let workload = WorkloadId::Job(name.clone());
             self.timers.set(&workload, own.chain(alarm_at).min());
-            self.agenda.set(workload, runs::is_waiting(state, name, clock.now));
+            let is_pending = state.jobs.get(name).is_some_and(|entry| entry.record.pending.is_some());
+            self.agenda.set(workload, is_pending || runs::is_waiting(state, name, clock.now));
         }
         self.recheck.jobs.extend(runs.acting);
         examined.runs = runs.commands;

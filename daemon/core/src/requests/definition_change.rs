@@ -7,12 +7,12 @@
 mod copies;
 pub mod fits;
 mod other_writers;
+mod pending;
 mod risks;
 mod shared_ports;
 pub mod volumes;
 
 use crate::decide::change::{self, ChangeError, Edit};
-use crate::decide::rollout_steps;
 use crate::decide::ways_back::warn_of_newer_data;
 use crate::model::apps::app::App;
 use crate::model::apps::rollout::RolloutStep;
@@ -135,7 +135,7 @@ pub fn plan(
     errors.extend(declaration.and_then(|declaration| other_owners(state, declaration)));
     let change = change::Request { edits, force: request.force, kill_first: BTreeSet::new(), deployment, now };
     let apps = plan_apps(state, declaration, limits, change).map_err(|error| errors.push(Error::Apps(error)));
-    let jobs = plan_jobs(state, request, jobs_max, &mut errors);
+    let mut jobs = plan_jobs(state, request, jobs_max, &mut errors);
     if !request.force && errors.is_empty() && !declaration.is_some_and(|declaration| declaration.take_over) {
         let taken = copies::taken_jobs(state, &request.apps, declaration, &jobs);
         errors.extend(taken.into_iter().map(|(name, group)| Error::TakenJob(name, group)));
@@ -152,6 +152,8 @@ pub fn plan(
     warnings.extend(shared_ports::warnings(state, &apps.changes));
     warnings.extend(request.rollbacks.iter().filter_map(|(id, version)| newer_secrets(state, id, *version)));
     warnings.extend(jobs.iter().filter_map(|command| never_due(state, request, command)));
+    let ids = request.apps.iter().map(|app| &app.id).chain(request.rollbacks.iter().map(|(id, _)| id)).collect_vec();
+    warnings.extend(pending::defer(state, &ids, request.jobs.as_deref().unwrap_or_default(), &apps, &mut jobs));
 
     let set_owners = declaration.and_then(|declaration| declaration.set_owners_command(state, now));
     let change_apps = (!apps.changes.is_empty()).then(|| apps.command());
@@ -179,9 +181,13 @@ pub fn plan(
 
 /// Whoever applies the definition to which an app was rolled back has taken the failed one back.
 fn accepted_rollbacks(state: &ClusterState, request: &Request, plan: &change::Plan) -> Vec<Command> {
-    let unchanged = request.apps.iter().filter(|app| plan.app(&app.id).is_none()).filter_map(|app| state.apps.get(&app.id));
-    let accepted = unchanged.filter(|record| state.has(Feature::Ends) && record.is_rolled_back());
-    accepted.map(|record| rollout_steps::command(record, RolloutStep::AcceptRollback, request.now)).collect_vec()
+    let accept = |app: &App| {
+        let record = state.apps.get(&app.id).filter(|record| state.has(Feature::Ends) && record.is_rolled_back())?;
+        // Another configuration ends the rollback by itself, and another number of instances does not.
+        let version = plan.app(&app.id).map_or(Some(&record.app), |to| record.app.same_config(to).then_some(to))?.version;
+        Some(Command::ChangeRollout { app: app.id.clone(), version, step: RolloutStep::AcceptRollback, at: request.now })
+    };
+    request.apps.iter().filter_map(accept).collect_vec()
 }
 
 /// The warnings that a user confirms: these commands stop an instance whose data no volume keeps, or take a job from a group that keeps
@@ -297,7 +303,7 @@ fn plan_jobs(state: &ClusterState, request: &Request, jobs_max: usize, errors: &
     let Some(jobs) = &request.jobs else { return Vec::new() };
     let complete = |job: &Job| {
         let current = state.jobs.get(&job.name).filter(|_| !request.says_disabled.contains(&job.name));
-        Job { disabled: current.map_or(job.disabled, |current| current.job.disabled), ..job.clone() }
+        Job { disabled: current.map_or(job.disabled, |it| it.job.disabled && !it.record.is_held()), ..job.clone() }
     };
     let removed: BTreeSet<&JobName> =
         request.declaration.iter().flat_map(|declaration| declaration.removed_jobs(state)).collect();

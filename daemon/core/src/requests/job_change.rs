@@ -1,19 +1,21 @@
 //! Plans requested changes of jobs: version, next slot and updates of dependent jobs. Called by the leader's HTTP handlers. A
 //! command that was planned on an outdated state is rejected by `apply`, and the handler plans again.
 
+use crate::decide::job_graph::cycles;
 use crate::decide::runs::{self, PastStart};
 use crate::model::cluster::secret::SecretError;
 use crate::model::ids::{JobName, TaskId};
-use crate::model::jobs::job::{Callback, Job, Run, RunState, StopReason, Trigger};
+use crate::model::jobs::job::{Callback, Job, PendingChange, Run, RunState, StopReason, Trigger};
 use crate::model::jobs::job_policies::{Overlap, RunOn};
 use crate::model::tasks::task::Task;
 use crate::model::time::{Millis, Timestamp};
 use crate::state::{ClusterState, Command, JobChange, JobEntry, NotifierConflict};
 use itertools::Itertools;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 mod set;
 
+pub use crate::decide::job_graph::parents_of;
 pub use set::{plan_removals, plan_set};
 
 /// What happens to the jobs that depend on a removed job without parents. (If the removed job has parents, its dependents
@@ -117,7 +119,15 @@ pub fn plan_put(state: &ClusterState, mut job: Job, rules: DefinitionRules, now:
         }
     }
     fill_in(state, &mut job)?;
-    check_notifiers(state, define(before, job, rules.past_start, version(state, now), now))
+    let mut command = define(before, job, rules.past_start, version(state, now), now);
+    // To enable or disable a job is no edit that replaces its pending definition.
+    if let Command::PutJob { job, pending, .. } = &mut command
+        && let Some(before) = before.filter(|before| before.record.pending.is_some() && !before.record.is_held())
+        && before.job == (Job { disabled: before.job.disabled, changed_at: before.job.changed_at, ..Job::clone(job) })
+    {
+        *pending = Some(PendingChange::Keep);
+    }
+    check_notifiers(state, command)
 }
 
 fn check_notifiers(state: &ClusterState, command: Command) -> Result<Command, JobChangeError> {
@@ -138,10 +148,10 @@ fn fill_in(state: &ClusterState, job: &mut Job) -> Result<(), JobChangeError> {
 }
 
 fn define(before: Option<&JobEntry>, mut job: Job, past_start: PastStart, changed_at: Timestamp, now: Timestamp) -> Command {
-    let (next, remaining) = runs::redefine(before, &mut job, past_start, now);
+    let (next, remaining) = runs::redefine(before.filter(|entry| !entry.record.is_held()), &mut job, past_start, now);
     job.changed_at = changed_at;
     let based_on = before.map(|entry| entry.job.changed_at);
-    Command::PutJob { job: Box::new(job), next, remaining, based_on, ownership: None, at: now }
+    Command::PutJob { job: Box::new(job), next, remaining, based_on, ownership: None, pending: None, at: now }
 }
 
 /// Plans the removal of a job.
@@ -180,12 +190,7 @@ pub fn plan_remove(
     let changed_at = version(state, now);
     let change = |child: &&JobEntry| {
         let mut job = Job { trigger: trigger_of(child), changed_at, ..child.job.clone() };
-        if parents_of(&job).is_empty() {
-            job.policies.run_on = RunOn::default();
-        }
-        if job.is_on_request() {
-            job.policies.overlap = Overlap::default();
-        }
+        drop_policies_of_parents(&mut job);
         if let Trigger::Schedule(_) = job.trigger {
             job.policies.more_schedules.clone_from(&entry.job.policies.more_schedules);
         }
@@ -197,6 +202,16 @@ pub fn plan_remove(
     };
     let children = dependents.iter().map(change).collect();
     check_notifiers(state, Command::RemoveJob { name: name.clone(), children, owner: None, at: now })
+}
+
+/// Resets the policies that a job cannot have if it has lost its last parent.
+pub(super) fn drop_policies_of_parents(job: &mut Job) {
+    if parents_of(job).is_empty() {
+        job.policies.run_on = RunOn::default();
+    }
+    if job.is_on_request() {
+        job.policies.overlap = Overlap::default();
+    }
 }
 
 /// Plans to kill the tasks of a job, and its runs that wait for a callback. Queued runs stay in the queue.
@@ -218,14 +233,6 @@ pub fn plan_kill(state: &ClusterState, name: &JobName, why: &str, now: Timestamp
     Ok(tasks.map(|task| kill(task.id.clone())).chain(stops).collect_vec())
 }
 
-/// The jobs that a job depends on.
-pub fn parents_of(job: &Job) -> BTreeSet<&JobName> {
-    match &job.trigger {
-        Trigger::Parents(parents) => parents.iter().collect(),
-        Trigger::Schedule(_) => BTreeSet::new(),
-    }
-}
-
 /// The jobs that a job depends on and that do not exist.
 pub fn unknown_parents<'a>(state: &ClusterState, job: &'a Job) -> impl Iterator<Item = &'a JobName> {
     parents_of(job).into_iter().filter(|parent| !state.jobs.contains_key(*parent))
@@ -233,61 +240,4 @@ pub fn unknown_parents<'a>(state: &ClusterState, job: &'a Job) -> impl Iterator<
 
 fn version(state: &ClusterState, now: Timestamp) -> Timestamp {
     now.max(state.definitions_changed_at + Millis(1))
-}
-
-/// The dependency cycles that would exist if `jobs` were defined: each starts and ends with one of `jobs` and follows the
-/// parents. If several cycles share jobs, at least one of them is returned. The time is proportional to the number of jobs and
-/// parents.
-fn cycles<'a>(state: &'a ClusterState, jobs: &'a [Job]) -> Vec<Vec<&'a JobName>> {
-    let new: BTreeMap<&JobName, &Job> = jobs.iter().map(|job| (&job.name, job)).collect();
-    let parents = |name: &JobName| {
-        let job = new.get(name).copied().or_else(|| state.jobs.get(name).map(|entry| &entry.job));
-        job.map(parents_of).unwrap_or_default().into_iter()
-    };
-    let mut cycles = Vec::new();
-    // Jobs of the returned cycles, and of those that are ignored because they are connected with a returned one.
-    let mut reported: BTreeSet<&JobName> = BTreeSet::new();
-    // Visited jobs; `true` if the job is on the current path.
-    let mut visited: BTreeMap<&JobName, bool> = BTreeMap::new();
-    for first in new.keys().copied() {
-        if visited.contains_key(first) {
-            continue;
-        }
-        visited.insert(first, true);
-        let mut path = vec![(first, parents(first))];
-        while let Some((name, rest)) = path.last_mut() {
-            let Some(parent) = rest.next() else {
-                visited.insert(*name, false);
-                path.pop();
-                continue;
-            };
-            match visited.get(parent) {
-                None => {
-                    visited.insert(parent, true);
-                    path.push((parent, parents(parent)));
-                }
-                Some(false) => {}
-                Some(true) => {
-                    let mut cycle: Vec<&JobName> = Vec::new();
-                    let back = path.iter().rev().map(|(name, _)| *name);
-                    // Ignore a cycle that shares a job with a reported one.
-                    let is_separate = back.take_while(|name| !reported.contains(name)).any(|name| {
-                        cycle.push(name);
-                        name == parent
-                    });
-                    cycle.reverse();
-                    let start = cycle.iter().position(|name| new.contains_key(name));
-                    if start.is_some() || !is_separate {
-                        reported.extend(&cycle);
-                    }
-                    if let Some(start) = start.filter(|_| is_separate) {
-                        cycle.rotate_left(start);
-                        cycle.push(cycle[0]);
-                        cycles.push(cycle);
-                    }
-                }
-            }
-        }
-    }
-    cycles
 }

@@ -8,7 +8,7 @@ use crate::decide::change::{self, ChangeError, Edit};
 use crate::decide::preparations;
 use crate::model::cluster::secret::{SECRETS_MAX, SealedValue};
 use crate::model::ids::{AppId, DeploymentId, JobName, SecretName};
-use crate::model::jobs::job::Job;
+use crate::model::jobs::job::{Job, PendingChange};
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command, NewSecret, Rejection};
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,5 +95,6 @@ pub(crate) fn update_job(state: &ClusterState, name: &JobName, now: Timestamp) -
     // `put` has checked the new values.
     state.fill_in_secrets(&mut job.options);
     let (next, remaining, based_on) = (entry.record.next, entry.record.remaining, Some(entry.job.changed_at));
-    Some(Command::PutJob { job, next, remaining, based_on, ownership: None, at: now })
+    let pending = entry.record.pending.is_some().then_some(PendingChange::Keep);
+    Some(Command::PutJob { job, next, remaining, based_on, ownership: None, pending, at: now })
 }

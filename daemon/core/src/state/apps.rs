@@ -122,9 +122,8 @@ impl ClusterState {
                     self.cancel_before_deploys(&change.id, events);
                     if notifies_rollback {
                         let notice = Notice::new(Subject::App(change.id.clone()), Cause::RolledBack, events.at);
-                        self.notify(
-                            &notice.because(&events.by.as_ref().map(|by| format!("requested by {by}")).unwrap_or_default()),
-                        );
+                        let reason = events.by.as_ref().map(|by| format!("requested by {by}")).unwrap_or_default();
+                        self.notify(&notice.because(&self.with_jobs_left_behind(&change.id, &reason)));
                     }
                     events.push(EventKind::AppChanged(version));
                 }

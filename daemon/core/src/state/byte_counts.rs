@@ -11,7 +11,7 @@ use crate::model::cluster::secret::SealedValue;
 use crate::model::frameworks::framework::{FrameworkInfo, StatusUpdates};
 use crate::model::frameworks::reservation::Reservation;
 use crate::model::ids::{AppId, ContentHash, JobName};
-use crate::model::jobs::job::{Job, Run};
+use crate::model::jobs::job::{Job, PendingJob, Run};
 use crate::model::json::json_bytes;
 use crate::model::table::Table;
 use crate::model::tasks::file::Content;
@@ -99,6 +99,15 @@ impl ByteCounts {
         let mut after = before;
         after.define_job(definition);
         growth(before, after)
+    }
+
+    pub(super) fn bytes_added_by_pending(&self, name: &JobName, pending: Option<&PendingJob>) -> i64 {
+        pending.map_or(0, json_bytes).cast_signed() - self.jobs.get(name).map_or(0, |size| size.pending).cast_signed()
+    }
+
+    pub(super) fn replace_pending(&mut self, name: &JobName, before: Option<&PendingJob>, after: Option<&PendingJob>) {
+        self.replace_job_files(before.map(|pending| &pending.job), after.map(|pending| &pending.job));
+        self.change_job(name, |size| size.pending = after.map_or(0, json_bytes));
     }
 
     pub(super) fn bytes_added_by_run(&self, run: &Run) -> i64 {
@@ -326,6 +335,8 @@ impl JobBytes {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Size {
     definition: u64,
+    /// A job's pending definition.
+    pending: u64,
     /// An app's versions, including the current one.
     versions: u64,
     /// A job's runs, including finished ones.
@@ -348,7 +359,7 @@ impl Size {
     fn total(&self) -> u64 {
         let reserved = self.per_task.saturating_mul(self.tasks_min.max(self.live));
         let contents = self.contents + self.old_contents;
-        self.definition + self.versions + self.runs + contents + self.tasks.max(reserved).min(TASKS_BYTES_MAX)
+        self.definition + self.pending + self.versions + self.runs + contents + self.tasks.max(reserved).min(TASKS_BYTES_MAX)
     }
 
     fn old_versions(&self) -> u64 {

@@ -24,7 +24,7 @@ use crate::model::ids::{
     AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, OwnerName, PrincipalName, Role, RunId, SecretKeyId,
     SecretName, TaskId,
 };
-use crate::model::jobs::job::{AttemptReport, Job, Run, Skipped, StopReason};
+use crate::model::jobs::job::{AttemptReport, Job, PendingChange, Run, Skipped, StopReason};
 use crate::model::jobs::repair::RepairChange;
 use crate::model::tasks::exec::ExecUse;
 use crate::model::tasks::file::Contents;
@@ -143,6 +143,8 @@ pub enum Command {
         based_on: Option<Timestamp>,
         #[serde(default, rename = "owner", skip_serializing_if = "Option::is_none")]
         ownership: Option<Ownership>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pending: Option<PendingChange>,
         at: Timestamp,
     },
     /// Removes a job, kills its tasks and updates the jobs that depend on it. `owner`: rejected unless the job has this owner;

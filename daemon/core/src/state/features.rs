@@ -147,7 +147,8 @@ impl Command {
                 used.add_if(status.reason == Reason::FinalExit, Feature::FinalExits);
             }
             Self::SetOwners { .. } => used.add(Feature::Owners),
-            Self::PutJob { job, ownership, .. } => {
+            Self::PutJob { job, ownership, pending, .. } => {
+                used.add_if(pending.is_some(), Feature::PendingJobs);
                 used.add_if(ownership.is_some(), Feature::Owners);
                 add_job(job, used);
             }

@@ -1,5 +1,6 @@
 //! Commands about the definitions of jobs.
 
+mod pending;
 pub(super) mod pools;
 pub(super) mod repairs;
 pub(super) mod ruled_out;
@@ -15,7 +16,7 @@ use crate::model::cluster::notice::Subject;
 use crate::model::cluster::ownership::Ownership;
 use crate::model::event::EventKind;
 use crate::model::ids::{JobName, OwnerName, RunId, TaskId};
-use crate::model::jobs::job::{Job, JobRecord, Run, Trigger};
+use crate::model::jobs::job::{Job, JobRecord, PendingChange, Run, Trigger};
 use crate::model::time::Timestamp;
 use itertools::Itertools;
 
@@ -28,10 +29,10 @@ impl ClusterState {
     pub(super) fn put_job(
         &mut self,
         job: &Job,
-        next: Option<Timestamp>,
-        remaining: Option<u32>,
+        (next, remaining): (Option<Timestamp>, Option<u32>),
         based_on: Option<Timestamp>,
         ownership: Option<&Ownership>,
+        change: Option<&PendingChange>,
         events: &mut EventSink,
     ) -> Result<(), Rejection> {
         let current = self.jobs.get(&job.name);
@@ -42,7 +43,12 @@ impl ClusterState {
         if !may_change(current.map(|entry| entry.record.ownership.as_ref()), ownership.map(|claimed| &claimed.owner)) {
             return Err(Rejection::Stale(format!("the owner of job {}", job.name)));
         }
+        let (job, pending) = self.with_pending(job, change, events);
+        let job = &*job;
         let (next, remaining) = match current {
+            Some(JobEntry { record, .. }) if matches!(change, Some(PendingChange::Await(_))) && !record.is_held() => {
+                (record.next, record.remaining)
+            }
             // The change was planned before its next slot was skipped.
             Some(JobEntry { job: before, record })
                 if next.zip(record.last_skipped.as_ref()).is_some_and(|(next, skipped)| next <= skipped.last)
@@ -62,8 +68,11 @@ impl ClusterState {
             _ => (next, remaining),
         };
         let bytes = JobBytes::of(job);
-        self.check_state_size(|byte_counts| byte_counts.bytes_added_by_job(&job.name, bytes))?;
+        self.check_state_size(|byte_counts| {
+            byte_counts.bytes_added_by_job(&job.name, bytes) + byte_counts.bytes_added_by_pending(&job.name, pending.as_deref())
+        })?;
         self.define_job(job, bytes, next, remaining, events);
+        self.set_pending(&job.name, pending);
         if ownership.is_some()
             && let Some(entry) = self.jobs.get_known_mut(&job.name)
         {
@@ -123,6 +132,7 @@ impl ClusterState {
         if let Some(child) = self.children_of(name).find(|child| !is_included(child)) {
             return Err(Rejection::Stale(format!("job {child}")));
         }
+        self.set_pending(name, None);
         let removed = self.jobs.remove(name).expect("checked above");
         self.index.byte_counts.replace_job_files(Some(&removed.job), None);
         self.index.remove_child(name, &removed.record.parent_successes);

@@ -446,8 +446,8 @@ impl ClusterState {
             Command::RecordStatus { agent, status, at: _ } => self.record_status(agent, status, events),
             Command::ExpungeTask { task, state, message, at } => self.expunge_task(task, *state, message, *at, events),
             Command::SetOwners { apps, jobs, at: _ } => self.set_owners(apps, jobs, events),
-            Command::PutJob { job, next, remaining, based_on, ownership, at: _ } => {
-                self.put_job(job, *next, *remaining, *based_on, ownership.as_ref(), events)
+            Command::PutJob { job, next, remaining, based_on, ownership, pending, at: _ } => {
+                self.put_job(job, (*next, *remaining), *based_on, ownership.as_ref(), pending.as_ref(), events)
             }
             Command::RemoveJob { name, children, owner, at } => self.remove_job(name, children, owner.as_ref(), *at, events),
             Command::StartRun { run, expected_next, next, remaining, at: _ } => {

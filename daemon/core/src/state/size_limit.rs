@@ -199,6 +199,7 @@ impl ClusterState {
         for (name, entry) in &self.jobs {
             byte_counts.define_job(name, JobBytes::of(&entry.job));
             byte_counts.replace_job_files(None, Some(&entry.job));
+            entry.record.pending.iter().for_each(|pending| byte_counts.replace_pending(name, None, Some(pending)));
             entry.record.history.iter().for_each(|run| byte_counts.add_ended_run(name, run));
         }
         let values = self.secrets.values().flat_map(|record| record.values.values());

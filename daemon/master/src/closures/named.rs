@@ -27,6 +27,7 @@ impl Named {
         }
         current.extend(state.deployments.values().flat_map(|one| one.originals.values().flatten()).flat_map(of_app));
         current.extend(state.jobs.values().flat_map(|entry| of_run(&entry.job, &[])));
+        current.extend(state.jobs.values().flat_map(|entry| &entry.record.pending).flat_map(|it| of_run(&it.job, &[])));
         current.extend(state.tasks.values().flat_map(|task| of_task(&task.spec)));
         Self { current: texts(current), versions: versions.into_values().rev().map(texts).collect() }
     }

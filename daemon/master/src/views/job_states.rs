@@ -21,7 +21,7 @@ pub(crate) struct JobStates<'a> {
     live: BTreeMap<&'a JobName, Vec<&'a Run>>,
     /// Jobs that wait for a failed parent, or for the dependents of one, with the time of the failure and the job that failed.
     held_up: BTreeMap<&'a JobName, (Timestamp, &'a JobName)>,
-    now: Timestamp,
+    pub(super) now: Timestamp,
 }
 
 impl<'a> JobStates<'a> {
@@ -48,6 +48,7 @@ impl<'a> JobStates<'a> {
         let name = &entry.job.name;
         match self.of(entry) {
             JobState::Failed => (None, entry.record.failing_since()),
+            JobState::Disabled if entry.record.is_held() => (Some("disabled until its apps are up".to_owned()), None),
             JobState::Disabled => {
                 let reason = job_notes::disabled_after(entry);
                 let since = entry.record.last_error.filter(|_| reason.is_some());

@@ -5,6 +5,7 @@ use super::job_notes;
 use super::problem_list::{Kind, Problems, warning};
 use super::words::sentence;
 use drover_api::drover::{Repair, Severity, SubjectKind, Warning};
+use drover_core::decide::pending_jobs::{self, Status};
 use drover_core::model::jobs::job::{Job, RunState};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::model::volumes::volume::VolumeOwner;
@@ -16,6 +17,7 @@ const CALLBACK_WARNING: Millis = Millis::from_secs(3600);
 
 pub(super) fn add(state: &ClusterState, now: Timestamp, problems: &mut Problems) {
     let about = |name: &str, severity, message| warning(SubjectKind::Job, name, severity, message);
+    add_stopped_definitions(state, now, problems);
     let disabled = state.jobs.values().filter_map(|entry| Some((entry, job_notes::disabled_after(entry)?)));
     problems.add(Kind::JobFailed, disabled.collect_vec(), |(entry, disabled)| {
         let name = entry.job.name.as_str();
@@ -79,4 +81,20 @@ fn obstacle(state: &ClusterState, job: &Job) -> Option<VolumeWait> {
     let wait = state.volume_site(&VolumeOwner::of_job(job), requests, 0, &|_| true).wait?;
     // A job that restores the volume of an app is meant to run only while that is stopped. A new app has no volume yet.
     (wait.way_out().is_some() && !matches!(wait, VolumeWait::Wanted { .. } | VolumeWait::Missing { .. })).then_some(wait)
+}
+
+/// The jobs whose pending definition will not take effect by itself.
+fn add_stopped_definitions(state: &ClusterState, now: Timestamp, problems: &mut Problems) {
+    let all = state.jobs.values().filter_map(|entry| entry.record.pending.as_deref());
+    let stopped = all.map(|it| (it, pending_jobs::status(state, it, now))).filter(|(_, it)| matches!(it, Status::Stopped(_)));
+    problems.add(Kind::JobNotUpdated, stopped.collect_vec(), |(pending, status)| {
+        let name = pending.job.name.as_str();
+        Some(Warning {
+            since: Some(pending.since.into()),
+            because: Some(sentence(&status.summary(pending))),
+            next: Some("That lasts until the job is applied again, changed or deleted.".to_owned()),
+            remedy: Some(format!("drover jobs show {name}")),
+            ..warning(SubjectKind::Job, name, Severity::Warning, format!("{name} has not got its new definition"))
+        })
+    });
 }

@@ -7,8 +7,9 @@ use crate::http::api::Api;
 use crate::http::drover::schedule::in_words;
 use crate::http::listing::{ListQuery, Listed, contains};
 use crate::http::problem::ProblemResponse;
-use drover_api::chronos::{run_on, several_schedules};
-use drover_api::drover::{ApiVersion, Job, JobDetail, Jobs, Repair, Run};
+use drover_api::chronos::{self, Version, run_on, several_schedules};
+use drover_api::drover::{ApiVersion, Job, JobDetail, Jobs, PendingDefinition, Repair, Run, changed_fields};
+use drover_core::decide::pending_jobs::{self, Status};
 use drover_core::model::ids::JobName;
 use drover_core::model::jobs::job::{self, Trigger};
 use drover_core::model::jobs::job_policies::RunOn;
@@ -120,6 +121,7 @@ fn to_api(state: &ClusterState, entry: &JobEntry, states: &JobStates<'_>) -> Job
         skipped: job_notes::skipped(entry).map(Into::into),
         remaining: record.remaining,
         repair: Repair::of_job(state, &job.name),
+        pending: pending(state, entry, states.now),
         live: live.into_iter().map(Run::from).collect_vec(),
         last: record.history.last().map(Run::from),
         success_count: record.success_count,
@@ -128,6 +130,28 @@ fn to_api(state: &ClusterState, entry: &JobEntry, states: &JobStates<'_>) -> Job
         contact: job.contact.clone(),
         description: job.description.clone(),
     }
+}
+
+fn pending(state: &ClusterState, entry: &JobEntry, now: Timestamp) -> Option<PendingDefinition> {
+    let pending = entry.record.pending.as_deref()?;
+    let status = pending_jobs::status(state, pending, now);
+    let definition = |job: &job::Job| {
+        let disabled = job.disabled && pending.sets_disabled && !pending.is_new;
+        let entry = JobEntry { job: job::Job { disabled, ..job.clone() }, record: entry.record.clone() };
+        drover_core::model::json::to_value(&chronos::job(&entry, Version::Three))
+    };
+    let label = match status {
+        Status::Waits(_) => "waiting",
+        Status::Stopped(_) => "stopped",
+        Status::Ready => "ready",
+    };
+    Some(PendingDefinition {
+        state: label.to_owned(),
+        summary: status.summary(pending),
+        apps: pending.apps.keys().map(ToString::to_string).collect_vec(),
+        since: pending.since.into(),
+        fields: changed_fields(&definition(&entry.job), &definition(&pending.job)).into_iter().map(|it| it.path).collect_vec(),
+    })
 }
 
 #[cfg(test)]

@@ -68,6 +68,7 @@ kinds! {
     NodeCordoned "node_cordoned" IfItLasts,
     AppCrowded "app_crowded" IfItLasts,
     RolloutFailed "rollout_failed" Never,
+    JobNotUpdated "job_not_updated" Never,
     RolloutHeld "rollout_held" IfItLasts,
     UpgradeFailed "upgrade_failed" Never,
     JobLate "job_late" Never,

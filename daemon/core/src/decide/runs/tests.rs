@@ -103,7 +103,15 @@ impl TestCluster {
         let based_on = before.map(|entry| entry.job.changed_at);
         let (next, remaining) = redefine(before, &mut job, past_start, self.now);
         job.changed_at = self.now.max(self.state.definitions_changed_at + Millis(1));
-        self.apply(Command::PutJob { job: Box::new(job), next, remaining, based_on, ownership: None, at: self.now });
+        self.apply(Command::PutJob {
+            job: Box::new(job),
+            next,
+            remaining,
+            based_on,
+            ownership: None,
+            pending: None,
+            at: self.now,
+        });
     }
 
     fn change(&mut self, text: &str, change: impl FnOnce(&mut Job)) {

@@ -156,6 +156,7 @@ fn what_failed_on_a_node_is_tried_on_another_whoever_leads() {
         remaining,
         based_on,
         ownership: None,
+        pending: None,
         at: job.changed_at,
     };
     assert_eq!(sim.apply(put(&definition, next, remaining, None)).result, Ok(()));
@@ -216,7 +217,8 @@ fn constraints_count_the_other_runs_of_a_job() {
     let constraints = vec![Constraint { field: "hostname".into(), operator: Operator::Unique, value: None }];
     let job = Job { concurrent: true, constraints, ..job("etl", "R1/2099-01-01T00:00:00Z/PT1H", sim.now) };
     let (name, at) = (job.name.clone(), job.changed_at);
-    let put = Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on: None, ownership: None, at };
+    let put =
+        Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on: None, ownership: None, pending: None, at };
     assert_eq!(sim.apply(put).result, Ok(()));
     for _ in 0..5 {
         let start = runs::manual_run(&sim.state, &name, vec![], sim.now).expect("the job exists");
@@ -235,7 +237,15 @@ fn every_slot_of_a_job_runs_once_whoever_leads() {
     let definition = job("tick", "R//PT1S", sim.now);
     let Trigger::Schedule(schedule) = &definition.trigger else { panic!("it has a schedule") };
     let (next, remaining) = runs::first_slot(schedule, runs::PastStart::Runs, sim.now);
-    let put = Command::PutJob { job: Box::new(definition), next, remaining, based_on: None, ownership: None, at: sim.now };
+    let put = Command::PutJob {
+        job: Box::new(definition),
+        next,
+        remaining,
+        based_on: None,
+        ownership: None,
+        pending: None,
+        at: sim.now,
+    };
     assert_eq!(sim.apply(put).result, Ok(()));
     for tick in 0..120u64 {
         // Now and then nobody leads for up to five seconds, and then somebody else does.

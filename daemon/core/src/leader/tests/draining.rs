@@ -24,7 +24,7 @@ impl Sim {
         let Trigger::Schedule(schedule) = &definition.trigger else { panic!("it has a schedule") };
         let (next, remaining) = runs::first_slot(schedule, runs::PastStart::Runs, self.now);
         let job = Box::new(definition);
-        let put = Command::PutJob { job, next, remaining, based_on: None, ownership: None, at: self.now };
+        let put = Command::PutJob { job, next, remaining, based_on: None, ownership: None, pending: None, at: self.now };
         assert_eq!(self.apply(put).result, Ok(()));
         self.pass(1000);
         self.settle();

@@ -45,8 +45,15 @@ fn a_loss_names_the_jobs_that_only_fit_there() {
     let mut sim = Sim::new(&HOSTS);
     let mut report = job("report", "R/2100-01-01T00:00:00Z/P1D", sim.now);
     report.constraints = vec![Constraint { field: "rack".into(), operator: Operator::Is, value: Some("b".into()) }];
-    let put =
-        Command::PutJob { job: Box::new(report), next: None, remaining: None, based_on: None, ownership: None, at: sim.now };
+    let put = Command::PutJob {
+        job: Box::new(report),
+        next: None,
+        remaining: None,
+        based_on: None,
+        ownership: None,
+        pending: None,
+        at: sim.now,
+    };
     assert_eq!(sim.apply(put).result, Ok(()));
     assert_eq!(HOSTS.map(|node| predict(&sim, node, true).jobs.len()), [0, 0, 1]);
 }

@@ -104,6 +104,7 @@ fn an_earlier_proposal_may_be_applied_instead_of_the_last_one() {
         remaining: None,
         based_on: None,
         ownership: None,
+        pending: None,
         at: sim.now,
     };
     assert_eq!(sim.apply(put).result, Ok(()));
@@ -136,7 +137,7 @@ proptest! {
         let mut sim = Sim::new(&["a1", "a2", "b1", "c1"]);
         sim.scheduler.limit_proposals(4000);
         let job = Job { concurrent: true, ..job("etl", "R1/2099-01-01T00:00:00Z/PT1H", sim.now) };
-        let put = Command::PutJob { job: Box::new(job.clone()), next: None, remaining: None, based_on: None, ownership: None, at: sim.now };
+        let put = Command::PutJob { job: Box::new(job.clone()), next: None, remaining: None, based_on: None, ownership: None, pending: None, at: sim.now };
         prop_assert_eq!(sim.apply(put).result, Ok(()));
         for (what, number) in steps {
             let app = ["/web", "/other", "/third"][number as usize % 3];

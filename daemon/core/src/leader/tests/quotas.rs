@@ -106,8 +106,15 @@ fn a_run_starts_when_another_run_no_longer_uses_the_quota() {
     sim.set_quota("jobs", limit(200));
     let job = Job { concurrent: true, ..job("etl", "R1/2099-01-01T00:00:00Z/PT1H", sim.now) };
     let (job_name, changed_at) = (job.name.clone(), job.changed_at);
-    let put =
-        Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on: None, ownership: None, at: changed_at };
+    let put = Command::PutJob {
+        job: Box::new(job),
+        next: None,
+        remaining: None,
+        based_on: None,
+        ownership: None,
+        pending: None,
+        at: changed_at,
+    };
     assert_eq!(sim.apply(put).result, Ok(()));
     for _ in 0..5 {
         let start = runs::manual_run(&sim.state, &job_name, vec![], sim.now).expect("the job exists");

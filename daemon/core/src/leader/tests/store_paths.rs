@@ -19,6 +19,7 @@ fn run_job(sim: &mut Sim, name: &str, host: Option<&str>, define: impl FnOnce(&m
         remaining: Some(1),
         based_on: None,
         ownership: None,
+        pending: None,
         at: sim.now,
     };
     assert_eq!(sim.apply(put).result, Ok(()));

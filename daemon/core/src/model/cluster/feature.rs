@@ -240,6 +240,8 @@ pub enum Feature {
     UnitParameters,
     /// `portVariables = false`.
     OmittedVariables,
+    /// The new definition of a job can wait for apps.
+    PendingJobs,
     /// Nodes publish ports that they do not offer.
     PortsOnRequest,
     /// The state records which changes the masters' backup lacks, and which backups an operator has cancelled.
@@ -282,6 +284,7 @@ impl Feature {
             ImageArchives => 12,
             EmptyVolumes | Spreading | AppPriorities => 14,
             BridgeSizes => 13,
+            PendingJobs => 14,
             OwnDependencies | NamedDefaults | PathsInFiles => 14,
             Maintenance | RepeatedCommands | UnitParameters => 13,
             FinalExits | OmittedVariables | PortsOnRequest => 13,

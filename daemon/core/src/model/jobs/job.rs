@@ -5,7 +5,7 @@ use crate::model::apps::app::Constraint;
 use crate::model::apps::failures_by_agent::FailuresByAgent;
 use crate::model::cluster::notifier::Notify;
 use crate::model::cluster::ownership::Ownership;
-use crate::model::ids::{AgentId, JobName, RunId, TaskId};
+use crate::model::ids::{AgentId, AppId, JobName, RunId, TaskId};
 use crate::model::jobs::job_policies::{Policies, PoolId, RETRY_DELAY_MAX_DEFAULT, RunOn};
 use crate::model::jobs::repair::RepairTag;
 use crate::model::jobs::schedule::Schedule;
@@ -229,9 +229,17 @@ pub struct JobRecord {
     /// Its owner, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ownership: Option<Ownership>,
+    /// The definition that it gets when certain apps are up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending: Option<Arc<PendingJob>>,
 }
 
 impl JobRecord {
+    /// Whether the job is only disabled because its first definition waits for apps.
+    pub fn is_held(&self) -> bool {
+        self.pending.as_ref().is_some_and(|pending| pending.is_new)
+    }
+
     /// The parents that still have to succeed before the next run.
     pub fn parents_awaited(&self) -> impl Iterator<Item = &JobName> {
         self.parent_successes.iter().filter(|(_, count)| **count == 0).map(|(parent, _)| parent)
@@ -273,6 +281,35 @@ impl JobRecord {
         let (low, high) = (spans.get(spans.len().checked_sub(1)? / 2)?, spans.get(spans.len() / 2)?);
         Some(Millis(low.0.midpoint(high.0)))
     }
+}
+
+/// Apps, each with the version that has introduced the awaited configuration.
+pub type AwaitedApps = BTreeMap<AppId, Timestamp>;
+
+/// A definition that waits for apps which the same apply has changed. [`crate::decide::pending_jobs`] has the rules.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PendingJob {
+    /// The definition. Its secrets get their current versions when it takes effect.
+    pub job: Job,
+    /// What it waits for. The jobs that wait for the same get their definitions together.
+    pub apps: AwaitedApps,
+    /// When it was applied.
+    pub since: Timestamp,
+    /// Whether the job has had no other definition. Until then it has this one, but is disabled.
+    pub is_new: bool,
+    /// Whether it enables or disables the job. Otherwise the job keeps what it has by then.
+    pub sets_disabled: bool,
+    /// The principal that has applied it, for the history.
+    pub by: Option<String>,
+}
+
+/// What a new definition of a job does if it does not simply take effect and drop the pending one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PendingChange {
+    /// It takes effect, and the pending one stays.
+    Keep,
+    /// It becomes the pending one. Only its `notify` and the current values of secrets take effect immediately.
+    Await(AwaitedApps),
 }
 
 /// A list of runs that its copies share. Each start and each end of a run copies the record of its job.

@@ -304,7 +304,7 @@ fn a_deployer_takes_no_job_of_another_group_and_starts_none() {
             Program::Shell("true".into()),
         );
         job.options.group = path.map(group);
-        Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on: None, ownership: None, at }
+        Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on: None, ownership: None, pending: None, at }
     };
     let mut state = ClusterState::at_newest_version();
     for command in [put("own", Some("/shop"), "a"), put("pay", Some("/bank"), "audit"), put("plain", None, "pay")] {

@@ -105,5 +105,5 @@ fn changes_nothing(state: &ClusterState, command: &Command) -> bool {
     let Command::PutJob { job, next, remaining, .. } = command else { return false };
     let Some(entry) = state.jobs.get(&job.name) else { return false };
     let same = Job { changed_at: entry.job.changed_at, ..job.as_ref().clone() } == entry.job;
-    same && (*next, *remaining) == (entry.record.next, entry.record.remaining)
+    same && entry.record.pending.is_none() && (*next, *remaining) == (entry.record.next, entry.record.remaining)
 }

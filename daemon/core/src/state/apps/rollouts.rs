@@ -317,7 +317,7 @@ impl ClusterState {
             self.cancel_before_deploys(id, events);
             let cause = if failure.restored.is_some() { Cause::RolledBack } else { Cause::Failed };
             let notice = Notice { task: failure.task.clone(), ..Notice::new(Subject::App(id.clone()), cause, events.at) };
-            self.notify(&notice.because(&failure.reason));
+            self.notify(&notice.because(&self.with_jobs_left_behind(id, &failure.reason)));
             if let Some(deployment) = &deployment {
                 self.fail_deployment(deployment, Some(format!("{id}: {}", failure.summary())), events)
                     .expect("it has locked the app");

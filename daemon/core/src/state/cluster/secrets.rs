@@ -13,7 +13,7 @@ use crate::model::tasks::file::FileContent;
 use crate::model::tasks::secret_template::SecretVariable;
 use crate::model::tasks::task_options::TaskOptions;
 use crate::state::byte_counts::bytes_of_secret;
-use crate::state::{AppRecord, ClusterState, EventSink, NewSecret, Rejection};
+use crate::state::{AppRecord, ClusterState, EventSink, JobEntry, NewSecret, Rejection};
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ impl ClusterState {
         self.secrets.get(name).map(|record| record.version).max(in_tasks).unwrap_or(0).saturating_add(1)
     }
 
-    /// The apps and the jobs whose current definition names a secret. Looks at all definitions.
+    /// The apps and the jobs whose current definition names a secret, or one that they may still get. Looks at all definitions.
     pub fn users_of_secret(&self, name: &SecretName) -> (Vec<&App>, Vec<&Job>) {
         let names_it = |options: &TaskOptions| options.secrets().any(|secret| secret.name == *name);
         // A rollout may launch or restore the version before.
@@ -37,7 +37,8 @@ impl ClusterState {
             record.pinned_version().or(record.fallback()).into_iter().chain([&record.app]).any(|app| names_it(&app.options))
         };
         let apps = self.apps.values().filter(may_use).map(|record| &record.app);
-        let jobs = self.jobs.values().map(|entry| &entry.job).filter(|job| names_it(&job.options));
+        let will_use = |entry: &JobEntry| entry.record.pending.as_ref().is_some_and(|pending| names_it(&pending.job.options));
+        let jobs = self.jobs.values().filter(|entry| names_it(&entry.job.options) || will_use(entry)).map(|entry| &entry.job);
         (apps.collect_vec(), jobs.collect_vec())
     }
 

@@ -48,7 +48,15 @@ fn put_job(state: &ClusterState, retries: u32, owner: Option<&str>) -> Command {
     let before = state.jobs.get("j").map(|entry| entry.job.changed_at);
     let mut job = job("j=R//PT1H");
     (job.retries, job.changed_at) = (retries, before.map_or(NOW, |before| Timestamp(before.0 + 1)));
-    Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on: before, ownership: owner.map(of), at: NOW }
+    Command::PutJob {
+        job: Box::new(job),
+        next: None,
+        remaining: None,
+        based_on: before,
+        ownership: owner.map(of),
+        pending: None,
+        at: NOW,
+    }
 }
 
 fn take(from: Option<&str>, to: &str) -> Command {

@@ -19,6 +19,8 @@ use drover_api::drover::{
 };
 use drover_consensus::computing;
 use drover_core::decide::data_nodes::with_data;
+use drover_core::decide::pending_jobs::describe_wait;
+use drover_core::model::jobs::job::JobRecord;
 use drover_core::model::tasks::written_paths::WrittenPaths;
 use drover_core::model::volumes::volume::VolumeOwner;
 use drover_core::requests::definition_change::losses;
@@ -63,6 +65,9 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
             (SubjectKind::Job, _) => effects.job(&change.name),
             _ => effects.app(&change.name),
         };
+        if kind == SubjectKind::Job && change_kind != ChangeKind::Remove {
+            effect.splice(0..0, wait_of_job(state, change));
+        }
         effect.extend(change.owner.as_ref().map(|OwnerChange { before, after }| match before {
             None => format!("it had no owner: {after} adopts it"),
             Some(before) => format!("{after} takes it over from {before}"),
@@ -96,6 +101,15 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
         unplaced: Vec::from_iter(unplaced),
         unplaced_next: Vec::from_iter(unplaced_next),
     }
+}
+
+/// That the new definition of a job waits for apps, or replaces one that does.
+fn wait_of_job(state: &ClusterState, change: &Change) -> Option<String> {
+    let record = state.jobs.get(change.name.as_str()).map(|entry| &entry.record);
+    if change.waits_for.is_empty() {
+        return record?.pending.as_ref().map(|pending| format!("this replaces its pending definition of {}", pending.since));
+    }
+    Some(describe_wait(&change.waits_for.iter().map(String::as_str).collect_vec(), record.is_none_or(JobRecord::is_held)))
 }
 
 /// The nodes on which an app has written paths, if there are any.

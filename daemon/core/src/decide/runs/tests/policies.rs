@@ -292,7 +292,15 @@ fn a_requested_skip_is_not_undone_by_an_update_that_was_planned_before() {
     cluster.apply(plan(&cluster, "tick", Some("2024-05-01T12:00:30Z")).unwrap());
     assert!(cluster.state.apply(&stale).result.is_err());
     let based_on = Some(job.changed_at);
-    cluster.apply(Command::PutJob { job: Box::new(job), next, remaining: None, based_on, ownership: None, at: cluster.now });
+    cluster.apply(Command::PutJob {
+        job: Box::new(job),
+        next,
+        remaining: None,
+        based_on,
+        ownership: None,
+        pending: None,
+        at: cluster.now,
+    });
     cluster.pass(40);
     assert_eq!((&*cluster.runs("tick"), &*cluster.skips()), ("12:00:40r", "Requested 00:10-00:30 (3)"));
 }

@@ -22,7 +22,15 @@ fn job(group: Option<&str>) -> Job {
 }
 
 fn put(job: Job) -> Command {
-    Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on: None, ownership: None, at: Timestamp(0) }
+    Command::PutJob {
+        job: Box::new(job),
+        next: None,
+        remaining: None,
+        based_on: None,
+        ownership: None,
+        pending: None,
+        at: Timestamp(0),
+    }
 }
 
 fn container(options: ContainerOptions) -> Option<Box<Container>> {

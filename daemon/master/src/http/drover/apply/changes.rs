@@ -9,7 +9,7 @@ use drover_core::decide::change::Plan;
 use drover_core::model::cluster::notifier::Notifier;
 use drover_core::model::cluster::ownership::Ownership;
 use drover_core::model::ids::{AppId, JobName, NotifierName};
-use drover_core::model::jobs::job::Job;
+use drover_core::model::jobs::job::{Job, PendingChange};
 use drover_core::model::tasks::task::Program;
 use drover_core::requests::declaration::Declaration;
 use drover_core::requests::definition_change;
@@ -66,7 +66,13 @@ fn notifier_changes(state: &ClusterState, definitions: &Definitions, plan: &defi
             })
         });
         let definition = |notifier: &Notifier| to_json(&NotifierDefinition::from(notifier));
-        Change { name: name.to_string(), before: before.map(definition), after: after.map(definition), owner }
+        Change {
+            name: name.to_string(),
+            before: before.map(definition),
+            after: after.map(definition),
+            owner,
+            waits_for: Vec::new(),
+        }
     };
     definitions.valid.notifiers.iter().flatten().map(|notifier| &notifier.name).chain(removed).map(change).collect_vec()
 }
@@ -83,6 +89,7 @@ fn app_change(state: &ClusterState, plan: &Plan, id: &AppId, declaration: Option
         before: before.map(definition),
         after: after.map(definition),
         owner: owner.filter(|_| after.is_some()),
+        waits_for: Vec::new(),
     }
 }
 
@@ -108,7 +115,13 @@ fn job_change(state: &ClusterState, name: &str, command: Option<&Command>, decla
         }
         _ => definition(entry),
     });
-    Change { name: name.to_owned(), before, after, owner }
+    let awaited = match command {
+        Some(Command::PutJob { pending: Some(PendingChange::Await(apps)), .. }) => Some(apps),
+        Some(_) => None,
+        None => state.jobs.get(name).and_then(|entry| Some(&entry.record.pending.as_ref()?.apps)),
+    };
+    let waits_for = awaited.into_iter().flat_map(BTreeMap::keys).map(ToString::to_string).collect_vec();
+    Change { name: name.to_owned(), before, after, owner, waits_for }
 }
 
 /// The change of the owner of an existing app or job, if it changes.
