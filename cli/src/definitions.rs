@@ -7,6 +7,7 @@ pub(crate) mod closures;
 pub(crate) mod convert;
 pub(crate) mod copy_guard;
 pub(crate) mod copy_to;
+pub(crate) mod delete;
 pub(crate) mod documents;
 pub(crate) mod local_store;
 pub(crate) mod nix_program;

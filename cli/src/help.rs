@@ -13,7 +13,7 @@ const DAILY: &[&str] = &["status", "apply", "plan", "logs", "why", "exec", "apps
 
 /// All other commands, which the overview only names.
 const SUBJECTS: &[(&str, &[&str])] = &[
-    ("Definitions", &["validate", "convert", "schema", "groups", "secrets"]),
+    ("Definitions", &["validate", "delete", "convert", "schema", "groups", "secrets"]),
     ("Running tasks", &["tasks", "cp", "forward", "files"]),
     ("Monitoring", &["top", "events", "notifiers"]),
     ("Data", &["volumes", "backups"]),

@@ -126,6 +126,8 @@ enum Command {
     Schema,
     /// Apply the definitions in files, and wait until they are deployed
     Apply(definitions::apply::ApplyArgs),
+    /// Delete the apps and jobs that files define, and on request their data
+    Delete(definitions::delete::DeleteArgs),
     /// Frameworks: programs that launch tasks themselves, with offered resources
     #[command(visible_alias = "framework")]
     Frameworks(operate::frameworks::FrameworksArgs),
@@ -293,6 +295,7 @@ async fn run_command(context: &CommandContext, cli: Cli, matches: &ArgMatches) -
         Some(Command::Convert(command)) => definitions::convert::run(context, &command),
         Some(Command::Schema) => definitions::schema::run(context),
         Some(Command::Apply(args)) => definitions::apply::run(context, args).await,
+        Some(Command::Delete(args)) => definitions::delete::run(context, args).await,
         Some(Command::Frameworks(args)) => operate::frameworks::run(context, args).await,
         Some(Command::Roles(args)) => operate::roles::run(context, args).await,
         Some(Command::Offers) => operate::offers::run(context).await,

@@ -15,6 +15,7 @@ pub(crate) mod resources;
 pub(crate) mod schedule;
 pub(crate) mod secrets;
 pub(crate) mod services;
+pub(crate) mod stack_parts;
 pub(crate) mod tasks;
 pub(crate) mod termination;
 pub(crate) mod top;

@@ -21,7 +21,7 @@ pub(crate) fn check(documents: &Documents, plan: &Plan, force: bool) -> Result<(
     Err(Failure { because, ..failure })
 }
 
-fn losses(Varying { names, shared, naming, overridden }: &Varying, changes: &[PlannedChange]) -> Vec<String> {
+fn losses(Varying { names, shared, naming, overridden, .. }: &Varying, changes: &[PlannedChange]) -> Vec<String> {
     let varying = || changes.iter().filter_map(|change| Some((change, names.get(&change.name)?)));
     let is_new_copy = varying().next().is_some() && varying().all(|(change, _)| change.change == ChangeKind::Create);
     let patterns: BTreeSet<_> = varying().map(|(change, pattern)| (change.kind == SubjectKind::App, pattern)).collect();

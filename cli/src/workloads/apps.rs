@@ -409,7 +409,9 @@ pub(crate) async fn delete_group(context: &CommandContext, group: &str, yes: boo
     // Fails if an app in the group was changed or created since.
     let version = apps.iter().filter_map(|app| app["version"].as_str()).max().map(|version| format!("\"{version}\""));
     let request = context.client.send_if(routes::DeleteGroup::at(group).with("force", true), &(), version.as_deref());
-    change(context, request, ids, true, wait).await
+    let exit = change(context, request, ids, true, wait).await?;
+    super::stack_parts::print_rest_of_group(context, group).await;
+    Ok(exit)
 }
 
 async fn delete(context: &CommandContext, name: &str, yes: bool, wait: &WaitArgs) -> Result<Exit, Failure> {

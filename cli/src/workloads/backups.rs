@@ -13,7 +13,7 @@ use restore::RestoreArgs;
 use std::path::PathBuf;
 
 mod comeback;
-mod deletion;
+pub(crate) mod deletion;
 mod follow;
 mod init;
 mod restore;

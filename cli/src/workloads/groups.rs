@@ -377,6 +377,7 @@ async fn delete(context: &CommandContext, id: &str, yes: bool, wait: &WaitArgs) 
     context.client.send_if(routes::DeleteGroup::at(id), &(), Some(&seen)).await?;
     let value = json!({ "apiVersion": "drover/v1", "outcome": "settled", "removed": [id] });
     context.screen.object(&value, id, || format!("{} {id}  gone\n", context.screen.out.dot(StatusDot::Off)))?;
+    super::stack_parts::print_rest_of_group(context, id).await;
     Ok(Exit::Ok)
 }
 

@@ -195,6 +195,13 @@ async fn delete(context: &CommandContext, texts: &[String], force: bool, yes: bo
     Ok(())
 }
 
+/// Deletes one volume without a question, and waits for its node.
+pub(crate) async fn delete_and_wait(context: &CommandContext, id: &str) -> Result<(), Failure> {
+    let volume = context.client.read(routes::DeleteVolume::at(id)).await?.volume;
+    let late = || Failure::new(Exit::TimedOut, format!("{} has not finished deleting it", volume.node));
+    is_deleted(context, &volume).await.then_some(()).ok_or_else(late)
+}
+
 /// Waits until the node has deleted the directory.
 async fn is_deleted(context: &CommandContext, volume: &Volume) -> bool {
     let deleting = poll(&context.screen, POLL_INTERVAL, async || {

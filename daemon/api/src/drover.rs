@@ -26,6 +26,7 @@ mod backup;
 mod certificate;
 mod closure;
 mod cluster;
+mod deletion;
 mod drain;
 mod end;
 mod event;
@@ -81,6 +82,7 @@ pub use cluster::{
     Master, MasterRole, Masters, MostFree, NextRun, Node, NodeRemoval, NodeRole, NodeState, Nodes, RaiseRequest, Resources,
     Room, Status, TaskCounts, Token, TokenRequest, Tokens, UnusedToken,
 };
+pub use deletion::{DeleteRequest, Deletion, StackPart};
 pub use drain::{CordonState, DrainPreview, DrainRequest, DrainedApp, NodeCordon, NodeMaintenance};
 pub use end::{End, failed_unit};
 pub use event::{Event, EventType};

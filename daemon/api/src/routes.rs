@@ -302,6 +302,8 @@ table! {
         // Writes nothing, but reveals whether a guessed value is that of an environment variable.
         /// What applying the definitions would change.
         Plan POST "/drover/v1/plan" WriteApps, () d::ApplyRequest => d::Plan { body_limit: BodyLimit::Proposal, only_reads: true };
+        /// Deletes the apps, jobs and notifiers that a set of files names, and lists their data.
+        DeleteStack POST "/drover/v1/delete" WriteApps, () d::DeleteRequest => d::Deletion { body_limit: BodyLimit::Proposal };
         /// The files of an app or a job with their contents, for a caller that may change it.
         ShowFiles GET "/drover/v1/files" ReadSecrets, () () => d::DefinedFiles { query: &[
             one("app", Text, "The app."),

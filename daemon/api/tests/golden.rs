@@ -36,6 +36,7 @@ bodies! {
     Traffic
     UpgradeRequest UpgradeCancellation UpgradeStatus
     RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled
+    DeleteRequest Deletion
     JobHistory RecordedChanges Losses
     Secrets SecretValue GenerateRequest SecretChange
     Notifiers NotifierDetail NotifierTest Notification

@@ -2,7 +2,7 @@
 
 use super::follow;
 use crate::context::CommandContext;
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::setup::from_backups::time;
 use crate::text;
 use drover_api::drover::{BackupDeletion, BackupOperation};
@@ -46,4 +46,14 @@ pub(super) async fn run(
     context.confirm("This deletes these backups permanently", yes)?;
     let started = client.send(routes::DeleteBackups::at(), &BackupDeletion { dry_run: false, ..request }).await?.decode()?;
     follow::report(context, &follow::wait(context, started.operations).await?)
+}
+
+/// Deletes all backups with this name, without a question or output.
+pub(crate) async fn delete_all(context: &CommandContext, name: &str) -> Result<(), Failure> {
+    let request = BackupDeletion { name: name.to_owned(), all: true, ..BackupDeletion::default() };
+    let started = context.client.send(routes::DeleteBackups::at(), &request).await?.decode()?;
+    match follow::wait(context, started.operations).await?.into_iter().find(|operation| operation.step == "failed") {
+        Some(failed) => Err(Failure::new(Exit::Failed, failed.message.unwrap_or_default())),
+        None => Ok(()),
+    }
 }

@@ -189,6 +189,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/tasks/*/exec", "   a"),
     ("POST /drover/v1/apply", " dra"),
     ("POST /drover/v1/plan", " dra"),
+    ("POST /drover/v1/delete", " dra"),
     ("GET /drover/v1/files", " dra"),
     ("GET /drover/v1/jobs", "vdra"),
     ("GET /drover/v1/jobs/*", "vdra"),

@@ -40,10 +40,10 @@ impl BackupSubject {
         }
     }
 
-    /// Whether users mean it by a text: its name, or its app with or without the first slash.
+    /// Whether users mean it by a text: its name, its key, or its app with or without the first slash.
     pub fn is_named(&self, text: &str) -> bool {
         let matches = |name: &str| name == text || name.strip_prefix('/') == Some(text);
-        matches(&self.to_string()) || self.owner().is_some_and(|owner| matches(owner.as_str()))
+        matches(&self.to_string()) || self.key() == text || self.owner().is_some_and(|owner| matches(owner.as_str()))
     }
 
     /// Its app or job.

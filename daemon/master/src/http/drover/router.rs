@@ -2,7 +2,7 @@
 
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
-    agent_details, apply, backups, certificates, closures, drains, files, graph, history, images, join_tokens, logs,
+    agent_details, apply, backups, certificates, closures, deletion, drains, files, graph, history, images, join_tokens, logs,
     network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, rotation, runs, schedule,
     secrets, services, state, traffic, upgrades, volumes, why, why_framework,
 };
@@ -104,6 +104,7 @@ async fn respond(
         }
         Drover::ShowFiles => ok::<r::ShowFiles>(&api.read(|state| files::show(state, &caller.grant, &parameters))?),
         Drover::Plan => ok::<r::Plan>(&plan::plan(api, caller, &body).await?),
+        Drover::DeleteStack => ok::<r::DeleteStack>(&deletion::delete(api, caller, &body).await?),
         Drover::ListJobs => ok::<r::ListJobs>(&run_blocking(api, move |api| views::jobs(api, &parameters)).await?),
         Drover::ShowJob => ok::<r::ShowJob>(&views::job(api, id)?),
         Drover::ShowHistory => {
@@ -298,6 +299,7 @@ pub(in crate::http) fn decide_on(
         Drover::CancelRepair => repairs::cancel(&repair).map(|planned| Vec::from_iter(planned.command)),
         Drover::Apply => apply::plan_on(state, body, now).map(|plan| plan.commands),
         Drover::Plan => apply::plan_on(state, body, now).map(|plan| plan::describe(state, &plan)).map(|_| Vec::new()),
+        Drover::DeleteStack => deletion::plan_on(state, body, now).map(|(commands, _)| commands),
         Drover::ShowFiles => files::show(state, &Grant::Admin, &query(head)).map(|_| Vec::new()),
         Drover::ChangeRollout => rollouts::plan(state, &app_id(id), body, now).map(|(command, _)| Vec::from_iter(command)),
         Drover::QueueOneOff => one_offs::plan(state, &app_id(id), body, "0", now).map(|(command, _)| vec![command]),

@@ -1,5 +1,6 @@
 //! Applies files to a small cluster.
 
+mod deletion;
 mod notifiers;
 mod owners;
 mod volumes;
