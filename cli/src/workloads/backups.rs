@@ -106,7 +106,7 @@ Examples:
   drover backups remove-destination
   drover backups remove-destination --yes
 
-The masters forget the credentials and the recovery key. To use the backups again, run `drover backups init` with --key-file.")]
+The masters forget the credentials, and keep the recovery keys. To use the backups again, run `drover backups init` with the same address.")]
     RemoveDestination {
         /// Do not ask for confirmation
         #[arg(short, long)]
@@ -148,12 +148,9 @@ pub(crate) async fn run(context: &CommandContext, command: BackupsCommand) -> Re
 
 async fn remove_destination(context: &CommandContext, yes: bool) -> Result<(), Failure> {
     if let Some(present) = context.client.read(routes::ListBackups::at().with("name", "@masters")).await?.destination {
-        let (address, id) = (present.repository, present.key_id);
-        context.confirm(
-            &format!("This stops all backups. Those in {address} can then only be read with your recovery key {id}, and those from before a \
-                 rotation only with the key of their time"),
-            yes,
-        )?;
+        let address = present.repository;
+        context
+            .confirm(&format!("This stops all backups. Those in {address} cannot be restored until you set it again"), yes)?;
     }
     let reply = context.client.call(routes::RemoveDestination::at()).await?;
     let address = reply.decode()?.destination.repository;

@@ -417,6 +417,6 @@ async fn exchange(client: ClusterClient, member: &Member, request: &Exchange) ->
 /// The keys of the current values and of new ones. A lost key is not among them once all its values are set again.
 fn keys_to_fetch(state: &ClusterState) -> BTreeSet<SecretKeyId> {
     let of_values = state.secrets.values().filter_map(|record| Some(&record.current()?.key));
-    let of_backups = state.backups.destination.iter().map(|destination| &destination.settings.key);
+    let of_backups = state.backups.all_destinations().map(|(destination, _)| &destination.settings.key);
     of_values.chain(of_backups).chain(&state.secret_key).cloned().collect()
 }

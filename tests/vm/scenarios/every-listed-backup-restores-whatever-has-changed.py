@@ -147,11 +147,15 @@ with subtest("a check notices that backups with a former key are gone"):
     assert "no longer has" in backups("check dump", fails=True)
     assert not ask("GET", "/drover/v1/backups?name=dump")["backups"]
 
-with subtest("the destination is removed, and its key brings its backups back"):
-    saved = generations("@masters")[0]
+with subtest("the destination is removed, and returns with the backups of all its keys"):
+    saved = generations("@masters")
     assert "--yes" in backups("remove-destination", fails=True)
-    backups("remove-destination --yes")
-    assert "destination" not in ask("GET", "/drover/v1/backups") and "no destination" in backups("create", fails=True)
-    backups(f"init {MOUNT} --key-file /root/new.key")
-    backups("create @masters")
-    assert saved in generations("@masters")
+    for options in ("", "--key-file /root/recovery.key"):
+        backups("remove-destination --yes")
+        assert "destination" not in ask("GET", "/drover/v1/backups") and "no destination" in backups("create", fails=True)
+        assert "drover-recovery-key-" not in backups(f"init {MOUNT} {options}")
+        assert ask("GET", "/drover/v1/backups")["destination"]["keyId"] in n1.succeed("cat /root/new.key")
+        backups("create @masters")
+        # The oldest is from before the rotation.
+        assert {saved[0], saved[-1]} <= set(generations("@masters"))
+        backups(f"check @masters --at {saved[-1]}")

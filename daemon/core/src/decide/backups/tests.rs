@@ -1,6 +1,7 @@
 use super::*;
 use crate::model::apps::app::{App, Program};
 use crate::model::cluster::agent::test_agent;
+use crate::model::cluster::rotation::KeyChange;
 use crate::model::cluster::secret::SealedValue;
 use crate::model::ids::{AgentId, AppId, Role, SecretKeyId, VolumeId};
 use crate::model::volumes::backup::{BackupChange, BackupRecord, Destination, Generation};
@@ -295,7 +296,7 @@ proptest! {
 }
 
 #[test]
-fn a_record_has_the_versions_of_the_backups_that_it_lists_until_the_destination_is_removed() {
+fn a_record_has_the_versions_of_the_backups_that_it_lists() {
     let mut state = cluster(BackupPolicy::default());
     let mut record = saved(db(), &[500, 400]);
     record.earlier.push(("former".to_owned(), saved(db(), &[100]).generations));
@@ -305,10 +306,41 @@ fn a_record_has_the_versions_of_the_backups_that_it_lists_until_the_destination_
     let entries = record.entries().map(|entry| (entry.former_key, entry.version)).collect_vec();
     assert_eq!(entries, [(None, Some(minute(499))), (None, None), (Some("former"), Some(minute(99)))]);
     assert_eq!(record.versions.len(), 2, "one has expired");
+}
 
-    let key_id = state.backups.destination.as_ref().unwrap().key_id.clone();
-    assert!(change(&mut state, BackupChange::RemoveDestination { since: minute(1) }).is_err());
-    change(&mut state, BackupChange::RemoveDestination { since: minute(0) }).unwrap();
-    assert_eq!((state.backups.records.len(), &state.backups.removed_key_id), (0, &Some(key_id)));
-    assert_eq!([db(), BackupSubject::Masters].map(|subject| next_work(&state, &subject, minute(9000))), [None; 2]);
+/// `/db` had backups with two keys when the destination was removed.
+fn without_destination() -> (ClusterState, BackupRecord) {
+    let mut state = cluster(BackupPolicy::default());
+    let record = BackupRecord { earlier: vec![("former".into(), saved(db(), &[100]).generations)], ..saved(db(), &[500]) };
+    change(&mut state, BackupChange::Record { record: Box::new(record.clone()), since: minute(0) }).unwrap();
+    let kept = state.backups.destination.as_deref().unwrap().clone();
+    let other = Destination { since: minute(1), ..kept.clone() };
+    assert!(change(&mut state, BackupChange::RemoveDestination { kept: other }).is_err());
+    change(&mut state, BackupChange::RemoveDestination { kept }).unwrap();
+    (state, record)
+}
+
+#[test]
+fn a_removed_destination_keeps_its_keys_and_its_list_until_it_returns() {
+    let (mut state, record) = without_destination();
+    let work = |state: &ClusterState| [db(), BackupSubject::Masters].map(|subject| next_work(state, &subject, minute(501)));
+    assert_eq!((state.backups.records.len(), work(&state)), (0, [None; 2]));
+    state.secret_key = Some(SecretKeyId::new("rotated"));
+    assert!(state.keys_in_use().contains(&SecretKeyId::new("k")));
+    set_destination(&mut state, 7);
+    assert_eq!((state.backups.records.len(), state.backups.removed.len()), (0, 1), "that is another destination");
+    set_destination(&mut state, 0);
+    assert!(state.backups.record_of(&db()).unwrap().entries().eq(record.entries()));
+    assert_eq!((state.backups.removed.len(), work(&state), state.rotation.is_due), (0, [Some(Kind::Backup); 2], false));
+}
+
+#[test]
+fn a_key_that_was_exposed_after_the_removal_is_replaced_when_it_returns() {
+    let (mut state, _) = without_destination();
+    let exposure = Box::new(KeyChange::ExposeMachine { machine: "n1".into(), was_master: true });
+    state.apply(&Command::ChangeKeys { change: exposure, at: minute(0) }).result.unwrap();
+    // The other keys have been replaced.
+    state.rotation.is_due = false;
+    set_destination(&mut state, 0);
+    assert!(state.rotation.is_due);
 }

@@ -87,9 +87,19 @@ pub struct Backups {
     /// The last restores that have finished, the oldest first. A client learns its result from here, whichever master leads by then.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub finished_restores: Arc<Vec<RestoreStatus>>,
-    /// The id of the recovery key of the last destination that was removed. Backups with that key are this cluster's own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub removed_key_id: Option<String>,
+    /// The destinations that were removed, by their addresses.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub removed: Table<String, RemovedDestination>,
+}
+
+/// What the backups at a removed destination need, until it is set again. Only the masters may have a former recovery key, and only the
+/// records say which backups with such a key are the cluster's own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemovedDestination {
+    /// Its settings have the recovery keys, and no credentials.
+    pub destination: Destination,
+    /// They only list backups.
+    pub records: Table<String, BackupRecord>,
 }
 
 /// Where backups go.
@@ -168,13 +178,13 @@ pub struct BackupFailure {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the names of the fields explain them; each variant is documented")]
 pub enum BackupChange {
-    /// With another `since`, the records of the former destination are removed. The key of its settings becomes that of the cluster.
-    /// Rejected unless that is `key_before`.
+    /// With another `since`, the records of the former destination are removed; with that of a removed destination, its records return.
+    /// The key of its settings becomes that of the cluster. Rejected unless that is `key_before`.
     SetDestination { destination: Destination, key_before: Option<SecretKeyId> },
     /// Replaces a record. Rejected unless the destination has this `since`.
     Record { record: Box<BackupRecord>, since: Timestamp },
-    /// Removes the destination and the records. The backups stay there. Rejected unless the destination has this `since`.
-    RemoveDestination { since: Timestamp },
+    /// Makes the destination a [removed](RemovedDestination) one, with the settings of `kept`. Rejected unless it has the same `since`.
+    RemoveDestination { kept: Destination },
     /// Makes the cluster a rehearsal, permanently.
     Rehearse,
     /// Sets [`BackupRecord::paused_until`].
@@ -198,6 +208,12 @@ impl Backups {
     /// The record of a subject.
     pub fn record_of(&self, subject: &BackupSubject) -> Option<&BackupRecord> {
         self.records.get(&subject.key())
+    }
+
+    /// The present destination and the removed ones, each with its records.
+    pub fn all_destinations(&self) -> impl Iterator<Item = (&Destination, &Table<String, BackupRecord>)> {
+        let removed = self.removed.values().map(|removed| (&removed.destination, &removed.records));
+        self.destination.as_deref().map(|present| (present, &self.records)).into_iter().chain(removed)
     }
 }
 

@@ -45,7 +45,7 @@ impl ClusterState {
         });
         let values = (self.secrets.values().flat_map(|record| record.values.values()).chain(of_hosts))
             .chain(self.certificates.account.iter().map(|account| &account.key))
-            .chain(self.backups.destination.iter().map(|destination| &destination.settings))
+            .chain(self.backups.all_destinations().map(|(destination, _)| &destination.settings))
             .chain(self.rotation.authority.iter().map(|authority| &authority.key));
         values.map(|value| &value.key).chain(&self.secret_key).collect()
     }

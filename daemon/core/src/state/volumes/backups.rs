@@ -7,9 +7,10 @@ use crate::model::ids::{AppId, JobName};
 use crate::model::jobs::job::StopReason;
 use crate::model::jobs::repair::RepairChange;
 use crate::model::sparse::Unset;
+use crate::model::table::Table;
 use crate::model::tasks::written_paths::WrittenPaths;
 use crate::model::time::{Millis, Timestamp};
-use crate::model::volumes::backup::{BackupChange, BackupPolicy, BackupRecord, BackupSubject, Destination};
+use crate::model::volumes::backup::{BackupChange, BackupPolicy, BackupRecord, BackupSubject, Destination, RemovedDestination};
 use crate::model::volumes::restore::{FINISHED_RESTORES_MAX, RestoreStatus, RestoreStep};
 use crate::model::volumes::volume::{Volume, VolumeOwner};
 use crate::model::volumes::volume_transfer::{Phase, Source};
@@ -106,23 +107,22 @@ impl ClusterState {
             BackupChange::SetDestination { destination, .. } => {
                 if known_since != Some(destination.since) {
                     self.backups.records.clear();
+                    self.resume_removed(destination);
                 }
                 self.rotation.has_unsaved_key &=
                     self.backups.destination.as_ref().is_some_and(|old| old.key_id == destination.key_id);
                 self.secret_key = Some(destination.settings.key.clone());
                 self.backups.destination = Some(Arc::new(destination.clone()));
             }
-            BackupChange::Record { since, .. } | BackupChange::RemoveDestination { since } if known_since != Some(*since) => {
+            BackupChange::Record { since, .. } | BackupChange::RemoveDestination { kept: Destination { since, .. } }
+                if known_since != Some(*since) =>
+            {
                 return Err(Rejection::Stale("the destination of backups".to_owned()));
             }
             BackupChange::RemoveDestination { .. } if self.sources_of_restores().next().is_some() => {
                 return Err(Rejection::Stale("the restores in progress".to_owned()));
             }
-            BackupChange::RemoveDestination { .. } => {
-                self.backups.removed_key_id = self.backups.destination.take().map(|removed| removed.key_id.clone());
-                self.backups.records.clear();
-                (self.backups.changed_at, self.rotation.has_unsaved_key) = (None, false);
-            }
+            BackupChange::RemoveDestination { kept } => self.remove_destination(kept),
             BackupChange::Record { record, .. } => {
                 let old = self.backups.record_of(&record.subject);
                 let (replaced_at, paused_until) = (old.and_then(|old| old.replaced_at), old.and_then(|old| old.paused_until));
@@ -137,6 +137,31 @@ impl ClusterState {
             BackupChange::Rehearse => self.start_rehearsal(events),
         }
         Ok(())
+    }
+
+    /// The records lose their times and failures, so that all backups are due when the destination returns.
+    fn remove_destination(&mut self, kept: &Destination) {
+        let mut removed = RemovedDestination { destination: kept.clone(), records: Table::default() };
+        for (key, record) in &std::mem::take(&mut self.backups.records) {
+            let BackupRecord { subject, generations, earlier, versions, .. } = record.clone();
+            removed.records.insert(key.clone(), BackupRecord { generations, earlier, versions, ..BackupRecord::new(subject) });
+        }
+        self.backups.removed.insert(kept.address.clone(), removed);
+        (self.backups.destination, self.backups.changed_at, self.rotation.has_unsaved_key) = (None, None, false);
+    }
+
+    /// Must be called before another destination is set.
+    fn resume_removed(&mut self, new: &Destination) {
+        let with_key = self.backups.removed.values().filter(|removed| removed.destination.key_id == new.key_id).cloned();
+        for RemovedDestination { destination, records } in with_key.collect_vec() {
+            // A rotation only replaces the recovery key of the present destination.
+            let is_exposed = self.rotation.exposure.as_ref().is_some_and(|it| it.keys.contains(&destination.settings.key));
+            self.rotation.is_due |= is_exposed;
+            if destination.since == new.since {
+                self.backups.removed.remove(&destination.address);
+                self.backups.records = records;
+            }
+        }
     }
 
     /// Makes a backup of the masters due if a command that was applied has changed what a user would miss after their restore.

@@ -8,6 +8,7 @@ use drover_core::state::ClusterState;
 use drover_pki::recovery::RecoveryKey;
 use drover_pki::sealing::SealingKey;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// What the settings of the destination are sealed for. No secret has this name.
 const SEALED_AS: &str = "the destination of backups";
@@ -35,6 +36,11 @@ impl Vault {
     /// The destination of a state. The error is a sentence.
     pub(super) fn open(keys: &SecretKeys, state: &ClusterState) -> Result<Self, String> {
         let destination = state.backups.destination.as_ref().ok_or("backups have no destination: run `drover backups init`")?;
+        Self::of(keys, destination)
+    }
+
+    /// The same for any destination. A removed one has no credentials.
+    pub(crate) fn of(keys: &SecretKeys, destination: &Destination) -> Result<Self, String> {
         let settings = keys.open_value(&destination.settings, SEALED_AS, 0);
         let settings = settings.and_then(|settings| serde_json::from_slice::<Settings>(&settings).ok());
         let parse = |Settings { access, key, former }| {
@@ -60,6 +66,15 @@ impl Vault {
     /// The same destination with the former key that has this id.
     pub(crate) fn with_former(&self, id: &str) -> Option<Self> {
         Some(Self { key: self.former.iter().find(|key| key.id() == id)?.clone(), ..self.clone() })
+    }
+
+    /// What remains of a destination after its removal. If this master cannot open its settings, they stay as they are.
+    pub(crate) fn keys_only(keys: &SecretKeys, destination: &Destination) -> Destination {
+        let Some((vault, sealing)) = Self::of(keys, destination).ok().zip(keys.key(&destination.settings.key)) else {
+            return destination.clone();
+        };
+        let access = Access { address: destination.address.clone(), env: BTreeMap::new() };
+        Self { access, ..vault }.seal(&sealing, destination.since)
     }
 
     pub(crate) fn seal(self, sealing: &SealingKey, since: Timestamp) -> Destination {

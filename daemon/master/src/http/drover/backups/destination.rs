@@ -37,31 +37,36 @@ pub(in crate::http::drover) async fn set(api: &Api, caller: &Caller, body: &[u8]
     let (_, state) = api.consensus.copy();
     ProposeError::require(state.version, Feature::Backups)?;
     reject_rehearsal(&state)?;
-    let before = state.backups.destination.as_deref();
-    let access = at_home.filter(|_| before.is_none_or(|before| before.address != access.shown())).unwrap_or(access);
+    let is_known = state.backups.all_destinations().any(|(known, _)| known.address == access.shown());
+    let access = at_home.filter(|_| !is_known).unwrap_or(access);
     let address = access.shown();
-    let present = api.backups.vault(&state).ok();
-    let known = match (given, &present) {
+    let (before, opened) = continued(api, &state, &address, given.as_ref()).await.unzip();
+    let opened = opened.flatten();
+    let known = match (given, &opened) {
         // A machine may still declare a key that has been stolen since.
         (Some(key), Some(vault)) if vault.with_former(key.id()).is_some() => Some(vault.key.clone()),
         (None, Some(vault)) if vault.access.shown() == address => Some(vault.key.clone()),
         (given, _) => given,
     };
-    let has_same_access = present.as_ref().is_some_and(|vault| vault.access == access);
-    let former = present.map(|vault| vault.former).unwrap_or_default();
+    let present = api.backups.vault(&state).ok();
+    if present.as_ref().is_some_and(|present| known.as_ref().is_none_or(|key| key.id() != present.key.id())) {
+        reject_unsaved_key(&state)?;
+    }
+    let has_same_access = present.is_some_and(|vault| vault.access == access);
+    let former = opened.map(|vault| vault.former).unwrap_or_default();
     let is_new = known.is_none();
     let vault = Vault { access, key: known.unwrap_or_else(|| unsaved_key.get_or_init(RecoveryKey::generate).clone()), former };
 
     let has_backups = test(api, &state, &vault).await?;
     let before = before.filter(|before| before.key_id == vault.key.id());
-    if has_backups && before.is_none() && state.backups.removed_key_id.as_deref() != Some(vault.key.id()) {
+    if has_backups && before.is_none() {
         return Err(ProblemResponse::conflict(format!("{address} has the backups of another cluster"))
             .because("a restore would find this cluster in its place")
             .remedy("choose another path; or restore that cluster on a new machine: drover cluster init --restore"));
     }
     let nodes_can_delete = if has_same_access { None } else { can_delete(api, &state, &vault).await };
     // If it has been emptied, the list starts again, and all backups are due.
-    let is_same = |before: &&Destination| has_backups || (before.address == address && !lists_masters(&state));
+    let is_same = |before: &&Destination| has_backups || (before.address == address && !lists_masters(&state, &address));
     let since = before.filter(is_same).map_or_else(clock::now, |before| before.since);
     let (destination, change) = api.backups.change_to(vault.clone(), since).await.map_err(ProblemResponse::conflict)?;
     api.propose(caller, Command::ChangeBackups { change: Box::new(change), at: clock::now() }).await?;
@@ -87,19 +92,44 @@ pub(in crate::http::drover) async fn remove(api: &Api, caller: &Caller) -> Resul
     let destination =
         state.backups.destination.as_deref().ok_or_else(|| ProblemResponse::not_found("destination of backups"))?;
     ProposeError::require(state.version, Feature::RemovedDestinations)?;
-    if state.rotation.has_unsaved_key {
-        return Err(ProblemResponse::conflict("only the masters have the present recovery key")
-            .because("without the destination they would forget it, and nobody could read the newest backups")
-            .remedy("drover cluster rotate --save-key NEW_FILE"));
-    }
+    reject_unsaved_key(&state)?;
     if let Some(source) = state.sources_of_restores().next() {
         return Err(ProblemResponse::conflict(format!("a restore reads the backups of {source}"))
             .remedy("drover backups cancel   # or wait until it has finished"));
     }
-    let change = Box::new(BackupChange::RemoveDestination { since: destination.since });
+    let change = Box::new(BackupChange::RemoveDestination { kept: Vault::keys_only(&api.secret_keys, destination) });
     api.propose(caller, Command::ChangeBackups { change, at: clock::now() }).await?;
     api.backups.end_all("the destination was removed");
     Ok(DestinationRemoved { api_version: ApiVersion, destination: views::backups::destination(destination, false) })
+}
+
+/// The destination whose keys a request continues with: one that has the given key, else one with the address, else the present one.
+/// It comes with its settings if this master can open them.
+async fn continued<'a>(
+    api: &Api,
+    state: &'a ClusterState,
+    address: &str,
+    given: Option<&RecoveryKey>,
+) -> Option<(&'a Destination, Option<Vault>)> {
+    let mut candidates = Vec::new();
+    for destination in state.backups.all_destinations().map(|(destination, _)| destination).collect_vec() {
+        api.secret_keys.look_for(&destination.settings.key).await;
+        let vault = Vault::of(&api.secret_keys, destination).ok();
+        let has_key = |id: &str| destination.key_id == id || vault.as_ref().is_some_and(|it| it.with_former(id).is_some());
+        let is_present = state.backups.destination.as_deref() == Some(destination);
+        let rank = [given.map(RecoveryKey::id).is_some_and(has_key), destination.address == address, is_present];
+        candidates.extend(rank.contains(&true).then_some((rank, destination, vault)));
+    }
+    candidates.into_iter().max_by_key(|(rank, ..)| *rank).map(|(_, destination, vault)| (destination, vault))
+}
+
+fn reject_unsaved_key(state: &ClusterState) -> Result<(), ProblemResponse> {
+    if !state.rotation.has_unsaved_key {
+        return Ok(());
+    }
+    Err(ProblemResponse::conflict("only the masters have the present recovery key")
+        .because("the newest backups at the present destination cannot be read without it")
+        .remedy("drover cluster rotate --save-key NEW_FILE"))
 }
 
 /// Whether nodes can delete backups, as far as that can be found out. The test has a repository of its own, so that it locks no other.
@@ -130,16 +160,16 @@ pub(in crate::http::drover) fn read_request(
     }
 }
 
-/// Whether the state knows a backup of the masters with the present key.
-fn lists_masters(state: &ClusterState) -> bool {
-    state.backups.record_of(&BackupSubject::Masters).is_some_and(|record| !record.generations.is_empty())
+/// Whether the state knows a backup of the masters at this address, with the last key that it had there.
+fn lists_masters(state: &ClusterState, address: &str) -> bool {
+    let known = state.backups.all_destinations().find(|(destination, _)| destination.address == address);
+    known.and_then(|(_, records)| records.get(&BackupSubject::Masters.key())).is_some_and(|it| !it.generations.is_empty())
 }
 
 /// Creates the masters' repository, which is missing. If it had backups, a new repository first has to prove that the destination shows its files.
 async fn create(state: &ClusterState, vault: &Vault, remote: &Remote) -> Result<(), String> {
     const CREATE: BackupOrder = BackupOrder::Open { may_be_empty: true, must_exist: false };
-    let is_present = state.backups.destination.as_ref().is_some_and(|present| present.address == vault.access.shown());
-    if is_present && lists_masters(state) {
+    if lists_masters(state, &vault.access.shown()) {
         let name = format!("test-{}", clock::new_id());
         let test = remote.beside(Repository { access: vault.access.clone(), password: vault.key.password_of(&name), name });
         test.order(CREATE).await?;
