@@ -206,6 +206,7 @@ with subtest("a destination that only accepts new files keeps all backups, and r
     # Only other settings cause the test.
     n1.succeed("echo RESTIC_COMPRESSION=auto > /root/rest.env")
     assert "does not let nodes delete" in backups(f"init {address('new-s3cret')} --env-file /root/rest.env")
+    assert server.succeed("find /srv -type d -name '*test*' -printf '%f '").split() == ["deletion-test"]
     files = set(server.succeed("find /srv -type f ! -path '*/locks/*'").split())
     moment = bank.back_up()
     assert backup_set("/bank")["pruneError"] and "not removed" in backups("list")

@@ -118,21 +118,24 @@ impl Remote {
         Ok(Listing { backups: restic::backups(&json)?, warning, foreign_at: None })
     }
 
-    /// Whether the destination lets this node delete a snapshot. The repository must be missing, and stays. The error says why that is unknown.
+    /// Whether the destination lets this node delete a snapshot. The repository must be one for this test alone. The error says why that is unknown.
     pub(crate) async fn test_deletion(&self) -> Result<bool, String> {
         self.order(BackupOrder::Open { may_be_empty: true, must_exist: false }).await?;
-        // That makes a snapshot of one line.
-        self.order(BackupOrder::Retire).await?;
         let ids = async || {
             let all =
                 serde_json::from_slice::<Vec<Snapshot>>(&self.list_snapshots().await?.0).map_err(|error| error.to_string())?;
             Ok::<Vec<String>, String>(all.into_iter().map(|snapshot| snapshot.id).collect())
         };
-        let snapshots =
-            Some(ids().await?).filter(|ids| !ids.is_empty()).ok_or("it does not list a snapshot that it has accepted")?;
-        let forgotten = self.order(BackupOrder::Forget { snapshots }).await;
+        let mut present = ids().await?;
+        if present.is_empty() {
+            // That makes a snapshot of one line.
+            self.order(BackupOrder::Retire).await?;
+            present = ids().await?;
+        }
+        let id = present.pop().ok_or("it does not list a snapshot that it has accepted")?;
+        let forgotten = self.order(BackupOrder::Forget { snapshots: vec![id.clone()] }).await;
         // Some versions of restic exit with 0 if the destination refuses.
-        match (ids().await?.is_empty(), forgotten) {
+        match (!ids().await?.contains(&id), forgotten) {
             (false, Err(why)) if !is_refusal(&why) => Err(why),
             (is_gone, _) => Ok(is_gone),
         }

@@ -28,6 +28,10 @@ use tracing::warn;
 /// Most nodes that test it.
 const NODES_MAX: usize = 8;
 
+/// The name and the password of the repository for [`can_delete`]. restic cannot remove a repository, so all tests share this one, whatever
+/// the recovery key is. It only ever has one constant line.
+const DELETION_TEST: &str = "deletion-test";
+
 /// restic 0.14 repeats a deletion that is refused for a minute.
 const DELETION_TIMEOUT: Duration = Duration::from_secs(100);
 
@@ -137,8 +141,7 @@ async fn can_delete(api: &Api, state: &ClusterState, vault: &Vault) -> Option<bo
     if vault.access.directory().is_some() {
         return Some(true);
     }
-    let name = format!("test-{}", clock::new_id());
-    let repository = Repository { access: vault.access.clone(), password: vault.key.password_of(&name), name };
+    let repository = Repository { access: vault.access.clone(), name: DELETION_TEST.into(), password: DELETION_TEST.into() };
     let remote = Remote::new(&api.agents, able_nodes(state).next()?, repository).ok()?;
     let result = tokio::time::timeout(DELETION_TIMEOUT, remote.test_deletion()).await.map_err(|error| error.to_string());
     result.flatten().inspect_err(|why| warn!("cannot test whether nodes can delete backups, ignoring: {why}")).ok()
