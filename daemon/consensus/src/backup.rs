@@ -4,6 +4,7 @@ use std::io;
 
 use drover_transport::client::Body;
 use openraft::async_runtime::WatchReceiver;
+use openraft::storage::RaftStateMachine;
 
 use crate::handle::Consensus;
 use crate::wire;
@@ -21,7 +22,7 @@ impl Consensus {
         let mut metrics = self.inner.raft.metrics();
         while metrics.borrow_and_update().snapshot.is_none_or(|end| end.index < wanted) {
             if self.inner.snapshots.is_disk_full() {
-                return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk of this master is full"));
+                return self.backup_from_memory().await;
             }
             // Has no effect while a snapshot is being written.
             self.inner.raft.trigger().snapshot().await.map_err(io::Error::other)?;
@@ -32,5 +33,13 @@ impl Consensus {
             newest.meta.last_log_id.map_or(0, |last| last.index),
             wire::file_body(None, tokio::fs::File::from_std(newest.snapshot.file)),
         ))
+    }
+
+    /// On a full disk no snapshot is written, and a backup matters most.
+    async fn backup_from_memory(&self) -> io::Result<(u64, Body)> {
+        let builder = self.inner.raft.with_state_machine(|machine| Box::pin(machine.get_snapshot_builder()));
+        let builder = builder.await.map_err(io::Error::other)?;
+        let (index, file) = tokio::task::spawn_blocking(move || builder.in_memory()).await?;
+        Ok((index, wire::file_body(None, io::Cursor::new(file))))
     }
 }

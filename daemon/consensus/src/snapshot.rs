@@ -117,17 +117,21 @@ impl SnapshotDir {
     /// Writes a snapshot. It becomes the newest one, unless a newer one was installed in the meantime.
     pub(crate) fn write(&self, meta: &SnapshotMeta, state: &ClusterState) -> Result<(), StoreError> {
         let started = Instant::now();
-        let metadata = Metadata { state_version: state.version.0, meta: meta.clone().into() };
-        let mut content = drover_core::model::json::to_vec(&metadata);
-        content.push(b'\n');
-        serde_json::to_writer(&mut content, state).expect("plain data can be encoded");
+        let content = encode(meta, state);
         let unfinished = self.unfinished();
         files::write_with_checksum(&unfinished.0, KIND, self.identity, &content)?;
         metrics::SNAPSHOT.observe_duration([], started.elapsed());
         self.replace(&unfinished, meta)
     }
 
-    /// Whether the master writes to its reserve.
+    /// The bytes of a snapshot file, which is not written.
+    pub(crate) fn in_memory(&self, meta: &SnapshotMeta, state: &ClusterState) -> Vec<u8> {
+        let mut content = encode(meta, state);
+        content.splice(..0, files::header_line(KIND, self.identity, &content));
+        content
+    }
+
+    /// Whether the master writes to its reserve, or the next snapshot would not fit.
     pub(crate) fn is_disk_full(&self) -> bool {
         // The next snapshot is about as large as the last one, and is written beside it.
         let needed = self.dir.join(NAME).metadata().map_or(0, |file| file.len());
@@ -190,6 +194,14 @@ impl SnapshotDir {
         *newest = Some(meta.clone());
         Ok(())
     }
+}
+
+fn encode(meta: &SnapshotMeta, state: &ClusterState) -> Vec<u8> {
+    let metadata = Metadata { state_version: state.version.0, meta: meta.clone().into() };
+    let mut content = drover_core::model::json::to_vec(&metadata);
+    content.push(b'\n');
+    serde_json::to_writer(&mut content, state).expect("plain data can be encoded");
+    content
 }
 
 fn decode(path: &Path, content: &[u8]) -> Result<Content, StoreError> {

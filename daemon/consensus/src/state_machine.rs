@@ -206,6 +206,13 @@ pub(crate) struct Builder {
     observer: Observer,
 }
 
+impl Builder {
+    /// The index of the last entry, and the bytes of the snapshot file. Blocks.
+    pub(crate) fn in_memory(&self) -> (u64, Vec<u8>) {
+        (self.meta.last_log_id.map_or(0, |last| last.index), self.snapshots.in_memory(&self.meta, &self.state))
+    }
+}
+
 impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = SnapshotFile;
 

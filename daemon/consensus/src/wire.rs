@@ -25,7 +25,7 @@ use http_body_util::{BodyExt, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use serde::Serialize;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Prefix of the paths of Raft messages. Only masters may use them.
 pub const PREFIX: &str = "/raft/v1/";
@@ -102,7 +102,7 @@ pub(crate) fn stream_body(chunks: impl Stream<Item = Bytes> + Send + 'static) ->
 }
 
 /// The body that consists of `before` and a file.
-pub(crate) fn file_body(before: Option<Bytes>, file: tokio::fs::File) -> Body {
+pub(crate) fn file_body(before: Option<Bytes>, file: impl AsyncRead + Send + Unpin + 'static) -> Body {
     let chunks = stream::try_unfold((before, file), |(before, mut file)| async move {
         let chunk = match before {
             Some(before) => before,

@@ -44,6 +44,19 @@ fn a_snapshot_is_of_the_clusters_version_and_a_later_one_is_refused() {
 }
 
 #[tokio::test]
+async fn a_snapshot_is_postponed_while_it_would_not_fit() {
+    let (dir, _log, mut machine) = Stores.build().await.unwrap();
+    machine.try_create_snapshot_builder(false).await.unwrap().build_snapshot().await.unwrap();
+    let file = std::fs::File::options().write(true).open(dir.path().join("snapshot")).unwrap();
+    // The file is sparse, so it takes no space.
+    file.set_len(drover_files::space::Space::of(dir.path()).unwrap().total_bytes).unwrap();
+    assert!(machine.try_create_snapshot_builder(false).await.is_none());
+    assert!(machine.try_create_snapshot_builder(true).await.is_some());
+    file.set_len(100).unwrap();
+    assert!(machine.try_create_snapshot_builder(false).await.is_some());
+}
+
+#[tokio::test]
 async fn the_store_is_what_openraft_expects() {
     Suite::test_all(Stores).await.unwrap();
 }

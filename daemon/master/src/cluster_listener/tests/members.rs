@@ -300,7 +300,19 @@ async fn a_copy_without_a_part_of_the_log_is_not_recovered() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_is_restored_from_a_backup() {
-    let mut first = Machine::bootstrap("n1", SETTINGS).await;
+    back_up_and_restore(Machine::bootstrap("n1", SETTINGS).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_needs_no_space_on_the_disk() {
+    let machine = Machine::bootstrap("n1", SETTINGS).await;
+    // The last snapshot is a sparse file as large as the disk, so the next one would not fit.
+    let size = drover_consensus::Space::of(&machine.raft_dir()).unwrap().total_bytes;
+    std::fs::File::create(machine.raft_dir().join("snapshot")).unwrap().set_len(size).unwrap();
+    back_up_and_restore(machine).await;
+}
+
+async fn back_up_and_restore(mut first: Machine) {
     for at in 0..20 {
         first.consensus().propose(weight(at)).await.unwrap();
     }
