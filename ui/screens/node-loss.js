@@ -43,10 +43,11 @@ function Effects({ loss: { outcome, masters, edges, apps, jobs, volumes, otherTa
 }
 
 /** @param {Api["LostApp"]} app */
-function fateOf({ lost, remaining, moves, delayMs, waiting, unplaced, because, paths }) {
+function fateOf({ lost, remaining, failing = 0, moves, delayMs, waiting, unplaced, because, paths }) {
   const nodes = Object.entries(moves).map(([node, instances]) => `${instances} on ${node}`).join(", ");
   return [
-    `loses ${lost} of ${count(lost + remaining, "instance")}`,
+    `loses ${lost} of ${count(lost + remaining + failing, "instance")}`,
+    failing && `${failing} more not passing checks`,
     nodes && `starts ${nodes}${delayMs ? ` after ${span(delayMs)}` : ""}${remaining ? "" : ", and is down until then"}`,
     waiting ? `${waiting} waiting for ${paths ? `the data in ${paths}, which has no backup` : "volumes"}` : paths && `leaves its data in ${paths} behind`,
     unplaced && `${unplaced} not replaced (${because})`,

@@ -71,7 +71,9 @@ fn remaining(machines: Remaining, otherwise: &str) -> String {
 }
 
 fn app_line(app: &LostApp) -> String {
-    let mut parts = vec![format!("loses {} of {}", app.lost, text::count(u64::from(app.lost + app.remaining), "instance"))];
+    let all = text::count(u64::from(app.lost + app.remaining + app.failing), "instance");
+    let mut parts = vec![format!("loses {} of {all}", app.lost)];
+    parts.extend((app.failing > 0).then(|| format!("{} more not passing checks", app.failing)));
     if !app.moves.is_empty() {
         let nodes: Vec<String> = app.moves.iter().map(|(node, count)| format!("{count} on {node}")).collect();
         let delay = i64::try_from(app.delay_ms).unwrap_or(i64::MAX);

@@ -53,7 +53,7 @@ pub enum LossOutcome {
     Recovers,
     /// The same, except for what waits for its data on the node.
     Waits,
-    /// Something else gets no replacement, an app of several instances loses them all, or the majority or the last edge is lost.
+    /// Something else gets no replacement, an app of several instances keeps none that works, or the majority or the last edge is lost.
     Fails,
 }
 
@@ -78,8 +78,11 @@ pub struct LostApp {
     pub app: String,
     /// Number of instances on the node.
     pub lost: u32,
-    /// Number of instances on other nodes. Without any, the app is down until a replacement is up.
+    /// Number of instances on other nodes, without the `failing` ones. Without any, the app is down until a replacement is up.
     pub remaining: u32,
+    /// Number of instances on other nodes that run, and do not pass their checks now.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub failing: u32,
     /// Number of replacements by the name of their node.
     pub moves: BTreeMap<String, u32>,
     /// How long its `unreachableStrategy` delays these, in milliseconds.
@@ -122,16 +125,5 @@ impl Remaining {
     /// Whether as many work as are needed.
     pub fn is_enough(self) -> bool {
         self.remaining >= self.needed
-    }
-}
-
-impl LostApp {
-    /// How bad the loss is for this app.
-    pub fn outcome(&self) -> LossOutcome {
-        match () {
-            () if self.unplaced > 0 || (self.remaining == 0 && self.lost > 1) => LossOutcome::Fails,
-            () if self.waiting > 0 => LossOutcome::Waits,
-            () => LossOutcome::Recovers,
-        }
     }
 }

@@ -15,7 +15,7 @@ use crate::model::cluster::network::NoAddress;
 use crate::model::frameworks::quota::{QuotaReason, unreserved_part};
 use crate::model::ids::{AgentId, Role};
 use crate::model::jobs::job::Job;
-use crate::model::tasks::resources::{Pools, Scalars};
+use crate::model::tasks::resources::Scalars;
 use crate::model::tasks::task::Task;
 use crate::model::volumes::volume::VolumeOwner;
 use crate::state::ClusterState;
@@ -86,26 +86,12 @@ pub(super) fn name_old_instances<'a>(
 /// Returns for each agent why a one-off task of `app` does not fit there beside the instances. `one_off` is its own definition.
 pub(crate) fn for_one_off<'a>(state: &'a ClusterState, app: &App, one_off: &App) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
     let requirements = placement::requirements_of_one_off(state, app, one_off, Arc::default());
-    let (agents, placed) = (&mut state.agents.values(), &mut std::iter::empty());
-    reasons_by_agent(state, agents, &requirements, &role_of_app(app), placed, &|_| true, &BTreeMap::new())
+    Preview::new(state, requirements, role_of_app(app)).reasons(state.agents.values(), std::iter::empty())
 }
 
 /// Returns for each agent why a run of `job` does not fit there; empty if it does.
 pub fn for_job<'a>(state: &'a ClusterState, job: &Job) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
-    let owner = VolumeOwner::of_job(job);
-    let volumes =
-        VolumePlaces::of(state, &owner, job.template(), 1, &|task| VolumeOwner::of_task(&task.spec).as_ref() == Some(&owner));
-    let service = ServicePlaces::of(state, job);
-    let requirements = Requirements { volumes, service, ..Requirements::of_run(job, &[], Arc::default()) };
-    reasons_by_agent(
-        state,
-        &mut state.agents.values(),
-        &requirements,
-        &role_of_jobs(),
-        &mut std::iter::empty(),
-        &|_| true,
-        &BTreeMap::new(),
-    )
+    Preview::of_job(state, job).reasons(state.agents.values(), std::iter::empty())
 }
 
 /// Returns for each agent why an instance would not fit there if its volumes were moved there. Nothing speaks against an agent if the
@@ -134,78 +120,95 @@ pub fn for_move<'a>(
         return state.agents.values().map(|agent| (agent, Vec::new())).collect_vec();
     };
     let requirements = Requirements { scalars: room.clone(), ..requirements };
-    let mut placed = others.into_iter().map(|task| (&task.agent, placement::stays(state, task)));
-    reasons_by_agent(
-        state,
-        &mut state.agents.values(),
-        &requirements,
-        &role,
-        &mut placed,
-        &stays,
-        &held_for_others(state, owner.as_str()),
-    )
+    let placed = others.into_iter().map(|task| (&task.agent, placement::stays(state, task)));
+    let held = held_for_others(state, owner.as_str());
+    Preview { stays: Some(&stays), held, ..Preview::new(state, requirements, role) }.reasons(state.agents.values(), placed)
 }
 
 /// The first of the `wanted` agents that takes one more instance of `app`, wherever its data is. Unlike [`for_app`] it is usually cheap.
 pub fn first_for_app<'a>(state: &'a ClusterState, app: &App, wanted: impl Fn(&Agent) -> bool) -> Option<&'a Agent> {
-    let mut placed = state.tasks_of_app(&app.id).map(|task| (&task.agent, placement::stays(state, task)));
-    first_agent(state, &Requirements::of_app(app, None, Arc::default()), &role_of_app(app), &mut placed, &wanted)
+    let placed = state.tasks_of_app(&app.id).map(|task| (&task.agent, placement::stays(state, task)));
+    Preview::new(state, Requirements::of_app(app, None, Arc::default()), role_of_app(app)).first(wanted, placed)
 }
 
-/// The same for a run of `job`.
+/// The first agent against which [`for_job`] has no reason.
 pub(crate) fn first_for_job<'a>(state: &'a ClusterState, job: &Job) -> Option<&'a Agent> {
-    first_agent(state, &Requirements::of_run(job, &[], Arc::default()), &role_of_jobs(), &mut std::iter::empty(), &|_| true)
+    Preview::of_job(state, job).first(|_| true, std::iter::empty())
 }
 
-fn first_agent<'a>(
+/// One more task, and what the agents have for it. Where a method takes `placed`, that is as for [`count_tasks`].
+struct Preview<'a, 'b> {
     state: &'a ClusterState,
-    requirements: &Requirements,
-    role: &Role,
-    placed: &mut dyn Iterator<Item = (&'a AgentId, bool)>,
-    wanted: &dyn Fn(&Agent) -> bool,
-) -> Option<&'a Agent> {
-    let offer = |agent: &'a Agent| -> Offered<'a, 'a> {
-        let free = state.free_on(&agent.info.id).offered_to(role).into_owned();
-        (agent, Cow::Owned(free), agent.free_task_count(state.task_count_of_agent(&agent.info.id)))
-    };
-    let counts =
-        count_tasks(requirements, state.agents.values().map(offer), placed, |id| state.agents.get(id), BTreeMap::new());
-    let is_allowed = |agent: &&Agent| requirements.constraints.iter().all(|rule| counts.allows_if_none_counted(rule, agent));
-    let mut offered = state.agents.values().filter(|agent| wanted(agent)).filter(is_allowed).map(offer);
-    offered.find(|(agent, free, tasks)| fits(requirements, &counts, agent, free, *tasks)).map(|(agent, ..)| agent)
+    requirements: Requirements,
+    role: Role,
+    /// Whether a task keeps its resources. `None`: all do.
+    stays: Option<&'b dyn Fn(&Task) -> bool>,
+    /// The resources and the number of tasks that are not free either.
+    held: BTreeMap<AgentId, (Scalars, u32)>,
 }
 
-/// `placed`: as for [`count_tasks`]. `stays`: whether a task keeps its resources. `held` is not free either.
-fn reasons_by_agent<'a>(
-    state: &'a ClusterState,
-    agents: &mut dyn Iterator<Item = &'a Agent>,
-    requirements: &Requirements,
-    role: &Role,
-    placed: &mut dyn Iterator<Item = (&'a AgentId, bool)>,
-    stays: &dyn Fn(&Task) -> bool,
-    held: &BTreeMap<AgentId, (Scalars, u32)>,
-) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
-    let free = |agent: &'a Agent| {
-        let tasks: Vec<&Task> = state.tasks_of_agent(&agent.info.id).filter(|task| stays(task)).collect_vec();
-        let (scalars, held_tasks) = held.get(&agent.info.id).cloned().unwrap_or_default();
-        let mut free = agent.free(tasks.iter().map(|task| &task.allocation));
-        free.reduce(scalars);
-        (agent, free, agent.free_task_count(tasks.len()).saturating_sub(held_tasks))
-    };
-    let agents: Vec<(&Agent, Pools, u32)> = agents.map(free).collect_vec();
-    let offered =
-        || agents.iter().map(|(agent, free, capacity)| -> Offered<'_, '_> { (agent, free.offered_to(role), *capacity) });
-    let counts = count_tasks(requirements, offered(), placed, |id| state.agents.get(id), BTreeMap::new());
-    let reasons = |(agent, free, capacity): Offered<'a, '_>| {
-        let mut reasons = no_match_reasons(requirements, &counts, agent, &free, capacity);
-        let frees_address = !reasons.is_empty()
-            && state.tasks_of_agent(&agent.info.id).any(|task| task.spec.cluster_address().is_some() && !stays(task));
-        placement::name_network_reasons(state, frees_address, &mut reasons);
-        // The definition itself starts the network.
-        reasons.retain(|reason| *reason != NoMatchReason::Network(NoAddress::NoSubnet));
-        (agent, reasons)
-    };
-    offered().map(reasons).collect_vec()
+impl<'a> Preview<'a, '_> {
+    fn new(state: &'a ClusterState, requirements: Requirements, role: Role) -> Self {
+        Self { state, requirements, role, stays: None, held: BTreeMap::new() }
+    }
+
+    fn of_job(state: &'a ClusterState, job: &Job) -> Self {
+        let owner = VolumeOwner::of_job(job);
+        let is_own = |task: &Task| VolumeOwner::of_task(&task.spec).as_ref() == Some(&owner);
+        let (volumes, service) = (VolumePlaces::of(state, &owner, job.template(), 1, &is_own), ServicePlaces::of(state, job));
+        Self::new(state, Requirements { volumes, service, ..Requirements::of_run(job, &[], Arc::default()) }, role_of_jobs())
+    }
+
+    fn first(&self, wanted: impl Fn(&Agent) -> bool, placed: impl Iterator<Item = (&'a AgentId, bool)>) -> Option<&'a Agent> {
+        let (state, requirements) = (self.state, &self.requirements);
+        let offers = state.agents.values().map(|agent| self.offer(agent));
+        let counts = count_tasks(requirements, offers, placed, |id| state.agents.get(id), BTreeMap::new());
+        let is_allowed =
+            |agent: &&Agent| requirements.constraints.iter().all(|rule| counts.allows_if_none_counted(rule, agent));
+        let mut offers = state.agents.values().filter(|agent| wanted(agent)).filter(is_allowed).map(|agent| self.offer(agent));
+        offers.find(|(agent, free, tasks)| fits(requirements, &counts, agent, free, *tasks)).map(|(agent, ..)| agent)
+    }
+
+    fn reasons(
+        &self,
+        agents: impl Iterator<Item = &'a Agent>,
+        placed: impl Iterator<Item = (&'a AgentId, bool)>,
+    ) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
+        let (state, offers) = (self.state, agents.map(|agent| self.offer(agent)).collect_vec());
+        let counts =
+            count_tasks(&self.requirements, offers.iter().cloned(), placed, |id| state.agents.get(id), BTreeMap::new());
+        let frees_address = |task: &Task| task.spec.cluster_address().is_some() && !self.stays(task);
+        let reasons = |(agent, free, capacity): Offered<'a, '_>| {
+            let mut reasons = no_match_reasons(&self.requirements, &counts, agent, &free, capacity);
+            let frees_address = !reasons.is_empty() && state.tasks_of_agent(&agent.info.id).any(frees_address);
+            placement::name_network_reasons(state, frees_address, &mut reasons);
+            // The definition itself starts the network.
+            reasons.retain(|reason| *reason != NoMatchReason::Network(NoAddress::NoSubnet));
+            (agent, reasons)
+        };
+        offers.into_iter().map(reasons).collect_vec()
+    }
+
+    fn stays(&self, task: &Task) -> bool {
+        self.stays.is_none_or(|stays| stays(task))
+    }
+
+    fn offer(&self, agent: &'a Agent) -> Offered<'a, 'static> {
+        let (state, id) = (self.state, &agent.info.id);
+        // The state has the sum of all tasks for each agent that is up.
+        let (mut free, tasks) = if self.stays.is_none() && agent.is_up() {
+            (state.free_on(id), state.task_count_of_agent(id))
+        } else {
+            let staying = state.tasks_of_agent(id).filter(|task| self.stays(task)).map(|task| &task.allocation).collect_vec();
+            (Arc::new(agent.free(staying.iter().copied())), staying.len())
+        };
+        let mut capacity = agent.free_task_count(tasks);
+        if let Some((scalars, tasks)) = self.held.get(id) {
+            Arc::make_mut(&mut free).reduce(scalars.clone());
+            capacity = capacity.saturating_sub(*tasks);
+        }
+        (agent, Cow::Owned(free.offered_to(&self.role).into_owned()), capacity)
+    }
 }
 
 /// `is_gone`: whether an instance is taken to have terminated.
@@ -217,12 +220,13 @@ fn reasons_for_app<'a>(
 ) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
     let is_instance = |task: &Task| task.spec.instance_of() == Some(&app.id);
     let instances = state.tasks_of_app(&app.id).filter(|task| !is_gone(task));
-    let mut placed = instances.map(|task| (&task.agent, placement::stays(state, task)));
+    let placed = instances.map(|task| (&task.agent, placement::stays(state, task)));
     let is_own_gone = |task: &Task| is_instance(task) && is_gone(task);
     let volumes = VolumePlaces::of(state, &VolumeOwner::App(app.id.clone()), app.template(), app.instances, &is_own_gone);
     let requirements = Requirements {
         volumes,
         ..Requirements::of_app(app, DataNodes::of(state, app, is_gone), Arc::default()).of_instance(app)
     };
-    reasons_by_agent(state, agents, &requirements, &role_of_app(app), &mut placed, &|task| !is_own_gone(task), &BTreeMap::new())
+    let stays = |task: &Task| !is_own_gone(task);
+    Preview { stays: Some(&stays), ..Preview::new(state, requirements, role_of_app(app)) }.reasons(agents, placed)
 }

@@ -22,6 +22,7 @@ use crate::requests::definition_change::fits::Fit;
 use crate::state::{AppRecord, ClusterState, Command};
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub mod loss;
@@ -40,6 +41,8 @@ pub struct DryRun {
     scheduler: Scheduler,
     now: Now,
     shortages: BTreeMap<AppId, Shortage>,
+    /// The tasks that really run without passing their checks. In the copy they may pass them, so that deployments continue.
+    failing: Arc<BTreeSet<TaskId>>,
     ids: u64,
     work: usize,
 }
@@ -75,7 +78,9 @@ impl DryRun {
         let now = Now { time, monotonic: Duration::ZERO };
         let mut scheduler = Scheduler::new(Millis::from_secs(60), Millis(0), now);
         scheduler.choose_like(leader);
-        let mut run = Self { state: state.clone(), scheduler, now, shortages: BTreeMap::new(), ids: 0, work: 0 };
+        let failing = state.tasks.values().filter(|task| task.is_running() && !task.passes_checks());
+        let failing = Arc::new(failing.map(|task| task.id.clone()).collect());
+        let mut run = Self { state: state.clone(), scheduler, now, shortages: BTreeMap::new(), failing, ids: 0, work: 0 };
         run.spend(OBJECT_WORK * (state.tasks.len() + state.agents.len() + state.apps.len() + state.jobs.len()))?;
         commands.iter().all(|command| run.apply(command)).then_some(())?;
         state.tasks.keys().for_each(|task| run.play_agent(task));

@@ -1,9 +1,13 @@
 //! What a dry run predicts for the loss of a node is what the leader then does.
 
 use super::*;
+use crate::model::tasks::container::ContainerOptions;
+use crate::model::tasks::health::Verdict;
+use crate::model::tasks::image::{Container, ContainerKind, ImageSource};
+use crate::model::tasks::system::Service;
 use crate::model::volumes::volume::VolumeRequest;
 use crate::requests::dry_run::DryRun;
-use crate::requests::dry_run::loss::{Loss, Obstacle};
+use crate::requests::dry_run::loss::{Loss, Obstacle, Outcome};
 use proptest::prelude::*;
 
 const HOSTS: [&str; 3] = ["a1", "a2", "b1"];
@@ -56,6 +60,63 @@ fn a_loss_names_the_jobs_that_only_fit_there() {
     };
     assert_eq!(sim.apply(put).result, Ok(()));
     assert_eq!(HOSTS.map(|node| predict(&sim, node, true).jobs.len()), [0, 0, 1]);
+}
+
+#[test]
+fn a_loss_is_as_bad_as_its_worst_effect() {
+    let outcome = |kind: usize, has_leader| {
+        let mut sim = Sim::new(&HOSTS);
+        sim.put(KINDS[kind]);
+        sim.settle();
+        predict(&sim, "b1", has_leader).outcome()
+    };
+    assert_eq!([0, 4, 5].map(|kind| outcome(kind, true)), [Outcome::Recovers; 3]);
+    assert_eq!(outcome(2, true), Outcome::Waits);
+    assert_eq!([outcome(1, true), outcome(3, true), outcome(5, false)], [Outcome::Fails; 3]);
+    let of_master = Loss::of_machine(&ClusterState::default(), None, true);
+    let with_edges = |remaining_edges| Loss { edges: 2, remaining_edges, ..of_master.clone() }.outcome();
+    assert_eq!([of_master.outcome(), with_edges(1), with_edges(0)], [Outcome::Recovers, Outcome::Recovers, Outcome::Fails]);
+}
+
+#[test]
+fn an_instance_that_does_not_pass_its_checks_is_no_survivor() {
+    for (verdict, expected) in [
+        (Verdict::Healthy, (1, 0, Outcome::Recovers)),
+        (Verdict::Failing, (0, 1, Outcome::Fails)),
+        (Verdict::Unknown, (0, 1, Outcome::Fails)),
+    ] {
+        let mut sim = Sim::new(&["a1", "b1"]);
+        sim.put(|app| (app.instances, app.checks.health) = (2, vec![super::health::tcp()]));
+        sim.settle();
+        sim.check(|task| if task.host == "a1" { verdict } else { Verdict::Healthy });
+        let loss = predict(&sim, "b1", true);
+        assert_eq!((loss.apps["/web"].remaining, loss.apps["/web"].failing, loss.outcome()), expected, "{verdict:?}");
+    }
+}
+
+#[test]
+fn a_job_that_runs_a_service_shares_the_fate_of_its_system() {
+    for (kind, jobs, outcome) in [(0, 0, Outcome::Recovers), (2, 1, Outcome::Waits), (3, 1, Outcome::Fails)] {
+        let mut sim = Sim::new(&["b1"]);
+        sim.put(|app| {
+            let source = ImageSource { is_system: true, ..ImageSource::new(format!("/nix/store/{}-system", "0".repeat(32))) };
+            let container = Container { source, kind: ContainerKind::Mesos, options: ContainerOptions::default() };
+            (app.instances, app.container) = (1, Some(Box::new(container)));
+            KINDS[kind](app);
+        });
+        sim.settle();
+        sim.connect("a1");
+        let mut dump = job("dump", "R/2100-01-01T00:00:00Z/P1D", sim.now);
+        let service = Service { unit: "dump.service".into(), app: AppId::parse("/web").ok(), instance: None };
+        dump.options.service = Some(Box::new(service));
+        let put =
+            Command::PutJob { job: Box::new(dump), next: None, remaining: None, based_on: None, ownership: None, at: sim.now };
+        assert_eq!(sim.apply(put).result, Ok(()));
+        assert_eq!(sim.hosts(), ["b1"]);
+        let loss = predict(&sim, "b1", true);
+        assert_eq!((loss.jobs.len(), loss.outcome()), (jobs, outcome), "kind {kind}");
+        assert_eq!(predict(&sim, "a1", true).outcome(), Outcome::Recovers);
+    }
 }
 
 proptest! {

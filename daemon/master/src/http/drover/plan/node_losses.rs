@@ -21,7 +21,7 @@ use drover_core::model::time::Timestamp;
 use drover_core::model::volumes::volume::Volume;
 use drover_core::requests::definition_change::fits::Fit;
 use drover_core::requests::dry_run::DryRun;
-use drover_core::requests::dry_run::loss::{AppLoss, Loss, Obstacle};
+use drover_core::requests::dry_run::loss::{AppLoss, Loss, Obstacle, Outcome};
 use drover_core::state::{ClusterState, Command};
 use itertools::Itertools;
 use std::collections::BTreeMap;
@@ -70,11 +70,11 @@ pub(in crate::http::drover) fn describe(
     let first = &machines[..machines.len().min(NODES_MAX)];
     let with_agents = first.iter().filter_map(|one| Some((&one.agent?.info.id, voters(masters, *one).is_enough())));
     let mut losses = run.losses(&with_agents.collect_vec()).into_iter();
-    let volumes = run.state().volumes.values().into_group_map_by(|volume| &volume.agent);
     let nodes = first.iter().map_while(|&machine| {
-        let loss = if machine.agent.is_some() { losses.next()? } else { Loss::default() };
-        let there = machine.agent.and_then(|agent| volumes.get(&agent.info.id));
-        Some(to_api(run.state(), machine, voters(masters, machine), loss, there.map_or(&[], Vec::as_slice)))
+        let voters = voters(masters, machine);
+        let loss =
+            if machine.agent.is_some() { losses.next()? } else { Loss::of_machine(run.state(), None, voters.is_enough()) };
+        Some(to_api(run.state(), machine, voters, &loss))
     });
     let nodes = nodes.collect_vec();
     if nodes.is_empty() && !machines.is_empty() {
@@ -123,26 +123,23 @@ fn voters(masters: &[Master], lost: Machine<'_>) -> Remaining {
     Remaining { total, remaining, needed: total / 2 + 1 }
 }
 
-fn to_api(state: &ClusterState, machine: Machine<'_>, masters: Remaining, loss: Loss, volumes: &[&Volume]) -> NodeLoss {
+fn to_api(state: &ClusterState, machine: Machine<'_>, masters: Remaining, loss: &Loss) -> NodeLoss {
     let id = machine.agent.map(|agent| &agent.info.id);
-    let total = count(state.admitted_edges());
-    let remaining = count(state.admitted_edges().filter(|edge| edge.tasks_count_as_running() && Some(&edge.info.id) != id));
-    let edges = Remaining { total, remaining, needed: total.min(1) };
-    let (every_node, apps): (Vec<_>, Vec<_>) =
-        loss.apps.into_iter().partition(|(_, it)| it.obstacle == Some(Obstacle::EveryNode) && it.remaining > 0);
-    let apps = apps.into_iter().map(|(app, loss)| lost_app(state, &app, &loss)).collect_vec();
-    let jobs = loss.jobs.iter().map(|(job, nodes)| LostJob { job: job.to_string(), because: no_room(nodes) }).collect_vec();
-    let volumes = volumes.iter().filter(|volume| state.is_volume_named(volume)).sorted_by_key(|volume| volume.slot());
-    let volumes = volumes.map(|volume| lost_volume(state, volume)).collect_vec();
-    let outcome = match () {
-        () if !(masters.is_enough() && edges.is_enough() && jobs.is_empty()) => LossOutcome::Fails,
-        () if !volumes.is_empty() => LossOutcome::Waits,
-        () => LossOutcome::Recovers,
+    let total = count(0..loss.edges);
+    let edges = Remaining { total, remaining: count(0..loss.remaining_edges), needed: total.min(1) };
+    let (every_node, apps): (Vec<_>, Vec<_>) = loss.apps.iter().partition(|(_, loss)| loss.needs_no_replacement());
+    let apps = apps.into_iter().map(|(app, loss)| lost_app(state, app, loss)).collect_vec();
+    let jobs = loss.jobs.iter().map(|(job, it)| LostJob { job: job.to_string(), because: no_room(&it.nodes) }).collect_vec();
+    let volumes = loss.volumes.iter().filter_map(|id| state.volumes.get(id)).map(|it| lost_volume(state, it)).collect_vec();
+    let outcome = match loss.outcome() {
+        Outcome::Recovers => LossOutcome::Recovers,
+        Outcome::Waits => LossOutcome::Waits,
+        Outcome::Fails => LossOutcome::Fails,
     };
     let tasks = id.into_iter().flat_map(|id| state.tasks_of_agent(id));
     NodeLoss {
         node: machine.name.to_owned(),
-        outcome: apps.iter().map(LostApp::outcome).fold(outcome, Ord::max),
+        outcome,
         masters,
         edges,
         apps,
@@ -156,6 +153,7 @@ fn to_api(state: &ClusterState, machine: Machine<'_>, masters: Remaining, loss: 
 fn lost_app(state: &ClusterState, id: &AppId, loss: &AppLoss) -> LostApp {
     let because = match &loss.obstacle {
         None | Some(Obstacle::Data) => None,
+        Some(Obstacle::EveryNode) if loss.failing > 0 => Some("it runs on every node already".to_owned()),
         Some(Obstacle::EveryNode) => {
             Some("it runs on every node that meets its constraints, and no other node does".to_owned())
         }
@@ -172,6 +170,7 @@ fn lost_app(state: &ClusterState, id: &AppId, loss: &AppLoss) -> LostApp {
         app: id.to_string(),
         lost: loss.lost,
         remaining: loss.remaining,
+        failing: loss.failing,
         moves,
         delay_ms: loss.delay.0,
         waiting,
