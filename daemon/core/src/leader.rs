@@ -459,6 +459,7 @@ impl Scheduler {
             outdated: self.outdated.clone(),
             fetch_locations: self.fetch_locations.clone(),
             full_disks: Arc::clone(&self.full_disks),
+            tried_moves: self.crowding.tried.clone(),
             ..LaunchQueue::default()
         };
         let is_waiting = !self.queue_state.unplaced.is_empty() || self.queue_state.has_refused() || !self.outdated.is_empty();

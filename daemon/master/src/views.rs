@@ -26,7 +26,7 @@ mod reserve_warnings;
 mod roles;
 pub(crate) mod rotation;
 mod routing_errors;
-mod spread_warnings;
+pub(crate) mod spread_warnings;
 mod status;
 mod tasks;
 mod unmatched;

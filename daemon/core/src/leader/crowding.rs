@@ -7,10 +7,11 @@ use crate::decide::spread::only_node;
 use crate::model::apps::app::{App, Failures};
 use crate::model::apps::instance::Instance;
 use crate::model::ids::{AgentId, AppId, TaskId};
+use crate::model::table::Table;
 use crate::model::tasks::written_paths::WrittenPaths;
 use crate::model::time::Timestamp;
 use crate::state::ClusterState;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// What the scheduler keeps about crowded apps. Its times are those of the monotonic clock.
@@ -23,9 +24,12 @@ pub(super) struct Crowding {
     /// When to search a target for each crowded app.
     pub(super) due: Timers<AppId, Duration>,
     pub(super) moves: BTreeMap<AppId, Move>,
-    /// The configuration with which an app has last moved, and when it has moved to each node.
-    pub(super) tried: BTreeMap<AppId, (Timestamp, BTreeMap<AgentId, Duration>)>,
+    /// The configuration with which an app has last moved, and where to.
+    pub(super) tried: Tried,
 }
+
+/// For each app, a configuration and the nodes that it has tried since these have last begun to accept tasks.
+pub(super) type Tried = Table<AppId, (Timestamp, BTreeSet<AgentId>)>;
 
 /// A move that the leader has started.
 #[derive(Debug, Clone)]
@@ -60,9 +64,12 @@ impl Crowding {
         let Some(delay) = self.delay else { return };
         for id in &changes.agents {
             match state.agents.get(id).filter(|agent| agent.is_schedulable() && !state.is_awaited(agent)) {
-                Some(agent) if self.open_since.get(id).is_some_and(|(_, boot)| *boot == agent.info.boot_id) => {}
+                Some(agent) if self.open_since.get(id).is_some_and(|(_, boot)| *boot == agent.info.boot_id) => continue,
                 Some(agent) => _ = self.open_since.insert(id.clone(), (now, agent.info.boot_id.clone())),
                 None => _ = self.open_since.remove(id),
+            }
+            for (app, _) in self.tried.clone().iter().filter(|(_, (_, nodes))| nodes.contains(id)) {
+                self.tried.get_mut(app).into_iter().for_each(|(_, nodes)| _ = nodes.remove(id));
             }
         }
         for id in &changes.apps {
@@ -81,8 +88,7 @@ impl Crowding {
     /// Whether a node has accepted tasks for the whole delay, and the app has not moved to it since it has started to.
     pub(super) fn is_proven(&self, app: &AppId, node: &AgentId, now: Duration) -> bool {
         let Some(((since, _), delay)) = self.open_since.get(node).zip(self.delay) else { return false };
-        let tried_at = self.tried.get(app).and_then(|(_, nodes)| nodes.get(node));
-        since.saturating_add(delay) <= now && tried_at.is_none_or(|at| at < since)
+        since.saturating_add(delay) <= now && !self.tried.get(app).is_some_and(|(_, nodes)| nodes.contains(node))
     }
 }
 

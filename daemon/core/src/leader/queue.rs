@@ -2,6 +2,7 @@
 //! read it.
 
 use super::capacities::AgentCapacities;
+use super::crowding::Tried;
 use super::fetch_locations::FetchLocations;
 use super::launch::{LaunchKey, pools_of, role_of, scalars_of};
 use super::placement::{LaunchRequest, name_network_reasons, reasons_against};
@@ -55,6 +56,7 @@ pub struct LaunchQueue {
     /// What the leader knows about agents beyond the state, for predictions.
     pub(super) fetch_locations: FetchLocations,
     pub(super) full_disks: Arc<BTreeSet<AgentId>>,
+    pub(super) tried_moves: Tried,
 }
 
 impl LaunchQueue {
@@ -67,6 +69,11 @@ impl LaunchQueue {
     pub fn instances_of(&self, app: &AppId) -> impl Iterator<Item = (LaunchKey, &QueuedLaunch)> + use<'_> {
         let keys = [LaunchKey::App(app.clone()), LaunchKey::Lost(app.clone())];
         keys.into_iter().filter_map(|key| self.get(&key).map(|entry| (key, entry)))
+    }
+
+    /// Whether the leader has tried to move an instance of a crowded app to this node, and so does not try that again.
+    pub fn has_tried_move(&self, app: &AppId, node: &AgentId) -> bool {
+        self.tried_moves.get(app).is_some_and(|(_, nodes)| nodes.contains(node))
     }
 
     /// Number of entries.

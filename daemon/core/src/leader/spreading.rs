@@ -24,7 +24,7 @@ use crate::model::cluster::feature::Feature;
 use crate::model::ids::{AgentId, AppId};
 use crate::model::time::{Millis, Now, Timestamp};
 use crate::state::{ClusterState, Command};
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -100,8 +100,8 @@ impl Scheduler {
             let id = self.crowding.due.pop(now.monotonic)?;
             self.crowding.due.set(&id, Some(now.monotonic + SEARCH_INTERVAL.min(self.crowding.delay?)));
             let Some((one, config)) = self.find_move(state, &id, now) else { continue };
-            let (_, tried) = self.crowding.tried.entry(id.clone()).or_insert_with(|| (config, BTreeMap::new()));
-            tried.insert(one.to.clone(), now.monotonic);
+            let (_, tried) = self.crowding.tried.get_or_insert_with(id.clone(), || (config, BTreeSet::new()));
+            tried.insert(one.to.clone());
             let command = Command::MoveInstances { app: id.clone(), tasks: vec![one.task.clone()], at: now.time };
             self.crowding.moves.insert(id, one);
             return Some(command);

@@ -16,6 +16,7 @@ use crate::closures::Closures;
 use crate::config::MasterConfig;
 use crate::frameworks::Frameworks;
 use crate::secret_keys::SecretKeys;
+use crate::views::spread_warnings::FailedSearches;
 use crate::work::acme::Acme;
 use crate::work::backups::Backups;
 use crate::work::delivery::Deliveries;
@@ -69,6 +70,7 @@ pub(crate) struct Api {
     pub(crate) state_digest: Arc<Mutex<Option<(u64, String)>>>,
     pub(super) shared_responses: SharedResponses,
     pub(crate) task_index: SharedTaskIndex,
+    pub(crate) failed_searches: FailedSearches,
     pub(crate) forwarder: Forwarder,
     pub(super) ui: WebUi,
     pub(super) sign_in_links: SignInLinks,
@@ -145,6 +147,7 @@ impl Api {
             state_digest: Arc::default(),
             shared_responses: SharedResponses::default(),
             task_index: SharedTaskIndex::default(),
+            failed_searches: FailedSearches::default(),
             deliveries: Arc::new(Deliveries::new(consensus.clone(), Arc::clone(&secret_keys), Arc::clone(&config), cluster)),
             acme: Arc::new(Acme::new(consensus.clone(), Arc::clone(&secret_keys), Arc::clone(&config))),
             secret_keys,

@@ -66,7 +66,8 @@ pub(super) fn add_of_leader(api: &Api, state: &ClusterState, now: Timestamp, pro
     warnings::add_masters(&members.iter().cloned().map(masters::to_api).collect_vec(), problems);
     warnings::add_edges(state, &api.agents.edges(), problems);
     usage_warnings::add(state, &api.agents.usage(), &members, api.config.limits.disk_warning as u64, problems);
-    spread_warnings::add(state, api.config.spread_after, now, problems);
+    let queue = api.launch_queue.borrow().clone();
+    spread_warnings::add(state, &queue, &api.failed_searches, api.config.spread_after, now, problems);
     reserve_warnings::add(state, &members, &api.agents.usage(), problems);
     network::add(state, &api.config.network, problems);
     backups::add_problems(api, state, now, problems);

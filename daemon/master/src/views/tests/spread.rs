@@ -6,7 +6,8 @@ use drover_core::model::cluster::agent::Maintenance;
 
 fn crowded(cluster: &Cluster, spread_after: Option<Millis>) -> String {
     let mut problems = Problems::default();
-    spread_warnings::add(&cluster.state, spread_after, cluster.now.time, &mut problems);
+    let searches = spread_warnings::FailedSearches::default();
+    spread_warnings::add(&cluster.state, &cluster.queue, &searches, spread_after, cluster.now.time, &mut problems);
     problems.to_api().iter().map(text).collect()
 }
 
@@ -39,6 +40,31 @@ fn an_app_is_crowded_if_another_node_could_run_one_of_its_instances() {
         |app| _ = app.properties.insert("ReadWritePaths".into(), "/srv/web".into()),
     ];
     assert_eq!(fine.map(|edit| crowded(&with_second_node(edit), delay)), [""; 3]);
+}
+
+#[test]
+fn a_move_that_has_failed_is_no_longer_announced() {
+    let (mut cluster, delay) = (Cluster::new(&["n1"]), Some(Millis::from_secs(10)));
+    cluster.scheduler.set_spread_after(delay);
+    cluster.put("/web", |app| app.instances = 2);
+    cluster.run(5);
+    cluster.admit("n2", "n2");
+    while cluster.state.tasks.len() == 2 {
+        assert!(
+            crowded(&cluster, delay).contains("drover tries once") || cluster.state.tasks.values().any(|task| task.is_moving)
+        );
+        assert!(cluster.now.monotonic < Duration::from_secs(1060), "nothing moves");
+        cluster.pass(1000);
+        cluster.step();
+    }
+    let replacement = cluster.state.tasks.values().find(|task| task.host == "n2").unwrap().clone();
+    cluster.record(&replacement, TaskState::Failed, Reason::ExitCode, "", Health::default());
+    cluster.run(30);
+    let said = crowded(&cluster, delay);
+    assert!(said.contains("although n2 could") && said.contains("does not try again"), "{said}");
+    cluster.admit("n3", "n3");
+    let said = crowded(&cluster, delay);
+    assert!(said.contains("although n3 could") && said.contains("drover tries once"), "{said}");
 }
 
 #[test]
