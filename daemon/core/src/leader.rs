@@ -36,6 +36,7 @@ use agenda::{Agenda, TICK};
 use capacities::AgentCapacities;
 use changes::{Baseline, Changes, ProposedLaunch, WorkloadId};
 use crowding::Crowding;
+use disks::Disks;
 use drains::Drains;
 use edges::{Edges, WAIT_MAX};
 use fetch_locations::{FetchLocations, Fetched};
@@ -56,6 +57,7 @@ mod capacities;
 pub mod certificate_orders;
 mod changes;
 pub mod crowding;
+pub mod disks;
 pub mod drains;
 pub mod edges;
 pub mod fetch_locations;
@@ -116,8 +118,7 @@ pub struct Scheduler {
     released_ports: Arc<ReleasedPorts>,
     /// The agents that probably have the Nix store paths and images of recently launched tasks.
     fetch_locations: FetchLocations,
-    /// See [`Scheduler::set_full_disks`].
-    full_disks: Arc<BTreeSet<AgentId>>,
+    disks: Arc<Disks>,
 
     /// The state at the last decision.
     last_state: Baseline,
@@ -219,7 +220,7 @@ impl Scheduler {
             edges: (Arc::default(), 0),
             released_ports: Arc::default(),
             fetch_locations: FetchLocations::default(),
-            full_disks: Arc::default(),
+            disks: Arc::default(),
             last_state: Baseline::default(),
             recheck: Changes::default(),
             agenda: Agenda::default(),
@@ -258,7 +259,7 @@ impl Scheduler {
             edges: self.edges.clone(),
             released_ports: Arc::clone(&self.released_ports),
             fetch_locations: self.fetch_locations.clone(),
-            full_disks: Arc::clone(&self.full_disks),
+            disks: Arc::clone(&self.disks),
             crowding: self.crowding.clone(),
             ..new
         }
@@ -306,14 +307,14 @@ impl Scheduler {
         &self.subnets.warnings
     }
 
-    /// Sets the agents that have reported a nearly full disk. They only get the tasks that no other agent takes.
-    pub fn set_full_disks(&mut self, agents: BTreeSet<AgentId>) {
-        self.full_disks = Arc::new(agents);
+    /// Sets what agents have measured on their disks.
+    pub fn set_disks(&mut self, disks: Disks) {
+        self.disks = Arc::new(disks);
     }
 
     /// Prefers the same agents as the leader that has this queue.
     pub(crate) fn choose_like(&mut self, leader: &LaunchQueue) {
-        (self.fetch_locations, self.full_disks) = (leader.fetch_locations.clone(), Arc::clone(&leader.full_disks));
+        (self.fetch_locations, self.disks) = (leader.fetch_locations.clone(), Arc::clone(&leader.disks));
     }
 
     /// Records that an agent pulls an image on request. Tasks with this image then prefer the agent.
@@ -458,7 +459,7 @@ impl Scheduler {
             entries: self.queue_state.entries.clone(),
             outdated: self.outdated.clone(),
             fetch_locations: self.fetch_locations.clone(),
-            full_disks: Arc::clone(&self.full_disks),
+            disks: Arc::clone(&self.disks),
             tried_moves: self.crowding.tried.clone(),
             ..LaunchQueue::default()
         };

@@ -100,7 +100,8 @@ impl LeaderLoop {
             framework_calls.pass_to(&mut scheduler);
             if disks_read_at.elapsed() >= DISKS_INTERVAL {
                 disks_read_at = Instant::now();
-                scheduler.set_full_disks(self.agents.usage().full_disks(self.config.limits.disk_warning as u64));
+                let (usage, limit) = (self.agents.usage(), self.config.limits.disk_warning as u64);
+                scheduler.set_disks(self.consensus.read(|state| usage.disks(state, limit)));
             }
             let mut decision = self.decide(&mut scheduler, current_edges);
             if network_warnings != scheduler.network_warnings() {

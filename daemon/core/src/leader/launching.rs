@@ -19,7 +19,6 @@ use crate::state::{ClusterState, Command};
 use itertools::Itertools;
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 
 /// Upper limit for the size of a `LaunchTask` command without the values of its launch, in bytes of JSON.
 const COMMAND_BYTES: u64 = 100;
@@ -269,7 +268,7 @@ impl Scheduler {
             };
             request.due_nodes = open.filter(is_due).cloned().collect();
         }
-        request.full_disks = Some(Arc::clone(&self.full_disks));
+        request.consider(&self.disks);
         request.count_other_runs(self.proposed_launches.values().map(|launch| (&launch.workload, &launch.agent)));
         Some(request)
     }
@@ -283,6 +282,7 @@ mod tests {
     use crate::model::ids::TaskId;
     use crate::model::tasks::resources::{Allocation, Pool};
     use crate::model::tasks::task::Program;
+    use std::sync::Arc;
 
     #[test]
     fn the_size_of_the_commands_is_not_underestimated() {

@@ -2,6 +2,7 @@
 
 use super::capacities::{AgentCapacities, AgentCapacity};
 use super::changes::WorkloadId;
+use super::disks::Disks;
 use super::fetch_locations::Fetched;
 use super::launch::{LaunchKey, definition_of, recent_failures, role_of_app, role_of_jobs};
 use super::quotas::Quotas;
@@ -60,8 +61,7 @@ pub(super) struct LaunchRequest<'a> {
     pub(super) due_nodes: BTreeSet<AgentId>,
     /// The nodes that have fetched what the instances need, and have not been tried.
     prefetched: Vec<AgentId>,
-    /// The nodes with a nearly full disk.
-    pub(super) full_disks: Option<Arc<BTreeSet<AgentId>>>,
+    disks: Option<Arc<Disks>>,
     /// The disk space of the copies of volumes on each node, if the tasks need any.
     copies: BTreeMap<&'a AgentId, u64>,
     now: Option<Timestamp>,
@@ -193,7 +193,6 @@ impl<'a> LaunchRequest<'a> {
         // `GROUP_BY` must not insist on such a node.
         let offered = offered.filter(|(agent, ..)| !is_in_maintenance(agent, now));
         let failures_by_agent = now.map(|now| recent_failures(state, key, now)).unwrap_or_default();
-        let copies = if requirements.scalars.disk_bytes > 0 { state.copies.bytes_by_agent() } else { BTreeMap::new() };
         let counts = count_tasks(&requirements, offered, placed, |id| state.agents.get(id), failures_by_agent);
         let (launched_on, search) = (BTreeMap::new(), Search::new(&requirements));
         let returning = requirements.volumes.iter().flat_map(VolumePlaces::returning).cloned().collect();
@@ -213,8 +212,8 @@ impl<'a> LaunchRequest<'a> {
             returning,
             due_nodes: BTreeSet::new(),
             prefetched,
-            full_disks: None,
-            copies,
+            disks: None,
+            copies: BTreeMap::new(),
             now,
             search,
         })
@@ -281,8 +280,16 @@ impl<'a> LaunchRequest<'a> {
             .with_current(current + launched)
     }
 
+    /// Lets the disks of the agents count for their ranks.
+    pub(super) fn consider(&mut self, disks: &Arc<Disks>) {
+        if self.requirements.scalars.disk_bytes > 0 {
+            self.copies = disks.copies_by_agent(self.state);
+        }
+        self.disks = Some(Arc::clone(disks));
+    }
+
     pub(super) fn has_full_disk(&self, agent: &AgentId) -> bool {
-        self.full_disks.as_ref().is_some_and(|full| full.contains(agent))
+        self.disks.as_ref().is_some_and(|disks| disks.full.contains(agent))
     }
 
     /// Launches one task on the best agent. `None`: no agent takes it.

@@ -3,6 +3,7 @@
 
 use super::capacities::AgentCapacities;
 use super::crowding::Tried;
+use super::disks::Disks;
 use super::fetch_locations::FetchLocations;
 use super::launch::{LaunchKey, pools_of, role_of, scalars_of};
 use super::placement::{LaunchRequest, name_network_reasons, reasons_against};
@@ -55,7 +56,7 @@ pub struct LaunchQueue {
     pub(super) quotas: Quotas,
     /// What the leader knows about agents beyond the state, for predictions.
     pub(super) fetch_locations: FetchLocations,
-    pub(super) full_disks: Arc<BTreeSet<AgentId>>,
+    pub(super) disks: Arc<Disks>,
     pub(super) tried_moves: Tried,
 }
 
@@ -74,6 +75,11 @@ impl LaunchQueue {
     /// Whether the leader has tried to move an instance of a crowded app to this node, and so does not try that again.
     pub fn has_tried_move(&self, app: &AppId, node: &AgentId) -> bool {
         self.tried_moves.get(app).is_some_and(|(_, nodes)| nodes.contains(node))
+    }
+
+    /// What agents had measured on their disks.
+    pub fn disks(&self) -> Arc<Disks> {
+        Arc::clone(&self.disks)
     }
 
     /// Number of entries.

@@ -25,7 +25,6 @@ use crate::model::ids::{AgentId, AppId};
 use crate::model::time::{Millis, Now, Timestamp};
 use crate::state::{ClusterState, Command};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Maximum number of these moves at a time, so that a node that has returned does not start all apps together.
@@ -120,7 +119,7 @@ impl Scheduler {
         let mut request =
             LaunchRequest::new(state, &self.capacities, &key, 1, &self.released_ports, Some(now.time), |_| false)?;
         request.uses_unreserved = self.allowance(&request.role).allows(&request.requirements.scalars);
-        request.full_disks = Some(Arc::clone(&self.full_disks));
+        request.consider(&self.disks);
         let is_target = |(node, capacity): &(&AgentId, &AgentCapacity)| {
             *node != from
                 && self.crowding.is_proven(id, node, now.monotonic)

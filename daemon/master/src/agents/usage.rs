@@ -2,13 +2,14 @@
 
 use drover_api::agent::{CgroupUsage, NodeCondition, UsageReport, VolumeUsage};
 use drover_api::drover::{FileSystem, Use};
+use drover_core::leader::disks::Disks;
 use drover_core::model::ids::{AgentId, TaskId, VolumeId};
 use drover_core::model::json::json_bytes;
 use drover_core::model::tasks::task::Task;
 use drover_core::model::volumes::volume::Volume;
 use drover_core::node::unit::is_volume_id;
 use drover_core::state::ClusterState;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The resource usage on all connected agents. Cheap to clone: the values are shared.
@@ -59,10 +60,12 @@ impl UsageOfNodes {
         self.0.get(agent)?.condition.as_ref()
     }
 
-    /// The agents with a disk of which at least `limit` percent are used.
-    pub(crate) fn full_disks(&self, limit: u64) -> BTreeSet<AgentId> {
+    /// What placement needs. A disk is full if at least `limit` percent of it are used.
+    pub(crate) fn disks(&self, state: &ClusterState, limit: u64) -> Disks {
         let is_full = |condition: &NodeCondition| condition.file_systems.iter().any(|disk| percent_of(disk) >= limit);
-        self.0.iter().filter(|(_, node)| node.condition.as_ref().is_some_and(is_full)).map(|(id, _)| id.clone()).collect()
+        let full = self.0.iter().filter(|(_, node)| node.condition.as_ref().is_some_and(is_full)).map(|(id, _)| id.clone());
+        let copies = state.copies.all().filter_map(|copy| Some((copy.id.clone(), self.of_volume(copy)?.used_bytes)));
+        Disks { full: full.collect(), copies: copies.collect() }
     }
 }
 

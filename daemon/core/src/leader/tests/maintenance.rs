@@ -74,3 +74,21 @@ fn a_copy_keeps_new_volumes_from_its_disk_but_not_its_own_instance() {
     sim.settle();
     assert_eq!(sim.hosts(), ["a1", "b1"]);
 }
+
+#[test]
+fn a_copy_without_a_size_counts_with_what_it_uses() {
+    for (used, expected) in [(1 << 30, ["a1"]), (6 << 30, ["b1"])] {
+        let mut sim = Sim::new(&["a1"]);
+        sim.put(|app| with_volume(app, None));
+        sim.settle();
+        sim.put(|app| app.instances = 0);
+        sim.settle();
+        let copy = Volume { id: VolumeId::new("copy"), ..sim.state.volumes.values().next().unwrap().clone() };
+        sim.scheduler.set_disks(Disks { copies: [(copy.id.clone(), used)].into(), ..Disks::default() });
+        sim.state.copies.superseded.insert(copy.id.clone(), copy);
+        sim.connect("b1");
+        sim.put_app("/other", |app| with_volume(app, Some(6 << 30)), false);
+        sim.settle();
+        assert_eq!(sim.hosts(), expected);
+    }
+}

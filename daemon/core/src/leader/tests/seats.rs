@@ -254,7 +254,7 @@ fn a_full_bridge_gets_no_container() {
 #[test]
 fn a_nearly_full_disk_only_gets_what_fits_nowhere_else() {
     let mut sim = Sim::new(&["a1", "b1"]);
-    sim.scheduler.set_full_disks([AgentId::new("a1")].into());
+    sim.scheduler.set_disks(Disks { full: [AgentId::new("a1")].into(), ..Disks::default() });
     change(&mut sim, |app| (app.instances, app.resources.cpus_milli) = (2, 2000));
     assert_eq!(sim.hosts(), ["b1", "b1"]);
     change(&mut sim, |app| app.instances = 3);

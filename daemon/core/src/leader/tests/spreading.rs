@@ -108,7 +108,7 @@ fn nothing_else_is_moved() {
     let clusters: [fn(&mut Sim); 3] = [
         |sim| sim.scheduler.set_spread_after(None),
         |sim| sim.schedule_window("b1", 10),
-        |sim| sim.scheduler.set_full_disks([AgentId::new("b1")].into()),
+        |sim| sim.scheduler.set_disks(Disks { full: [AgentId::new("b1")].into(), ..Disks::default() }),
     ];
     let changed = clusters.into_iter().map(|change| {
         let mut sim = Sim::crowded(|_| {});

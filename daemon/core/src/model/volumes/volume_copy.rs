@@ -10,7 +10,6 @@ use crate::model::table::Table;
 use crate::model::time::Timestamp;
 use crate::model::volumes::volume::{Volume, VolumeOwner};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// Maximum number of directories that an agent lists.
 pub const DIRECTORIES_MAX: usize = 20_000;
@@ -57,16 +56,6 @@ impl Copies {
     /// Each copy once.
     pub fn all(&self) -> impl Iterator<Item = &Volume> {
         self.found.values().chain(self.superseded.values().filter(|copy| !self.found.contains_key(&copy.id)))
-    }
-
-    /// The disk space that copies may use on each agent, in bytes. No task has allocated it.
-    pub fn bytes_by_agent(&self) -> BTreeMap<&AgentId, u64> {
-        let mut all = BTreeMap::new();
-        for copy in self.all() {
-            let bytes: &mut u64 = all.entry(&copy.agent).or_default();
-            *bytes = bytes.saturating_add(copy.size.unwrap_or(0));
-        }
-        all
     }
 
     /// Higher for the copy that more probably has the newest data.

@@ -94,7 +94,7 @@ pub(super) async fn start_move(api: &Api, caller: &Caller, text: &str, body: &[u
     let (_, state) = api.consensus.copy();
     let used = |volume: &Volume| api.agents.volume_usage(&volume.agent, &volume.id).map_or(0, |usage| usage.used_bytes);
     let has = |agent: &AgentId, volume: &Volume| api.agents.volume_usage(agent, &volume.id).is_some();
-    let request = request(caller, text, to.as_deref());
+    let request = request(api, caller, text, to.as_deref());
     let (is_lost, (volumes, transfer)) = match plan::reattach(&state, &request, &has)? {
         Some(found) => (true, found),
         None => (false, plan::start_move(&state, &request, &used)?),
@@ -192,7 +192,7 @@ pub(super) async fn import(
     }
     let node = parameters.iter().find(|(name, _)| name == "node").map(|(_, node)| node.as_str());
     let (_, state) = api.consensus.copy();
-    let (volume, transfer) = plan::start_import(&state, &request(caller, text, node), replaces)?;
+    let (volume, transfer) = plan::start_import(&state, &request(api, caller, text, node), replaces)?;
     let (transfers, to) = (&api.volume_transfers, place_of_copy(&volume, &transfer));
     let (change, not_imported) =
         (start_import(&volume, transfer.clone()), format!("{volume} was not imported, and is unchanged"));
@@ -221,8 +221,15 @@ pub(super) async fn import(
     }
 }
 
-fn request<'a>(caller: &'a Caller, volume: &'a str, node: Option<&'a str>) -> Request<'a> {
-    Request { grant: &caller.grant, volume, node, id: clock::new_id(), now: clock::now() }
+fn request<'a>(api: &Api, caller: &'a Caller, volume: &'a str, node: Option<&'a str>) -> Request<'a> {
+    Request {
+        grant: &caller.grant,
+        volume,
+        node,
+        id: clock::new_id(),
+        now: clock::now(),
+        disks: api.launch_queue.borrow().disks(),
+    }
 }
 
 /// Checks a change that was planned on `state`, and proposes it.

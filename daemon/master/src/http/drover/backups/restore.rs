@@ -91,7 +91,7 @@ async fn plan_and_start(
         let cannot = |why: String| ProblemResponse::conflict(format!("{target} cannot be restored")).because(why);
         readers.extend((!request.dry_run).then(|| api.backups.readers.add(&source)));
         let planned_node = request.planned.get(&target.to_string()).map(String::as_str);
-        let node = node_for(&state, &source, (owner, *instance), request.node.as_deref(), planned_node)?.clone();
+        let node = node_for(api, &state, &source, (owner, *instance), request.node.as_deref(), planned_node)?.clone();
         *asked = Some(node.info.id.clone());
         let (key_id, listing) = open(api, &state, &vault, &node, &source, request.at).await.map_err(cannot)?;
         *asked = None;
@@ -185,6 +185,7 @@ fn reserve(state: &mut ClusterState, name: &str, host: &str) -> Option<()> {
 
 /// The node that gets the data of an instance. One that its app no longer has needs none where it could run.
 fn node_for<'a>(
+    api: &Api,
     state: &'a ClusterState,
     source: &BackupSubject,
     (owner, instance): (&VolumeOwner, u32),
@@ -192,7 +193,8 @@ fn node_for<'a>(
     planned: Option<&str>,
 ) -> Result<&'a Agent, ProblemResponse> {
     let bytes = state.backups.record_of(source).and_then(|record| record.newest()).map_or(0, |last| last.bytes);
-    node_for_restore(state, owner, instance, wanted.or(planned), bytes, crate::clock::now()).or_else(|problem| {
+    let disks = api.launch_queue.borrow().disks();
+    node_for_restore(state, owner, instance, wanted.or(planned), bytes, &disks, clock::now()).or_else(|problem| {
         let nodes = able_nodes(state).filter(|agent| planned.is_none_or(|host| agent.info.host == host));
         let roomiest = nodes.max_by_key(|agent| state.free_on(&agent.info.id).total().disk_bytes);
         roomiest.filter(|_| wanted.is_none() && is_scaled_away(state, owner, instance)).ok_or(problem)

@@ -6,6 +6,7 @@ use drover_consensus::ProposeError;
 use drover_core::decide::matcher::NoMatchReason;
 use drover_core::decide::transfers;
 use drover_core::decide::volume_moves::{companions, instances_with, room};
+use drover_core::leader::disks::Disks;
 use drover_core::leader::placement_preview::for_move;
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::Agent;
@@ -22,6 +23,7 @@ use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Number of nodes whose reasons are in an error.
 const NODES_SHOWN: usize = 5;
@@ -35,6 +37,7 @@ pub(super) struct Request<'a> {
     /// A new UUID.
     pub(super) id: String,
     pub(super) now: Timestamp,
+    pub(super) disks: Arc<Disks>,
 }
 
 impl Request<'_> {
@@ -77,8 +80,9 @@ pub(super) fn start_move<'a>(
     if wanted.is_some_and(|wanted| wanted.info.id == volume.agent) {
         return Err(ProblemResponse::conflict(format!("{volume} is on {} already", volume.host)));
     }
-    let to = choose_node(state, &volumes, &room(state, &volumes, used), wanted, Some(&volume.agent), request.now)
-        .map_err(|why| ProblemResponse::conflict(format!("{volume} cannot be moved")).because(why))?;
+    let to =
+        choose_node(state, &volumes, &room(state, &volumes, used), wanted, Some(&volume.agent), &request.disks, request.now)
+            .map_err(|why| ProblemResponse::conflict(format!("{volume} cannot be moved")).because(why))?;
     Ok((volumes, request.transfer(to, false)))
 }
 
@@ -167,7 +171,8 @@ pub(super) fn start_import(
         // The definition is about to change, and the present one may fit no node.
         (Some(wanted), None, _) if is_first && !state.is_volume_named(&volume) && takes_volumes(wanted) => wanted,
         (wanted, None, _) => {
-            choose_node(state, &[&volume], &room(state, &[&volume], &|_| 0), wanted, None, request.now).map_err(cannot)?
+            choose_node(state, &[&volume], &room(state, &[&volume], &|_| 0), wanted, None, &request.disks, request.now)
+                .map_err(cannot)?
         }
     };
     let transfer = request.transfer(to, is_first);
@@ -181,6 +186,7 @@ pub(in crate::http::drover) fn node_for_restore<'a>(
     instance: u32,
     node: Option<&str>,
     bytes: u64,
+    disks: &Disks,
     now: Timestamp,
 ) -> Result<&'a Agent, ProblemResponse> {
     let cannot = |why: String| ProblemResponse::conflict(format!("{owner} cannot be restored")).because(why);
@@ -200,7 +206,7 @@ pub(in crate::http::drover) fn node_for_restore<'a>(
     let stand_in = unplaced(state, VolumeId::new(""), (owner.clone(), "", instance), Timestamp(0));
     let volumes = if own.is_empty() { vec![&stand_in] } else { own };
     let used = |volume: &Volume| if volumes.contains(&volume) { bytes / volumes.len() as u64 } else { 0 };
-    let choose = |volumes: &[&Volume]| choose_node(state, volumes, &room(state, volumes, &used), wanted, None, now);
+    let choose = |volumes: &[&Volume]| choose_node(state, volumes, &room(state, volumes, &used), wanted, None, disks, now);
     // The others are lost too, and have to follow.
     choose(&[&volumes[..], &others].concat()).or_else(|_| choose(&volumes)).map_err(|why| {
         cannot(why).remedy(format!("add a node that fits, or apply {owner} with constraints and resources that do"))
@@ -319,6 +325,7 @@ fn choose_node<'a>(
     room: &Scalars,
     wanted: Option<&Agent>,
     source: Option<&AgentId>,
+    disks: &Disks,
     now: Timestamp,
 ) -> Result<&'a Agent, String> {
     let is_candidate = |id: &AgentId| Some(id) != source && wanted.is_none_or(|wanted| wanted.info.id == *id);
@@ -344,7 +351,7 @@ fn choose_node<'a>(
         *counts.entry(volume.phase.target().unwrap_or(&volume.agent)).or_default() += 1;
     }
     let mut nodes: Vec<(&Agent, BTreeSet<NoMatchReason>)> = nodes.into_values().collect_vec();
-    let copies = state.copies.bytes_by_agent();
+    let copies = disks.copies_by_agent(state);
     // The moves of a drain spread over the nodes.
     nodes.sort_by_cached_key(|(agent, reasons)| {
         let free = free_disk(agent).saturating_sub(copies.get(&agent.info.id).copied().unwrap_or(0));

@@ -21,7 +21,7 @@ fn apply(state: &mut ClusterState, change: VolumeChange) {
 }
 
 fn request<'a>(state: &ClusterState, grant: &'a Grant, volume: &'a str, node: Option<&'a str>) -> Request<'a> {
-    Request { grant, volume, node, id: format!("id{0}-t{0}", state.volumes.len()), now: NOW }
+    Request { grant, volume, node, id: format!("id{0}-t{0}", state.volumes.len()), now: NOW, disks: std::sync::Arc::default() }
 }
 
 /// n1 and n2 are up, n3 is cordoned, n4 is unreachable, and the agent of n5 is too old. The volumes were imported.
