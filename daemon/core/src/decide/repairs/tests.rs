@@ -450,6 +450,17 @@ fn a_success_for_an_older_slot_is_no_recovery() {
 }
 
 #[test]
+fn a_parent_that_a_repair_rules_out_counts_beside_one_outside_the_chain() {
+    // The first attempt of `a` leaves no result for `e`, which does not exist yet.
+    let words = "-a put,e=b+r:always rerun,a -a ? +r";
+    check(&[("a r b=a", words, "r10 a10 A10 [r] e10: a failed")]);
+    let mut story = Story::new("a r b=a");
+    story.state.version = crate::state::ClusterVersion(13);
+    story.tell(words);
+    assert_eq!(story.log, ["r10", "a10", "A10", "[r]"]);
+}
+
+#[test]
 fn a_parent_that_cannot_run_has_ended() {
     let (line, branches) = ("a b=a c=b e=c:always f=c:failure", "a b=a f=a:failure e=b+f:always");
     check(&[

@@ -226,6 +226,8 @@ pub enum Feature {
     LeftData,
     /// A job that the results of its parents rule out counts for the `runOn` of its children.
     RuledOutJobs,
+    /// So does one that a repair rules out, for the children that it has left to the regular cycle.
+    RuledOutInRepairs,
     /// Tasks that boot a system, the nodes that grant that, and jobs that run its services.
     Systems,
     /// Masters keep the closures of store paths, and agents fetch from them.
@@ -303,6 +305,7 @@ impl Feature {
             EarlyCompletion | OptionalUsers | OwnDefaults | FirmHolds | ErrorLimits | EarlyRunNumbers | Prefetches
             | RuledOutJobs => 13,
             AddressesOfAllApps | RemovedDestinations | DataVersions => 14,
+            RuledOutInRepairs => 14,
             AppAddresses | Systems | Closures | SecretTemplates => 13,
             Ends | RestartLimits | Reruns => 14,
             Withdrawals | PortChecks | ConfirmedSettling => 14,

@@ -1,6 +1,7 @@
 //! Commands about [repairs](crate::model::jobs::repair), and the two places where a repair changes the counts of the regular cycle: a job that it
 //! starts uses up the results of its parents for that slot, and a job that it defers gets the results of its runs.
 
+use crate::model::cluster::feature::Feature;
 use crate::model::event::EventKind;
 use crate::model::ids::{JobName, RunId};
 use crate::model::jobs::job::{Run, RunState};
@@ -8,6 +9,7 @@ use crate::model::jobs::repair::{Chain, REPAIRS_MAX, Repair, RepairChange, Repai
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, EventSink, Rejection, RunOutcome};
 use itertools::Itertools;
+use std::collections::BTreeMap;
 
 impl RepairChange {
     /// The jobs that a client must be allowed to write for this change.
@@ -72,8 +74,18 @@ impl ClusterState {
             RunOutcome::Failed => Step::Failed,
             RunOutcome::Cancelled => Step::Cancelled,
         };
+        let mut before = self.results_of(tag);
+        before.remove(&run.job);
         self.set_step(tag, &run.job, step);
-        self.count_for_deferred(tag, &run.job, step);
+        for (job, step) in self.results_of(tag).into_iter().filter(|(job, step)| before.get(job) != Some(step)) {
+            self.count_for_deferred(tag, &job, step);
+        }
+    }
+
+    /// The steps of the current slot of a repair, with those of the jobs that are ruled out.
+    fn results_of(&self, tag: &RepairTag) -> BTreeMap<JobName, Step> {
+        let Ok(Repair { chain, slots, .. }) = self.repair_at(tag, None) else { return BTreeMap::new() };
+        if self.has(Feature::RuledOutInRepairs) { self.with_ruled_out(chain, &slots[0]).steps } else { slots[0].steps.clone() }
     }
 
     pub(in crate::state) fn repairs_job_removed(&mut self, job: &JobName, at: Timestamp) {
