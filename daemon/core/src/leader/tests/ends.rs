@@ -3,11 +3,15 @@
 use super::canaries::programs;
 use super::*;
 use crate::decide::alarms::is_down;
+use crate::decide::transfers::{start_import, start_restore};
 use crate::model::apps::end::EndKind;
 use crate::model::apps::one_off::OneOffCommand;
 use crate::model::tasks::task::Exit;
+use crate::model::volumes::backup::Generation;
+use crate::model::volumes::restore::Restore;
 use crate::model::volumes::volume::VolumeRequest;
 use crate::model::volumes::volume_change::VolumeChange;
+use crate::model::volumes::volume_transfer::Transfer;
 use crate::state::{AppRecord, ClusterVersion};
 
 type Operation = fn(&mut Sim);
@@ -184,25 +188,58 @@ fn a_version_that_is_given_up_fails_its_rollout_and_replaces_nothing() {
     }
 }
 
+/// Lets the commands finish that are due, and returns their number.
+fn finish(sim: &mut Sim) -> usize {
+    sim.pass_with_decisions(3);
+    let tasks = sim.state.tasks.values().filter(|task| task.is_migration()).cloned().collect::<Vec<_>>();
+    tasks.iter().for_each(|task| sim.report(&task.agent, &task.id, task.seq + 1, TaskState::Finished));
+    sim.pass_with_decisions(10);
+    tasks.len()
+}
+
+/// `/seed` has run once with the volume of `/web`.
+fn seeded(is_read_only: bool) -> Sim {
+    let mut sim = started(|app| app.options.volumes = vec![VolumeRequest { is_shared: true, ..data() }]);
+    let seed = |app: &mut App| {
+        let command = OneOffCommand { program: Program::Shell("seed".into()), timeout: Millis(60_000) };
+        (app.instances, app.before_deploy, app.dependencies) = (0, Some(Box::new(command)), ["/web".to_owned()].into());
+        app.options.volumes = vec![VolumeRequest { of: Some("/web".into()), is_shared: true, is_read_only, ..data() }];
+    };
+    sim.put_app("/seed", seed, false);
+    assert_eq!([finish(&mut sim), finish(&mut sim)], [1, 0]);
+    sim
+}
+
+#[test]
+fn no_command_runs_again_after_a_restore_or_an_import() {
+    for is_restore in [true, false] {
+        let mut sim = seeded(false);
+        let old = sim.state.volumes.values().next().unwrap().clone();
+        let transfer = Transfer::new("t", &sim.state.agents["a1"].info, sim.now);
+        let (generation, source) = (Generation { at: sim.now, bytes: 1 }, old.backup_subject());
+        let restore =
+            Restore { source, key_id: "r".into(), generation, archives: [].into(), is_privileged: true, warnings: None };
+        let mut steps = match is_restore {
+            true => vec![
+                start_restore(&sim.state, &old, transfer, &Arc::new(restore)),
+                VolumeChange::StopTasks { transfer: "t".into() },
+            ],
+            false => vec![start_import(&old, transfer)],
+        };
+        steps.push(VolumeChange::Switch { transfer: "t".into() });
+        for change in steps {
+            sim.apply(Command::ChangeVolumes { change: Box::new(change), at: sim.now }).result.unwrap();
+            sim.settle();
+        }
+        assert_eq!([finish(&mut sim), finish(&mut sim)], [0, 0]);
+        assert_eq!((sim.state.volumes.contains_key(&old.id), sim.hosts()), (false, vec!["a1"]));
+    }
+}
+
 #[test]
 fn a_command_runs_again_after_its_volume_is_deleted() {
-    let is_command = |task: &&Task| task.is_migration();
-    let finish = |sim: &mut Sim| {
-        sim.pass_with_decisions(3);
-        let tasks = sim.state.tasks.values().filter(is_command).cloned().collect::<Vec<_>>();
-        tasks.iter().for_each(|task| sim.report(&task.agent, &task.id, task.seq + 1, TaskState::Finished));
-        sim.pass_with_decisions(10);
-        tasks.len()
-    };
     for is_read_only in [false, true] {
-        let mut sim = started(|app| app.options.volumes = vec![VolumeRequest { is_shared: true, ..data() }]);
-        let seed = |app: &mut App| {
-            let command = OneOffCommand { program: Program::Shell("seed".into()), timeout: Millis(60_000) };
-            (app.instances, app.before_deploy, app.dependencies) = (0, Some(Box::new(command)), ["/web".to_owned()].into());
-            app.options.volumes = vec![VolumeRequest { of: Some("/web".into()), is_shared: true, is_read_only, ..data() }];
-        };
-        sim.put_app("/seed", seed, false);
-        assert_eq!([finish(&mut sim), finish(&mut sim)], [1, 0]);
+        let mut sim = seeded(is_read_only);
         sim.put(|app| app.instances = 0);
         sim.pass_with_decisions(3);
         let change = VolumeChange::DeleteVolume { volume: sim.state.volumes.keys().next().unwrap().clone(), is_forced: false };
