@@ -29,12 +29,8 @@ pub(super) fn watch(
     tokio::spawn(async move {
         while !sender.is_closed() {
             let suspects = suspects(&services.borrow_and_update().services);
-            let mut lost = unresponsive(&suspects, responds).await;
-            for _ in 1..ROUNDS {
-                if !lost.is_subset(&sender.borrow()) {
-                    lost = unresponsive(&lost, responds).await;
-                }
-            }
+            let known = sender.borrow().clone();
+            let lost = lost_among(&suspects, &known, responds).await;
             sender.send_if_modified(|before| {
                 lost.difference(before).for_each(|subnet| warn!("the node with {subnet} is lost, so its clients are refused"));
                 before.difference(&lost).for_each(|subnet| info!("the node with {subnet} is no longer lost"));
@@ -53,6 +49,21 @@ pub(super) fn watch(
 pub(super) fn suspects(services: &Services) -> BTreeSet<Subnet> {
     let peers = services.nodes.values().filter_map(|node| node.peer.as_ref()).filter(|peer| peer.is_unreachable);
     peers.map(|peer| peer.subnet).filter(|subnet| services.subnet.is_some_and(|own| own != *subnet)).collect()
+}
+
+/// The suspects that fail their probes. Unless they are `known` to be lost, they get several.
+async fn lost_among<F: Future<Output = bool>>(
+    suspects: &BTreeSet<Subnet>,
+    known: &BTreeSet<Subnet>,
+    responds: impl Fn(Ipv4Addr) -> F + Copy,
+) -> BTreeSet<Subnet> {
+    let mut lost = unresponsive(suspects, responds).await;
+    for _ in 1..ROUNDS {
+        if !lost.is_subset(known) {
+            lost = unresponsive(&lost, responds).await;
+        }
+    }
+    lost
 }
 
 async fn unresponsive<F: Future<Output = bool>>(
@@ -83,5 +94,15 @@ mod tests {
         let services = serde_json::from_value(json!({"apps": {}, "nodes": nodes, "subnet": "10.208.0.0/24"})).unwrap();
         let lost = unresponsive(&suspects(&services), |router| async move { router.octets()[2] == 2 }).await;
         assert_eq!(lost, ["10.208.3.0/24".parse().unwrap()].into());
+    }
+
+    #[tokio::test]
+    async fn a_node_is_lost_after_three_failed_probes_and_returns_with_one_response() {
+        let (node, none) = (BTreeSet::from(["10.208.3.0/24".parse().unwrap()]), BTreeSet::new());
+        for (known, failures, expected) in [(&none, 2, (0, 3)), (&none, 3, (1, 3)), (&node, 1, (1, 1)), (&node, 0, (0, 1))] {
+            let probes = std::cell::Cell::new(0);
+            let responds = |_| std::future::ready(probes.replace(probes.get() + 1) >= failures);
+            assert_eq!((lost_among(&node, known, responds).await.len(), probes.get()), expected, "{failures} failures");
+        }
     }
 }
