@@ -364,15 +364,20 @@ fn service_of_deleted(state: &ClusterState, app: &AppId) -> Option<Service> {
     let entry = |instance: Instance<'_>| {
         let is_ready = instance.is_running() && !instance.is_being_killed() && instance.passes_checks();
         let (task, state) = (instance.task(), if is_ready { InstanceState::Ready } else { InstanceState::Draining });
-        let mut entry = instance_of(task, task.address?, task.allocation.ports.clone(), state);
-        if let Some((own, network)) = entry.own.as_mut().zip(task.spec.options.network.as_ref()) {
-            (entry.ports, own.ports) = network.mappings.iter().map(|one| (one.host_port, one.container_port)).unzip();
-        }
-        Some((task.id.clone(), entry))
+        Some((task.id.clone(), instance_as_launched(task, task.address?, state)))
     };
     let instances: BTreeMap<_, _> =
         state.instances_of_app(app).filter(|instance| instance.has_started()).filter_map(entry).collect();
     (!instances.is_empty()).then(|| Service { instances, ..Service::default() })
+}
+
+/// Returns the entry of an instance with the ports of its own version, whatever the present definition has.
+fn instance_as_launched(task: &Task, address: IpAddr, state: InstanceState) -> ServiceInstance {
+    let mut entry = instance_of(task, address, task.allocation.ports.clone(), state);
+    if let Some((own, network)) = entry.own.as_mut().zip(task.spec.options.network.as_ref()) {
+        (entry.ports, own.ports) = network.mappings.iter().map(|one| (one.host_port, one.container_port)).unzip();
+    }
+    entry
 }
 
 /// Returns the entry of an instance that has these host ports.
@@ -463,10 +468,7 @@ fn add_versions(state: &ClusterState, record: &AppRecord, service: &mut Service)
             Some(EarlierDefinition { version, definition, same_ports: same_ports(own, &record.app) })
         });
         if earlier.is_some() {
-            let mut entry = instance_of(task, instance.address, task.allocation.ports.clone(), instance.state);
-            if let Some((own, network)) = entry.own.as_mut().zip(task.spec.options.network.as_ref()) {
-                (entry.ports, own.ports) = network.mappings.iter().map(|to| (to.host_port, to.container_port)).unzip();
-            }
+            let entry = instance_as_launched(task, instance.address, instance.state);
             instance.earlier = Some(Box::new(EarlierPorts { version, ports: entry.ports, own: entry.own }));
         }
     }
