@@ -164,7 +164,9 @@ fn resolve(arguments: &Arguments) -> anyhow::Result<Config> {
     }
     let mut roles = Config::load(arguments.config.as_deref())?;
     roles.warnings.iter().for_each(|warning| warn!("{warning}"));
-    if roles.edge.is_some() && roles.agent.is_none() && !arguments.check_config {
+    // The master's account may not read the identity of the agent beside it.
+    let has_no_agent = roles.agent.is_none() && directory::identity(&roles.data_dir, Role::Agent).is_ok();
+    if roles.edge.is_some() && has_no_agent && !arguments.check_config {
         warn!("{EDGE_WITHOUT_AGENT}");
     }
     let role = match arguments.command {
