@@ -121,7 +121,8 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
         let other_protocols: BTreeSet<_> = others.collect();
         // The servers are no part of the digest, but their protocols must be.
         text.line(format_args!("# protocols {protocol:?} {other_protocols:?}"));
-        let (is_route, instances, text) = (rule.is_route(), Arc::new(Instances::of(services, &apps, &ways)), text.0);
+        let (is_route, instances, text) =
+            (rule.is_route(), Arc::new(Instances::of(services, &apps, &ways, rule.is_route())), text.0);
         (
             name,
             Backend {

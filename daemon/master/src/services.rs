@@ -140,8 +140,8 @@ impl ServiceWatcher {
     }
 
     /// Includes what only edges need, see [`Tracker::for_edges`].
-    pub(crate) fn for_edge(self) -> Self {
-        Self { new_tracker: Tracker::for_edges, ..self }
+    pub(crate) fn for_edge(self, serves_versions: bool) -> Self {
+        Self { new_tracker: if serves_versions { Tracker::for_edges } else { Tracker::for_earlier_edges }, ..self }
     }
 
     /// See [`Tracker::for_clients`].

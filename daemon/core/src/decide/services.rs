@@ -29,6 +29,7 @@ mod holds;
 pub mod labels;
 mod parts;
 mod ports;
+mod reroutes;
 mod resolv_conf;
 mod routes;
 mod routing_error;
@@ -291,6 +292,9 @@ pub struct ServiceInstance {
     /// Set if it has one of the [earlier definitions](ServiceDefinition::earlier). Only edges get that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier: Option<Box<EarlierPorts>>,
+    /// Takes the place of `earlier` if the leader or the edge is of 0.2.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reroutes: Vec<Reroute>,
     /// Its [closed ports](crate::model::tasks::health::Health::closed_ports). Only edges get them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub closed_ports: Vec<u16>,
@@ -313,6 +317,16 @@ pub struct EarlierPorts {
     /// As [`ServiceInstance::own`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own: Option<OwnNetwork>,
+}
+
+/// What an edge does with a target for an instance of an earlier version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reroute {
+    /// The target in the definition.
+    pub target: Target,
+    /// The port in the instance's network to which its own version has led these routes. 0: it gets no traffic for this target, because
+    /// it speaks another protocol.
+    pub port: u16,
 }
 
 /// The network of an instance that has its own.
@@ -611,6 +625,7 @@ impl ServiceInstance {
             own: None,
             number: None,
             earlier: None,
+            reroutes: Vec::new(),
             closed_ports: Vec::new(),
             is_withdrawn: false,
             is_counted: false,
@@ -633,6 +648,15 @@ impl ServiceInstance {
         self.state == InstanceState::Ready && !self.is_withdrawn && !is_closed()
     }
 
+    /// The port that its [`Self::reroutes`] give for the target of a route or a service port. `None`: it does not take these requests.
+    pub fn rerouted(&self, target: Target, is_route: bool) -> Option<Target> {
+        match self.reroutes.iter().find(|reroute| reroute.target == target).map(|reroute| reroute.port) {
+            Some(0) => None,
+            Some(port) if is_route => Some(Target::Number(port)),
+            _ => Some(target),
+        }
+    }
+
     /// As [`Self::socket`], for a port of its own version.
     pub fn socket_for_edge(&self, target: Target, is_on_network: bool) -> Option<SocketAddr> {
         match self.earlier.as_deref() {
@@ -645,7 +669,8 @@ impl ServiceInstance {
     pub fn sockets_for_edge(&self, definition: &ServiceDefinition, is_on_network: bool) -> impl Iterator<Item = SocketAddr> {
         let version = self.earlier.as_ref().map(|earlier| earlier.version);
         let own = definition.earlier.iter().find(|it| Some(it.version) == version).map_or(definition, |it| &it.definition);
-        let targets = (0..own.ports.len()).map(Target::Declared).chain(own.routes.iter().map(|route| route.target));
+        let routed = own.routes.iter().filter_map(|route| self.rerouted(route.target, true));
+        let targets = (0..own.ports.len()).map(Target::Declared).chain(routed);
         targets.filter_map(move |target| self.socket_for_edge(target, is_on_network))
     }
 

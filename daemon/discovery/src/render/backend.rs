@@ -88,14 +88,15 @@ impl Backend {
 }
 
 impl Instances {
-    pub(super) fn of(services: &Services, apps: &[(AppId, Target)], ways: &[Ways]) -> Self {
+    pub(super) fn of(services: &Services, apps: &[(AppId, Target)], ways: &[Ways], is_route: bool) -> Self {
         let mut instances = Self::default();
         let found = apps.iter().zip(ways).filter_map(|((app, _), ways)| Some((services.apps.get(app)?, ways)));
         for (instance, ways) in found.flat_map(|(service, ways)| service.instances.values().map(move |one| (one, ways))) {
             // The instance may be of a version without this route or port.
             let Some(way) = ways.to(instance) else { continue };
-            let Some(address) = instance.socket_for_edge(way.target, services.subnet.is_some()) else { continue };
-            let addresses = if instance.takes_requests(way.target) { &mut instances.ready } else { &mut instances.not_ready };
+            let Some(target) = instance.rerouted(way.target, is_route) else { continue };
+            let Some(address) = instance.socket_for_edge(target, services.subnet.is_some()) else { continue };
+            let addresses = if instance.takes_requests(target) { &mut instances.ready } else { &mut instances.not_ready };
             addresses.insert(address);
             instances.protocols.extend((way.protocol != InstanceProtocol::default()).then_some((address, way.protocol)));
         }

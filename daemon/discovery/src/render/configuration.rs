@@ -59,7 +59,7 @@ impl Configuration {
         }
         let changed: BTreeSet<&AppId> = changed.into_iter().map(|((app, _), _)| app).collect();
         for backend in self.backends.values_mut().filter(|backend| backend.apps.iter().any(|(app, _)| changed.contains(app))) {
-            let instances = Instances::of(services, &backend.apps, &backend.ways);
+            let instances = Instances::of(services, &backend.apps, &backend.ways, backend.is_route);
             if instances != *backend.instances {
                 backend.instances = Arc::new(instances);
             }
@@ -128,6 +128,8 @@ pub(crate) fn app_at(text: &str, line: usize) -> Option<&str> {
 mod tests {
     use super::*;
     use crate::{EdgeConfig, NodeConditions, render};
+    use drover_core::decide::services::Service;
+    use drover_core::model::ids::TaskId;
     use serde_json::{Value, json};
 
     /// Each route is a path, perhaps followed by `=zip` or by `=` and a user.
@@ -147,6 +149,31 @@ mod tests {
         });
         let services = serde_json::from_value(json!({"apps": {"/web": service}})).unwrap();
         render(&services, &EdgeConfig::default(), &NodeConditions::default())
+    }
+
+    #[test]
+    fn the_reroutes_of_a_leader_of_the_previous_release_are_followed() {
+        let instance = |host: u8, ports: Value| {
+            let reroute = |port| json!({"target": {"declared": 0}, "port": port});
+            let reroutes = Value::from_iter(ports.as_array().unwrap().iter().map(reroute));
+            json!({"address": format!("127.0.0.{host}"), "ports": [31000], "state": "ready", "reroutes": reroutes})
+        };
+        let route = json!({"host": "a.org", "path": "/", "https": false, "redirect": false});
+        let service = json!({
+            "definition": {
+                "labels": {"HAPROXY_GROUP": "x"},
+                "ports": [{"port": 10000, "tcp": true, "udp": false}],
+                "routes": [{"route": route, "target": {"declared": 0}}],
+            },
+            "instances": {"new": instance(1, json!([])), "old": instance(2, json!([8000])), "h2": instance(3, json!([0]))},
+        });
+        let services: Services = serde_json::from_value(json!({"apps": {"/web": service}})).unwrap();
+        let backends = render(&services, &EdgeConfig::default(), &NodeConditions::default()).backends;
+        let ready = Vec::from_iter(backends.values().map(|backend| format!("{:?}", backend.instances.ready)));
+        assert_eq!(ready, ["{127.0.0.1:31000, 127.0.0.2:8000}", "{127.0.0.1:31000, 127.0.0.2:31000}"]);
+        let Service { definition, instances } = &*services.apps["/web"];
+        let mut drained = instances[&TaskId::new("old")].sockets_for_edge(definition, false);
+        assert!(drained.any(|address| address.port() == 8000));
     }
 
     #[test]

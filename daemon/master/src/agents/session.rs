@@ -77,6 +77,7 @@ impl Agents {
             logic: session::Session::new(agent.clone(), self.heartbeat, clock::time_and_monotonic()),
             protocol: Protocols::ours().oldest,
             claims_edge: false,
+            serves_versions: false,
             services: ServiceFeed::None,
             used_services: None,
             unsent_services: VecDeque::new(),
@@ -156,6 +157,8 @@ struct Session {
     protocol: u32,
     /// Whether the agent is configured as an edge.
     claims_edge: bool,
+    /// Whether it has [`Ability::RouteVersions`].
+    serves_versions: bool,
     services: ServiceFeed,
     /// `None` for an agent of an earlier release, which gets all.
     used_services: Option<UsedServices>,
@@ -380,7 +383,7 @@ impl Session {
     }
 
     fn edge_feed(&self) -> ServiceFeed {
-        ServiceFeed::Edge(Box::new(self.agents.follow_services(&self.consensus).for_edge()))
+        ServiceFeed::Edge(Box::new(self.agents.follow_services(&self.consensus).for_edge(self.serves_versions)))
     }
 
     /// Changes the feed if the node's admission as an edge has changed. Each feed starts with all services, so a former edge drops
@@ -565,6 +568,7 @@ impl Session {
             } => {
                 (gets_services, can_reply, listed) = (follows_services || info.is_edge, answers_queries, directories);
                 (self.confirms_services, self.claims_edge) = (confirms_services, info.is_edge);
+                self.serves_versions = info.can(Ability::RouteVersions);
                 if lists_services {
                     self.used_services.get_or_insert_default();
                 }

@@ -2,6 +2,7 @@
 
 use super::labels::NEEDS_NEWER_EDGE;
 use super::ports::{host_ports, in_present_order, same_ports};
+use super::reroutes;
 use super::routes::{routed_ports, target};
 use super::{
     AppName, EarlierDefinition, EarlierPorts, Gap, InstanceState, NetworkPeer, OwnNetwork, STARTING_MAX, Service,
@@ -50,6 +51,8 @@ pub struct Tracker {
     stopping: BTreeSet<AgentId>,
     /// See [`Tracker::for_edges`].
     is_for_edges: bool,
+    /// See [`Tracker::for_earlier_edges`].
+    sends_reroutes: bool,
     /// See [`Tracker::for_clients`].
     is_for_clients: bool,
 }
@@ -76,6 +79,11 @@ impl Tracker {
     /// edges report when they have finished. Also adds the certificates, and the secrets of routes.
     pub fn for_edges(state: &ClusterState, now: Timestamp) -> Self {
         Self { is_for_edges: true, ..Self::default() }.with_all(state, now)
+    }
+
+    /// As [`Tracker::for_edges`], for those that lack [`RouteVersions`](crate::model::cluster::ability::Ability::RouteVersions).
+    pub fn for_earlier_edges(state: &ClusterState, now: Timestamp) -> Self {
+        Self { is_for_edges: true, sends_reroutes: true, ..Self::default() }.with_all(state, now)
     }
 
     /// Derives the services of the API. Until the cluster network is in use, these are only the apps with a port or a route.
@@ -153,7 +161,8 @@ impl Tracker {
             if self.is_for_edges {
                 add_closing_ports(state, &app, &mut service);
                 if let Some((record, service)) = state.apps.get(&app).zip(service.as_mut()) {
-                    add_versions(state, record, service);
+                    let adapt = if self.sends_reroutes { reroutes::adapt } else { add_versions };
+                    adapt(state, record, service);
                     if record.app.routes.iter().any(|route| route.options.are_required()) {
                         service.definition.labels.insert(NEEDS_NEWER_EDGE.to_owned(), String::new());
                     }

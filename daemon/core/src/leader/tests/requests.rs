@@ -38,14 +38,18 @@ fn deployed(words: &str) -> Sim {
 
 /// For each host name with a path, the programs and ports that get its requests. Declared ports have their names.
 fn routing(sim: &Sim) -> String {
-    let service = Tracker::for_edges(&sim.state, sim.now).services().apps["/web"].clone();
+    routing_of(sim, &Tracker::for_edges(&sim.state, sim.now))
+}
+
+fn routing_of(sim: &Sim, tracker: &Tracker) -> String {
+    let service = &tracker.services().apps["/web"];
     let mut lines = Vec::new();
     for served in served(&service.definition, Labels::read(&service.definition).rules) {
         let reached = service.instances.iter().filter_map(|(task, instance)| {
             let (task, way) =
                 (&sim.state.tasks[task], served.ways.to(instance).filter(|way| instance.takes_requests(way.target))?);
-            let (Program::Shell(program), port) = (&task.spec.program, instance.socket_for_edge(way.target, false)?.port())
-            else {
+            let target = instance.rerouted(way.target, served.rule.is_route())?;
+            let (Program::Shell(program), port) = (&task.spec.program, instance.socket_for_edge(target, false)?.port()) else {
                 return None;
             };
             let port =
@@ -92,6 +96,26 @@ fn each_instance_gets_the_requests_that_its_version_has_asked_for() {
         });
         sim.pass_with_decisions(10);
         assert_eq!(routing(&sim), expect, "{old} to {new}");
+    }
+}
+
+#[test]
+fn an_edge_of_the_previous_release_reaches_old_instances_without_their_definitions() {
+    for (old, new, expect) in [
+        ("x/=8000", "x/=8080", "x/=v1:8000,v2:8080"),
+        ("x/=0", "x/=8080", "x/=v1:a,v2:8080"),
+        ("x/=8000", "x/=0", "x/=v1:8000,v2:a"),
+        ("x/=0", "x/=0 0_INSTANCE_PROTOCOL=h2", "x/=v1:a"),
+    ] {
+        let mut sim = deployed(old);
+        sim.put(|app| {
+            define(app, "v2", new);
+            app.rollout.canary = 1;
+        });
+        sim.pass_with_decisions(10);
+        let tracker = Tracker::for_earlier_edges(&sim.state, sim.now);
+        assert_eq!(tracker.services().apps["/web"].definition.earlier, []);
+        assert_eq!(routing_of(&sim, &tracker), expect, "{old} to {new}");
     }
 }
 

@@ -70,6 +70,8 @@ pub enum Ability {
     RequestCounts,
     /// As an edge, it applies the options of routes. No task needs this.
     RouteOptions,
+    /// As an edge, it serves the routes of all versions in use. No task needs this.
+    RouteVersions,
     /// It checks whether instances listen on their routed ports. No task needs this.
     PortChecks,
     /// It reports that an instance has run for its settling time. No task needs this.
@@ -110,7 +112,7 @@ macro_rules! named {
     };
 }
 
-named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
+named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", RouteVersions "route-versions", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -164,6 +166,7 @@ impl fmt::Display for Ability {
             Self::Prefetches => ("pulls before a stop", "them"),
             Self::RequestCounts => ("maxErrors", "it"),
             Self::RouteOptions => ("options of routes", "them"),
+            Self::RouteVersions => ("routes of earlier versions", "them"),
             Self::PortChecks => ("checks of routed ports", "them"),
             Self::ConfirmedSettling => ("reports of settling times", "them"),
             Self::Sidecars => ("init, sidecars and scratch", "them"),
