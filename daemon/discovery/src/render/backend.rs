@@ -2,7 +2,7 @@
 
 use super::text::Text;
 use drover_core::decide::services::labels::{InstanceProtocol, Mode};
-use drover_core::decide::services::{HOLD_MAX, Services, Target, Ways};
+use drover_core::decide::services::{Services, Target, Ways};
 use drover_core::model::ids::AppId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -71,10 +71,10 @@ impl Backend {
             InstanceProtocol::Https => " ssl verify none alpn h2,http/1.1 no-check-ssl",
             InstanceProtocol::H2 => " proto h2",
         };
-        // The waiting room reads nothing while it waits, which `tcp-ut` must allow. It leads a connection to one instance, so none is kept.
+        // The waiting room reads nothing while it waits, so it has no `tcp-ut`. It leads a connection to one instance, so none is kept.
         let (address, state) = self.hold.map_or((UNUSED_ADDRESS.to_owned(), " disabled"), |address| (address.to_string(), ""));
-        let (timeout_s, own) = (2 * HOLD_MAX.as_secs(), options(self.protocol));
-        text.line(format_args!("server {HOLD} {address} backup no-check pool-max-conn 0 tcp-ut {timeout_s}s{own}{state}"));
+        let own = options(self.protocol);
+        text.line(format_args!("server {HOLD} {address} backup no-check pool-max-conn 0 tcp-ut 0{own}{state}"));
         for &protocol in [&self.protocol].into_iter().chain(&self.other_protocols) {
             let (prefix, options) = (server_prefix(protocol, self.protocol), options(protocol));
             let Instances { ready, not_ready, .. } = self.instances.speaking(protocol);

@@ -48,6 +48,12 @@ pub(super) fn check_interval_s(backends: usize) -> usize {
     (backends / 500).next_power_of_two()
 }
 
+/// How long an instance may leave sent data unaccepted, in seconds (`TCP_USER_TIMEOUT` in tcp(7)). The kernel does not tell a lost node
+/// from a program that does not read. So it is long, but ends before the app's timeout, after which HAProxy would repeat no request.
+fn user_timeout_s(timeout_s: u32) -> u32 {
+    (timeout_s * 2 / 3).max(3)
+}
+
 /// The lines that set `txn.wildcard`, and look it up in `map`. A name that an app has is left out with all its paths, because they
 /// share cookies.
 pub(super) fn wildcard_rules(
@@ -139,9 +145,8 @@ impl Text {
         self.line("timeout http-keep-alive 10s");
         self.line("timeout queue 10s");
         self.line("timeout check 1s");
-        // drover determines which instances are healthy. This check detects an unresponsive node earlier. A request on an open
-        // connection to it is then sent to another instance, instead of waiting for a response.
-        self.line(format_args!("default-server check inter {check_interval_s}s fall 2 rise 1 tcp-ut 3s"));
+        // drover determines which instances are healthy. This check detects an unresponsive node earlier.
+        self.line(format_args!("default-server check inter {check_interval_s}s fall 2 rise 1"));
     }
 
     /// Adds the listening addresses of a frontend.
@@ -250,8 +255,10 @@ impl Text {
         match rule.mode {
             Mode::Http => {
                 self.lines(rule.timeout.map(|seconds| format!("timeout server {seconds}s")));
+                let timeout_s = rule.timeout.unwrap_or(TIMEOUT_S);
+                self.line(format_args!("default-server tcp-ut {}s", user_timeout_s(timeout_s)));
                 let hold_s = HOLD_MAX.as_secs();
-                let with_hold = u64::from(rule.timeout.unwrap_or(TIMEOUT_S)) + hold_s;
+                let with_hold = u64::from(timeout_s) + hold_s;
                 self.line(format_args!("http-request set-timeout server {with_hold}s if {{ srv_is_up({HOLD}) }}"));
                 // The handshake is held too. `tcp-ut` still limits the wait for a lost node.
                 self.lines((rule.protocol == InstanceProtocol::Https).then(|| format!("timeout connect {}s", hold_s + 1)));

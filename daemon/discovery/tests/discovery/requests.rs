@@ -36,7 +36,7 @@ fn free_port() -> u16 {
 /// Starts an instance and returns its port. It responds with its port, with the path and the headers of the request, each with
 /// `got-` before its name, with the header `go-to` as `location`, and with each `keep` as `set-cookie`.
 /// Then it reads the body of the request, and sends `done`.
-/// `/large/TYPE` is 100 kB of that type instead.
+/// `/large/TYPE` is 100 kB of that type instead. `/busy` waits for 5 s before it reads the body.
 fn instance() -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -53,6 +53,9 @@ fn instance() -> u16 {
             let head =
                 format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-type: {kind}\r\ncontent-length: {}", body.len());
             return stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).ok();
+        }
+        if path == "/busy" {
+            std::thread::sleep(Duration::from_secs(5));
         }
         let lines = lines.join("\r\n");
         write!(stream, "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 4\r\n{lines}\r\n\r\n").ok()?;
@@ -224,6 +227,19 @@ fn networks(networks: &[&str]) -> BTreeSet<String> {
 
 const CLAIMS: &str = "x-forwarded-proto: https|x-forwarded-port: 444|x-forwarded-host: other.example|x-forwarded-for: 192.0.2.1|\
                       forwarded: for=192.0.2.1|x-forwarded-ssl: on";
+
+#[test]
+fn an_upload_waits_for_an_app_that_does_not_read() {
+    let timeout = ("TIMEOUT", "29s");
+    let edge = Edge::start(&[("/web", &[WEB, timeout]), ("/db", &[("MODE", "tcp")])], |_, _| {});
+    let body = "x".repeat(1 << 20);
+    let upload = format!("POST /busy HTTP/1.1\r\nhost: a\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    std::thread::scope(|scope| {
+        for port in &edge.service_ports {
+            scope.spawn(|| assert!(exchange(*port, &upload).0.ends_with("done")));
+        }
+    });
+}
 
 #[test]
 fn an_app_learns_only_what_the_edge_has_seen_of_a_client() {
