@@ -39,7 +39,7 @@ mod text;
 mod words;
 
 pub use backend::{Backend, Instances};
-pub(crate) use backend::{HOLD, UNUSED_ADDRESS, server_prefix};
+pub(crate) use backend::{HANDSHAKE_HOLD, HOLD, UNUSED_ADDRESS, server_prefix};
 pub use conditions::NodeConditions;
 pub use configuration::Configuration;
 pub(crate) use configuration::{app_at, digest_in, successor};

@@ -9,7 +9,7 @@
 //! HAProxy has already checked passwords and networks, so a room only accepts connections of HAProxy's user.
 
 use super::socket_user::user_of;
-use crate::render::{Backend, Configuration, successor};
+use crate::render::{Backend, Configuration, HANDSHAKE_HOLD, successor};
 use drover_core::decide::services::labels::{InstanceProtocol, Mode};
 use drover_core::decide::services::{HOLD_MAX, Holds, Services};
 use nix::unistd::{User, geteuid};
@@ -74,6 +74,8 @@ struct Door {
     user: u32,
     /// What a rejected connection gets before it is closed.
     rejection: &'static str,
+    /// How long a connection waits at most.
+    patience: Duration,
     waiting: Semaphore,
     instances: watch::Receiver<Vec<SocketAddr>>,
     shared: Arc<Shared>,
@@ -135,10 +137,12 @@ impl WaitingRooms {
         let listener = socket.listen(WAITING_MAX.into())?;
         let address = SocketAddrV4::new(Ipv4Addr::LOCALHOST, listener.local_addr()?.port());
         let rejection = if (backend.mode, backend.protocol) == (Mode::Http, InstanceProtocol::Http) { UNAVAILABLE } else { "" };
+        let is_tls = (backend.mode, backend.protocol) == (Mode::Http, InstanceProtocol::Https);
+        let patience = if is_tls { HANDSHAKE_HOLD } else { HOLD_MAX };
         let (sender, instances) = watch::channel(ready);
         let (waiting, shared) = (Semaphore::new(WAITING_MAX.into()), Arc::clone(&self.shared));
-        self.tasks
-            .spawn(Arc::new(Door { address, user: user.as_raw(), rejection, waiting, instances, shared }).serve(listener));
+        let door = Door { address, user: user.as_raw(), rejection, patience, waiting, instances, shared };
+        self.tasks.spawn(Arc::new(door).serve(listener));
         Ok(Room { address: address.into(), instances: sender })
     }
 }
@@ -183,7 +187,7 @@ impl Door {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
         let instance = match self.waiting.try_acquire() {
-            Ok(_place) => timeout(HOLD_MAX, self.connect(from.port().into())).await.ok().flatten(),
+            Ok(_place) => timeout(self.patience, self.connect(from.port().into())).await.ok().flatten(),
             Err(_) => None,
         };
         let Some((mut instance, _busy)) = instance else {
@@ -230,8 +234,16 @@ mod tests {
         let address = SocketAddrV4::new(Ipv4Addr::LOCALHOST, listener.local_addr().unwrap().port());
         let ((sender, instances), shared) = (watch::channel(Vec::new()), WaitingRooms::new(None).shared);
         tokio::spawn(
-            Arc::new(Door { address, user, rejection: UNAVAILABLE, waiting: Semaphore::new(1), instances, shared })
-                .serve(listener),
+            Arc::new(Door {
+                address,
+                user,
+                rejection: UNAVAILABLE,
+                patience: HOLD_MAX,
+                waiting: Semaphore::new(1),
+                instances,
+                shared,
+            })
+            .serve(listener),
         );
         Room { address: address.into(), instances: sender }
     }

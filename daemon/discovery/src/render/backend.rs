@@ -2,11 +2,12 @@
 
 use super::text::Text;
 use drover_core::decide::services::labels::{InstanceProtocol, Mode};
-use drover_core::decide::services::{Services, Target, Ways};
+use drover_core::decide::services::{HOLD_MAX, Services, Target, Ways};
 use drover_core::model::ids::AppId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Fewest servers of a backend.
 const SERVERS_MIN: usize = 8;
@@ -16,6 +17,10 @@ pub(crate) const UNUSED_ADDRESS: &str = "127.0.0.1:1";
 
 /// Name of the server that takes the requests of a backend while they are held.
 pub(crate) const HOLD: &str = "hold";
+
+/// How long a waiting room keeps a connection with TLS. HAProxy counts the handshake as a part of connecting, so that timeout must be longer,
+/// for every instance. To keep it short, a hold is spread over HAProxy's four attempts, which are a second apart.
+pub(crate) const HANDSHAKE_HOLD: Duration = Duration::from_secs(HOLD_MAX.as_secs() / 4);
 
 /// The instances of one port of an app.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Writes the sections of the configuration, except for the servers. All values from apps have been validated by
 //! [`Labels`](drover_core::decide::services::labels::Labels) or by the API.
 
-use super::backend::HOLD;
+use super::backend::{HANDSHAKE_HOLD, HOLD};
 use super::claims::END_OF_PATH;
 use super::entries::Entry;
 use super::http;
@@ -257,11 +257,10 @@ impl Text {
                 self.lines(rule.timeout.map(|seconds| format!("timeout server {seconds}s")));
                 let timeout_s = rule.timeout.unwrap_or(TIMEOUT_S);
                 self.line(format_args!("default-server tcp-ut {}s", user_timeout_s(timeout_s)));
-                let hold_s = HOLD_MAX.as_secs();
-                let with_hold = u64::from(timeout_s) + hold_s;
+                let with_hold = u64::from(timeout_s) + HOLD_MAX.as_secs();
                 self.line(format_args!("http-request set-timeout server {with_hold}s if {{ srv_is_up({HOLD}) }}"));
-                // The handshake is held too. `tcp-ut` still limits the wait for a lost node.
-                self.lines((rule.protocol == InstanceProtocol::Https).then(|| format!("timeout connect {}s", hold_s + 1)));
+                let connect_s = HANDSHAKE_HOLD.as_secs() + 1;
+                self.lines((rule.protocol == InstanceProtocol::Https).then(|| format!("timeout connect {connect_s}s")));
                 // A timeout for responses must not close a quiet WebSocket earlier than the default does.
                 let tunnel = rule.timeout.filter(|seconds| *seconds > TUNNEL_TIMEOUT_S);
                 self.lines(tunnel.map(|seconds| format!("timeout tunnel {seconds}s")));

@@ -784,6 +784,34 @@ async fn requests_wait_for_the_replacement_of_the_only_instance_also_across_a_re
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_handshake_is_held_for_longer_than_one_that_hangs_is_waited_for() {
+    let (web, tls, old, new) = (free_port(), free_port(), Instance::start("old"), Instance::start("new"));
+    // Another edge's port is a server with TLS.
+    let (pair, pem) =
+        (rcgen::generate_simple_self_signed(["web".to_owned()]).unwrap(), tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(&pem, pair.cert.pem() + &pair.signing_key.serialize_pem()).unwrap();
+    let only = |mut service: Arc<Service>, label: &str, value: String| {
+        Arc::make_mut(&mut service).definition.labels.insert(format!("HAPROXY_0_{label}"), value);
+        Services { apps: [(AppId::parse("/web").unwrap(), service)].into(), ..Services::default() }
+    };
+    let _front =
+        Edge::start(only(with(tls, &[("new", &new)]), "BIND_OPTIONS", format!("ssl crt {}", pem.path().display()))).await;
+    let mut edge = Edge::start(only(with(web, &[("web", &old)]), "INSTANCE_PROTOCOL", "https".to_owned())).await;
+    assert!(std::fs::read_to_string(edge.directory.path().join(edge::FILE)).unwrap().contains("timeout connect 8s"));
+    let request = edge.hold(web, old).await;
+    let is_repeated = |line: &str| line.contains(",hold,") && line.split(',').nth(15) != Some("0");
+    edge.until("HAProxy tries again", |edge| edge.command("@1 show stat").is_some_and(|text| text.lines().any(is_repeated)))
+        .await;
+    edge.change(|services| {
+        instances_of(services, "/web")
+            .insert(TaskId::new("new"), ServiceInstance::new(LOOPBACK, vec![tls], InstanceState::Ready));
+        services.gaps.clear();
+    })
+    .await;
+    assert_eq!(status_of(request), "200");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn held_requests_get_503_when_the_replacement_fails() {
     let (web, old, id) = (free_port(), Instance::start("old"), AppId::parse("/web").unwrap());
     let mut edge =
