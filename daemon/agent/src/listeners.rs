@@ -4,7 +4,6 @@ pub(crate) mod api_listener;
 pub(crate) mod executor_listener;
 pub(crate) mod listening;
 pub(crate) mod metrics_listener;
-pub(crate) mod socket_owner;
 
 use std::net::TcpListener;
 

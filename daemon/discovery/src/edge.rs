@@ -48,7 +48,6 @@ use x509_parser::time::ASN1Time;
 mod counts;
 mod draining;
 mod reach;
-mod socket_user;
 #[cfg(test)]
 mod tests;
 mod traffic;

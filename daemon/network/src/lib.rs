@@ -24,6 +24,7 @@ mod programs;
 mod refusals;
 mod rules;
 mod service;
+mod sockets;
 mod surroundings;
 mod table;
 mod task_links;
@@ -39,4 +40,5 @@ pub use plan::{
 };
 pub use programs::{PROGRAMS, find_program};
 pub use service::{remove, serve};
+pub use sockets::{Ends, owners, socket_table};
 pub use warnings::cut_off;

@@ -8,13 +8,13 @@
 //! that of the executor's unit. Every task has a user of its own, unless its framework has chosen an account or an image.
 
 use crate::listeners::listening::{Responder, accept, serve};
-use crate::listeners::socket_owner::owners;
 use bytes::Bytes;
 use drover_core::model::ids::TaskId;
 use drover_core::node::unit::unit_name;
 use drover_mesos::Encoding;
 use drover_mesos::executor::{Request as ExecutorCall, decode_call, request as read_request};
 use drover_mesos::operator::MESOS_VERSION;
+use drover_network::{Ends, owners};
 use drover_systemd::cgroup::Tree;
 use drover_systemd::{Systemd, kept_sockets};
 use drover_transport::batch::batched;
@@ -192,18 +192,17 @@ impl Connections {
 /// Looks up the users of clients. Those that have closed their connection are dropped.
 async fn with_users(server: SocketAddrV4, clients: Vec<TcpStream>) -> Vec<(TcpStream, u32)> {
     let address = |client: &TcpStream| match client.peer_addr() {
-        Ok(SocketAddr::V4(address)) => Some(address),
+        Ok(SocketAddr::V4(address)) => Some((address, server)),
         _ => None,
     };
-    let addresses: HashSet<SocketAddrV4> = clients.iter().filter_map(address).collect();
-    let users =
-        match tokio::task::spawn_blocking(move || owners(server, &addresses)).await.unwrap_or_else(|panic| Err(panic.into())) {
-            Ok(users) => users,
-            Err(error) => {
-                warn!(%error, "cannot look up the users of executors, closing their connections: {error}");
-                return Vec::new();
-            }
-        };
+    let addresses: HashSet<Ends> = clients.iter().filter_map(address).collect();
+    let users = match tokio::task::spawn_blocking(move || owners(&addresses)).await.unwrap_or_else(|panic| Err(panic.into())) {
+        Ok(users) => users,
+        Err(error) => {
+            warn!(%error, "cannot look up the users of executors, closing their connections: {error}");
+            return Vec::new();
+        }
+    };
     clients.into_iter().filter_map(|client| users.get(&address(&client)?).copied().map(|uid| (client, uid))).collect_vec()
 }
 

@@ -5,8 +5,8 @@
 //! master. A node that loses its network keeps its address. A node that never had a network uses 127.0.0.1, so only the node itself reaches
 //! its tasks.
 
-use super::ports::open;
 use drover_core::decide::services::ServicesRevision;
+use drover_network::socket_table;
 use std::io::BufRead;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
@@ -95,8 +95,10 @@ async fn resolve(masters: &[String]) -> Vec<IpAddr> {
 /// The source address towards another machine that is connected to the port of one of the `masters` on this one.
 fn reached_at(masters: &[String]) -> Option<IpAddr> {
     let ports: Vec<u16> = masters.iter().filter_map(|master| master.rsplit(':').next()?.parse().ok()).collect();
-    let lines =
-        ["tcp", "tcp6"].into_iter().filter_map(|name| open(name).ok()).flat_map(|table| table.lines().map_while(Result::ok));
+    let lines = ["tcp", "tcp6"]
+        .into_iter()
+        .filter_map(|name| socket_table(name).ok())
+        .flat_map(|table| table.lines().map_while(Result::ok));
     lines.filter_map(|line| client_in(&line, &ports)).find(is_remote).and_then(source)
 }
 

@@ -7,9 +7,9 @@
 use drover_core::model::cluster::agent::UsedPorts;
 use drover_core::model::tasks::resources::{Pools, Ports};
 use drover_core::node::unit::Ledger;
-use drover_network::Protocol;
+use drover_network::{Protocol, socket_table};
 use std::collections::BTreeSet;
-use std::io::{BufRead, BufReader};
+use std::io::BufRead;
 use std::time::Duration;
 
 /// Driver ticks between two checks.
@@ -102,7 +102,7 @@ fn used_ports(sockets: &Sockets) -> UsedPorts {
 pub(crate) fn listening_sockets() -> std::io::Result<Sockets> {
     let mut sockets: Sockets = listening_tcp_ports()?.into_iter().map(|port| (Protocol::Tcp, port)).collect();
     for name in ["udp", "udp6"] {
-        sockets.extend(ports_in_state(open(name)?, UDP_WITHOUT_PEER)?.into_iter().map(|port| (Protocol::Udp, port)));
+        sockets.extend(ports_in_state(socket_table(name)?, UDP_WITHOUT_PEER)?.into_iter().map(|port| (Protocol::Udp, port)));
     }
     Ok(sockets)
 }
@@ -114,18 +114,9 @@ pub(crate) fn listening_sockets() -> std::io::Result<Sockets> {
 pub fn listening_tcp_ports() -> std::io::Result<BTreeSet<u16>> {
     let mut ports = BTreeSet::new();
     for name in ["tcp", "tcp6"] {
-        ports.extend(ports_in_state(open(name)?, TCP_LISTENING)?);
+        ports.extend(ports_in_state(socket_table(name)?, TCP_LISTENING)?);
     }
     Ok(ports)
-}
-
-/// Opens one of the kernel's tables. It is empty for IPv6 if that is disabled.
-pub(crate) fn open(name: &str) -> std::io::Result<Box<dyn BufRead>> {
-    match std::fs::File::open(format!("/proc/self/net/{name}")) {
-        Ok(file) => Ok(Box::new(BufReader::new(file))),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound && name.ends_with('6') => Ok(Box::new(std::io::empty())),
-        Err(error) => Err(error),
-    }
 }
 
 /// Returns the local ports of sockets in `state`. Listening TCP sockets come first in their table and may be followed

@@ -8,10 +8,10 @@
 //!
 //! HAProxy has already checked passwords and networks, so a room only accepts connections of HAProxy's user.
 
-use super::socket_user::user_of;
 use crate::render::{Backend, Configuration, HANDSHAKE_HOLD, successor};
 use drover_core::decide::services::labels::{InstanceProtocol, Mode};
 use drover_core::decide::services::{HOLD_MAX, Holds, Services};
+use drover_network::{Ends, owners};
 use nix::unistd::{User, geteuid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,9 +20,9 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 use tracing::{debug, warn};
 
 /// Maximum number of rooms. Further backends hold nothing.
@@ -66,6 +66,14 @@ struct Shared {
     connections: Arc<Semaphore>,
     /// The instance of each connection that has one.
     busy: Mutex<Vec<Weak<SocketAddr>>>,
+    users: Users,
+}
+
+/// Looks up the users of connections. That reads all sockets of the node, so one reading serves all that have asked meanwhile.
+#[derive(Default)]
+struct Users {
+    asked: Mutex<Vec<(Ends, oneshot::Sender<u32>)>>,
+    reading: tokio::sync::Mutex<()>,
 }
 
 /// What the connections of one room need.
@@ -83,7 +91,7 @@ struct Door {
 
 impl WaitingRooms {
     pub(super) fn new(user: Option<String>) -> Self {
-        let shared = Arc::new(Shared { connections: Arc::new(Semaphore::new(CONNECTIONS_MAX)), busy: Mutex::default() });
+        let shared = Arc::new(Shared::new(CONNECTIONS_MAX));
         Self { holds: Holds::default(), started_at: Instant::now(), user, open: BTreeMap::new(), tasks: JoinSet::new(), shared }
     }
 
@@ -147,7 +155,37 @@ impl WaitingRooms {
     }
 }
 
+impl Users {
+    /// `None`: the client has closed the connection, or the kernel's tables cannot be read.
+    async fn of(&self, connection: Ends) -> Option<u32> {
+        let asked = || self.asked.lock().expect("nothing panics while it holds this");
+        let (reply, mut user) = oneshot::channel();
+        asked().push((connection, reply));
+        let _turn = self.reading.lock().await;
+        match user.try_recv() {
+            Err(oneshot::error::TryRecvError::Empty) => {}
+            known => return known.ok(),
+        }
+        let batch = std::mem::take(&mut *asked());
+        let connections = batch.iter().map(|(ends, _)| *ends).collect();
+        let users = tokio::task::spawn_blocking(move || owners(&connections)).await.unwrap_or_else(|panic| Err(panic.into()));
+        let users =
+            users.inspect_err(|error| warn!("cannot look up the users of held connections, closing them: {error}")).ok()?;
+        for (ends, reply) in batch {
+            // Nothing waits for the reply if the agent stops.
+            if let Some(user) = users.get(&ends) {
+                reply.send(*user).ok();
+            }
+        }
+        user.await.ok()
+    }
+}
+
 impl Shared {
+    fn new(connections: usize) -> Self {
+        Self { connections: Arc::new(Semaphore::new(connections)), busy: Mutex::default(), users: Users::default() }
+    }
+
     fn busy(&self) -> MutexGuard<'_, Vec<Weak<SocketAddr>>> {
         self.busy.lock().expect("nothing panics while it holds this")
     }
@@ -183,11 +221,12 @@ impl Door {
 
     async fn hold(&self, mut client: TcpStream, from: SocketAddr) -> io::Result<()> {
         let SocketAddr::V4(from) = from else { return Err(io::ErrorKind::Unsupported.into()) };
-        if user_of(from, self.address)? != self.user {
+        let deadline = Instant::now() + self.patience;
+        if self.shared.users.of((from, self.address)).await != Some(self.user) {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
         let instance = match self.waiting.try_acquire() {
-            Ok(_place) => timeout(self.patience, self.connect(from.port().into())).await.ok().flatten(),
+            Ok(_place) => timeout_at(deadline.into(), self.connect(from.port().into())).await.ok().flatten(),
             Err(_) => None,
         };
         let Some((mut instance, _busy)) = instance else {

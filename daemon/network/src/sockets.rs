@@ -1,49 +1,55 @@
 //! Finds out which user has opened a connection on this machine, from the kernel's tables of TCP sockets (proc_pid_net(5)). TCP
 //! itself does not tell, and the agent may not read the file descriptors of other processes.
 
-use crate::machine::ports::open;
 use std::collections::{HashMap, HashSet};
-use std::io::BufRead;
+use std::io::{BufRead, BufReader};
 use std::net::SocketAddrV4;
 
-/// The users of clients of `server`, by the address of the client. Missing: the client has closed its socket.
+/// The addresses of the client and of the server of a connection.
+pub type Ends = (SocketAddrV4, SocketAddrV4);
+
+/// The user of the client of each connection. Missing: the client has closed its socket.
 ///
 /// The tables can have a hundred thousand lines, so look up many clients together.
 ///
 /// # Errors
 /// The kernel's tables cannot be read.
-pub(crate) fn owners(server: SocketAddrV4, clients: &HashSet<SocketAddrV4>) -> std::io::Result<HashMap<SocketAddrV4, u32>> {
+pub fn owners(connections: &HashSet<Ends>) -> std::io::Result<HashMap<Ends, u32>> {
     let mut owners = HashMap::new();
     // A line can be missed if the table changes while it is read.
     for name in ["tcp", "tcp6", "tcp", "tcp6"] {
-        if owners.len() < clients.len() {
+        if owners.len() < connections.len() {
             // A socket for IPv6 can also connect to an IPv4 address.
-            owners.extend(find(open(name)?, server, clients, name == "tcp6")?);
+            owners.extend(find(socket_table(name)?, connections, name == "tcp6")?);
         }
     }
     Ok(owners)
 }
 
-fn find(
-    table: impl BufRead,
-    server: SocketAddrV4,
-    clients: &HashSet<SocketAddrV4>,
-    is_ipv6: bool,
-) -> std::io::Result<Vec<(SocketAddrV4, u32)>> {
-    let clients: HashMap<String, SocketAddrV4> = clients.iter().map(|client| (in_table(*client, is_ipv6), *client)).collect();
-    let (server, mut found) = (in_table(server, is_ipv6), Vec::new());
+/// Opens one of the kernel's tables, such as `tcp6`. It is empty for IPv6 if that is disabled.
+///
+/// # Errors
+/// It cannot be read.
+pub fn socket_table(name: &str) -> std::io::Result<Box<dyn BufRead>> {
+    match std::fs::File::open(format!("/proc/self/net/{name}")) {
+        Ok(file) => Ok(Box::new(BufReader::new(file))),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound && name.ends_with('6') => Ok(Box::new(std::io::empty())),
+        Err(error) => Err(error),
+    }
+}
+
+fn find(table: impl BufRead, connections: &HashSet<Ends>, is_ipv6: bool) -> std::io::Result<Vec<(Ends, u32)>> {
+    let texts: Vec<_> = connections.iter().map(|ends| (in_table(ends.0, is_ipv6), in_table(ends.1, is_ipv6), *ends)).collect();
+    let wanted: HashMap<_, _> = texts.iter().map(|(client, server, ends)| ((&**client, &**server), *ends)).collect();
+    let mut found = Vec::new();
     for line in table.lines().skip(1) {
         let line = line?;
         let mut columns = line.split_ascii_whitespace().skip(1);
-        let (local, remote) = (columns.next(), columns.next());
-        if remote != Some(server.as_str()) {
-            continue;
-        }
-        let Some(client) = local.and_then(|local| clients.get(local)) else { continue };
+        let Some(ends) = columns.next().zip(columns.next()).and_then(|row| wanted.get(&row).copied()) else { continue };
         let (uid, inode) = (columns.nth(4), columns.nth(1));
         // Closed sockets have no inode, and the kernel shows user 0 for them.
         if inode.is_some_and(|inode| inode != "0") {
-            found.extend(uid.and_then(|uid| Some((*client, uid.parse().ok()?))));
+            found.extend(uid.and_then(|uid| Some((ends, uid.parse().ok()?))));
         }
     }
     Ok(found)
@@ -75,8 +81,8 @@ mod tests {
         let client = TcpStream::connect(server).unwrap();
         let _accepted = listener.accept().unwrap();
         let address = v4(client.local_addr().unwrap());
-        let find = || owners(server, &[address].into()).unwrap();
-        assert_eq!(find(), HashMap::from([(address, nix::unistd::geteuid().as_raw())]));
+        let find = || owners(&[(address, server)].into()).unwrap();
+        assert_eq!(find(), HashMap::from([((address, server), nix::unistd::geteuid().as_raw())]));
         drop(client);
         assert_eq!(find(), HashMap::new());
     }
@@ -95,8 +101,8 @@ mod tests {
             (row(other, own, 0, 0), None),
             (row(own, other, 5, 7) + &row(other, own, 1000, 7), Some(1000)),
         ] {
-            let found = find(("head\n".to_owned() + &rows).as_bytes(), server, &[client].into(), false).unwrap();
-            assert_eq!(found, expected.map(|uid| (client, uid)).into_iter().collect::<Vec<_>>(), "{rows}");
+            let found = find(("head\n".to_owned() + &rows).as_bytes(), &[(client, server)].into(), false).unwrap();
+            assert_eq!(found, expected.map(|uid| ((client, server), uid)).into_iter().collect::<Vec<_>>(), "{rows}");
         }
         assert_eq!(in_table(client, true), "0000000000000000FFFF00000100007F:9C40");
     }
