@@ -31,8 +31,11 @@ const ROOMS_MAX: usize = 1000;
 /// Maximum number of connections that wait in one room. Further ones are rejected immediately.
 const WAITING_MAX: u16 = 1000;
 
-/// Maximum number of connections of all rooms, including those that have reached their instance.
+/// Maximum number of connections of all rooms, including those that have reached their instance. Further ones are rejected too.
 const CONNECTIONS_MAX: usize = 8000;
+
+/// Maximum number of these rejections in progress. Each takes at most [`TIMEOUT`].
+const REJECTIONS_MAX: usize = 1000;
 
 /// How long an instance may take to accept a connection, and HAProxy to read a rejection.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -64,6 +67,7 @@ struct Room {
 
 struct Shared {
     connections: Arc<Semaphore>,
+    rejections: Arc<Semaphore>,
     /// The instance of each connection that has one.
     busy: Mutex<Vec<Weak<SocketAddr>>>,
     users: Users,
@@ -183,7 +187,8 @@ impl Users {
 
 impl Shared {
     fn new(connections: usize) -> Self {
-        Self { connections: Arc::new(Semaphore::new(connections)), busy: Mutex::default(), users: Users::default() }
+        let [connections, rejections] = [connections, REJECTIONS_MAX].map(|max| Arc::new(Semaphore::new(max)));
+        Self { connections, rejections, busy: Mutex::default(), users: Users::default() }
     }
 
     fn busy(&self) -> MutexGuard<'_, Vec<Weak<SocketAddr>>> {
@@ -196,15 +201,20 @@ impl Door {
     async fn serve(self: Arc<Self>, listener: TcpListener) {
         let (mut connections, mut instances) = (JoinSet::new(), self.instances.clone());
         let accept = async {
-            while let Ok(permit) = Arc::clone(&self.shared.connections).acquire_owned().await {
+            loop {
                 while connections.try_join_next().is_some() {}
                 let Ok((client, from)) = listener.accept().await else {
                     tokio::time::sleep(RETRY_PAUSE).await;
                     continue;
                 };
+                let (permit, is_held) = match Arc::clone(&self.shared.connections).try_acquire_owned() {
+                    Ok(permit) => (Ok(permit), true),
+                    Err(_) => (Arc::clone(&self.shared.rejections).acquire_owned().await, false),
+                };
                 let door = Arc::clone(&self);
                 connections.spawn(async move {
-                    if let Err(error) = door.hold(client, from).await {
+                    let result = if is_held { door.hold(client, from).await } else { door.reject(client).await };
+                    if let Err(error) = result {
                         debug!("closing a held connection: {error}");
                     }
                     drop(permit);
@@ -229,15 +239,17 @@ impl Door {
             Ok(_place) => timeout_at(deadline.into(), self.connect(from.port().into())).await.ok().flatten(),
             Err(_) => None,
         };
-        let Some((mut instance, _busy)) = instance else {
-            client.write_all(self.rejection.as_bytes()).await?;
-            client.shutdown().await?;
-            // Closing it with unread data would reset it, and HAProxy could lose the response.
-            return timeout(TIMEOUT, tokio::io::copy(&mut client, &mut tokio::io::sink())).await?.map(drop);
-        };
+        let Some((mut instance, _busy)) = instance else { return self.reject(client).await };
         client.set_nodelay(true)?;
         instance.set_nodelay(true)?;
         tokio::io::copy_bidirectional(&mut client, &mut instance).await.map(drop)
+    }
+
+    async fn reject(&self, mut client: TcpStream) -> io::Result<()> {
+        client.write_all(self.rejection.as_bytes()).await?;
+        client.shutdown().await?;
+        // Closing it with unread data would reset it, and HAProxy could lose the response.
+        timeout(TIMEOUT, tokio::io::copy(&mut client, &mut tokio::io::sink())).await?.map(drop)
     }
 
     /// Waits until an instance accepts a connection; `None` if the room is closed first. The instance is busy until the second result is
@@ -267,11 +279,11 @@ mod tests {
     use super::*;
     use tokio::io::AsyncReadExt;
 
-    /// Opens a room for one waiting connection.
-    async fn room(user: u32) -> Room {
+    /// Opens a room for one waiting connection, on an edge for so many `connections`.
+    async fn room(user: u32, connections: usize) -> Room {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let address = SocketAddrV4::new(Ipv4Addr::LOCALHOST, listener.local_addr().unwrap().port());
-        let ((sender, instances), shared) = (watch::channel(Vec::new()), WaitingRooms::new(None).shared);
+        let ((sender, instances), shared) = (watch::channel(Vec::new()), Arc::new(Shared::new(connections)));
         tokio::spawn(
             Arc::new(Door {
                 address,
@@ -295,7 +307,16 @@ mod tests {
 
     #[tokio::test]
     async fn a_room_that_is_full_or_closed_rejects_connections() {
-        let room = room(geteuid().as_raw()).await;
+        check_rejections(CONNECTIONS_MAX).await;
+    }
+
+    #[tokio::test]
+    async fn an_edge_that_is_full_rejects_connections() {
+        timeout(HOLD_MAX / 2, check_rejections(1)).await.unwrap();
+    }
+
+    async fn check_rejections(connections: usize) {
+        let room = room(geteuid().as_raw(), connections).await;
         let first = TcpStream::connect(room.address).await.unwrap();
         assert_eq!(response(TcpStream::connect(room.address).await.unwrap()).await, UNAVAILABLE);
         assert_eq!(first.try_read(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock);
@@ -307,7 +328,7 @@ mod tests {
 
     #[tokio::test]
     async fn another_user_than_that_of_haproxy_gets_nothing() {
-        let room = room(geteuid().as_raw() + 1).await;
+        let room = room(geteuid().as_raw() + 1, 1).await;
         assert_eq!(response(TcpStream::connect(room.address).await.unwrap()).await, "");
     }
 }
