@@ -11,8 +11,8 @@ note = ""
 
 [[apps]]
 id = "/${var.env}/web"
-cmd = "exec sleep infinity"
-mem = 16
+cmd = "exec python3 -m http.server $PORT0"
+mem = 64
 instances = "${var.instances}"
 settlingSeconds = 0
 routes = [{ host = "${var.host}", https = false }]

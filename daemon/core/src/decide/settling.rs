@@ -8,7 +8,7 @@
 //! With checks, an instance is up while it passes them. An instance with `Type=notify` is not `TASK_RUNNING` before it has
 //! notified systemd that it is ready. In both cases the default settling time is zero.
 //!
-//! An instance that replaces another must also listen on its routed ports. If the other does, it has to without a limit. Otherwise the app
+//! An instance must also listen on its routed ports. If it replaces one that does, it has to without a limit. Otherwise the app
 //! may have a port on which it never listens, so that wait ends after [`LISTENING`].
 
 use crate::model::apps::app::App;
@@ -28,7 +28,7 @@ pub const REPLACING: Millis = Millis::from_secs(5);
 /// Default settling time otherwise.
 pub const FIRST: Millis = Millis::from_secs(1);
 
-/// How long a replacement may take to listen on a routed port, unless the instance that it replaces is known to listen.
+/// How long an instance may take to listen on a routed port, unless it replaces one that is known to listen.
 pub const LISTENING: Millis = Millis::from_secs(30);
 
 /// The current settling time of an app's instances.
@@ -70,7 +70,7 @@ impl Settling {
             it.is_running() && !it.task().spec.options.routed_ports.is_empty() && it.task().health.closed_ports.is_empty()
         };
         let ports = match () {
-            () if !instances().any(is_awaited) || !replaces() => ClosedPorts::Ignored,
+            () if !instances().any(is_awaited) => ClosedPorts::Ignored,
             () if instances().any(|it| listens(it) && is_outdated(state, app, it)) => ClosedPorts::Block,
             () => ClosedPorts::Delay,
         };

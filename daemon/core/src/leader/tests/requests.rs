@@ -164,6 +164,23 @@ fn an_instance_serves_until_the_agent_of_its_replacement_has_confirmed_the_settl
 }
 
 #[test]
+fn the_first_deployment_waits_until_the_instance_listens_but_not_for_ever() {
+    for listens in [true, false] {
+        let mut sim = Sim::new(&["a1"]);
+        sim.put(|app| define(app, "v1", "x/=80"));
+        sim.step();
+        close(&mut sim, "v1", &[80]);
+        sim.pass_with_decisions(10);
+        assert_eq!(sim.state.deployments.len(), 1);
+        if listens {
+            close(&mut sim, "v1", &[]);
+        }
+        sim.pass_with_decisions(if listens { 1 } else { LISTENING.0 / 1000 - 9 });
+        assert_eq!(sim.state.deployments.len(), 0);
+    }
+}
+
+#[test]
 fn a_port_that_never_listens_does_not_stop_a_deployment() {
     for is_of_earlier_release in [false, true] {
         let mut sim = deployed("x/=80 y/=81");
