@@ -18,6 +18,7 @@ use crate::screen::{Format, Listing, StatusDot, Table};
 use crate::text;
 use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
+use crate::workloads::container::Uncertified;
 use drover_api::drover::{AppItem, ApplyRequest, RolloutAction, RolloutStatus, changed_fields};
 use drover_api::routes;
 use drover_api::v2::envelope::Versions;
@@ -307,7 +308,8 @@ pub(crate) async fn show(context: &CommandContext, id: &str) -> Result<bool, Fai
         value["volumes"] = json!(volumes);
     }
     let has_routes = reply.json["app"]["routes"].as_array().is_some_and(|routes| !routes.is_empty());
-    let uncertified = if has_routes && !screen.is_for_programs() { uncertified_hosts(context).await? } else { Vec::new() };
+    let uncertified =
+        if has_routes && !screen.is_for_programs() { uncertified_hosts(context).await? } else { Uncertified::default() };
     screen.object(&value, id, || {
         let page = page(&reply.json["app"], &detail, &progress, &uncertified, screen.out, &screen.zone, screen.now());
         let page = page + &crate::workloads::volumes::view::section(&volumes, screen.out, screen.now());
@@ -316,11 +318,10 @@ pub(crate) async fn show(context: &CommandContext, id: &str) -> Result<bool, Fai
     Ok(progress.is_active)
 }
 
-/// The routed host names for which edges have no certificate.
-async fn uncertified_hosts(context: &CommandContext) -> Result<Vec<String>, Failure> {
-    let certificates = context.client.read(routes::ListCertificates::at()).await?.certificates;
-    let lacking = certificates.into_iter().filter(|item| item.not_after.is_none());
-    Ok(lacking.map(|item| item.host).collect())
+async fn uncertified_hosts(context: &CommandContext) -> Result<Uncertified, Failure> {
+    let list = context.client.read(routes::ListCertificates::at()).await?;
+    let lacking = list.certificates.into_iter().filter(|item| item.not_after.is_none());
+    Ok(Uncertified { hosts: lacking.map(|item| item.host).collect(), is_certain: list.is_complete })
 }
 
 /// The state of an app's rollout, if the app exists and its rollout has a policy, is paused or has failed.

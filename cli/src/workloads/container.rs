@@ -2,6 +2,14 @@
 
 use serde_json::Value;
 
+/// The routed host names for which the masters know of no certificate.
+#[derive(Default)]
+pub(crate) struct Uncertified {
+    pub(crate) hosts: Vec<String>,
+    /// Whether edges have none, and so serve these names only over HTTP. Otherwise they may have a file that they have not reported.
+    pub(crate) is_certain: bool,
+}
+
 /// The labels and texts for the definition of an app or a job. A text is empty if there is nothing to say.
 pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 4] {
     let container = &definition["container"];
@@ -56,11 +64,12 @@ fn network(definition: &Value) -> &str {
     }
 }
 
-/// The routes of an app: `https://shop.example.org/api to port 8000`. Edges serve the hosts in `uncertified` only over HTTP.
-pub(crate) fn routes(app: &Value, uncertified: &[String]) -> String {
+/// The routes of an app: `https://shop.example.org/api to port 8000`.
+pub(crate) fn routes(app: &Value, uncertified: &Uncertified) -> String {
     let route = |route: &Value| {
-        let lacks_certificate = route["https"] == true && uncertified.iter().any(|host| route["host"] == **host);
-        let scheme = if route["https"] == true && !lacks_certificate { "https" } else { "http" };
+        let lacks_certificate = route["https"] == true && uncertified.hosts.iter().any(|host| route["host"] == **host);
+        let scheme = if route["https"] == true && !(lacks_certificate && uncertified.is_certain) { "https" } else { "http" };
+        let note = if uncertified.is_certain { "no certificate" } else { "certificate unknown" };
         let port = match (&route["port"], &route["portIndex"]) {
             (Value::Null, Value::Null) => String::new(),
             (Value::Null, index) => format!(" to $PORT{index}"),
@@ -69,7 +78,7 @@ pub(crate) fn routes(app: &Value, uncertified: &[String]) -> String {
         };
         let options = ["basicAuth", "redirects", "stripPrefix", "requestHeaders", "responseHeaders", "compress"];
         let options = options.into_iter().filter(|name| !route[*name].is_null());
-        let options: Vec<&str> = options.chain(lacks_certificate.then_some("no certificate")).collect();
+        let options: Vec<&str> = options.chain(lacks_certificate.then_some(note)).collect();
         let options = if options.is_empty() { String::new() } else { format!(" ({})", options.join(", ")) };
         format!("{scheme}://{}{}{port}{options}", text(&route["host"]), text(&route["path"]))
     };
@@ -107,8 +116,13 @@ mod tests {
             "routes": [{ "host": "a.org", "path": "/", "https": true, "port": 80, "basicAuth": { "users": ["a:b"] } }, { "host": "b.org", "path": "/b", "portIndex": 0 }],
         });
         assert_eq!(lines(&app)[1].1, "cluster; 80/tcp, 53 to the same/udp; also reachable from /a, /b");
-        assert_eq!(routes(&app, &[]), "https://a.org/ to port 80 (basicAuth), http://b.org/b to $PORT0");
-        let uncertified = ["a.org", "b.org"].map(str::to_owned);
+        assert_eq!(routes(&app, &Uncertified::default()), "https://a.org/ to port 80 (basicAuth), http://b.org/b to $PORT0");
+        let mut uncertified = Uncertified { hosts: ["a.org", "b.org"].map(str::to_owned).into(), is_certain: false };
+        assert_eq!(
+            routes(&app, &uncertified),
+            "https://a.org/ to port 80 (basicAuth, certificate unknown), http://b.org/b to $PORT0"
+        );
+        uncertified.is_certain = true;
         assert_eq!(
             routes(&app, &uncertified),
             "http://a.org/ to port 80 (basicAuth, no certificate), http://b.org/b to $PORT0"

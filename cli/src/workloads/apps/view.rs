@@ -2,6 +2,7 @@
 
 use crate::names::short_task;
 use crate::screen::{KeyValueList, StatusDot, Style, Table};
+use crate::workloads::container::Uncertified;
 use crate::workloads::tasks;
 use crate::{text, warning};
 use drover_api::drover::{
@@ -70,7 +71,7 @@ pub(super) fn page(
     app: &Value,
     detail: &AppDetail,
     progress: &DeployProgress,
-    uncertified: &[String],
+    uncertified: &Uncertified,
     style: Style,
     zone: &TimeZone,
     now: Timestamp,
@@ -342,7 +343,7 @@ mod tests {
         let last_failure = serde_json::from_value(failure).unwrap();
         let progress = DeployProgress { configured_at: detail.app.version, last_failure, ..DeployProgress::default() };
         assert_eq!(
-            page(&shown, &detail, &progress, &[], PLAIN, &TimeZone::UTC, now()),
+            page(&shown, &detail, &progress, &Uncertified::default(), PLAIN, &TimeZone::UTC, now()),
             "\
 × /shop/web  waiting  1/2 instances
          Owner: nixos

@@ -12,6 +12,9 @@ pub struct Certificates {
     pub api_version: ApiVersion,
     /// The directory of the authority; none without `[master.acme]`.
     pub directory: Option<String>,
+    /// Whether all edges that are up have reported their files. Otherwise a name without `notAfter` may have a certificate.
+    #[serde(default)]
+    pub is_complete: bool,
     /// By host name.
     pub certificates: Vec<CertificateItem>,
 }

@@ -11,6 +11,7 @@ use crate::decide::services::{APPS_WITH_ERRORS_MAX, COUNTED_MAX, EdgeReport};
 use crate::model::apps::rollout::Requests;
 use crate::model::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
 use crate::model::json::json_bytes;
+use crate::state::ClusterState;
 use litemap::LiteMap;
 use std::time::Duration;
 
@@ -101,6 +102,12 @@ impl Edges {
     /// The last report of each edge, and whether the edge has applied everything that was sent.
     pub fn reports(&self) -> impl Iterator<Item = (&AgentId, &EdgeReport, bool)> {
         self.connected.iter().map(|(id, edge)| (id, &edge.report, edge.report.revision >= edge.revision))
+    }
+
+    /// Whether each edge that is up has reported its certificates to this leader.
+    pub fn know_certificates(&self, state: &ClusterState) -> bool {
+        let has_reported = |edge: &AgentId| self.connected.get(edge).is_some_and(|edge| edge.report.certificates.is_some());
+        state.admitted_edges().filter(|agent| agent.is_up()).all(|agent| has_reported(&agent.info.id))
     }
 
     /// The requests that all connected edges have sent to a canary.

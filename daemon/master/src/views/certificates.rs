@@ -17,7 +17,9 @@ use itertools::Itertools;
 /// `GET /certificates`.
 pub(crate) fn certificates(api: &Api) -> Certificates {
     let directory = api.config.acme.as_ref().map(|settings| settings.directory.clone());
-    Certificates { api_version: ApiVersion, directory, certificates: items(api, None) }
+    let edges = api.agents.edges();
+    let is_complete = api.read(|state| edges.know_certificates(state));
+    Certificates { api_version: ApiVersion, directory, is_complete, certificates: items(api, None) }
 }
 
 /// The warnings about the names of one app. They also explain a name without a problem that has no certificate.

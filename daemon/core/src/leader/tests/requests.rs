@@ -207,6 +207,18 @@ fn a_corrected_route_ends_the_wait_for_its_port() {
     assert_eq!((routing(&sim).as_str(), sim.state.deployments.len()), ("x/=v2:82 y/=v2:81", 0));
 }
 
+#[test]
+fn the_certificates_of_an_edge_are_unknown_until_it_reports_them() {
+    let (mut sim, mut edges, id) = (Sim::new(&["a1"]), Edges::default(), AgentId::new("a1"));
+    assert!(edges.know_certificates(&sim.state));
+    let agent = sim.state.agents.get_mut(&id).unwrap();
+    (Arc::make_mut(&mut agent.info).is_edge, agent.may_be_edge) = (true, Some(true));
+    edges.sent(&id, 1, 1, 6);
+    assert!(!edges.know_certificates(&sim.state));
+    edges.received(&id, 1, EdgeReport { revision: 1, certificates: Some(Default::default()), ..EdgeReport::default() });
+    assert!(edges.know_certificates(&sim.state));
+}
+
 /// An edge that follows the events.
 struct Edge(Tracker, Holds);
 
