@@ -39,7 +39,7 @@ function Navigation() {
   // A narrow screen has no space for some of them. The name `drover` and the footer link to them, too.
   return html`<nav aria-label="Screens"><ul>${shown.map(([name, text, kind]) => {
     const found = trouble(kind);
-    return html`<li class=${["volumes", "secrets", "notifiers", "network", "settings"].includes(name) ? "w" : name ? undefined : "m"}><a href=${href(name)} aria-current=${screen === name ? "page" : undefined}>${text}${found && html` <span class=${`st ${found.mark}`}><${Icon} mark=${found.mark} />${number(found.n)}<span class="vh"> with problems</span></span>`}</a></li>`;
+    return html`<li class=${["volumes", "secrets", "notifiers", "network", "settings"].includes(name) ? "w" : name && name !== "frameworks" ? undefined : "m"}><a href=${href(name)} aria-current=${screen === name ? "page" : undefined}>${text}${found && html` <span class=${`st ${found.mark}`}><${Icon} mark=${found.mark} />${number(found.n)}<span class="vh"> with problems</span></span>`}</a></li>`;
   })}</ul></nav>`;
 }
 
@@ -100,7 +100,7 @@ function Foot({ help }) {
   return html`<footer class="foot">
     <span><kbd>g</kbd> <kbd>a</kbd> apps</span> <span><kbd>g</kbd> <kbd>j</kbd> jobs</span> <span><kbd>/</kbd> find</span>
     <button type="button" class="btn quiet" onClick=${help}><kbd>?</kbd> all shortcuts</button>
-    <a href=${href("volumes")}>Volumes</a> <a href=${href("backups")}>Backups</a> <a href=${href("secrets")}>Secrets</a> <a href=${href("notifiers")}>Notifiers</a> <a href=${href("network")}>Network</a> <a href=${href("settings")}>Settings</a> <a href=${href("frameworks")}>Quotas and Mesos frameworks</a>
+    <a href=${href("volumes")}>Volumes</a> <a href=${href("secrets")}>Secrets</a> <a href=${href("notifiers")}>Notifiers</a> <a href=${href("network")}>Network</a> <a href=${href("settings")}>Settings</a> <a href=${href("frameworks")}>Quotas and Mesos frameworks</a>
     ${user && html`<span>${user.name}, ${user.role}${user.path ? ` of ${user.path}` : ""}</span>`}
     ${user && user.via === "token" && html`<button type="button" class="btn quiet" onClick=${signOut}>Sign out</button>`}
     <fieldset class="theme"><legend class="vh">Colours</legend>

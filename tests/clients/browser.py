@@ -175,7 +175,7 @@ class Cluster:
 
     def make_edge(self) -> str:
         node = self.ask("GET", "/drover/v1/nodes")["nodes"][0]["name"]
-        self.ask("POST", f"/drover/v1/edges/{node}/admit")
+        self.try_("shell", "n1", "drover", "proxy", "admit", node)
         self.try_("shell", node, "sh", "-c", "printf '\\n[edge]\\n' >> /etc/drover/drover.toml && systemctl restart droverd-agent")
         self.wait_for("the edge is current", lambda: any(edge["isCurrent"] for edge in self.ask("GET", "/drover/v1/edges")["edges"]))
         return node

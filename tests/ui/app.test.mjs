@@ -54,8 +54,8 @@ test("a step has the rate of the time that was measured in it, and none without 
 
 test("the usage of instances is compared at the same times", () => {
   const history = (from, cpus) => ({ from, stepMs: 10, series: { cpus } });
-  assert.deepEqual(highestOf([{ series: {} }, history(0, [1, null, null, 4]), history(10, [0, null, 5])], "cpus").values, [1, 0, null, 5]);
-  assert.equal(highestOf([history(0, [null])], "cpus"), null);
+  assert.deepEqual(highestOf([{ series: {} }, history(0, [1, null, null, 4]), history(10, [0, null, 5])], "cpus", -10, 10, 6), [null, 1, 0, null, 5, null]);
+  assert.deepEqual([5, 20].map((step) => highestOf([history(0, [1, 3, 2])], "cpus", 0, step, 3)), [[1, 1, 3], [3, 2, null]]);
 });
 
 test("charts without figures have the reason", async (test) => {

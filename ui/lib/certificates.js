@@ -25,7 +25,7 @@ export function Certificates({ app }) {
   const all = (answer.data?.certificates ?? []).filter(({ apps }) => !app || apps.includes(app)).toSorted((a, b) => rankOf(a) - rankOf(b));
   const retry = (/** @type {string} */ host) => request("POST", pathTo("/drover/v1/certificates/{host}/retry", { host })).then(answer.reload);
   return all.length > 0 && html`<${Section} id="certificates" title="Certificates" command="drover proxy certificates"><table>
-    <thead><tr><th scope="col">Host name</th><th scope="col">State</th><th scope="col" class="m">Expires</th>${!app && html`<th scope="col" class="w">Apps</th>`}</tr></thead>
+    <thead><tr><th scope="col" class="say">Host name</th><th scope="col">State</th><th scope="col" class="m">Expires</th>${!app && html`<th scope="col" class="w">Apps</th>`}</tr></thead>
     <tbody>${all.slice(0, ROWS_MAX).map(({ host, apps, state, message, remedy, notAfter, retryAt }) => html`<tr key=${host}>
       <th scope="row" class="wrap">${host}</th>
       <td class="wrap"><${State} mark=${STATES[state] ?? "off"}>${state}<//> <span class="dim">${message}</span> ${remedy && !retryAt && html`<${Command} command=${remedy} />`}

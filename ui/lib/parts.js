@@ -47,10 +47,10 @@ export function Command({ command }) {
 
 /**
  * The head of a screen, with a sentence about the current state. Screen readers announce changes of it.
- * @param {{ mark: Mark, title: any, children?: any, command?: string, crumbs?: [string, string][], end?: any }} props
- *   crumbs: text and address; end: buttons next to the command
+ * @param {{ mark: Mark, title: any, children?: any, command?: string, crumbs?: [string, string][], end?: any, below?: any }} props
+ *   crumbs: text and address; end: buttons next to the command; below: follows the sentence
  */
-export function Head({ mark, title, children, command, crumbs, end }) {
+export function Head({ mark, title, children, command, crumbs, end, below }) {
   const headline = useRef(/** @type {any} */ (null));
   const announcer = useRef(createAnnouncer({ say: announce }));
   useEffect(() => announcer.current.update(headline.current.textContent));
@@ -59,7 +59,7 @@ export function Head({ mark, title, children, command, crumbs, end }) {
     <div>
       ${crumbs && html`<ol class="crumbs">${crumbs.map(([text, to]) => html`<li><a href=${to}>${text}</a></li>`)}</ol>`}
       <h1><${Icon} mark=${mark} /><span ref=${headline}>${title}</span></h1>
-      ${children && html`<p>${children}</p>`}
+      ${children && html`<p>${children}</p>`}${below}
     </div>
     ${end ? html`<div class="btns">${end}${command && html`<${Command} command=${command} />`}</div>` : command && html`<${Command} command=${command} />`}
   </header>`;

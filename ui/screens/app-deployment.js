@@ -2,7 +2,7 @@
 // The steps of an app's deployment, and what each of its instances waits for.
 
 import { html } from "../lib/html.js";
-import { Button, Command, Icon, mayWrite, More, Section, State } from "../lib/parts.js";
+import { Icon, More, Section, State } from "../lib/parts.js";
 import { count, number, span } from "../lib/format.js";
 import { now } from "../lib/live.js";
 import { markOf } from "../lib/marks.js";
@@ -22,8 +22,8 @@ const STEPS = /** @type {Record<string, [string, import("../lib/marks.js").Mark]
 /** The number of steps shown around the current one, of apps in one step, and of pairs of instances. */
 const STEPS_MAX = 6, APPS_MAX = 4, PAIRS_MAX = 20;
 
-/** @param {{ id: string, data: Api["AppDetail"] & { rollout: Api["Rollout"] }, versions: string[], undo: () => void }} props */
-export function Deployment({ id, data: { app, rollout, tasks }, versions, undo }) {
+/** @param {{ id: string, data: Api["AppDetail"] & { rollout: Api["Rollout"] }, versions: string[] }} props */
+export function Deployment({ id, data: { app, rollout, tasks }, versions }) {
   const { steps, step, startedAt, instances = [] } = rollout;
   const first = Math.max(0, Math.min(step - 2, steps.length - STEPS_MAX));
   const shown = steps.slice(first, first + STEPS_MAX);
@@ -32,7 +32,7 @@ export function Deployment({ id, data: { app, rollout, tasks }, versions, undo }
   // If there are many, the ones that are waiting come first.
   const pairs = instances.length > PAIRS_MAX ? [...instances].sort((a, b) => Number(isOver(a)) - Number(isOver(b))) : instances;
   const isReplaced = steps.some((step) => step.apps.some((one) => one.app === id && one.action === "restart"));
-  return html`<${Section} title="Deployment" note=${`step ${Math.min(step, steps.length)} of ${steps.length}, for ${span(now.value - new Date(startedAt).getTime())}`} end=${html`<div class="btns"><${Button} allowed=${mayWrite(id)} onClick=${undo}>Undo<//><${Command} command="drover events -f" /></div>`}>
+  return html`<${Section} id="deployment" title="Deployment" note=${`step ${Math.min(step, steps.length)} of ${steps.length}, for ${span(now.value - new Date(startedAt).getTime())}`} command="drover events -f">
     <ol class="steps" start=${first + 1}>${shown.map(({ state, apps, more = 0 }) => {
       const [kind, mark] = STEPS[state] ?? STEPS.later;
       const left = Math.max(0, apps.length - APPS_MAX) + more;

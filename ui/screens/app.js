@@ -1,5 +1,5 @@
 // @ts-check
-// One app: its addresses, its state with the reason, and its deployment. Tabs have its charts and its log, its instances, its details and its history.
+// One app: its addresses, its state with the reason, and its rollout. Tabs have its charts and its log, its instances, its details and its history.
 
 import { Fragment, html, useState } from "../lib/html.js";
 import { Ago, Button, Empty, Head, Loaded, Loading, mayWrite, Memory, More, Reasons, Section, State } from "../lib/parts.js";
@@ -36,7 +36,7 @@ const INSTANCES_MAX = 50;
 /** `has`: the sections and parameters that lead to a tab, in an address that names none. @type {Record<string, { title: string, has: string[] }>} */
 const TABS = {
   overview: { title: "Overview", has: [] },
-  instances: { title: "Instances", has: ["ends", "one-offs"] },
+  instances: { title: "Instances", has: ["deployment", "ends", "one-offs"] },
   details: { title: "Details", has: ["volumes", "certificates"] },
   history: { title: "History", has: ["versions", "version", "changes"] },
 };
@@ -67,8 +67,8 @@ export default function App({ id, query }) {
     };
     const open = (/** @type {any} */ View, more = {}) => () => ask({ View, more });
     return html`<${Fragment}>
-      <${Headline} data=${data} actions=${mayWrite(id) && html`<${Actions} app=${data.app} versions=${versions} open=${open} />`} />
-      ${definition && html`<${Addresses} app=${definition} />`}
+      <${Headline} data=${data} actions=${mayWrite(id) && html`<${Actions} app=${data.app} versions=${versions} open=${open} />`}
+        addresses=${definition && html`<${Addresses} app=${definition} />`} />
       <${LastChange} id=${id} data=${data} />
       <${Reasons} warnings=${[...data.warnings, ...others]} actions=${(/** @type {Api["Warning"]} */ { state, code }) => !code && html`
         ${state === "bad" && data.app.state === "failing" && data.app.progress?.wayBack?.version && html`<${Button} kind="main" allowed=${mayWrite(id)} onClick=${open(RollBack, { versions })}>Roll back<//>`}
@@ -76,13 +76,14 @@ export default function App({ id, query }) {
         ${isDelayed(data) && html`<${Button} allowed=${mayWrite(id)} onClick=${() => endBackoff(id).then(app.reload)}>Try now<//>`}
         ${mayWrite(id) && html`<a class="btn" href=${href("edit", id)}>Edit</a>`}`} />
       ${data.app.cells.waiting > 0 && html`<${Why} app=${id} command=${`drover why ${id}`} />`}
-      ${(data.rollout || data.rolloutStatus) && html`<${RolloutControl} id=${id} status=${data.rolloutStatus} traffic=${traffic} />`}
-      ${data.rollout && html`<${Deployment} id=${id} data=${data} versions=${versions} undo=${open(Undo)} />`}
+      ${(data.rollout || data.rolloutStatus) && html`<${RolloutControl} id=${id} status=${data.rolloutStatus} traffic=${traffic} undo=${data.rollout && open(Undo)} />`}
       <${Tabs} label=${id} chosen=${tab} tabs=${Object.entries(TABS).map(([name, { title }]) => ({ name, title, to: href("app", id, { tab: name !== "overview" && name }) }))}>
         ${tab === "overview" && html`
           <${Charts} data=${data} traffic=${traffic} />
           <${Log} title="Log" command=${`drover logs -f ${id}`} query=${{ app: id }} label=${`Log of ${id}`} isOwn />`}
-        ${tab === "instances" && html`<${Instances} data=${data} open=${open} /><${Ends} id=${id} ends=${data.ends} /><${OneOffs} id=${id} oneOffs=${data.oneOffs} />`}
+        ${tab === "instances" && html`
+          ${data.rollout && html`<${Deployment} id=${id} data=${data} versions=${versions} />`}
+          <${Instances} data=${data} open=${open} /><${Ends} id=${id} ends=${data.ends} /><${OneOffs} id=${id} oneOffs=${data.oneOffs} />`}
         ${tab === "details" && html`<${About} app=${data.app} definition=${definition} /><${VolumesOf} of=${{ app: id }} /><${Certificates} app=${id} />`}
         ${tab === "history" && html`
           <${Versions} id=${id} data=${data} versions=${versions} changes=${changes} chosen=${query.get("version")} isAll=${query.has("versions")} open=${open} />
@@ -106,24 +107,27 @@ function Missing({ id }) {
     <div class="btns"><a class="btn" href=${href("apps")}>All apps</a>${!apps && mayWrite(id) && html`<a class="btn" href=${href("new", "", { id })}>New app ${id}</a>`}</div><//>`;
 }
 
-/** @param {{ data: Api["AppDetail"], actions: any }} props */
-function Headline({ data: { app, rollout }, actions }) {
+/** @param {{ data: Api["AppDetail"], actions: any, addresses: any }} props */
+function Headline({ data: { app, rollout }, actions, addresses }) {
   const { id, state, instances, up, cells, version } = app, { memBytes } = limitsOf(app, app.resourceLimits);
   const isStuck = rollout?.steps.some((step) => step.state === "stuck");
   const all = instances === 1 ? "Its instance" : instances === 2 ? "Both instances" : `All ${number(instances)} instances`;
   const some = (/** @type {number} */ n, /** @type {string} */ one, /** @type {string} */ more) => `${n >= instances ? all : count(n, "instance")} ${n === 1 ? one : more}`;
-  const title = isStuck ? `The deployment is stuck: ${number(up)} of ${number(instances)} are up`
+  // Old and new instances may be up side by side.
+  const ready = up > instances ? `${count(up, "instance is", "instances are")} up` : `${number(up)} of ${number(instances)} ${up === 1 || instances === 1 ? "is" : "are"} up`;
+  const title = isStuck ? `The deployment is stuck: ${ready}`
     : state === "healthy" && up >= instances ? `${all} ${instances === 1 ? "is" : "are"} up`
-    : state === "deploying" ? `Deployment in progress: ${number(up)} of ${number(instances)} are up`
+    : state === "deploying" ? `Deployment in progress: ${ready}`
     : app.progress?.givenUp ? some(app.progress.givenUp, "has failed, and is not started again", "have failed, and are not started again")
     : state === "failing" ? cells.failing ? some(cells.failing, "keeps failing", "keep failing") : "Its instances keep failing"
+    : state === "unreachable" && !cells.unreachable && up >= instances ? "Visitors cannot reach it"
     : app.everyNode && (state === "waiting" || state === "unreachable") ? "Not every node runs it"
     : state === "waiting" ? some(cells.waiting, "is waiting for a node", "are waiting for a node")
     : state === "unreachable" ? some(cells.unreachable, "is on an unreachable node", "are on unreachable nodes")
     : state === "finished" ? "It has finished"
     : state === "suspended" ? (app.everyNode ? "No node fits its constraints" : "It is suspended") : `${number(up)} of ${count(instances, "instance")} are up`;
   const rest = state === "suspended" ? "It has no instances." : state === "finished" ? "A restart or a new version runs it again." : isStuck || state === "healthy" || state === "deploying" ? "" : `${number(up)} of ${count(instances, "instance")} ${up === 1 || instances === 1 ? "is" : "are"} up.`;
-  return html`<${Head} mark=${isStuck ? "bad" : markOf("app", state)} title=${`${id}: ${title[0].toLowerCase()}${title.slice(1)}`} crumbs=${crumbsOf(id)} end=${actions} command=${`drover status ${id}`}>
+  return html`<${Head} mark=${isStuck ? "bad" : markOf("app", state)} title=${`${id}: ${title[0].toLowerCase()}${title.slice(1)}`} crumbs=${crumbsOf(id)} end=${actions} below=${addresses} command=${`drover status ${id}`}>
     ${rest} Version of ${dayAndClock(version, now.value)}; ${memBytes === undefined ? "no memory limit" : `memory limit per instance: ${bytes(memBytes)}`}.
   <//>`;
 }

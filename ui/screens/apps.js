@@ -66,7 +66,7 @@ function Group({ group, query }) {
 /** Descriptions of states: singular and plural. @type {[string, string, string][]} */
 const STATE_TEXTS = [
   ["failing", "keeps failing", "keep failing"],
-  ["unreachable", "has an instance on an unreachable node", "have instances on unreachable nodes"],
+  ["unreachable", "is unreachable", "are unreachable"],
   ["waiting", "is waiting for a node", "are waiting for a node"],
   ["deploying", "is being deployed", "are being deployed"],
   ["suspended", "is suspended", "are suspended"],

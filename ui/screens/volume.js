@@ -74,7 +74,7 @@ function View({ volume, reload }) {
       <dt>Tasks</dt><dd>${tasks.length ? tasks.map((task) => html`<p><a href=${href("task", task)}>${shortTask(task)}</a></p>`) : html`<span class="dim">none</span>`}</dd>
       <dt>Created</dt><dd>${moment(createdAt)}</dd>
       ${volume.writtenAt && html`<dt>Last written</dt><dd>${moment(volume.writtenAt)}</dd>`}
-      ${volume.version && html`<dt>Data of version</dt><dd><code>${volume.version}</code></dd>`}
+      ${volume.version && html`<dt>Data of version</dt><dd><time dateTime=${volume.version} title=${volume.version}>${moment(volume.version)}</time></dd>`}
       <dt>Directory</dt><dd><code>volumes/${directory}</code> <span class="dim">in the node's data directory</span></dd>
     </dl><//>
     ${Asked && html`<${Asked.View} volume=${volume} close=${close} />`}`;
