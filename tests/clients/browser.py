@@ -477,7 +477,7 @@ class Page:
         expect(page.locator("#new-key")).to_have_text(key)
         # The saved key outlives the page, which stores nothing of it.
         page.reload()
-        page.get_by_label("Repository").fill(repository)
+        page.get_by_label("Repository", exact=True).fill(repository)
         start = page.get_by_role("button", name="Test and start backups")
         expect(start).to_be_disabled()
         page.get_by_label("File of the key").set_input_files(download.value.path())
@@ -590,7 +590,7 @@ class Page:
         expect(page.get_by_role("img", name="CPU:")).to_be_visible()
 
         cluster.ask("POST", "/drover/v1/apply", {"apps": [{"id": app, **definition, "env": {"VERSION": "2"}}]})
-        promote, canaries = page.get_by_role("button", name="Promote"), page.locator("#canaries")
+        promote, canaries = page.get_by_role("button", name="Promote the rollout"), page.locator("#canaries")
         expect(promote).to_be_visible()
         expect(canaries).to_have_text("No request to the canaries was counted yet")
         cluster.visit(edge, host, 200, 10)

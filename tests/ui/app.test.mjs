@@ -15,17 +15,15 @@ const edge = (node, process, total, failed = 0) => ({ node, counter: { process, 
 const AWAY = { node: "n2", missing: "edge n2 is not connected" };
 
 test("an address has https:// only with a certificate, and lacks one only if all edges have reported", () => {
-  const route = { host: "a.test", path: "/" }, edges = [{ isCurrent: true }];
+  const route = { host: "a.test", path: "/" }, isComplete = true;
   const item = (more) => [{ host: "a.test", state: "unmanaged", ...more }];
   for (const [known, expected] of [
     [{ certificates: item({ notAfter: "2030-01-01T00:00:00Z" }) }, ["https://a.test", "https://a.test", ""]],
     [{ certificates: item({ notAfter: "2020-01-01T00:00:00Z" }) }, ["https://a.test", "https://a.test", "its certificate has expired"]],
-    [{ certificates: item(), edges }, ["http://a.test", "http://a.test", "no certificate"]],
-    [{ certificates: item({ state: "pending" }), edges }, ["http://a.test", "http://a.test", "no certificate yet"]],
-    [{ certificates: item({ state: "unknown" }), edges }, ["a.test", "http://a.test", ""]],
-    [{ certificates: item(), edges: [...edges, { isCurrent: false }] }, ["a.test", "http://a.test", ""]],
-    [{ certificates: item(), edges: [] }, ["a.test", "http://a.test", ""]],
-    [{ edges }, ["a.test", "http://a.test", ""]],
+    [{ certificates: item(), isComplete }, ["http://a.test", "http://a.test", "no certificate"]],
+    [{ certificates: item({ state: "pending" }), isComplete }, ["http://a.test", "http://a.test", "no certificate yet"]],
+    [{ certificates: item(), isComplete: false }, ["a.test", "http://a.test", ""]],
+    [undefined, ["a.test", "http://a.test", ""]],
   ]) assert.deepEqual(Object.values(addressOf(route, known, Date.parse("2025-01-01"))), expected);
   assert.equal(addressOf({ ...route, path: "/api", https: false }, { certificates: item({ notAfter: "2030-01-01T00:00:00Z" }) }).text, "http://a.test/api");
   for (const host of ["*.a.test", "a.test@b.test"]) assert.equal(addressOf({ host }, {}).link, undefined);

@@ -3,7 +3,7 @@
 
 import { html } from "../lib/html.js";
 import { Button, Command, Icon, Loading, mayWrite, More, ErrorMessage, Section } from "../lib/parts.js";
-import { count, dayAndClock } from "../lib/format.js";
+import { count, dayAndClock, period } from "../lib/format.js";
 import { differences, fieldsOf, isDefault, valueText } from "../lib/definition.js";
 import { now, useLive } from "../lib/live.js";
 import { withQuery } from "../lib/router.js";
@@ -12,6 +12,9 @@ import { RollBack } from "./app-changes.js";
 
 /** The number of versions that are shown at first. */
 const VERSIONS_MAX = 8;
+
+/** The fields that the API has as periods of ISO 8601. */
+const PERIODS = /^(rollout\.(deadline|promote)|beforeDeploy\.timeout|notifyAfter)$/;
 
 /** The time of a version, as precise as necessary to distinguish the version from others. @param {string} version @param {string[]} all */
 export function labelOf(version, all) {
@@ -58,13 +61,13 @@ function Changes({ before, after, titles }) {
   // For the first version, show all fields that do not have their default.
   const own = before ? [] : fields.filter(([path, value]) => !isDefault(path, value));
   const rest = fields.filter((field) => !changed.has(field[0]) && !own.includes(field));
-  const value = (/** @type {Api["Instance"]} */ of) => (of === undefined ? html`<span class="dim">not set</span>` : html`<code>${valueText(of)}</code>`);
-  const facts = (/** @type {[string, any][]} */ some) => html`<dl class="facts">${some.map(([path, of]) => html`<dt><code>${path}</code></dt><dd>${value(of)}</dd>`)}</dl>`;
+  const value = (/** @type {string} */ path, /** @type {any} */ of) => (of === undefined ? html`<span class="dim">not set</span>` : html`<code>${PERIODS.test(path) ? period(valueText(of)) : valueText(of)}</code>`);
+  const facts = (/** @type {[string, any][]} */ some) => html`<dl class="facts">${some.map(([path, of]) => html`<dt><code>${path}</code></dt><dd>${value(path, of)}</dd>`)}</dl>`;
   return html`
     ${own.length > 0 && facts(own)}
     ${before && !changes.length && html`<p class="dim">No field: the app was restarted, or one of its secrets has a new value.</p>`}
     ${changes.length > 0 && html`<table class="diff">
       <thead><tr><th scope="col">Field</th>${titles.map((title) => html`<th scope="col">${title}</th>`)}</tr></thead>
-      <tbody>${changes.map(({ path, before: old, after: fresh }) => html`<tr><th scope="row"><code>${path}</code></th><td><del>${value(old)}</del></td><td><ins>${value(fresh)}</ins></td></tr>`)}</tbody></table>`}
+      <tbody>${changes.map(({ path, before: old, after: fresh }) => html`<tr><th scope="row"><code>${path}</code></th><td><del>${value(path, old)}</del></td><td><ins>${value(path, fresh)}</ins></td></tr>`)}</tbody></table>`}
     ${rest.length > 0 && html`<details class="more"><summary>${before ? `${count(rest.length, "field is", "fields are")} the same` : `${count(rest.length, "more field has", "more fields have")} the default value`}</summary>${facts(rest)}</details>`}`;
 }
