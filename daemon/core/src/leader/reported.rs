@@ -304,6 +304,7 @@ mod tests {
                 start_notes: (0..100).map(|n| format!("{n}{}", long())).collect(),
                 is_stop_forced: false,
                 closed_ports: (0..=u16::MAX).collect(),
+                is_settling: true,
             },
             update: Some(Box::new(ExecutorUpdate {
                 id: long(),
