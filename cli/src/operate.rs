@@ -5,6 +5,7 @@ pub(crate) mod cluster;
 pub(crate) mod cluster_wait;
 pub(crate) mod frameworks;
 pub(crate) mod images;
+pub(crate) mod machines;
 pub(crate) mod masters;
 pub(crate) mod network;
 pub(crate) mod nodes;

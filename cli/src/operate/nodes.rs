@@ -92,6 +92,7 @@ last, wait for healthy apps after each wave, and stop at the first failure.")]
         after_help = "\
 Examples:
   drover nodes remove n07
+  drover nodes remove n3 --gone      the whole machine: its master, its node and its edge
   drover nodes remove n07 --force    although it is up: its tasks are killed and start on other nodes
   drover nodes remove n3 --compromised --save-key recovery-2.key
 
@@ -105,6 +106,9 @@ Its certificate is no longer accepted. To add the machine again, delete only /va
         /// Remove it although it is up. With --compromised: although it is removed already
         #[arg(long)]
         force: bool,
+        /// The machine is gone: also remove it as a master. Fails if it still responds
+        #[arg(long, conflicts_with_all = ["force", "compromised"])]
+        gone: bool,
         /// Somebody else has its disk: also remove it as a master, replace the cluster's keys, and list what it could read
         #[arg(long)]
         compromised: bool,
@@ -119,6 +123,7 @@ Its certificate is no longer accepted. To add the machine again, delete only /va
     #[command(after_help = "\
 Examples:
   drover node join --master n1:7071 --token-file /run/token
+  drover node join --master n1:7071 --token-file /run/token --replaces n3
   drover node join --master n1:7071 --token drover1.… --role master --advertise n2:7071
   drover node join --wait --master n1 --master n2 --token-file /run/master-token --role master --agent")]
     Join(JoinArgs),
@@ -136,13 +141,14 @@ pub(crate) async fn run(context: &CommandContext, command: NodesCommand) -> Resu
         NodesCommand::Drain(args) => drain::run(context, args).await,
         NodesCommand::Resume { nodes } => change(context, &nodes, routes::ResumeNode::at, "can run tasks again").await,
         NodesCommand::Upgrade(args) => upgrade::run(context, args).await,
-        NodesCommand::Remove { node: name, compromised: true, force, save_key, yes } => {
+        NodesCommand::Remove { node: name, compromised: true, force, save_key, yes, .. } => {
             context.client.avoid(&name)?;
-            let all = context.client.read(routes::ListNodes::at()).await?;
-            for node in all.nodes.iter().filter(|node| node.id == name || node.name.eq_ignore_ascii_case(&name)) {
-                warn_of_data(context, node).await?;
-            }
+            warn_of_machine(context, &name).await?;
             super::rotation::remove_compromised(context, &name, force, save_key.as_deref(), yes).await
+        }
+        NodesCommand::Remove { node, gone: true, yes, .. } => {
+            let name = warn_of_machine(context, &node).await?;
+            super::machines::remove_gone(context, &name, yes).await
         }
         NodesCommand::Remove { node, force, yes, .. } => remove(context, &node, force, yes).await,
         NodesCommand::Join(args) => join::join(context, args).await,
@@ -190,6 +196,16 @@ async fn remove(context: &CommandContext, text: &str, force: bool, yes: bool) ->
     context.client.send(routes::RemoveNode::at(&node.id), &NodeRemoval { force }).await?;
     context.screen.notice(&format!("{} is removed", node.name));
     Ok(Exit::Ok)
+}
+
+/// Warns of the data of all nodes with this name or id. Returns the name.
+async fn warn_of_machine(context: &CommandContext, text: &str) -> Result<String, Failure> {
+    let all = context.client.read(routes::ListNodes::at()).await?;
+    let name = all.nodes.iter().find(|node| node.id == text).map_or(text, |node| node.name.as_str());
+    for node in all.nodes.iter().filter(|node| node.name.eq_ignore_ascii_case(name)) {
+        warn_of_data(context, node).await?;
+    }
+    Ok(name.to_owned())
 }
 
 async fn warn_of_data(context: &CommandContext, node: &Node) -> Result<(), Failure> {

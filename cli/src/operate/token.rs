@@ -2,6 +2,7 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::operate::machines;
 use crate::screen::{Listing, StatusDot, Table};
 use crate::text;
 use clap::ValueEnum;
@@ -19,11 +20,15 @@ Only the token is written to standard output. Keep it secret: it admits any mach
 
 Examples:
   drover token create
+  drover token create --replaces n3
   drover token create --role master --ttl 10min > token")]
     Create {
-        /// What the joining machine will be
-        #[arg(long, value_enum, default_value = "agent")]
-        role: RoleChoice,
+        /// What the joining machine will be [default: agent, or what the machine of --replaces was]
+        #[arg(long, value_enum)]
+        role: Option<RoleChoice>,
+        /// A machine that is gone. The new one gets its settings and its admission as an edge, and retires it
+        #[arg(long, value_name = "NODE", conflicts_with = "uses")]
+        replaces: Option<String>,
         /// How long it is valid
         #[arg(long, value_name = "SPAN", default_value = "1h", value_parser = text::parse_span)]
         ttl: Duration,
@@ -68,7 +73,7 @@ pub(crate) enum RoleChoice {
 /// `drover token …`.
 pub(crate) async fn run(context: &CommandContext, command: TokenCommand) -> Result<Exit, Failure> {
     match command {
-        TokenCommand::Create { role, ttl, uses } => create(context, role, ttl, uses).await,
+        TokenCommand::Create { role, replaces, ttl, uses } => create(context, role, replaces, ttl, uses).await,
         TokenCommand::List => list(context).await,
         TokenCommand::Revoke { token } => {
             let id = token_id(&token)?;
@@ -96,14 +101,15 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     let Tokens { tokens, .. } = reply.decode()?;
     let now = context.screen.now();
     let mut table = Table::new(&["ID", "ROLE", "USES", "EXPIRES", "CREATED BY"]);
-    for token @ UnusedToken { id, role, uses_left, expires_at, created_by } in &tokens {
+    for token @ UnusedToken { id, role, uses_left, expires_at, created_by, replaces } in &tokens {
         let (uses, expires) = match token.is_permanent() {
             true => ("any".to_owned(), "never".to_owned()),
             false => (uses_left.to_string(), text::relative(*expires_at, now)),
         };
+        let replaces = replaces.as_ref().map(|name| format!(", replaces {name}")).unwrap_or_default();
         table.row(
             Some(StatusDot::Good),
-            vec![id.clone(), label(*role).to_owned(), uses, expires, created_by.clone().unwrap_or_default()],
+            vec![id.clone(), label(*role).to_owned() + &replaces, uses, expires, created_by.clone().unwrap_or_default()],
         );
     }
     let names = tokens.iter().map(|token| token.id.clone()).collect();
@@ -119,10 +125,21 @@ fn label(role: NodeRole) -> &'static str {
     }
 }
 
-async fn create(context: &CommandContext, role: RoleChoice, ttl: Duration, uses: u32) -> Result<Exit, Failure> {
+async fn create(
+    context: &CommandContext,
+    role: Option<RoleChoice>,
+    replaces: Option<String>,
+    ttl: Duration,
+    uses: u32,
+) -> Result<Exit, Failure> {
+    let former = match &replaces {
+        Some(name) => Some(context.client.read(routes::ShowMachine::at(name)).await?),
+        None => None,
+    };
     let role = match role {
-        RoleChoice::Agent => NodeRole::Agent,
-        RoleChoice::Master => NodeRole::Master,
+        Some(RoleChoice::Master) => NodeRole::Master,
+        None if former.as_ref().is_some_and(|former| former.is_master) => NodeRole::Master,
+        Some(RoleChoice::Agent) | None => NodeRole::Agent,
     };
     let role_word = label(role);
     if ttl.as_secs() == 0 {
@@ -130,17 +147,24 @@ async fn create(context: &CommandContext, role: RoleChoice, ttl: Duration, uses:
             Failure::new(Exit::Usage, "a token must be valid for at least one second").remedy("drover token create --ttl 1h")
         );
     }
-    let request = TokenRequest { role, ttl_seconds: ttl.as_secs(), uses };
+    let request = TokenRequest { role, ttl_seconds: ttl.as_secs(), uses, replaces };
     let reply = context.client.send(routes::CreateToken::at(), &request).await?;
     let token = reply.decode()?;
     let screen = &context.screen;
     screen.object(&reply.json, &token.token, || format!("{}\n", token.token))?;
     let until = text::instant(token.expires_at, &screen.zone);
     screen.notice(&format!("valid for {} of role {role_word} until {until}", text::count(uses.into(), "machine")));
+    if let Some(former) = &former {
+        screen.notice(&format!("that machine replaces {} ({})", former.name, machines::roles(former)));
+        machines::warn_of_paths(context, &former.name).await?;
+    }
     if !screen.is_for_programs() {
         let master = address_to_join(context).await;
-        let join = format!("drover node join --role {role_word} --master {master} --token-file FILE");
-        screen.notice(&format!("next, on the new machine, with the token in FILE: {join}"));
+        let join = match &former {
+            Some(former) => machines::join_command(&request, former, &master),
+            None => format!("drover node join --role {role_word} --master {master}"),
+        };
+        screen.notice(&format!("next, on the new machine, with the token in FILE: {join} --token-file FILE"));
     }
     Ok(Exit::Ok)
 }

@@ -44,6 +44,9 @@ pub(crate) struct RestoreArgs {
     /// The newest backup of the masters up to this time [default: the newest of all]
     #[arg(long, value_name = "TIME", requires = "restore")]
     at: Option<String>,
+    /// Take the roles and the settings of this former master, retire it, and print the commands that replace the other machines
+    #[arg(long, value_name = "NODE", requires = "restore", conflicts_with = "wait")]
+    pub(crate) replaces: Option<String>,
     /// Make a copy that runs no schedules, sends no notices, orders no certificates and writes no backups
     #[arg(long, requires = "restore")]
     rehearsal: bool,

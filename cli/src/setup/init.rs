@@ -14,7 +14,7 @@ use crate::exit::{Exit, Failure};
 use crate::retry::{AttemptError, retry};
 use crate::setup::defaults::{CONFIG_FILE, DATA_DIR};
 use crate::setup::machine::{MachineArgs, directory_failure, print_next, with_port};
-use crate::setup::{cluster_secrets, from_backups, join, recover};
+use crate::setup::{cluster_secrets, from_backups, join, recover, replace};
 use drover_pki::secrets::AuthorityKey;
 use drover_pki::{Identity, Role, directory};
 use drover_transport::client::{ClientError, ClusterClient, error_chain};
@@ -58,6 +58,13 @@ pub(crate) struct InitArgs {
 pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exit, Failure> {
     let machine = &args.machine;
     let before = machine.identities()?;
+    let former = args.from_backups.replaces.as_deref();
+    if let Some((former, master)) = former.zip(before.master.as_ref().filter(|master| master.has_log))
+        && let Some(takeover) = replace::Takeover::begun(&machine.data_dir, former)?
+    {
+        context.screen.notice("this machine has restored its cluster already, so no backup is read");
+        return takeover.finish_restore(context, machine, master, &before).await;
+    }
     if let Some(master) = before.master.as_ref().filter(|_| args.wait) {
         return machine.complete(context, master, args.agent, &before).await.map(|()| Exit::Ok);
     }
@@ -87,10 +94,16 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
                 result => Ok(result?),
             };
             let backup = retry(&context.screen, timeout, fetch).await?;
-            let restored = backup.restore(&machine.data_dir, &name, &advertise);
+            let not_restored = |error| recover::failure("the cluster was not restored", &error);
+            let restore = || backup.restore(&machine.data_dir, &name, &advertise).map_err(not_restored);
+            let restored = replace::around_restore(context, former, machine, &backup, args.agent, restore);
             // Unless it was moved to its place.
             backup.history.iter().for_each(|file| _ = std::fs::remove_file(file));
-            restored.map_err(|error| recover::failure("the cluster was not restored", &error))?
+            let (master, takeover) = restored?;
+            if let Some(takeover) = takeover {
+                return takeover.finish_restore(context, machine, &master, &before).await;
+            }
+            master
         }
         Some(key) if has_cluster => {
             let options =

@@ -4,10 +4,11 @@ use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::operate::token::RoleChoice;
 use crate::retry::{AttemptError, HANDOVER_TIMEOUT, combine, retry};
-use crate::setup::cluster_secrets;
 use crate::setup::defaults::{API_PORT, CLUSTER_PORT};
+use crate::setup::inherited::Roles;
 use crate::setup::machine::{Identities, MachineArgs, directory_failure, own_address, print_next, with_port};
-use drover_api::drover::code;
+use crate::setup::{cluster_secrets, replace};
+use drover_api::drover::{Succession, code};
 use drover_pki::token::MalformedToken;
 use drover_pki::{Identity, JoinToken, Role};
 use drover_transport::client::ClientError;
@@ -39,6 +40,9 @@ pub(crate) struct JoinArgs {
     /// With --role master: also run tasks on this machine
     #[arg(long)]
     agent: bool,
+    /// Take the roles and the settings of this machine, which is gone, and retire it. Needs a token of `drover token create --replaces`
+    #[arg(long, value_name = "NODE")]
+    replaces: Option<String>,
     /// Keep trying, without a time limit, while the token's file is missing or empty, or no master can admit this machine yet
     #[arg(long)]
     wait: bool,
@@ -47,7 +51,13 @@ pub(crate) struct JoinArgs {
 }
 
 /// `drover node join`.
-pub(crate) async fn join(context: &CommandContext, args: JoinArgs) -> Result<Exit, Failure> {
+pub(crate) async fn join(context: &CommandContext, mut args: JoinArgs) -> Result<Exit, Failure> {
+    if let Some(former) = &args.replaces {
+        let wanted = Roles { is_master: args.role == RoleChoice::Master, is_agent: args.agent };
+        let roles =
+            replace::before_join(context, former, &args.machine, (wanted, args.wait), async || args.ask_former().await).await?;
+        (args.role, args.agent) = (if roles.is_master { RoleChoice::Master } else { RoleChoice::Agent }, roles.is_agent);
+    }
     let role = match args.role {
         RoleChoice::Agent => Role::Agent,
         RoleChoice::Master => Role::Master,
@@ -80,6 +90,7 @@ pub(crate) async fn join(context: &CommandContext, args: JoinArgs) -> Result<Exi
         }
     };
     let identity = retry(&context.screen, (!args.wait).then_some(HANDOVER_TIMEOUT), attempt).await?;
+    args.replaces.iter().for_each(|former| context.screen.notice(&format!("{former} is retired")));
     machine.complete(context, &identity, with_agent, &before).await?;
     if !machine.no_start {
         print_next(
@@ -92,13 +103,32 @@ pub(crate) async fn join(context: &CommandContext, args: JoinArgs) -> Result<Exi
 
 impl JoinArgs {
     fn read_token(&self, role: Role) -> Result<JoinToken, AttemptError> {
-        match (&self.token, &self.token_file) {
-            (Some(text), _) => {
-                Ok(text.parse().map_err(|error: MalformedToken| Failure::new(Exit::Usage, error.to_string()))?)
-            }
-            (None, Some(file)) => cluster_secrets::read_token(file, role),
+        let token = match (&self.token, &self.token_file) {
+            (Some(text), _) => text.parse().map_err(|error: MalformedToken| Failure::new(Exit::Usage, error.to_string()))?,
+            (None, Some(file)) => cluster_secrets::read_token(file, role)?,
             (None, None) => unreachable!("clap requires one of the two"),
+        };
+        replace::check_token(token, self.replaces.as_deref())
+    }
+
+    /// Asks one master after the other what the token replaces.
+    async fn ask_former(&self) -> Result<Succession, AttemptError> {
+        let temporary =
+            |reasons| if self.wait { AttemptError::Temporary(reasons) } else { AttemptError::temporary_if_handover(reasons) };
+        let token = self.read_token(Role::Agent).map_err(|error| match error {
+            AttemptError::Temporary(reasons) => temporary(reasons),
+            permanent @ AttemptError::Permanent(_) => permanent,
+        })?;
+        let mut failures = Vec::new();
+        for master in &self.master {
+            let master = with_port(master)?;
+            match join::former(&token, &master).await {
+                Ok(replacement) => return Ok(replacement),
+                Err(error) if error.is_temporary() => failures.push(join_failure(&error, &master, Role::Agent)),
+                Err(error) => return Err(join_failure(&error, &master, Role::Agent).into()),
+            }
         }
+        Err(temporary(failures))
     }
 }
 

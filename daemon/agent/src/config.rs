@@ -11,9 +11,11 @@ use drover_core::model::tasks::device::NodeDevice;
 use drover_core::model::tasks::resources::{CustomResources, Ports};
 use drover_core::model::tasks::sandbox::Manager;
 use drover_core::model::time::Millis;
+use drover_transport::configuration::ConfigurationReport;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use tokio::sync::watch;
 
 /// A validated configuration.
 #[derive(Debug, Clone)]
@@ -64,6 +66,8 @@ pub struct AgentConfig {
     pub mesos_listen: Option<SocketAddr>,
     /// This node's limits.
     pub limits: Limits,
+    /// What it reports of its configuration file. `None` if it runs without one.
+    pub report: Option<watch::Receiver<ConfigurationReport>>,
 }
 
 /// Where the agent serves `/metrics`.
@@ -162,6 +166,7 @@ impl AgentConfig {
             api_listen: ApiListen::Default(SocketAddr::from(([127, 0, 0, 1], 7070))),
             mesos_listen: None,
             limits: Limits::default(),
+            report: None,
         }
     }
 }

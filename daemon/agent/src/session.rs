@@ -27,6 +27,7 @@ use drover_pki::Credentials;
 use drover_pki::tls::Expect;
 use drover_transport::batch::{LineProgress, Lines, TooLong, batched, write_line};
 use drover_transport::client::{ClientError, ClusterClient, error_chain, full};
+use drover_transport::configuration::{ConfigurationReport, keep_reported};
 use drover_transport::join;
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
@@ -168,6 +169,8 @@ pub(crate) fn start(
         leader_address: to_leader_address,
         address_lookup: JoinSet::new(),
         renewal: JoinSet::new(),
+        report: config.report.clone(),
+        reporting: JoinSet::new(),
         line_bytes_max: config.limits.message,
     };
     tokio::spawn(async move {
@@ -190,6 +193,9 @@ struct Session {
     to_driver: mpsc::Sender<FromLeader>,
     from_driver: mpsc::Receiver<AgentMessage>,
     hello: watch::Receiver<HelloContent>,
+    report: Option<watch::Receiver<ConfigurationReport>>,
+    /// Sends it to the present leader.
+    reporting: JoinSet<()>,
     /// The directory with the volumes. See [`start_without_node`] for `None`.
     volumes: Option<PathBuf>,
     stream_connection: watch::Sender<Option<Arc<StreamConnection>>>,
@@ -260,6 +266,7 @@ impl Session {
             let mut connected = false;
             let disconnected = self.run_session(&master, timeout, &mut connected).await;
             self.stream_connection.send_replace(None);
+            self.reporting = JoinSet::new();
             metrics::CONNECTED.set([], 0);
             let for_detector = match &disconnected {
                 DisconnectReason::NoDriver => return,
@@ -382,6 +389,7 @@ impl Session {
                             self.membership_status.send_replace(MembershipStatus::Member(format!("connected to the leader {master}")));
                             self.learn(master, &masters);
                             self.look_up_leader_address(master);
+                            self.report_configuration(&client);
                             self.stream_connection.send_replace(Some(StreamConnection::for_session(&client)));
                             with_heartbeats(self.notify_driver(FromLeader::Connected { usage_every }), &mut keepalive, &to_wire).await??;
                             self.renew(&client, None);
@@ -464,6 +472,12 @@ impl Session {
             let address = found.next().map(|address| address.ip().to_canonical());
             sender.send_replace(address.and_then(|address| if address.is_loopback() { own } else { Some(address) }));
         });
+    }
+
+    fn report_configuration(&mut self, leader: &ClusterClient) {
+        if let Some(report) = &self.report {
+            self.reporting.spawn(keep_reported(leader.clone(), report.clone()));
+        }
     }
 
     /// Stores the masters that the leader has named.

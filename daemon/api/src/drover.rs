@@ -39,6 +39,7 @@ mod job;
 mod list;
 mod log;
 mod loss;
+mod machine;
 mod network;
 mod notification;
 mod notifier;
@@ -100,6 +101,7 @@ pub use job::{
 pub use list::ListCounts;
 pub use log::{Ended, LogEntry, LogItem, LogPosition, Missing};
 pub use loss::{LossOutcome, Losses, LostApp, LostJob, LostVolume, NodeLoss, Remaining};
+pub use machine::{Machine, MachineConfiguration, MachineRetirement, SavedMachines, Succession};
 pub use network::{Network, NetworkNode, NetworkPath, NetworkTest};
 pub use notification::{Notification, NotificationItem};
 pub use notifier::{DeliveryAttempt, NotifierDetail, NotifierItem, NotifierTest, Notifiers, WaitingNotice};

@@ -416,6 +416,10 @@ table! {
         ListMasters GET "/drover/v1/masters" Read, () () => d::Masters;
         /// Removes a master.
         RemoveMaster POST "/drover/v1/masters/{name}/remove" WriteCluster, (name) () => d::Masters;
+        /// The roles and the configuration of the machine with this name.
+        ShowMachine GET "/drover/v1/machines/{name}" ReadCluster, (name) () => d::Machine;
+        /// Removes the master and the nodes of a machine that is gone. Waits up to 20 s until it is known whether the machine responds.
+        RetireMachine POST "/drover/v1/machines/{name}/retire" WriteCluster, (name) d::MachineRetirement => d::Machine { is_body_optional: true };
         /// Raises the cluster version.
         RaiseVersion POST "/drover/v1/version/raise" WriteCluster, () d::RaiseRequest => d::Masters { is_body_optional: true };
         /// What remains of the last rotation of keys, and what compromised machines could read.

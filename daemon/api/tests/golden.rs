@@ -34,6 +34,7 @@ bodies! {
     BackupCheck DestinationRemoved
     RotationRequest RotationStatus RecoveryKeyRequest UnsavedKey
     Traffic
+    Machine MachineRetirement Succession
     UpgradeRequest UpgradeCancellation UpgradeStatus
     RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled
     DeleteRequest Deletion

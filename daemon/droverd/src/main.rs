@@ -250,12 +250,13 @@ fn describe(file: Option<&Path>, roles: &Config) -> String {
 }
 
 /// Runs the roles until one stops, or until SIGTERM or SIGINT. Tasks keep running.
-async fn run(arguments: &Arguments, roles: Config, dns_sockets: InheritedSockets) -> anyhow::Result<()> {
+async fn run(arguments: &Arguments, mut roles: Config, dns_sockets: InheritedSockets) -> anyhow::Result<()> {
     let shutdown = CancellationToken::new();
     let (reloaded, permissions) = watch::channel(Permissions::default());
     if matches!(arguments.command, Some(RoleCommand::Agent)) {
         supervise::reload_on_signal(arguments.config.clone(), reloaded)?;
     }
+    supervise::follow_file(arguments.config.clone(), &mut roles);
     let running = supervise::Running::start(roles, permissions, dns_sockets, &shutdown);
     let first_exit = async {
         running.wait_until_ready().await?;

@@ -61,6 +61,7 @@ pub(crate) fn prepare(options: &Options) -> anyhow::Result<Config> {
         agent: Some(agent),
         edge: None,
         dns: Some(DnsConfig::default()),
+        report: None,
         warnings: Vec::new(),
     })
 }

@@ -19,6 +19,9 @@ use tracing::{debug, error, info, warn};
 /// Timeout for stopping the roles.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// How often the configuration file is read for the masters' backup.
+const FILE_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The running roles.
 pub(crate) struct Running {
     roles: Mutex<JoinSet<anyhow::Result<()>>>,
@@ -155,6 +158,23 @@ fn start_dns(
     if let Err(error) = std::thread::Builder::new().name("dns".to_owned()).spawn(serve) {
         warn!("the DNS server cannot start: {error}");
     }
+}
+
+/// Gives the roles what they report of the file, and follows the changes of the file while it is valid.
+pub(crate) fn follow_file(file: Option<PathBuf>, config: &mut Config) {
+    let Some((sender, report)) = config.report.take().map(watch::channel) else { return };
+    config.master.iter_mut().for_each(|master| master.report = Some(report.clone()));
+    config.agent.iter_mut().for_each(|agent| agent.report = Some(report.clone()));
+    tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(FILE_INTERVAL).await;
+            match tokio::task::block_in_place(|| Config::load(file.as_deref())) {
+                Ok(Config { report: Some(present), .. }) if present != *sender.borrow() => _ = sender.send_replace(present),
+                Ok(_) => {}
+                Err(error) => debug!("the masters keep the last valid configuration: {error}"),
+            }
+        }
+    });
 }
 
 /// Reads the file again at each SIGHUP, and sends what tasks may use. An invalid file changes nothing.

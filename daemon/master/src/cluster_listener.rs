@@ -8,6 +8,8 @@
 //! | `/cluster/v1/history` | masters            | returns a piece of the history, by the [`Handler`]               |
 //! | `/cluster/v1/closures/…` | masters         | copies store paths, by the [`Handler`]                           |
 //! | `/join/v1`            | holders of a token | issues a certificate for a new node; forwarded to the leader     |
+//! | `/join/v1/former`     | holders of a token | describes the machine that the token replaces; forwarded too     |
+//! | `/configuration/v1`   | any node           | records its configuration                                        |
 //! | `/renew/v1`           | any node           | issues a new certificate for the same node                       |
 //! | `/renew/v1/show`      | any node           | pins the key of its certificate                                  |
 //! | `/agent/…`            | agents             | sessions and log streams, by the [`Handler`]                     |
@@ -36,7 +38,8 @@ use drover_api::drover::code;
 use drover_core::model::ids::AgentId;
 use drover_pki::{Credentials, PeerIdentity, Role, tls};
 use drover_transport::client::{Body, LARGE_FRAME_BYTES};
-use drover_transport::join::{JOIN_PATH, RENEW_PATH, SHOW_PATH};
+use drover_transport::configuration::CONFIGURATION_PATH;
+use drover_transport::join::{FORMER_PATH, JOIN_PATH, RENEW_PATH, SHOW_PATH};
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
@@ -51,6 +54,8 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::agents::Agents;
+use crate::configurations;
 use crate::connections::{ConnectionLimiter, LAST_REQUEST_TIMEOUT, accepted};
 use crate::http::problem::ProblemResponse;
 use crate::http::{self, Origin, json};
@@ -118,6 +123,7 @@ pub(crate) struct ClusterListener {
 impl ClusterListener {
     pub(crate) fn new(
         consensus: Consensus,
+        agents: Arc<Agents>,
         credentials: Credentials,
         handler: Handler,
         client_handler: ClientHandler,
@@ -128,7 +134,7 @@ impl ClusterListener {
         credentials.load_authority()?;
         let tls = tls::server_config(&credentials);
         let unauthenticated = UnauthenticatedLimiter::new(unauthenticated_max);
-        let admission = Admission { consensus: consensus.clone(), credentials };
+        let admission = Admission { consensus: consensus.clone(), agents, credentials };
         Ok(Arc::new(Self { consensus, admission, tls, handler, client_handler, limiter, unauthenticated }))
     }
 
@@ -256,7 +262,7 @@ impl ClusterListener {
 
     async fn handle(&self, peer: Option<&Peer>, request: Request<Incoming>, closing: &CancellationToken) -> Response<Body> {
         let path = request.uri().path();
-        if path == JOIN_PATH {
+        if [JOIN_PATH, FORMER_PATH].contains(&path) {
             return self.admission.admit(request).await;
         }
         // An old state admits removed nodes, and lacks tasks, keys and tokens. These paths lead to a leader.
@@ -289,6 +295,9 @@ impl ClusterListener {
         if path == RENEW_PATH {
             return self.admission.renew(shown, request).await;
         }
+        if path == CONFIGURATION_PATH {
+            return self.record_configuration(&peer, request).await.unwrap_or_else(Response::from);
+        }
         if path.starts_with(RAFT_PREFIX) {
             return self.consensus.serve(&peer, request, closing).await;
         }
@@ -311,11 +320,21 @@ impl ClusterListener {
                 .remedy("delete only `agent` or `master` in its data directory, which also has the volumes, and let it join with a new token"));
         }
         let wanted = if path.starts_with(AGENT_PREFIX) { Role::Agent } else { Role::Master };
-        if ![RENEW_PATH, SHOW_PATH].contains(&path) && peer.role != wanted {
+        if ![RENEW_PATH, SHOW_PATH, CONFIGURATION_PATH].contains(&path) && peer.role != wanted {
             return Err(ProblemResponse::forbidden(format!("{path} is for a {wanted}'s certificate"))
                 .because(format!("the peer is {peer}")));
         }
         Ok(node)
+    }
+
+    async fn record_configuration(
+        &self,
+        peer: &PeerIdentity,
+        request: Request<Incoming>,
+    ) -> Result<Response<Body>, ProblemResponse> {
+        let report = body::parse(&body::read_up_to(request, body::CONFIGURATION_LIMIT).await?)?;
+        configurations::record(&self.consensus, peer, &report).await?;
+        Ok(json(StatusCode::OK, &()))
     }
 
     /// Adds a master to the members, at its own request.

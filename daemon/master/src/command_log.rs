@@ -125,6 +125,7 @@ impl CommandLog {
             | Command::RevokeNode { .. }
             | Command::RecoverCluster { .. }
             | Command::RecordStatus { .. }
+            | Command::SetConfiguration { .. }
             | Command::PutJoinToken { .. }
             | Command::UseJoinToken { .. }
             | Command::PutSecret { .. }
@@ -224,6 +225,8 @@ fn describe(command: &Command) -> String {
             format!("the reservations of agent {agent} are changed ({})", changes.join(", "))
         }
         Command::ChangeVolumes { change, .. } => change.to_string(),
+        Command::SetConfiguration { to: Some(to), .. } => format!("the configuration of {} is recorded", to.machine),
+        Command::SetConfiguration { node, to: None, .. } => format!("the configuration of node {node} is forgotten"),
         Command::RemoveAgent { agent, .. } => format!("agent {agent} is removed"),
         Command::RevokeNode { master: Some(name), .. } => format!("master {name} is removed"),
         Command::RevokeNode { id, .. } => format!("the certificate of node {id} is revoked"),

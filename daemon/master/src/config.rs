@@ -7,10 +7,12 @@ use drover_core::model::ids::Role;
 use drover_core::model::time::Millis;
 use drover_core::state::Bounds;
 use drover_history::Retention;
+use drover_transport::configuration::ConfigurationReport;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// Default port of the HTTP API.
 const API_PORT: u16 = 7070;
@@ -60,6 +62,8 @@ pub struct MasterConfig {
     pub history: Retention,
     /// How many store paths this master keeps for the nodes.
     pub closures: ClosureLimits,
+    /// What it reports of its configuration file. `None` if it runs without one.
+    pub report: Option<watch::Receiver<ConfigurationReport>>,
     /// Limits for clients and other nodes.
     pub limits: Limits,
 }
@@ -264,6 +268,7 @@ impl MasterConfig {
             acme: None,
             history: Retention::default(),
             closures: ClosureLimits { size: 32 << 30, keep_free: 2 << 30, grace: Duration::from_secs(3600) },
+            report: None,
             limits: Limits::default(),
         }
     }

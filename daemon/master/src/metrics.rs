@@ -147,6 +147,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::AdmitEdge { .. } => "admit-edge",
         Command::CordonAgent { .. } => "cordon-agent",
         Command::ScheduleMaintenance { .. } => "schedule-maintenance",
+        Command::SetConfiguration { .. } => "set-configuration",
         Command::ChangeReservation { .. } => "change-reservation",
         Command::SetNetwork { .. } => "set-network",
         Command::AssignSubnet { .. } => "assign-subnet",

@@ -136,10 +136,20 @@ async fn serve(
     };
     until_stop(Box::pin(history::fill_gaps(history, consensus.clone(), credentials.clone(), config.data_dir.clone())));
     until_stop(Box::pin(keep_snapshots(consensus.clone(), credentials.clone(), config.data_dir.clone())));
+    if let Some(own) = config.report.clone() {
+        until_stop(Box::pin(crate::configurations::report_own(consensus.clone(), credentials.clone(), own)));
+    }
     let limits = config.limits;
     let limiter = ConnectionLimiter::new("cluster", limits.cluster_connections, limits.cluster_connections_per_peer);
-    let cluster_listener =
-        ClusterListener::new(consensus.clone(), credentials, handler, client_handler, limiter, limits.cluster_strangers)?;
+    let cluster_listener = ClusterListener::new(
+        consensus.clone(),
+        Arc::clone(&agents),
+        credentials,
+        handler,
+        client_handler,
+        limiter,
+        limits.cluster_strangers,
+    )?;
     tracker.spawn(cluster_listener.run(cluster_socket, stop.clone()));
     until_stop({
         let api = Arc::clone(&api);

@@ -100,9 +100,13 @@ pub fn has_secrets(snapshot: &[u8]) -> bool {
     struct State {
         secrets: Option<serde::de::IgnoredAny>,
     }
-    // The state follows the header and the metadata, and omits an empty table.
-    let state = snapshot.splitn(3, |byte| *byte == b'\n').nth(2).unwrap_or_default();
-    serde_json::from_slice::<State>(state).is_ok_and(|state| state.secrets.is_some())
+    // The state omits an empty table.
+    serde_json::from_slice::<State>(state_of(snapshot)).is_ok_and(|state| state.secrets.is_some())
+}
+
+/// The state follows the header and the metadata.
+fn state_of(snapshot: &[u8]) -> &[u8] {
+    snapshot.splitn(3, |byte| *byte == b'\n').nth(2).unwrap_or_default()
 }
 
 /// Writes a backup that only this user can read. The file is replaced atomically. `credentials` are those of a master.
@@ -174,10 +178,24 @@ impl Backup {
 
     /// The cluster addresses of its masters.
     pub fn masters(&self) -> Vec<String> {
+        self.of_masters("address")
+    }
+
+    /// The names of its masters.
+    pub fn master_names(&self) -> Vec<String> {
+        self.of_masters("name")
+    }
+
+    /// The replicated state, as JSON.
+    pub fn state(&self) -> &[u8] {
+        state_of(&self.bytes[self.snapshot_at..])
+    }
+
+    fn of_masters(&self, member: &str) -> Vec<String> {
         let line = self.bytes[self.snapshot_at..].split(|byte| *byte == b'\n').nth(1).unwrap_or_default();
         let metadata: serde_json::Value = serde_json::from_slice(line).unwrap_or_default();
         let masters = metadata["meta"]["last_membership"]["membership"]["nodes"].as_object().into_iter().flatten();
-        masters.filter_map(|(_, master)| master["address"].as_str()).map(str::to_owned).collect()
+        masters.filter_map(|(_, master)| master[member].as_str()).map(str::to_owned).collect()
     }
 
     /// Whether it [has secrets](has_secrets).

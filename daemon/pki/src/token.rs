@@ -3,16 +3,21 @@
 //! A token is `drover1.<SHA-256 of the authority's certificate>.<secret>`. With the fingerprint the new machine authenticates
 //! the cluster, and with the secret the cluster authenticates the machine. Masters only store and replicate the hash of the
 //! secret. The tokens of [`crate::secrets`] are older than the certificate, so their fingerprint is that of its public key.
+//!
+//! A token that replaces a machine ends in `.replaces.<name>`. That name is a part of what masters store, so the holder can neither
+//! change nor remove it. This needs nothing new in the replicated state, so it also works for the backup of an earlier release.
 
 use std::fmt;
 use std::str::FromStr;
 
 use rustls_pki_types::CertificateDer;
 
+use crate::identity::check_name;
 use crate::{authority, random_hex, sha256_hex};
 
 const PREFIX: &str = "drover1";
 const SECRET_BYTES: usize = 32;
+const REPLACES: &str = "replaces.";
 
 /// Length of [`JoinToken::id`].
 pub const ID_LENGTH: usize = 12;
@@ -22,6 +27,7 @@ pub const ID_LENGTH: usize = 12;
 pub struct JoinToken {
     fingerprint: String,
     secret: String,
+    replaces: Option<String>,
 }
 
 /// A text that is not a join token.
@@ -32,18 +38,34 @@ pub struct MalformedToken;
 impl JoinToken {
     /// Creates a token with a random secret.
     pub fn generate(ca_certificate: &CertificateDer<'_>) -> Self {
-        Self { fingerprint: sha256_hex(ca_certificate), secret: random_hex(SECRET_BYTES) }
+        Self { fingerprint: sha256_hex(ca_certificate), secret: random_hex(SECRET_BYTES), replaces: None }
+    }
+
+    /// The same token, with which the new machine must retire the one with this name.
+    pub fn replacing(self, machine: Option<String>) -> Self {
+        Self { replaces: machine, ..self }
+    }
+
+    /// The name of the machine that it replaces.
+    pub fn replaces(&self) -> Option<&str> {
+        self.replaces.as_deref()
+    }
+
+    /// The same, from the [hash](Self::hash) of a token.
+    pub fn replaced_in(hash: &str) -> Option<&str> {
+        hash.split_once('.').map(|(_, machine)| machine)
     }
 
     /// A token for every authority with this public key (DER).
     pub(crate) fn for_key(public_key: &[u8], secret: String) -> Self {
-        Self { fingerprint: sha256_hex(public_key), secret }
+        Self { fingerprint: sha256_hex(public_key), secret, replaces: None }
     }
 
     /// The hash that masters store instead of the token.
     pub fn hash(&self) -> String {
         // The secret has 256 random bits, so a single round without salt is sufficient.
-        sha256_hex(self.secret.as_bytes())
+        let hash = sha256_hex(self.secret.as_bytes());
+        self.replaces.iter().fold(hash, |hash, machine| format!("{hash}.{machine}"))
     }
 
     /// Identifies the token without its secret: a prefix of its hash.
@@ -60,7 +82,8 @@ impl JoinToken {
 
 impl fmt::Display for JoinToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{PREFIX}.{}.{}", self.fingerprint, self.secret)
+        write!(f, "{PREFIX}.{}.{}", self.fingerprint, self.secret)?;
+        self.replaces.iter().try_for_each(|machine| write!(f, ".{REPLACES}{machine}"))
     }
 }
 
@@ -76,10 +99,12 @@ impl FromStr for JoinToken {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let is_hex = |text: &str| text.len() == 64 && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
-        let mut parts = text.trim().split('.');
+        let mut parts = text.trim().splitn(4, '.');
+        let machine_in = |rest: &str| rest.strip_prefix(REPLACES).filter(|name| check_name(name).is_ok()).map(str::to_owned);
         match (parts.next(), parts.next(), parts.next(), parts.next()) {
-            (Some(PREFIX), Some(fingerprint), Some(secret), None) if is_hex(fingerprint) && is_hex(secret) => {
-                Ok(Self { fingerprint: fingerprint.to_owned(), secret: secret.to_owned() })
+            (Some(PREFIX), Some(fingerprint), Some(secret), rest) if is_hex(fingerprint) && is_hex(secret) => {
+                let replaces = rest.map(|rest| machine_in(rest).ok_or(MalformedToken)).transpose()?;
+                Ok(Self { fingerprint: fingerprint.to_owned(), secret: secret.to_owned(), replaces })
             }
             _ => Err(MalformedToken),
         }
@@ -103,6 +128,16 @@ mod tests {
     }
 
     #[test]
+    fn the_machine_that_a_token_replaces_is_a_part_of_its_hash() {
+        let plain = JoinToken::generate(&CertificateDer::from(b"authority".to_vec()));
+        let token = plain.clone().replacing(Some("n2.example.org".to_owned()));
+        assert_eq!(token.to_string().parse(), Ok(token.clone()));
+        assert_eq!((JoinToken::replaced_in(&token.hash()), token.id()), (Some("n2.example.org"), plain.id()));
+        let other: JoinToken = token.to_string().replace("n2", "n3").parse().unwrap();
+        assert!(token.hash() != other.hash() && token.hash() != plain.hash());
+    }
+
+    #[test]
     fn other_texts_are_rejected() {
         let hex = "a".repeat(64);
         for text in [
@@ -111,6 +146,7 @@ mod tests {
             format!("drover1.{hex}"),
             format!("drover2.{hex}.{hex}"),
             format!("drover1.{hex}.{hex}.x"),
+            format!("drover1.{hex}.{hex}.replaces."),
             format!("drover1.{hex}.{}", "A".repeat(64)),
             format!("drover1.{hex}.abc"),
         ] {

@@ -26,6 +26,9 @@ use drover_pki::{Credentials, JoinToken};
 /// Path of the request to join.
 pub const JOIN_PATH: &str = "/join/v1";
 
+/// Path of the request that asks what a token replaces. It does not use the token.
+pub const FORMER_PATH: &str = "/join/v1/former";
+
 /// Path of the request to renew a certificate.
 pub const RENEW_PATH: &str = "/renew/v1";
 
@@ -59,6 +62,14 @@ pub struct JoinRequest {
     pub advertise: Option<String>,
     /// Signing request, PEM.
     pub csr: String,
+}
+
+/// Request for the machine that a token replaces.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct FormerRequest {
+    /// The join token.
+    pub token: String,
 }
 
 /// Response to a request to join.
@@ -213,6 +224,13 @@ pub async fn join(token: &JoinToken, master: &str, options: JoinOptions<'_>) -> 
     Ok(Credentials::load(options.data_dir, options.role)?.identity)
 }
 
+/// Asks for the machine that a token replaces. Fails if that machine cannot be retired.
+pub async fn former<A: for<'a> Deserialize<'a>>(token: &JoinToken, master: &str) -> Result<A, JoinError> {
+    let client = ClusterClient::joining(token, master);
+    check_clock(&client).await?;
+    post(&client, FORMER_PATH, &FormerRequest { token: token.to_string() }).await
+}
+
 /// The identity from an earlier [`join`], if there is one. Fails if it has another name, or if the token is for another cluster.
 pub fn resume(token: Option<&JoinToken>, options: JoinOptions<'_>) -> Result<Option<Identity>, JoinError> {
     identity::check_name(options.name)?;
@@ -260,7 +278,7 @@ pub async fn follow_authority(credentials: &Credentials, leader: &ClusterClient,
     post(&leader.apart(), SHOW_PATH, &()).await
 }
 
-async fn post<A: for<'a> Deserialize<'a>>(
+pub(crate) async fn post<A: for<'a> Deserialize<'a>>(
     client: &ClusterClient,
     path: &str,
     request: &impl Serialize,

@@ -6,5 +6,6 @@
 
 pub mod batch;
 pub mod client;
+pub mod configuration;
 pub mod join;
 pub mod records;

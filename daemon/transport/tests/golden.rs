@@ -1,7 +1,8 @@
 //! What nodes send to join.
 
 use drover_golden::check;
-use drover_transport::join::{JoinRequest, JoinResponse, RenewRequest, RenewResponse};
+use drover_transport::configuration::ConfigurationReport;
+use drover_transport::join::{FormerRequest, JoinRequest, JoinResponse, RenewRequest, RenewResponse};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
@@ -10,6 +11,8 @@ enum Message {
     JoinResponse(JoinResponse),
     RenewRequest(RenewRequest),
     RenewResponse(RenewResponse),
+    FormerRequest(FormerRequest),
+    ConfigurationReport(ConfigurationReport),
 }
 
 #[test]

@@ -607,6 +607,10 @@ pub struct TokenRequest {
     pub ttl_seconds: u64,
     /// Number of nodes that can join with the token.
     pub uses: u32,
+    /// The machine that the new one replaces. It then joins with the configuration of that machine, retires it, and is an admitted edge if
+    /// that machine was one. `uses` must be 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<String>,
 }
 
 /// Response of `GET /tokens`.
@@ -633,6 +637,9 @@ pub struct UnusedToken {
     pub uses_left: u32,
     /// When the token expires.
     pub expires_at: Time,
+    /// The machine that the token replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<String>,
     /// The caller that has created the token. Recorded from cluster version 13.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created_by: Option<String>,

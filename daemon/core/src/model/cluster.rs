@@ -7,6 +7,7 @@ pub mod certificate;
 pub mod creators;
 pub mod feature;
 pub mod join_token;
+pub mod machine;
 pub mod network;
 pub mod node_upgrade;
 pub mod notice;

@@ -3,6 +3,7 @@
 pub(super) mod agents;
 pub(super) mod certificates;
 pub(super) mod edges;
+pub(super) mod machines;
 pub(super) mod network;
 pub(super) mod node_upgrades;
 pub(super) mod notices;

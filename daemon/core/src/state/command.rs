@@ -9,6 +9,7 @@ use crate::model::apps::rollout::RolloutStep;
 use crate::model::cluster::agent::{AgentInfo, Cordon, Maintenance};
 use crate::model::cluster::certificate::CertificateChange;
 use crate::model::cluster::join_token::{JoinToken, NodeRole};
+use crate::model::cluster::machine::Configuration;
 use crate::model::cluster::network::{NetworkSettings, Subnet};
 use crate::model::cluster::node_upgrade::UpgradeChange;
 use crate::model::cluster::notice::{Alarm, Notice, Receipt, Subject};
@@ -70,6 +71,8 @@ pub enum Command {
     CordonAgent { agent: AgentId, cordon: Option<Box<Cordon>>, at: Timestamp },
     /// Sets or removes the entry of an agent in Mesos' maintenance schedule.
     ScheduleMaintenance { agent: AgentId, entry: Option<Box<Maintenance>>, at: Timestamp },
+    /// Records or forgets the configuration of the master or the agent that has the id `node` in its certificate.
+    SetConfiguration { node: String, to: Option<Box<Configuration>>, at: Timestamp },
     /// Starts, advances or cancels the upgrade of nodes.
     ChangeUpgrade { change: Box<UpgradeChange>, at: Timestamp },
     /// Changes the reservations and volumes of an agent: makes all changes in this order, or none. `by`: the framework that has
@@ -317,6 +320,7 @@ impl Command {
             | Self::AdmitEdge { at, .. }
             | Self::CordonAgent { at, .. }
             | Self::ScheduleMaintenance { at, .. }
+            | Self::SetConfiguration { at, .. }
             | Self::ChangeUpgrade { at, .. }
             | Self::ChangeReservation { at, .. }
             | Self::ChangeVolumes { at, .. }

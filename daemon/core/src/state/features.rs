@@ -50,6 +50,7 @@ impl Command {
             }
             Self::AdmitEdge { .. } => used.add(Feature::EdgeAdmission),
             Self::ScheduleMaintenance { .. } => used.add(Feature::Maintenance),
+            Self::SetConfiguration { .. } => used.add(Feature::Configurations),
             Self::CordonAgent { .. } | Self::KillDrained { .. } => used.add(Feature::Drains),
             Self::ChangeUpgrade { .. } => used.add(Feature::NodeUpgrades),
             Self::ChangeReservation { changes, .. } => {

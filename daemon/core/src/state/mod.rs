@@ -51,6 +51,7 @@ use crate::model::cluster::agent::Agent;
 use crate::model::cluster::certificate::Certificates;
 use crate::model::cluster::feature::Feature;
 use crate::model::cluster::join_token::{JoinToken, Joined};
+use crate::model::cluster::machine::Configuration;
 use crate::model::cluster::network::{Addresses, NetworkSettings, Numbers, Subnet};
 use crate::model::cluster::node_upgrade::Upgrade;
 use crate::model::cluster::notice::{Alarm, Notice, Outbox};
@@ -218,11 +219,15 @@ pub struct ClusterState {
     /// Where backups go, and which there are.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub backups: Backups,
-    /// Join tokens that are not used up, by the SHA-256 of their secret in hex.
+    /// Join tokens that are not used up, by the SHA-256 of their secret in hex. If a token replaces a machine, a dot and the
+    /// name of that machine follow.
     pub tokens: Table<String, JoinToken>,
     /// The machines whose join tokens had creators, by their ids, until they are removed or a rotation locks them out.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub joined: Table<String, Joined>,
+    /// What masters and agents have reported of their `drover.toml`, by the ids in their certificates.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub configurations: Table<String, Configuration>,
     /// Principals with an API token.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub principals: Table<PrincipalName, Principal>,
@@ -392,6 +397,7 @@ impl ClusterState {
             Command::RemoveAgent { agent, at } => self.remove_agent(agent, *at, events),
             Command::RevokeNode { id, master, at } => {
                 self.revoke_node(id, *at);
+                self.configurations.remove(id);
                 master.iter().for_each(|name| events.push(EventKind::MasterRemoved(name.clone())));
                 Ok(())
             }
@@ -407,6 +413,7 @@ impl ClusterState {
             Command::SetQuotas { quotas, at: _ } => self.set_quotas(quotas),
             Command::AdmitEdge { agent, is_admitted, at: _ } => self.admit_edge(agent, *is_admitted, events),
             Command::ScheduleMaintenance { agent, entry, at: _ } => self.schedule_maintenance(agent, entry.clone()),
+            Command::SetConfiguration { node, to, at: _ } => self.set_configuration(node, to.as_deref()),
             Command::CordonAgent { agent, cordon, at: _ } => self.cordon_agent(agent, cordon.as_deref(), events),
             Command::ChangeReservation { agent, changes, by, at: _ } => {
                 self.change_reservations(agent, changes, by.as_ref(), events)

@@ -100,6 +100,7 @@ impl ClusterState {
             | Command::AdmitEdge { .. }
             | Command::CordonAgent { .. }
             | Command::ScheduleMaintenance { .. }
+            | Command::SetConfiguration { .. }
             | Command::ChangeUpgrade { .. }
             | Command::ChangeKeys { .. }
             | Command::ChangeVolumes { .. }

@@ -13,12 +13,14 @@ mod images;
 mod master;
 mod network_of_node;
 mod reader;
+mod report;
 #[cfg(test)]
 mod tests;
 mod upgrade;
 mod values;
 
-pub use reader::ValidationError;
+pub use drover_transport::configuration::ConfigurationReport;
+use reader::ValidationError;
 
 use drover_agent::{AgentConfig, ApiListen};
 use drover_core::model::tasks::resources::Ports;
@@ -50,6 +52,8 @@ pub struct Config {
     pub edge: Option<EdgeConfig>,
     /// The agent's DNS server. `None` if the file has `listen = "off"` in `[dns]`.
     pub dns: Option<DnsConfig>,
+    /// What the daemons report of the file. `None` if they run without one.
+    pub report: Option<ConfigurationReport>,
     /// Settings that are accepted but probably not intended, each with its key.
     pub warnings: Vec<String>,
 }
@@ -118,6 +122,7 @@ impl Config {
             .parse()
             .map_err(|error: toml::de::Error| ConfigError::NotToml { path: path.to_owned(), message: error.to_string() })?;
         let (mut errors, mut warnings) = (Vec::new(), Vec::new());
+        let report = Some(report::report(table.clone(), &mut warnings));
         let mut reader = Reader::new(table, &mut errors, &mut warnings);
         let name = reader.optional("name", |value| {
             let name = text(value)?;
@@ -163,6 +168,7 @@ impl Config {
             agent: is_agent.then_some(agent),
             edge: is_edge.then_some(edge),
             dns: has_dns_server.then_some(dns),
+            report,
             warnings,
         })
     }

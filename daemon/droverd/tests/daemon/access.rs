@@ -232,6 +232,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /drover/v1/nodes/*/cordon", "   a"),
     ("GET /drover/v1/nodes/*/drain", "   a"),
     ("POST /drover/v1/nodes/*/drain", "   a"),
+    ("GET /drover/v1/machines/*", "   a"),
+    ("POST /drover/v1/machines/*/retire", "   a"),
     ("GET /drover/v1/rotation", "   a"),
     ("POST /drover/v1/rotation", "   a"),
     ("POST /drover/v1/rotation/compromised/x", "   a"),

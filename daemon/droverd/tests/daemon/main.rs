@@ -7,6 +7,7 @@ mod certificate;
 mod files;
 mod frameworks;
 mod limits;
+mod machines;
 mod metrics;
 mod page;
 mod released;

@@ -24,7 +24,7 @@ use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::tasks::task::TaskState;
 use drover_core::model::time::Millis;
 use drover_core::state::{ClusterState, Command};
-use drover_pki::own_agent::is_agent_of;
+use drover_pki::own_agent::{is_agent_of, is_heir_of_edge};
 use drover_transport::batch::{LineProgress, Lines, TooLong, interruptible, write_line};
 use drover_transport::client::{self, Body};
 use hyper::body::Incoming;
@@ -401,7 +401,7 @@ impl Session {
     }
 
     /// Admits an edge on the machine of a master, which has all keys anyway. That master may become a member later than its agent
-    /// connects, so every message is an occasion.
+    /// connects, so every message is an occasion. Also admits the successor of an admitted edge.
     async fn admit_edge_of_master(&self) {
         let agent = self.logic.agent();
         let is_undecided = |state: &ClusterState| {
@@ -409,9 +409,10 @@ impl Session {
         };
         if self.claims_edge
             && self.consensus.read(is_undecided)
-            && self.consensus.members().iter().any(|master| is_agent_of(agent.as_str(), master.id))
+            && (is_heir_of_edge(agent.as_str())
+                || self.consensus.members().iter().any(|master| is_agent_of(agent.as_str(), master.id)))
         {
-            info!("admitting an edge, because its machine is a master");
+            info!("admitting an edge, because its machine is a master or replaces an admitted edge");
             self.propose(vec![Command::AdmitEdge { agent: agent.clone(), is_admitted: true, at: clock::now() }]).await;
         }
     }

@@ -2,30 +2,39 @@
 //!
 //! The token is checked before anything else. Then the certificate is made, but it is sent only after the use of the token has been
 //! committed. So a token for one node never admits two, even if they use different masters or the leader changes.
+//!
+//! A token that replaces a machine is used in the same list of commands that [retires](crate::machines) that machine. It gives the role that
+//! its creator has chosen, whatever the former machine was.
 
 use itertools::Itertools;
+use std::sync::Arc;
 use std::time::Duration;
 
-use drover_api::drover::code;
+use drover_api::drover::{self as api, Succession, code};
 use drover_core::model::cluster::feature::Feature;
 use drover_core::model::cluster::join_token::NodeRole;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_pki::authority::AuthorityError;
+use drover_pki::own_agent::new_heir_of_edge;
 use drover_pki::tls::Expect;
 use drover_pki::token::MalformedToken;
 use drover_pki::{Authority, Credentials, Identity, JoinToken, PeerIdentity, Role, random_master_id};
 use drover_transport::client::{self, Body, ClusterClient};
-use drover_transport::join::{ANY_AUTHORITY, JOIN_PATH, JoinRequest, JoinResponse, RenewRequest, RenewResponse};
+use drover_transport::join::{
+    ANY_AUTHORITY, FORMER_PATH, FormerRequest, JOIN_PATH, JoinRequest, JoinResponse, RenewRequest, RenewResponse,
+};
 use hyper::body::{Bytes, Incoming};
 use hyper::header::HeaderName;
 use hyper::{Request, Response, StatusCode};
 use tokio::time::Instant;
 
-use super::body::{BODY_LIMIT, parse, read, read_body};
+use super::body::{CONFIGURATION_LIMIT, parse, read, read_body};
+use crate::agents::Agents;
 use crate::clock;
 use crate::http::forward::may_be_received;
 use crate::http::json;
 use crate::http::problem::ProblemResponse;
+use crate::machines::{Found, find_gone};
 use crate::node_certificates::{Shown, present_authority};
 use drover_consensus::{Consensus, Leader, Master, Member, ProposeError};
 
@@ -41,39 +50,42 @@ const FORWARDED: HeaderName = HeaderName::from_static("drover-handed-on");
 /// Issues certificates.
 pub(super) struct Admission {
     pub(super) consensus: Consensus,
+    pub(super) agents: Arc<Agents>,
     pub(super) credentials: Credentials,
 }
 
 impl Admission {
     pub(super) async fn admit(&self, request: Request<Incoming>) -> Response<Body> {
         let is_forwarded = request.headers().contains_key(FORWARDED);
+        let path = if request.uri().path() == FORMER_PATH { FORMER_PATH } else { JOIN_PATH };
         let admitted = async {
             let body = read_body(request).await?;
-            let request: JoinRequest = parse(&body)?;
-            match self.consensus.find_leader(Instant::now() + LEADER_TIMEOUT).await {
-                Some(Leader::Me) => self.certify(request).await,
-                Some(Leader::Other(_)) if is_forwarded => Err(unavailable("the leader has just changed")),
-                Some(Leader::Other(leader)) => self.forward(&leader, body).await,
-                None => Err(unavailable("no master leads at the moment")),
+            let join: Option<JoinRequest> = (path == JOIN_PATH).then(|| parse(&body)).transpose()?;
+            match (self.consensus.find_leader(Instant::now() + LEADER_TIMEOUT).await, join) {
+                (Some(Leader::Me), Some(request)) => self.certify(request).await,
+                (Some(Leader::Me), None) => self.describe_former(parse(&body)?).await,
+                (Some(Leader::Other(_)), _) if is_forwarded => Err(unavailable("the leader has just changed")),
+                (Some(Leader::Other(leader)), _) => self.forward(&leader, path, body).await,
+                (None, _) => Err(unavailable("no master leads at the moment")),
             }
         };
         admitted.await.unwrap_or_else(Response::from)
     }
 
-    async fn forward(&self, leader: &Master, body: Bytes) -> Result<Response<Body>, ProblemResponse> {
+    async fn forward(&self, leader: &Master, path: &str, body: Bytes) -> Result<Response<Body>, ProblemResponse> {
         let client = ClusterClient::new(&self.credentials, leader.address.clone(), Expect::Master(leader.id));
-        let request = Request::post(JOIN_PATH).header(FORWARDED, "1").body(client::full(body));
+        let request = Request::post(path).header(FORWARDED, "1").body(client::full(body));
         let request = request.expect("a constant path makes a request");
-        match client.call(request, BODY_LIMIT).await {
+        match client.call(request, CONFIGURATION_LIMIT).await {
             Ok(response) => Ok(response.map(client::full)),
             Err(error) if may_be_received(&error) => Err(outcome_unknown(error.to_string())),
             Err(error) => Err(unavailable("the leader is unreachable").because(error.to_string())),
         }
     }
 
-    async fn certify(&self, request: JoinRequest) -> Result<Response<Body>, ProblemResponse> {
-        let token: JoinToken =
-            request.token.parse().map_err(|error: MalformedToken| ProblemResponse::forbidden(error.to_string()))?;
+    /// The token in a request, with the authority that it must be for.
+    fn read_token(&self, text: &str) -> Result<(JoinToken, Authority), ProblemResponse> {
+        let token: JoinToken = text.parse().map_err(|error: MalformedToken| ProblemResponse::forbidden(error.to_string()))?;
         let authority = self.authority()?;
         if !token.is_for_ca(authority.certificate()) {
             return Err(ProblemResponse::forbidden("the token is not for this cluster").because(format!(
@@ -81,17 +93,42 @@ impl Admission {
                 authority.cluster()
             )));
         }
+        Ok((token, authority))
+    }
+
+    async fn describe_former(&self, request: FormerRequest) -> Result<Response<Body>, ProblemResponse> {
+        let (token, _) = self.read_token(&request.token)?;
+        let role = match self.check_token(&token, NodeRole::Master).await {
+            Ok(()) => api::NodeRole::Master,
+            Err(_) => self.check_token(&token, NodeRole::Agent).await.map(|()| api::NodeRole::Agent)?,
+        };
+        let former = self.replaced_by(&token).await?.map(|gone| gone.machine.into());
+        Ok(json(StatusCode::OK, &Succession { role, former }))
+    }
+
+    /// The machine that a valid token replaces, unless that has been removed meanwhile. Fails if it is not gone.
+    async fn replaced_by(&self, token: &JoinToken) -> Result<Option<Found>, ProblemResponse> {
+        let Some(name) = token.replaces() else { return Ok(None) };
+        find_gone(&self.consensus, &self.agents, name, &[]).await
+    }
+
+    async fn certify(&self, request: JoinRequest) -> Result<Response<Body>, ProblemResponse> {
+        let (token, authority) = self.read_token(&request.token)?;
         let role = match request.role {
             Role::Agent => NodeRole::Agent,
             Role::Master => NodeRole::Master,
         };
         self.check_token(&token, role).await?;
-        let members = self.consensus.members();
+        let gone = self.replaced_by(&token).await?;
+        let mut members = self.consensus.members();
+        members.retain(|member| gone.iter().flat_map(|gone| &gone.member).all(|retired| retired.id != member.id));
         let former = members.iter().find(|member| self.is_former_self(member, &request, &token, &authority)).cloned();
         let id = match request.role {
             Role::Agent => {
                 self.check_name_is_free(&request.name)?;
-                uuid::Uuid::new_v4().to_string()
+                let is_edge = gone.as_ref().is_some_and(|gone| gone.machine.is_edge);
+                let id = if is_edge { new_heir_of_edge() } else { uuid::Uuid::new_v4() };
+                id.to_string()
             }
             Role::Master => {
                 let Some(advertise) = request.advertise.as_deref().filter(|address| client::is_address(address)) else {
@@ -130,7 +167,7 @@ impl Admission {
         let ca_key = (request.role == Role::Master).then(|| authority.key_pem());
         let response = JoinResponse { ca: authority.certificate_pem().to_owned(), certificate, identity, ca_key };
 
-        self.use_token(&token, role, &response.identity).await?;
+        self.use_token(&token, role, &response.identity, gone).await?;
         if let Some(Member { id, name, .. }) = former {
             tracing::info!(master = %name, id, "removing an unreachable master, because its machine joins again");
             let removed = self.consensus.remove_master(&name, &format!("join token {}", token.id())).await;
@@ -175,10 +212,22 @@ impl Admission {
         check().map_err(|refusal| ProblemResponse::forbidden(refusal.to_string()))
     }
 
-    async fn use_token(&self, token: &JoinToken, role: NodeRole, new: &Identity) -> Result<(), ProblemResponse> {
+    async fn use_token(
+        &self,
+        token: &JoinToken,
+        role: NodeRole,
+        new: &Identity,
+        gone: Option<Found>,
+    ) -> Result<(), ProblemResponse> {
         let node = self.consensus.read(|state| state.has(Feature::TokenCreators)).then(|| (new.id.clone(), new.name.clone()));
-        let at = clock::now();
-        self.consensus.propose(Command::UseJoinToken { hash: token.hash(), role, node, at }).await.map_err(use_failed)?;
+        let mut command = Command::UseJoinToken { hash: token.hash(), role, node, at: clock::now() };
+        if let Some(gone) = gone {
+            let by = format!("join token {}", token.id());
+            let retirement = gone.begin_retirement(&self.consensus, &by).await?;
+            let commands = [command].into_iter().chain(retirement).collect_vec();
+            command = self.consensus.with_principal(Some(&by), Command::Atomic(commands));
+        }
+        self.consensus.propose(command).await.map_err(use_failed)?;
         Ok(())
     }
 

@@ -72,6 +72,10 @@ pub(crate) struct Machine {
     running: Option<Running>,
 }
 
+fn no_agents() -> Arc<crate::agents::Agents> {
+    Arc::new(crate::agents::Agents::new(Millis::from_secs(3), 1 << 20, 10))
+}
+
 struct Running {
     history: Arc<drover_history::History>,
     consensus: Consensus,
@@ -145,7 +149,7 @@ impl Machine {
             Box::pin(async move { Response::new(client::full(format!("{} requests {}", peer.role, request.uri().path()))) })
         });
         let limiter = ConnectionLimiter::new("test", 1000, 1000);
-        let listener = ClusterListener::new(consensus.clone(), credentials, handler, no_clients(), limiter, 8)?;
+        let listener = ClusterListener::new(consensus.clone(), no_agents(), credentials, handler, no_clients(), limiter, 8)?;
         let socket = TcpListener::bind(self.address).await.unwrap();
         let shutdown = CancellationToken::new();
         let listening = tokio::spawn(listener.run(socket, shutdown.clone()));
@@ -209,7 +213,8 @@ impl Machine {
     async fn listen(&self, handler: Handler, connections_max: usize) -> (SocketAddr, CancellationToken) {
         let limiter = ConnectionLimiter::new("test", connections_max, connections_max);
         let (consensus, credentials) = (self.consensus().clone(), self.credentials());
-        let listener = ClusterListener::new(consensus, credentials, handler, no_clients(), limiter, connections_max).unwrap();
+        let listener =
+            ClusterListener::new(consensus, no_agents(), credentials, handler, no_clients(), limiter, connections_max).unwrap();
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, shutdown) = (socket.local_addr().unwrap(), CancellationToken::new());
         tokio::spawn(listener.run(socket, shutdown.clone()));

@@ -227,6 +227,7 @@ fn needs_committed_state(command: &Command) -> bool {
         Command::Atomic(_) | Command::By { .. } => command.members().iter().any(needs_committed_state),
         Command::AdmitAgent { .. }
         | Command::AdmitEdge { .. }
+        | Command::SetConfiguration { .. }
         | Command::MarkAgentUnreachable { .. }
         | Command::MarkAgentAbsent { .. }
         | Command::RemoveAgent { .. }
@@ -302,6 +303,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::SetRoleWeight { .. }
         | Command::SetQuotas { .. }
         | Command::AdmitEdge { .. }
+        | Command::SetConfiguration { .. }
         | Command::CordonAgent { .. }
         | Command::ScheduleMaintenance { .. }
         | Command::ChangeUpgrade { .. }

@@ -138,6 +138,8 @@ pub enum Feature {
     DataVersions,
     /// The pins of nodes, and the rotation of keys.
     Rotations,
+    /// The configurations of machines.
+    Configurations,
     /// Downloads of tasks.
     Downloads,
     /// Secrets.
@@ -287,6 +289,7 @@ impl Feature {
             EmptyVolumes | Spreading | AppPriorities => 14,
             BridgeSizes => 13,
             PendingJobs => 14,
+            Configurations => 14,
             OwnDependencies | NamedDefaults | PathsInFiles => 14,
             Maintenance | RepeatedCommands | UnitParameters => 13,
             FinalExits | OmittedVariables | PortsOnRequest => 13,

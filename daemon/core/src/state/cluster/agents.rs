@@ -270,6 +270,7 @@ impl ClusterState {
         self.index.draining.remove(id);
         self.forget_directories(id, events);
         self.release_subnet(id);
+        self.configurations.remove(id.as_str());
         let agent = self.agents.remove(id).expect("checked above");
         self.update_consumption(id);
         self.index.move_host(id, Some(&agent.info.host), None);

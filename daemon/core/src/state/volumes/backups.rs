@@ -175,6 +175,8 @@ impl ClusterState {
                 | Command::SetOwners { .. }
                 | Command::ChangeNotifier { .. }
                 | Command::SetQuotas { .. }
+                | Command::SetConfiguration { .. }
+                | Command::AdmitEdge { .. }
                 | Command::SetRoleWeight { .. }
                 | Command::PutSecret { .. }
                 | Command::RemoveSecret { .. }

@@ -173,7 +173,7 @@ impl ClusterState {
     }
 
     /// Whether restored masters only know an agent from their backup.
-    pub(crate) fn has_not_connected(&self, agent: &AgentId) -> bool {
+    pub fn has_not_connected(&self, agent: &AgentId) -> bool {
         self.copies.unlisted.get(agent) == Some(&false)
     }
 

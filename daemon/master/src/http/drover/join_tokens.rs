@@ -7,6 +7,7 @@ use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::decision::Decision;
 use crate::http::problem::{ProblemResponse, parse};
+use crate::machines;
 use crate::metrics;
 use crate::node_certificates::present_authority;
 use drover_api::drover::{self as api, ApiVersion, Token, TokenRequest, Tokens, UnusedToken, ValidationError};
@@ -32,6 +33,7 @@ pub(super) fn list(state: &ClusterState) -> Tokens {
         },
         uses_left: token.uses_left,
         expires_at: token.expires_at.into(),
+        replaces: drover_pki::JoinToken::replaced_in(hash).map(str::to_owned),
         created_by: creators::direct(&token.creators),
     };
     let mut tokens: Vec<UnusedToken> = unused.map(to_api).collect_vec();
@@ -55,7 +57,9 @@ pub(super) async fn create(api: &Arc<Api>, caller: &Caller, body: &[u8]) -> Resu
         return Err(ProblemResponse::limit(StatusCode::FORBIDDEN, error).remedy(remedy));
     }
     let authority = present_authority(&api.consensus, &api.credentials).map_err(ProblemResponse::no_leader)?;
-    let token = drover_pki::JoinToken::generate(authority.certificate());
+    let find = |name: &str| machines::find(&api.consensus, name, &[]).ok_or_else(|| machines::unknown(name));
+    let former = request.replaces.as_deref().map(find).transpose()?;
+    let token = drover_pki::JoinToken::generate(authority.certificate()).replacing(former.map(|found| found.machine.name));
     let decide = |state: &ClusterState| -> Result<_, ProblemResponse> {
         let record =
             JoinToken { role, expires_at, uses_left: request.uses, creators: creators::of_new_token(state, caller, at)? };
@@ -89,6 +93,9 @@ pub(super) fn read_request(body: &[u8]) -> Result<TokenRequest, ProblemResponse>
     }
     if request.uses == 0 {
         errors.push(ValidationError { path: "/uses".into(), message: "must be at least 1".into() });
+    }
+    if request.uses > 1 && request.replaces.is_some() {
+        errors.push(ValidationError { path: "/uses".into(), message: "must be 1 for a token that replaces a machine".into() });
     }
     if errors.is_empty() { Ok(request) } else { Err(ProblemResponse::invalid(errors)) }
 }

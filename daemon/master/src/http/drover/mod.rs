@@ -14,6 +14,7 @@ mod history;
 mod images;
 mod join_tokens;
 pub(crate) mod logs;
+mod machines;
 mod network_test;
 mod notice_details;
 mod notifiers;

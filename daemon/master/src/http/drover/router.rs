@@ -3,8 +3,8 @@
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
     agent_details, apply, backups, certificates, closures, deletion, drains, files, graph, history, images, join_tokens, logs,
-    network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, rotation, runs, schedule,
-    secrets, services, state, traffic, upgrades, volumes, why, why_framework,
+    machines, network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, rotation, runs,
+    schedule, secrets, services, state, traffic, upgrades, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -209,6 +209,8 @@ async fn respond(
         Drover::ListClosures => ok::<r::ListClosures>(&closures::list(api).await?),
         Drover::OfferClosures => ok::<r::OfferClosures>(&closures::offer(api, &body).await?),
         Drover::RemoveMaster => ok::<r::RemoveMaster>(&remove_master(api, caller, id).await?),
+        Drover::ShowMachine => ok::<r::ShowMachine>(&machines::show(api, id)?),
+        Drover::RetireMachine => ok::<r::RetireMachine>(&machines::retire(api, caller, id, &body).await?),
         Drover::RaiseVersion => ok::<r::RaiseVersion>(&raise_version(api, caller, &body).await?),
         Drover::ShowRotation => ok::<r::ShowRotation>(&run_blocking(api, views::rotation::status).await),
         Drover::RotateKeys => ok::<r::RotateKeys>(&rotation::rotate(api, caller, &body).await?),
@@ -340,6 +342,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ShowRotation | Drover::RemoveCompromised | Drover::TakeRecoveryKey
         | Drover::ListBackups | Drover::CreateBackups | Drover::CheckBackups | Drover::RemoveDestination | Drover::CancelBackups
         | Drover::ListClosures | Drover::UploadClosures | Drover::ShowTraffic | Drover::MakeRecoveryKey
+        | Drover::ShowMachine | Drover::RetireMachine
         | Drover::ShowOnlyFile | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier
