@@ -9,6 +9,7 @@ use drover_core::decide::backups::due_at;
 use drover_core::decide::backups::node_of;
 use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::certificate::REVOCATION_DELAY;
+use drover_core::model::ids::AgentId;
 use drover_core::model::volumes::backup::BackupSubject;
 use drover_core::state::ClusterState;
 use drover_pki::authority::LINKS_MAX;
@@ -101,7 +102,9 @@ fn pending(api: &Api, state: &ClusterState) -> Vec<PendingKey> {
     let masters = api.consensus.members().into_iter().filter_map(|master| {
         machine("master", &master.id.to_string(), &master.name, !api.consensus.is_unreachable(master.id), true)
     });
-    let nodes = state.agents.iter().filter_map(|(id, agent)| {
+    // A restore drops the pins of the nodes that have their new certificate, and keeps those of the others.
+    let has_renewed = |id: &AgentId| state.has_not_connected(id) && !state.rotation.pins.contains_key(id.as_str());
+    let nodes = state.agents.iter().filter(|(id, _)| !has_renewed(id)).filter_map(|(id, agent)| {
         machine("node", id.as_str(), &agent.info.host, agent.is_up(), agent.info.can(Ability::Rotations))
     });
     // The value of a lost key is a problem of its own.

@@ -742,6 +742,8 @@ fn a_loopback_address_is_a_problem_if_there_are_other_nodes() {
         cluster.apply(Command::AdmitAgent { info: Box::new(info), at: cluster.now.time });
         let messages: Vec<String> = cluster.warnings().into_iter().map(|warning| warning.message).collect();
         assert_eq!(messages, vec![format!("node n1 publishes the loopback address {address}"); count]);
+        cluster.apply(Command::RecoverCluster { lost: Vec::new(), at: cluster.now.time });
+        assert!(cluster.warnings().iter().all(|warning| !warning.message.contains("loopback")), "no node has connected");
     }
 }
 

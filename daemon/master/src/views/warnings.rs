@@ -187,9 +187,11 @@ fn awaited_warning(state: &ClusterState) -> Option<Warning> {
 
 /// Nodes whose tasks the other nodes cannot reach.
 pub(super) fn add_loopback_nodes(state: &ClusterState, problems: &mut Problems) {
-    let is_affected =
-        |agent: &&Agent| state.agents.len() > 1 && agent.info.address.is_some_and(|address| address.is_loopback());
-    problems.add(Kind::NodeOnLoopback, state.agents.values().filter(is_affected).collect_vec(), |agent| {
+    // A node finds its address when another one connects, so those that restored masters only know from their backup do not count.
+    let known = || state.agents.values().filter(|agent| !state.has_not_connected(&agent.info.id));
+    let has_several = known().nth(1).is_some();
+    let is_affected = |agent: &&Agent| has_several && agent.info.address.is_some_and(|address| address.is_loopback());
+    problems.add(Kind::NodeOnLoopback, known().filter(is_affected).collect_vec(), |agent| {
         let host = &agent.info.host;
         let message = format!("node {host} publishes the loopback address {}", agent.info.address?);
         Some(Warning {
@@ -262,7 +264,7 @@ fn node_warning(state: &ClusterState, agent: &Agent, now: Timestamp) -> Option<W
             format!("node {host} is shut down"),
             "Its tasks ended with it.".to_owned(),
             "They are started elsewhere, unless their data is there. Remove the node if it does not come back.".to_owned(),
-            format!("drover nodes remove {host}   # if it does not come back"),
+            format!("drover nodes remove {host} --gone   # if it does not come back"),
         ),
     })
 }
