@@ -1,6 +1,6 @@
 //! `drover apps`: reads and changes apps through Marathon's API, `/v2`.
 
-mod rebalance;
+pub(super) mod rebalance;
 mod rollout;
 mod run;
 mod view;

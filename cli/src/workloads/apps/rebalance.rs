@@ -48,8 +48,11 @@ pub(super) async fn run(context: &CommandContext, args: RebalanceArgs) -> Result
     if changed.is_empty() || args.dry_run || args.cancel || args.wait.no_block {
         return Ok(Exit::Ok);
     }
-    let started = Instant::now();
-    let mut pending = changed.as_slice();
+    wait_for_moves(context, &changed, args.wait.timeout).await.map(|()| Exit::Ok)
+}
+
+async fn wait_for_moves(context: &CommandContext, mut pending: &[String], timeout: Duration) -> Result<(), Failure> {
+    let (screen, started) = (&context.screen, Instant::now());
     let moving = poll(screen, POLL_INTERVAL, async || {
         while let [first, rest @ ..] = pending {
             if !has_moved(context, first).await? {
@@ -59,7 +62,7 @@ pub(super) async fn run(context: &CommandContext, args: RebalanceArgs) -> Result
         }
         Ok(Some(()))
     });
-    let waited = tokio::time::timeout(args.wait.timeout, detachable(screen, "the moves continue in the cluster", moving)).await;
+    let waited = tokio::time::timeout(timeout, detachable(screen, "the moves continue in the cluster", moving)).await;
     let elapsed = text::span(text::millis(started.elapsed()));
     let Ok(moved) = waited else {
         let first = pending.first().cloned().unwrap_or_default();
@@ -69,7 +72,25 @@ pub(super) async fn run(context: &CommandContext, args: RebalanceArgs) -> Result
     };
     moved?;
     screen.notice(&format!("moved after {elapsed}"));
-    Ok(Exit::Ok)
+    Ok(())
+}
+
+/// Spreads the apps that have all their instances on the first machine of a restored cluster. Does nothing while a node may return.
+pub(crate) async fn spread_crowded(context: &CommandContext, timeout: Duration) -> Result<(), Failure> {
+    let problems = context.client.read(routes::ShowStatus::at()).await?.warnings;
+    let with_code = |code: &'static str| problems.iter().filter(move |problem| problem.code.as_deref() == Some(code));
+    let apps: Vec<String> =
+        with_code("app_crowded").filter_map(|problem| Some(problem.subject.as_ref()?.name.clone())).collect();
+    if apps.is_empty() || with_code("node_lost").next().is_some() {
+        return Ok(());
+    }
+    let plan = send(context, &RebalanceRequest { apps, dry_run: false, cancel: false }).await?;
+    let moved: Vec<String> = plan.apps.iter().filter(|app| !app.moves.is_empty()).map(|app| app.app.clone()).collect();
+    if !moved.is_empty() {
+        context.screen.notice(&format!("spreading {}, whose instances are all on one node", moved.join(", ")));
+        wait_for_moves(context, &moved, timeout).await?;
+    }
+    Ok(())
 }
 
 async fn send(context: &CommandContext, request: &RebalanceRequest) -> Result<RebalancePlan, Failure> {

@@ -7,6 +7,7 @@ use crate::exit::{Exit, Failure};
 use crate::follow::poll;
 use crate::setup::from_backups::time;
 use crate::text;
+use crate::workloads::apps::rebalance::spread_crowded;
 use drover_api::drover::{BackupOperation, BackupState, Node, NodeRemoval, NodeState, RestoreRequest};
 use drover_api::routes;
 use futures_util::{StreamExt, stream};
@@ -156,6 +157,14 @@ pub(super) async fn run(context: &CommandContext, args: RestoreArgs) -> Result<(
     failures.extend(follow::report(context, &finished).err());
     if !args.no_wait {
         failures.extend(comeback::wait(context, &finished, args.timeout).await.err());
+    }
+    if args.all
+        && !args.no_wait
+        && !finished.is_empty()
+        && failures.is_empty()
+        && let Err(failure) = spread_crowded(context, args.timeout).await
+    {
+        screen.notice(&format!("warning: the data is restored, but {}", failure.error));
     }
     if !finished.is_empty() {
         screen.hint("next: drover volumes list   # delete the superseded copies when you no longer need them");
