@@ -1,11 +1,11 @@
 # nodes: masters=6 agents=1 vm=false bare=true images=true postgres=true alone=true long=true timeout=1500
-"""The shop runs over HTTPS on three machines that only had the Debian package. All three are destroyed. One command on each of three
+"""The shop runs over HTTPS on three machines that have their edges and ACME in drover.toml. All three are destroyed. One command on each of three
 machines with other names, and one more, bring back the orders over HTTPS, with the same certificate and without a problem in the status."""
 
 import re
 
 from lab import host
-from tutorial.internet import AUTHORITY, SHOP, Internet
+from tutorial.internet import ACME, SHOP, Internet
 
 former, new, outside = masters[:3], masters[3:], agents[0]
 outside.give_disk("/mnt/backups", 256)
@@ -52,10 +52,12 @@ def confirmed():
 
 with subtest("the shop sells over HTTPS, and is backed up"):
     masters[:] = agents[:] = former
-    write_file(n2, "/etc/drover/drover.toml", '[agent]\nattributes = { zone = "b" }\n')
-    [command] = joins(run(n1, f"drover cluster init --agent --edge --acme ops@example.org --acme-directory https://{AUTHORITY}:14000/dir"))
+    for node, zone in zip(former, "abc", strict=True):
+        write_file(node, "/etc/drover/drover.toml", f'[agent]\nattributes = {{ zone = "{zone}" }}\n[edge]\n{ACME}')
+    run(n1, "drover cluster init --agent")
+    token = n1.succeed("drover token create --role master --uses 2 2>/dev/null").strip()
     for node in former[1:]:
-        run(node, command)
+        run(node, f"drover node join --role master --agent --master n1 --token {token}")
     wait_whole()
     run(n1, "drover backups init /mnt/backups --save-key recovery.key && drover secrets generate /shop/db-password")
     run(n1, "drover apply -f shop/shop.toml")
@@ -84,7 +86,7 @@ with subtest("one command on each machine, and one more"):
     assert saved <= orders(n4), saved - orders(n4)
     assert certificates(new) == {certificate}
     zones = {node["name"]: node["attributes"].get("zone") for node in ask("GET", "/drover/v1/nodes")["nodes"]}
-    assert zones == {"n4": None, "n5": "b", "n6": None}, zones
+    assert zones == {"n4": "a", "n5": "b", "n6": "c"}, zones
 
 with subtest("visitors order again, and the status has no problem"):
     wait_running("/shop/web", 3)
