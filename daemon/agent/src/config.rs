@@ -62,6 +62,8 @@ pub struct AgentConfig {
     pub metrics_listen: MetricsListen,
     /// Where programs on this node reach the API of the masters.
     pub api_listen: ApiListen,
+    /// The keys of the cluster's settings that this configuration sets itself.
+    pub own_settings: std::collections::BTreeSet<String>,
     /// Address of Mesos' agent API, if the node has it.
     pub mesos_listen: Option<SocketAddr>,
     /// This node's limits.
@@ -163,6 +165,7 @@ impl AgentConfig {
             absence: Millis::from_secs(600),
             metrics_listen: MetricsListen::Default(SocketAddr::from(([127, 0, 0, 1], 7072))),
             // The port of the masters, so that clients find the API at the same address on every machine.
+            own_settings: std::collections::BTreeSet::new(),
             api_listen: ApiListen::Default(SocketAddr::from(([127, 0, 0, 1], 7070))),
             mesos_listen: None,
             limits: Limits::default(),

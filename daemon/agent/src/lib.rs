@@ -223,6 +223,7 @@ pub async fn run(
         has_bridge: facts.images.as_ref().is_some_and(|images| images.has_bridge),
         bridge_addresses: bridge.and_then(|bridge| bridge.settings.addresses()).filter(|count| *count < config.limits.tasks),
         abilities: Ability::names_of_this_release(),
+        own_settings: config.own_settings.clone(),
         network: network.report(),
         is_stopping: false,
     };
@@ -250,6 +251,7 @@ pub async fn run(
     }
     let closures = prepare::closures::Closures { leaders: session.streams.clone(), are_trusted: config.trusts_closures };
     let store = store.map(|store| store.with_closures(closures));
+    images.iter().for_each(|images| images.connect(session.streams.clone()));
     let persisted = Persisted { ledger, recorded, last_contact, last_contact_at };
     let node = Node { facts, address, permissions, store, images, network, edge };
     let mut driver = Driver::new(persisted, node, session, ready, &config);

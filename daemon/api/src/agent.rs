@@ -32,6 +32,7 @@
 mod backups;
 mod contents;
 mod files;
+mod registries;
 mod services;
 mod transfers;
 mod usage;
@@ -40,6 +41,7 @@ mod volume_files;
 pub use backups::{BackupOrder, BackupSource, BackupTarget, NodeBackup};
 pub use contents::{CONTENTS_PATH, content_head, contents_of, split_contents};
 pub use files::{FileEntry, FileError, FileList, FilePage, FileQuery, PAGE_BYTES_MAX, names_in};
+pub use registries::{REGISTRIES_PATH, Registries, RegistryAccess};
 pub use services::{EncodedChanges, EncodedServices};
 pub use transfers::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferProgress, TransferReport};
 pub use usage::{

@@ -56,10 +56,12 @@ mod schedule;
 mod secret;
 mod services;
 mod session;
+mod settings;
 mod task;
 mod timeline;
 mod traffic;
 mod upgrade;
+mod url;
 mod usage;
 mod volume;
 mod warning;
@@ -123,12 +125,14 @@ pub use services::{
     Edge, EdgeList, ServiceItem, ServiceLine, ServiceList, ServiceMark, TargetFilter, TargetGroup, state_word, targets,
 };
 pub use session::{LinkRequest, LinkToken, LinkUse, SessionLink, SignIn, SignedIn};
+pub use settings::{Setting, Settings, SettingsRequest};
 pub use task::{
     ExitStatus, Stopped, Task, TaskDetail, TaskHealth, TaskProcess, TaskState, TaskUnit, TaskVolume, Tasks, health_cause,
 };
 pub use timeline::{Slot, Timeline};
 pub use traffic::{CanaryTraffic, EdgeTraffic, Traffic, TrafficCounter};
 pub use upgrade::{REBOOTS, Upgrade, UpgradeCancellation, UpgradeRequest, UpgradeStatus, UpgradedNode};
+pub use url::{AppUrl, Urls};
 pub use usage::{Amounts, FileSystem, Pressure, UsageHistory, UsageSeries, Use};
 pub use volume::{
     ARCHIVE_START_BYTES, CONSISTENCY_HEADER, MoveRequest, OnlyFile, TAR, Volume, VolumeDetail, VolumeState, VolumeTransfer,

@@ -398,6 +398,14 @@ table! {
         AdmitEdge POST "/drover/v1/edges/{id}/admit" WriteCluster, (id) () => d::EdgeList;
         /// Withdraws that admission. The node stops serving apps.
         WithdrawEdge POST "/drover/v1/edges/{id}/withdraw" WriteCluster, (id) () => d::EdgeList;
+        /// The URLs of apps that work, and why others do not.
+        ListUrls GET "/drover/v1/urls" Read, () () => d::Urls { query: &[
+            many("app", "Only the app with this id."),
+        ] };
+        /// The settings of the cluster, and the machines whose configuration takes precedence.
+        ShowSettings GET "/drover/v1/settings" ReadCluster, () () => d::Settings;
+        /// Sets and removes settings of the cluster.
+        ChangeSettings POST "/drover/v1/settings" WriteCluster, () d::SettingsRequest => d::Settings;
         /// The certificates of routed host names.
         ListCertificates GET "/drover/v1/certificates" Read, () () => d::Certificates;
         /// Ends the pause after a failed order, unless the authority has asked for it.

@@ -1,6 +1,6 @@
 //! What agents and masters send each other, and the requests and responses of `/drover/v1`.
 
-use drover_api::agent::{AgentMessage, LogLine, MasterMessage, NodeReply, NotLeader, TransferReport};
+use drover_api::agent::{AgentMessage, LogLine, MasterMessage, NodeReply, NotLeader, RegistryAccess, TransferReport};
 use drover_api::drover;
 use drover_golden::check;
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,7 @@ fn golden_agent_protocol() {
     check::<NodeReply>("golden/node-replies.json");
     check::<LogLine>("golden/log-lines.json");
     check::<NotLeader>("golden/not-leading.json");
+    check::<RegistryAccess>("golden/registries.json");
 }
 
 macro_rules! bodies {
@@ -40,6 +41,7 @@ bodies! {
     DeleteRequest Deletion
     JobHistory RecordedChanges Losses
     Secrets SecretValue GenerateRequest SecretChange
+    Settings SettingsRequest Urls
     Notifiers NotifierDetail NotifierTest Notification
     TokenRequest Token Tokens AccessList CreatedTokens AccessRequest AccessGrant WhoAmI SignIn SignedIn LinkRequest SessionLink LinkUse LinkToken
     LogItem LogPosition Event Problem Frameworks Offers Roles RolesRequest FrameworkWhy

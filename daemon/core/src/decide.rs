@@ -9,6 +9,7 @@ pub mod change;
 pub mod data_nodes;
 pub mod deployment_steps;
 pub mod draining;
+pub mod entrances;
 pub mod every_node;
 pub mod job_graph;
 pub mod liveness;

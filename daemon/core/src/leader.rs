@@ -14,6 +14,7 @@
 //! long an app has been [crowded](crowding).
 
 use crate::decide::allocator::Shares;
+use crate::decide::entrances::Entrances;
 use crate::decide::liveness::{self, Expunge, contact_deadline};
 use crate::decide::outbox;
 use crate::decide::released_ports::{PortRelease, ReleasedPorts};
@@ -132,6 +133,9 @@ pub struct Scheduler {
     silences: Silences,
     /// The tasks on unreachable agents.
     unreachable_tasks: BTreeSet<TaskId>,
+    /// The agents that are configured as edges, and those of them through which visitors can come.
+    edge_nodes: BTreeSet<AgentId>,
+    entrances: Arc<Entrances>,
     /// The agents with their free resources.
     capacities: AgentCapacities,
     shares: Shares,
@@ -228,6 +232,8 @@ impl Scheduler {
             contacts: Timers::default(),
             silences: Silences::default(),
             unreachable_tasks: BTreeSet::new(),
+            edge_nodes: BTreeSet::new(),
+            entrances: Arc::default(),
             capacities: AgentCapacities::default(),
             shares: Shares::default(),
             used: BTreeMap::new(),
@@ -363,6 +369,7 @@ impl Scheduler {
             changes.add_all(state);
         }
         let clock = memory.clock();
+        self.update_entrances(state, &mut changes);
         let swept = self.agenda.sweep(state, passed);
         let (has_postponed, settled) = self.add_agenda(state, &mut changes, &swept, passed);
         let mut agents_to_retry = self.update_agents(state, &changes, &last_contact, now);
@@ -452,12 +459,27 @@ impl Scheduler {
         }
     }
 
+    /// Follows the edges. The alarms of apps with routes depend on them.
+    fn update_entrances(&mut self, state: &ClusterState, changes: &mut Changes) {
+        let is_edge = |id: &AgentId| state.agents.get(id).is_some_and(|agent| agent.info.is_edge);
+        self.edge_nodes.retain(is_edge);
+        self.edge_nodes.extend(changes.agents.iter().filter(|id| is_edge(id)).cloned());
+        let nodes = self.edge_nodes.iter().filter_map(|id| state.agents.get(id));
+        let entrances = Entrances::new(state, nodes, |id| self.edges.0.report(id));
+        if entrances != *self.entrances {
+            self.entrances = Arc::new(entrances);
+            let routed = state.apps.iter().filter(|(_, record)| !record.app.routes.is_empty());
+            changes.apps.extend(routed.map(|(id, _)| id.clone()));
+        }
+    }
+
     /// The queue for clients. The free resources only explain why something waits. As long as a copy of them exists, each launch
     /// has to copy nodes of their tables, so there is none while everything fits.
     fn launch_queue(&self) -> LaunchQueue {
         let queue = LaunchQueue {
             entries: self.queue_state.entries.clone(),
             outdated: self.outdated.clone(),
+            entrances: Some(Arc::clone(&self.entrances)),
             fetch_locations: self.fetch_locations.clone(),
             disks: Arc::clone(&self.disks),
             tried_moves: self.crowding.tried.clone(),

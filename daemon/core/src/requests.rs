@@ -14,4 +14,5 @@ pub mod notifier_change;
 pub mod repair_plan;
 pub mod role_change;
 pub mod secret_change;
+pub mod settings_change;
 pub mod stack_deletion;

@@ -616,6 +616,7 @@ impl Edge {
             requests: self.counts.totals.clone(),
             routing_errors,
             haproxy_groups: self.config.haproxy_groups.clone(),
+            ports: Some(drover_core::decide::services::WebPorts { http: self.config.http_port, https: self.config.https_port }),
             certificates: Some(self.challenges.report(&current.services, &self.conditions.certificates)),
             ..EdgeReport::default()
         }

@@ -42,6 +42,7 @@ pub(crate) fn prepare(options: &Options) -> anyhow::Result<Config> {
     }
     let mut master = MasterConfig::new(&name, data_dir.clone());
     master.api_listen = Some(options.api_listen);
+    master.own_settings.insert(drover_core::model::cluster::settings::API_LISTEN.to_owned());
     if !is_root {
         // A directory that only the user can access. `drover` looks in the runtime directory; for other paths it needs --addr.
         let runtime_dir = std::env::var_os("XDG_RUNTIME_DIR").map_or_else(|| data_dir.clone(), PathBuf::from);

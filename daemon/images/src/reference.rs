@@ -50,7 +50,8 @@ impl Reference {
         self.digest.as_ref()
     }
 
-    pub(crate) fn archive(&self) -> Option<&StorePath> {
+    /// Its file in the Nix store, if it is not in a registry.
+    pub fn archive(&self) -> Option<&StorePath> {
         if let Source::Archive(path) = &self.source { Some(path) } else { None }
     }
 

@@ -117,6 +117,7 @@ impl CommandLog {
             | Command::SetRoleWeight { .. }
             | Command::SetQuotas { .. }
             | Command::SetNetwork { .. }
+            | Command::ChangeSettings { .. }
             | Command::ChangeCertificates { .. }
             | Command::ChangeUpgrade { .. }
             | Command::ChangeKeys { .. }
@@ -299,6 +300,9 @@ fn describe(command: &Command) -> String {
             format!("the alarm of {subject} is {}", if to.is_some() { "set" } else { "removed" })
         }
         Command::AcknowledgeNotices { receipt, .. } => format!("{} notices leave the outbox", receipt.numbers.len()),
+        Command::ChangeSettings { changes, .. } => {
+            format!("change the settings {}", changes.keys().map(String::as_str).collect::<Vec<_>>().join(", "))
+        }
         Command::SetNetwork { settings, .. } => format!("the cluster network has {settings}"),
         Command::AssignSubnet { subnet, .. } => format!("the node gets the subnet {subnet}"),
         Command::ChangeBackups { change, .. } => change.to_string(),

@@ -5,17 +5,17 @@ use drover_core::model::cluster::certificate::AcmeSettings;
 use drover_core::model::cluster::network::NetworkSettings;
 use drover_core::model::ids::Role;
 use drover_core::model::time::Millis;
-use drover_core::state::Bounds;
+use drover_core::state::{Bounds, ClusterState};
 use drover_history::Retention;
 use drover_transport::configuration::ConfigurationReport;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::watch;
 
 /// Default port of the HTTP API.
-const API_PORT: u16 = 7070;
+pub(crate) const API_PORT: u16 = 7070;
 
 /// The validated configuration of a master.
 #[derive(Debug, Clone)]
@@ -58,6 +58,8 @@ pub struct MasterConfig {
     pub network: NetworkSettings,
     /// The authority for the certificates of routed host names. That of the leader applies.
     pub acme: Option<AcmeSettings>,
+    /// The keys of the cluster's settings that this configuration sets itself.
+    pub own_settings: BTreeSet<String>,
     /// Which runs and changes are kept outside the replicated state.
     pub history: Retention,
     /// How many store paths this master keeps for the nodes.
@@ -266,6 +268,7 @@ impl MasterConfig {
             weights_milli: BTreeMap::new(),
             network: NetworkSettings::default(),
             acme: None,
+            own_settings: BTreeSet::new(),
             history: Retention::default(),
             closures: ClosureLimits { size: 32 << 30, keep_free: 2 << 30, grace: Duration::from_secs(3600) },
             report: None,
@@ -273,9 +276,9 @@ impl MasterConfig {
         }
     }
 
-    /// Port of the HTTP API. All masters are expected to use the same one.
-    pub(crate) fn api_port(&self) -> u16 {
-        self.api_listen.map_or(API_PORT, |address| address.port())
+    /// The authority for certificates, from this configuration and from the settings of the cluster.
+    pub(crate) fn acme_in(&self, state: &ClusterState) -> Option<AcmeSettings> {
+        state.settings.acme(self.acme.as_ref(), &self.own_settings)
     }
 
     /// Address at which programs on this machine reach the API without TLS. `None` if it is not on a loopback address.
@@ -287,21 +290,20 @@ impl MasterConfig {
         }
     }
 
-    /// URL of this master for browsers. `None` if the API is not on the network.
-    pub(crate) fn page_address(&self) -> Option<String> {
-        let address = self.api_listen?;
-        let scheme = if self.speaks_tls() { "https" } else { "http" };
+    /// URL of this master for browsers, if the API is on this address.
+    pub(crate) fn page_address(&self, address: SocketAddr) -> String {
+        let scheme = if self.speaks_tls(address) { "https" } else { "http" };
         if !address.ip().is_unspecified() {
-            return Some(format!("{scheme}://{address}"));
+            return format!("{scheme}://{address}");
         }
         let host = self.advertise.rsplit_once(':').map_or(self.advertise.as_str(), |(host, _)| host);
-        Some(format!("{scheme}://{host}:{}", address.port()))
+        format!("{scheme}://{host}:{}", address.port())
     }
 
-    /// Whether clients on the network use TLS.
-    pub(crate) fn speaks_tls(&self) -> bool {
+    /// Whether clients use TLS on this address.
+    pub(crate) fn speaks_tls(&self, address: SocketAddr) -> bool {
         match self.api.protection {
-            Protection::Default => self.api_listen.is_some_and(|address| !address.ip().to_canonical().is_loopback()),
+            Protection::Default => !address.ip().to_canonical().is_loopback(),
             Protection::Certificate { .. } => true,
             Protection::Insecure => false,
         }

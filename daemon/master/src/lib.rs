@@ -23,6 +23,7 @@ pub mod inputs;
 
 mod agents;
 mod api_listener;
+mod api_ports;
 mod api_socket;
 mod clock;
 mod closures;
@@ -38,6 +39,7 @@ mod machines;
 mod membership_status;
 mod metrics;
 mod node_certificates;
+mod registries;
 mod scrape;
 mod secret_keys;
 mod services;

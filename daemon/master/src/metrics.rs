@@ -149,6 +149,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::ScheduleMaintenance { .. } => "schedule-maintenance",
         Command::SetConfiguration { .. } => "set-configuration",
         Command::ChangeReservation { .. } => "change-reservation",
+        Command::ChangeSettings { .. } => "change-settings",
         Command::SetNetwork { .. } => "set-network",
         Command::AssignSubnet { .. } => "assign-subnet",
         Command::ChangeKeys { .. } => "change-keys",

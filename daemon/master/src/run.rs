@@ -2,41 +2,41 @@
 
 use crate::agents::Agents;
 use crate::api_listener;
+use crate::api_ports::{ApiPorts, listen};
 use crate::api_socket;
 use crate::closures::CLOSURES_PREFIX;
 use crate::cluster_listener::{ClientHandler, ClusterListener, Handler};
-use crate::config::{MasterConfig, Protection};
-use crate::connections::{BACKLOG, ConnectionLimiter};
+use crate::config::MasterConfig;
+use crate::connections::ConnectionLimiter;
 use crate::history::{self, HISTORY_PATH};
+use crate::http::drover::settings::{self, REPORT_PATH};
 use crate::http::forward::FORWARD_PREFIX;
 use crate::http::{self, Api, Origin};
 use crate::leader_loop::LeaderLoop;
 use crate::membership_status;
 use crate::new_cluster;
+use crate::registries;
 use crate::scrape;
 use crate::secret_keys::KEYS_PATH;
 use crate::task_contents;
 use crate::work::backups::local::keep_snapshots;
 use anyhow::{Context, bail};
-use drover_api::agent::{CERTIFICATE_PATH, CONTENTS_PATH, SESSION_PATH, STREAMS_PATH, TRANSFERS_PATH};
+use drover_api::agent::{CERTIFICATE_PATH, CONTENTS_PATH, REGISTRIES_PATH, SESSION_PATH, STREAMS_PATH, TRANSFERS_PATH};
 use drover_api::closures::LOOKUP_PATH;
 use drover_consensus::{Consensus, Settings};
 use drover_core::leader::LaunchQueue;
 use drover_core::model::ids::AgentId;
 use drover_history::History;
-use drover_pki::{Credentials, PeerIdentity, Role, tls};
+use drover_pki::{Credentials, PeerIdentity, Role};
 use drover_transport::client::{Body, full};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode, Uri};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
-use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::info;
@@ -110,15 +110,12 @@ async fn serve(
     ));
     let frameworks = Arc::clone(&api.frameworks);
     let socket = config.api_socket.as_deref().map(api_socket::open).transpose()?;
-    let tls = if config.speaks_tls() { Some(api_tls(&config, &credentials)?) } else { None };
-    let network = match config.api_listen {
-        Some(address) => Some(listen(address, "the API", "api_listen")?),
-        None => None,
-    };
-    let cluster_socket = listen(config.cluster_listen, "other nodes", "cluster_listen")?;
+    let stop = CancellationToken::new();
+    let ports = ApiPorts::open(Arc::clone(&api), stop.clone())?;
+    let cluster_socket = listen(config.cluster_listen, false)
+        .with_context(|| format!("cannot listen for other nodes on {} ([master] cluster_listen)", config.cluster_listen))?;
 
     let tracker = TaskTracker::new();
-    let stop = CancellationToken::new();
     let handler: Handler = {
         let (api, agents, consensus) = (Arc::clone(&api), Arc::clone(&agents), consensus.clone());
         Arc::new(move |peer, request| Box::pin(route(Arc::clone(&api), Arc::clone(&agents), consensus.clone(), peer, request)))
@@ -165,9 +162,7 @@ async fn serve(
     if let Some(socket) = socket {
         tracker.spawn(socket.run(Arc::clone(&api), stop.clone()));
     }
-    if let Some(network) = network {
-        tracker.spawn(api_listener::run(network, tls, api, stop.clone()));
-    }
+    until_stop(Box::pin(ports.follow()));
     tracker.spawn(scrape::count_leaders(consensus.clone(), stop.clone()));
     tracker.spawn(membership_status::report(consensus.clone(), stop.clone()));
     until_stop({
@@ -209,26 +204,6 @@ async fn feed_watchdog(consensus: &Consensus) {
     }
 }
 
-/// The TLS configuration of the API.
-fn api_tls(config: &MasterConfig, credentials: &Credentials) -> anyhow::Result<TlsAcceptor> {
-    let tls = match &config.api.protection {
-        Protection::Certificate { certificate, key } => tls::api_config_from_files(certificate, key)
-            .context("the API has no certificate ([master.api] certificate, key)")?,
-        Protection::Default | Protection::Insecure => tls::api_config(credentials),
-    };
-    Ok(TlsAcceptor::from(tls))
-}
-
-fn listen(address: SocketAddr, purpose: &str, key: &str) -> anyhow::Result<TcpListener> {
-    let listen = || {
-        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-        socket.set_reuseaddr(true)?;
-        socket.bind(address)?;
-        socket.listen(BACKLOG)
-    };
-    listen().with_context(|| format!("cannot listen for {purpose} on {address} ([master] {key})"))
-}
-
 /// Handles the requests that the cluster listener does not handle itself: sessions and streams of agents, and API requests that another
 /// master forwards.
 async fn route(
@@ -244,6 +219,9 @@ async fn route(
         Role::Agent if path == CONTENTS_PATH => {
             task_contents::serve(&consensus, &api.secret_keys, &AgentId::new(peer.id), request).await
         }
+        Role::Agent if path == REGISTRIES_PATH => {
+            registries::serve(&consensus, &api.secret_keys, &AgentId::new(peer.id), request).await
+        }
         Role::Agent if path == CERTIFICATE_PATH => {
             let pem = task_contents::name_in(request).await.and_then(|host| api.acme.for_edge(&AgentId::new(peer.id), &host));
             pem.map_or_else(|| http::empty(StatusCode::NOT_FOUND), |pem| Response::new(full(pem)))
@@ -258,6 +236,7 @@ async fn route(
         },
         Role::Master if path == HISTORY_PATH => history::serve(Arc::clone(&api.history), request).await,
         Role::Master if path.starts_with(CLOSURES_PREFIX) => Arc::clone(&api.closures).serve(peer, request).await,
+        Role::Master if path == REPORT_PATH => settings::serve_report(&api, request).await,
         Role::Master if path == KEYS_PATH => api.secret_keys.serve(request).await,
         Role::Master => match without_prefix(request.uri()) {
             Some(uri) => {

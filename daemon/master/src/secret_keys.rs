@@ -134,6 +134,16 @@ impl SecretKeys {
         self.open_value(value, secret.name.as_str(), secret.version).ok_or_else(|| error(name()))
     }
 
+    /// The current value of a secret that a setting names. The error is a sentence.
+    pub(crate) async fn open_text(&self, state: &ClusterState, name: &SecretName) -> Result<String, String> {
+        let record = state.secrets.get(name).ok_or_else(|| format!("there is no secret {name}"))?;
+        if let Some(value) = record.current() {
+            self.look_for(&value.key).await;
+        }
+        let value = self.open(state, &SecretRef { name: name.clone(), version: record.version });
+        String::from_utf8(value.map_err(|error| error.to_string())?).map_err(|_| format!("the secret {name} is no text"))
+    }
+
     /// Opens the result of [`seal`]. `None`: this master lacks its key, or it is corrupt.
     pub(crate) fn open_value(&self, value: &SealedValue, name: &str, version: u64) -> Option<Vec<u8>> {
         self.key(&value.key)?.open(name, version, &BASE64.decode(value.sealed.as_bytes()).ok()?)

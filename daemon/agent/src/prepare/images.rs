@@ -7,6 +7,7 @@
 //! ```
 
 mod queries;
+mod registries;
 mod requests;
 
 pub use requests::PROGRESS_FILE;
@@ -14,6 +15,7 @@ pub use requests::PROGRESS_FILE;
 use crate::bridge::{self, BridgeConfig, NodeBridge, of_stopped_containers};
 use crate::prepare::programs;
 use crate::prepare::store::{FetchLimits, run};
+use crate::streams::StreamOpener;
 use drover_core::model::cluster::secret::SecretRef;
 use drover_core::model::tasks::sandbox::{self, Manager};
 use drover_core::model::tasks::task::{TaskSpec, TaskState};
@@ -26,6 +28,7 @@ use drover_images::{Digest, Image, Policy, Reference, Settings, Store};
 use drover_systemd::{RunResult, Systemd};
 use drover_transport::client::error_chain;
 use itertools::Itertools;
+use registries::{ClusterRegistries, PullFiles};
 use requests::Requests;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -166,6 +169,7 @@ struct Shared {
     /// Locked during a collection.
     due: Arc<Mutex<Due>>,
     requests: Requests,
+    registries: ClusterRegistries,
     connections: bridge::Collector,
     /// A permit for each listing of the store.
     listings: Arc<Semaphore>,
@@ -190,6 +194,7 @@ impl Images {
         facts.images = Some(ImageFacts { droverd: droverd.clone(), directory, has_bridge: node.bridge.is_some() });
         let connections = bridge::Collector::new(&droverd, &facts.runtime, &facts.task_slice);
         let due = Arc::new(Mutex::new(Due { layers: Instant::now(), images: Instant::now(), is_first: true }));
+        let registries = ClusterRegistries::new(format!("{}-registries", facts.contents).into());
         let (facts, collect_interval) = (facts.clone(), config.collect_interval);
         Some(Self(Arc::new(Shared {
             node,
@@ -200,9 +205,15 @@ impl Images {
             use_limits: FetchLimits::default(),
             due,
             requests: Requests::default(),
+            registries,
             connections,
             listings: Arc::new(Semaphore::new(LISTINGS_MAX)),
         })))
+    }
+
+    /// Lets pulls use the cluster's settings for registries.
+    pub(crate) fn connect(&self, leader: StreamOpener) {
+        self.0.registries.leader.get_or_init(|| leader);
     }
 
     /// Makes sure that the image is present, however long that takes.
@@ -229,7 +240,14 @@ impl Images {
             return FetchOutcome::NotRun;
         }
         let mut node = self.0.node.clone().with_secret(&reference, secret.clone().zip(secret_file));
-        let files = node.files_of_pull(&reference).into_iter();
+        let asks_registry = !is_present && reference.archive().is_none();
+        let of_cluster = if asks_registry { self.add_registries(&mut node, &reference).await } else { Ok(None) };
+        let (_kept_until_the_end, own_file) = match of_cluster {
+            Ok(files) => files.unzip(),
+            Err(why) => return FetchOutcome::Failed(why),
+        };
+        let files = node.files_of_pull(&reference).into_iter().map(|(name, path)| (name, &*path));
+        let files = files.chain(own_file.as_ref().map(|path| (IMAGES_FILE.to_owned(), path)));
         let files = files.map(|(name, path)| (name, path.to_string_lossy().into_owned())).collect_vec();
         if let Some((_, path)) = files.iter().find(|(_, path)| matches!(Path::new(path).try_exists(), Ok(false))) {
             return FetchOutcome::Failed(format!("{path}, which [agent.images] names, does not exist on the node"));
@@ -251,6 +269,17 @@ impl Images {
             }
             outcome => outcome,
         }
+    }
+
+    /// Adds the cluster's settings for the registry of a pull. If there are any, its unit needs an [`IMAGES_FILE`] of its own.
+    async fn add_registries(
+        &self,
+        node: &mut NodeImages,
+        reference: &Reference,
+    ) -> Result<Option<(PullFiles, PathBuf)>, String> {
+        let Some(files) = self.0.registries.complete(&mut node.settings, reference.registry()).await? else { return Ok(None) };
+        let path = files.write(IMAGES_FILE, &serde_json::to_vec(node).map_err(|error| error.to_string())?)?;
+        Ok(Some((files, path)))
     }
 
     /// Gives the unit of a task the stop signal of its image, unless the task has its own.
@@ -364,7 +393,9 @@ impl Images {
             Ok(relative) => ("StateDirectory", relative),
             Err(_) => ("ReadWritePaths", directory.as_path()),
         };
-        credentials.push((IMAGES_FILE.to_owned(), format!("{}/{IMAGES_FILE}", facts.runtime)));
+        if credentials.iter().all(|(name, _)| name != IMAGES_FILE) {
+            credentials.push((IMAGES_FILE.to_owned(), format!("{}/{IMAGES_FILE}", facts.runtime)));
+        }
         let mut argv = vec![droverd.clone(), "image".to_owned()];
         argv.extend(arguments.map(str::to_owned));
         let own = [

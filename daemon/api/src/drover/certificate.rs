@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Certificates {
     /// Always `drover/v1`.
     pub api_version: ApiVersion,
-    /// The directory of the authority; none without `[master.acme]`.
+    /// The directory of the authority; none if the cluster has no ACME contact.
     pub directory: Option<String>,
     /// Whether all edges that are up have reported their files. Otherwise a name without `notAfter` may have a certificate.
     #[serde(default)]
@@ -61,7 +61,7 @@ pub enum CertificateState {
     Expiring,
     /// It has expired.
     Expired,
-    /// None is ordered: `[master.acme]` is not set, or the authority does not serve such names.
+    /// None is ordered: the cluster has no ACME contact, or the authority does not serve such names.
     Unmanaged,
     /// A state that only later versions have.
     #[serde(other)]

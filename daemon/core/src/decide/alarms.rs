@@ -8,6 +8,7 @@
 //! ```
 //! A short recovery does not end an alarm, so an app that flaps causes one notice.
 
+use crate::decide::entrances::Entrances;
 use crate::decide::runs::{Wait, wait_of};
 use crate::model::apps::app::App;
 use crate::model::clock::Clock;
@@ -29,14 +30,19 @@ enum Step {
 }
 
 /// Returns the command that changes the alarm of an app or a job, or when to decide again even if nothing has changed.
-pub fn decide(state: &ClusterState, subject: Subject, clock: Clock<'_>) -> (Option<Command>, Option<Timestamp>) {
+pub fn decide(
+    state: &ClusterState,
+    subject: Subject,
+    entrances: &Entrances,
+    clock: Clock<'_>,
+) -> (Option<Command>, Option<Timestamp>) {
     if state.notifiers.is_empty() && state.alarms.is_empty() {
         return (None, None);
     }
     let from = state.alarm(&subject);
     let step = match &subject {
         _ if !state.has_addressees(&subject) => Some(unwatched(from)),
-        Subject::App(id) => state.apps.get(id).map(|record| of_app(state, record, from, clock)),
+        Subject::App(id) => state.apps.get(id).map(|record| of_app(state, record, from, entrances, clock)),
         Subject::Job(name) => state.jobs.get(name).map(|entry| of_job(state, entry, from, clock)),
         Subject::Node(_) | Subject::Cluster => None,
     };
@@ -51,7 +57,7 @@ pub fn is_down(state: &ClusterState, app: &App) -> bool {
     state.wanted(app) > 0 && !state.instances_of_app(&app.id).any(|instance| instance.is_running() && instance.passes_checks())
 }
 
-fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, clock: Clock<'_>) -> Step {
+fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, entrances: &Entrances, clock: Clock<'_>) -> Step {
     let (app, now) = (&record.app, clock.now);
     let after = app.notify.after.unwrap_or(DOWN_AFTER_DEFAULT);
     let end_of = |start| clock.start(app.id.as_str(), start) + after;
@@ -59,7 +65,9 @@ fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, clock:
     if app.instances == 0 && alarm.is_none_or(|alarm| alarm.calm_since.is_none()) {
         return unwatched(alarm);
     }
-    if !is_down(state, app) {
+    let has_instance = !is_down(state, app);
+    let blocked = entrances.blocks(state, app).filter(|_| has_instance);
+    if has_instance && blocked.is_none() {
         // A start is no outage that the next one continues.
         let has_only_started = record.rollout.is_some() && record.last_failed_end().is_none();
         if has_only_started && alarm.is_some_and(|alarm| !alarm.is_notified) {
@@ -79,7 +87,9 @@ fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, clock:
         return if alarm == before { Step::Wait(due) } else { Step::Set(Some(alarm), None) };
     }
     let mut notice = Notice { since: Some(alarm.since), failures: record.failures.count.into(), ..notice(Cause::Down) };
-    if let Some(failure) = failure {
+    if let Some(why) = blocked {
+        notice = Notice { failures: 0, ..notice.because(&format!("nobody can reach it, because {why}")) };
+    } else if let Some(failure) = failure {
         let (task, agent, host) = (Some(failure.task.clone()), Some(failure.agent.clone()), Some(failure.host.clone()));
         notice = Notice { task, agent, host, ..notice.because(&failure.explanation()) };
     }

@@ -508,6 +508,9 @@ pub struct EdgeReport {
     /// The groups of apps (`HAPROXY_GROUP`) that it serves. `None`: all, or the edge does not report it.
     #[serde(default, rename = "groups", skip_serializing_if = "Option::is_none")]
     pub haproxy_groups: Option<BTreeSet<String>>,
+    /// Its ports for host names. `None`: the edge does not report them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ports: Option<WebPorts>,
     /// Whether its HAProxy is down, so that it has no connections.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_down: bool,
@@ -517,6 +520,15 @@ pub struct EdgeReport {
     /// The challenges to which it responds, and the certificates of its operator. `None`: it is of a release without ACME.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates: Option<CertificateReport>,
+}
+
+/// The ports on which an edge serves host names. `None`: it is off.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WebPorts {
+    /// For plain HTTP.
+    pub http: Option<u16>,
+    /// For HTTPS.
+    pub https: Option<u16>,
 }
 
 /// Maximum number of instances whose requests an edge counts.

@@ -58,7 +58,7 @@ pub enum Work {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Wait {
     /// The leader has no authority.
-    #[error("the leader has no contact in [master.acme]")]
+    #[error("the cluster has no ACME contact")]
     NotConfigured,
     /// The cluster's version lacks the feature.
     #[error("the cluster's version is too old")]
@@ -227,7 +227,7 @@ impl<'a> Planner<'a> {
             None => Some(Wait::NotConfigured),
             Some(_) if !self.state.has(Feature::Certificates) => Some(Wait::Version),
             Some(_) if is_wildcard(host) && self.zone_of(host).is_none() => {
-                Some(Wait::Refused("a wildcard needs its zone in [master.acme.dns] of the leader"))
+                Some(Wait::Refused("a wildcard needs its zone in the settings acme.dns, or in [master.acme.dns] of the leader"))
             }
             Some(settings) => refusal(host, &settings.directory).map(Wait::Refused),
         }

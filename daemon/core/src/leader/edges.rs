@@ -110,6 +110,11 @@ impl Edges {
         state.admitted_edges().filter(|agent| agent.is_up()).all(|agent| has_reported(&agent.info.id))
     }
 
+    /// The last report of a connected edge.
+    pub fn report(&self, edge: &AgentId) -> Option<&EdgeReport> {
+        self.connected.get(edge).map(|edge| &edge.report)
+    }
+
     /// The requests that all connected edges have sent to a canary.
     pub fn requests(&self, task: &TaskId) -> Requests {
         let each = self.connected.values().filter_map(|edge| edge.report.requests.get(task));

@@ -9,6 +9,7 @@ use super::launch::{LaunchKey, pools_of, role_of, scalars_of};
 use super::placement::{LaunchRequest, name_network_reasons, reasons_against};
 use super::placement_preview::name_old_instances;
 use super::quotas::Quotas;
+use crate::decide::entrances::Entrances;
 use crate::decide::matcher::{NoMatchReason, no_match_reasons};
 use crate::decide::released_ports::ReleasedPorts;
 use crate::decide::settling::is_current;
@@ -58,9 +59,16 @@ pub struct LaunchQueue {
     pub(super) fetch_locations: FetchLocations,
     pub(super) disks: Arc<Disks>,
     pub(super) tried_moves: Tried,
+    /// `None` on a master that does not lead.
+    pub(super) entrances: Option<Arc<Entrances>>,
 }
 
 impl LaunchQueue {
+    /// The edges through which visitors could come at the last decision. Other masters only have the state.
+    pub fn entrances(&self, state: &ClusterState) -> Arc<Entrances> {
+        self.entrances.clone().unwrap_or_else(|| Arc::new(Entrances::of_state(state)))
+    }
+
     /// The entry of an app or a run, if it is in the queue.
     pub fn get(&self, key: &LaunchKey) -> Option<&QueuedLaunch> {
         self.entries.get(key)

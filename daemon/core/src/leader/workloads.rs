@@ -120,7 +120,7 @@ impl Scheduler {
             let informed_at = self.decided_at.after(since + self.agent_timeout.to_duration());
             let (step, step_at) = rollout_steps::decide(state, record, clock, informed_at, errors, new_id);
             let step = step.or_else(|| reruns::decide(state, record, clock.now, new_id));
-            let (alarm, alarm_at) = alarms::decide(state, Subject::App(id.clone()), clock);
+            let (alarm, alarm_at) = alarms::decide(state, Subject::App(id.clone()), &self.entrances, clock);
             let one_offs = one_off_steps::decide(state, record, clock);
             if step.is_some() || alarm.is_some() || !one_offs.commands.is_empty() {
                 self.recheck.apps.insert(id.clone());
@@ -165,7 +165,7 @@ impl Scheduler {
         // These are in the order of the jobs.
         let mut wakes = runs.wakes.into_iter().peekable();
         for name in jobs {
-            let (alarm, alarm_at) = alarms::decide(state, Subject::Job(name.clone()), clock);
+            let (alarm, alarm_at) = alarms::decide(state, Subject::Job(name.clone()), &self.entrances, clock);
             self.recheck.jobs.extend(alarm.is_some().then(|| name.clone()));
             examined.steps.extend(alarm);
             let own = std::iter::from_fn(|| wakes.next_if(|(_, job)| job == name)).map(|(at, _)| at);

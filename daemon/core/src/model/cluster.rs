@@ -17,3 +17,4 @@ pub mod permissions;
 pub mod principal;
 pub mod rotation;
 pub mod secret;
+pub mod settings;

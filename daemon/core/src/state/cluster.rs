@@ -13,4 +13,5 @@ pub(super) mod principals;
 pub(super) mod removed;
 pub(super) mod rotation;
 pub(super) mod secrets;
+pub(super) mod settings;
 pub(super) mod tokens;

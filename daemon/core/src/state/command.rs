@@ -67,6 +67,8 @@ pub enum Command {
     SetQuotas { quotas: BTreeMap<Role, Option<Quota>>, at: Timestamp },
     /// Admits a node as an edge, or withdraws that.
     AdmitEdge { agent: AgentId, is_admitted: bool, at: Timestamp },
+    /// Sets or removes settings of the cluster. Rejected if one names a secret that does not exist.
+    ChangeSettings { changes: BTreeMap<String, Option<String>>, at: Timestamp },
     /// Nothing is launched on an agent any more, and its tasks may be moved away. `None`: it can be used again.
     CordonAgent { agent: AgentId, cordon: Option<Box<Cordon>>, at: Timestamp },
     /// Sets or removes the entry of an agent in Mesos' maintenance schedule.
@@ -318,6 +320,7 @@ impl Command {
             | Self::SetRoleWeight { at, .. }
             | Self::SetQuotas { at, .. }
             | Self::AdmitEdge { at, .. }
+            | Self::ChangeSettings { at, .. }
             | Self::CordonAgent { at, .. }
             | Self::ScheduleMaintenance { at, .. }
             | Self::SetConfiguration { at, .. }

@@ -49,6 +49,7 @@ impl Command {
                 used.add_if(quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()), Feature::CustomResources);
             }
             Self::AdmitEdge { .. } => used.add(Feature::EdgeAdmission),
+            Self::ChangeSettings { .. } => used.add(Feature::Settings),
             Self::ScheduleMaintenance { .. } => used.add(Feature::Maintenance),
             Self::SetConfiguration { .. } => used.add(Feature::Configurations),
             Self::CordonAgent { .. } | Self::KillDrained { .. } => used.add(Feature::Drains),
@@ -242,8 +243,9 @@ fn add_launch(Launch { spec, allocation, .. }: &Launch, used: &mut Newest) {
 type Remove = fn(&mut AgentInfo);
 
 /// The parts of what an agent reports that need a feature, the newest first.
-const AGENT_PARTS: [(Feature, Remove); 20] = [
+const AGENT_PARTS: [(Feature, Remove); 21] = [
     (Feature::Withdrawals, |info| info.is_stopping = false),
+    (Feature::Settings, |info| info.own_settings.clear()),
     (Feature::BridgeSizes, |info| info.bridge_addresses = None),
     (Feature::PortsOnRequest, |info| info.resources.ports_on_request = Ports::default()),
     (Feature::Systems, |info| info.permissions.iter_mut().for_each(|granted| granted.systems.clear())),

@@ -60,6 +60,7 @@ use crate::model::cluster::ownership::Ownership;
 use crate::model::cluster::principal::Principal;
 use crate::model::cluster::rotation::Rotation;
 use crate::model::cluster::secret::SecretRecord;
+use crate::model::cluster::settings::Settings;
 use crate::model::event::{Event, EventKind};
 use crate::model::frameworks::framework::{Framework, StatusUpdates};
 use crate::model::frameworks::quota::Quota;
@@ -274,6 +275,9 @@ pub struct ClusterState {
     /// The addresses of the apps on the cluster network. Nodes lead each to the ready instances.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub app_addresses: Table<AppId, Ipv4Addr>,
+    /// The settings that are equal on all machines.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub settings: Arc<Settings>,
     /// The ACME account and the certificates of routed host names.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub certificates: Certificates,
@@ -421,6 +425,7 @@ impl ClusterState {
             Command::ChangeVolumes { change, at: _ } => self.change_volumes(change, events),
             Command::ChangeKeys { change, at: _ } => self.change_keys(change, events),
             Command::ChangeBackups { change, at: _ } => self.change_backups(change, events),
+            Command::ChangeSettings { changes, at: _ } => self.change_settings(changes),
             Command::SetNetwork { settings, at: _ } => self.set_network(*settings, events),
             Command::AssignSubnet { agent, subnet, at: _ } => self.assign_subnet(agent, *subnet, events),
             Command::ChangeCertificates { change, at: _ } => self.change_certificates(change, events),

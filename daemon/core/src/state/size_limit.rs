@@ -98,6 +98,7 @@ impl ClusterState {
             | Command::SetRoleWeight { .. }
             | Command::SetQuotas { .. }
             | Command::AdmitEdge { .. }
+            | Command::ChangeSettings { .. }
             | Command::CordonAgent { .. }
             | Command::ScheduleMaintenance { .. }
             | Command::SetConfiguration { .. }

@@ -4,10 +4,9 @@ use super::reader::{Reader, boolean, count, duration, milli, text, texts};
 use super::values::{
     absolute, address, fit, host_and_port, meant_as_milliseconds, size_within, span, unless_off, unreachable_address,
 };
-use drover_core::model::apps::route;
 use drover_core::model::cluster::certificate::{AcmeSettings, DnsZone, LETS_ENCRYPT};
 use drover_core::model::cluster::network::{NODE_PREFIXES, NetworkSettings, Subnet, Transport};
-use drover_core::model::cluster::notifier::is_mail_address;
+use drover_core::model::cluster::settings::{check_contact, check_directory, is_zone};
 use drover_core::model::ids::Role;
 use drover_core::state::Bounds;
 use drover_master::{Anonymous, ApiAccess, ClosureLimits, Limits, MasterConfig, Protection, Retention};
@@ -141,22 +140,20 @@ fn acme(reader: &mut Reader<'_>) -> Option<AcmeSettings> {
     if !reader.has("contact") && (reader.has("directory") || reader.has("trust") || reader.has("dns")) {
         reader.error("contact", "is required: a mail address for the account with the authority");
     }
-    let contact = reader.optional("contact", |value| {
-        let contact = text(value).ok().filter(|contact| is_mail_address(contact));
-        contact.ok_or_else(|| "must be a mail address, such as \"ops@example.org\"".to_owned())
-    });
-    let directory = reader.value("directory", LETS_ENCRYPT.to_owned(), |value| {
-        let is_rest =
-            |rest: &str| !rest.is_empty() && !rest.starts_with('/') && rest.bytes().all(|byte| byte.is_ascii_graphic());
-        let is_url = |url: &String| url.strip_prefix("https://").is_some_and(is_rest);
-        text(value).ok().filter(is_url).ok_or_else(|| "must be a URL that begins with https://".to_owned())
-    });
+    let checked = |check: fn(&str) -> Result<(), String>| {
+        move |value: &toml::Value| {
+            let text = value.as_str().unwrap_or_default();
+            check(text).map(|()| text.to_owned())
+        }
+    };
+    let contact = reader.optional("contact", checked(check_contact));
+    let directory = reader.value("directory", LETS_ENCRYPT.to_owned(), checked(check_directory));
     let trust = reader.optional("trust", absolute);
     let dns = reader.tables("dns", dns_zone);
-    for zone in dns.keys().filter(|zone| route::is_wildcard(zone) || route::host(zone).as_ref() != Ok(*zone)) {
+    for zone in dns.keys().filter(|zone| !is_zone(zone)) {
         reader.error(&format!("dns.{zone}"), "must be a domain in lower case and without *, such as \"example.org\"");
     }
-    Some(AcmeSettings { contact: contact?, directory, trust, dns })
+    Some(AcmeSettings { contact: contact?, directory, trust, ca: None, dns })
 }
 
 fn dns_zone(reader: &mut Reader<'_>) -> DnsZone {
@@ -167,6 +164,7 @@ fn dns_zone(reader: &mut Reader<'_>) -> DnsZone {
     DnsZone {
         provider: reader.value("provider", String::new(), text),
         environment_file: reader.optional("environment_file", absolute),
+        secret: None,
         resolvers: reader.value("resolvers", Vec::new(), texts),
         program: reader.value("program", "lego".to_owned(), absolute),
         arguments: reader.value("arguments", Vec::new(), texts),

@@ -12,6 +12,7 @@ mod edge;
 mod images;
 mod master;
 mod network_of_node;
+mod own_settings;
 mod reader;
 mod report;
 #[cfg(test)]
@@ -121,6 +122,7 @@ impl Config {
         let table: toml::Table = content
             .parse()
             .map_err(|error: toml::de::Error| ConfigError::NotToml { path: path.to_owned(), message: error.to_string() })?;
+        let own_settings = (own_settings::of_master(&table), own_settings::of_agent(&table));
         let (mut errors, mut warnings) = (Vec::new(), Vec::new());
         let report = Some(report::report(table.clone(), &mut warnings));
         let mut reader = Reader::new(table, &mut errors, &mut warnings);
@@ -141,8 +143,9 @@ impl Config {
         let is_master = reader.has("master") || as_master.is_some();
         let is_agent = reader.has("agent") || as_agent.is_some();
         let advertised = as_master.as_ref().and_then(|identity| identity.advertise.as_deref());
-        let master = reader.table("master", |reader| master::master(reader, &name_in(&as_master), advertised, &data_dir));
+        let mut master = reader.table("master", |reader| master::master(reader, &name_in(&as_master), advertised, &data_dir));
         let mut agent = reader.table("agent", |reader| agent::agent(reader, &name_in(&as_agent), &data_dir));
+        (master.own_settings, agent.own_settings) = own_settings;
         let is_edge = reader.has("edge");
         let edge = reader.table("edge", edge::edge);
         let (has_dns_server, dns) = reader.table("dns", dns::dns);

@@ -13,7 +13,7 @@ use super::ui::WebUi;
 use crate::agents::Agents;
 use crate::clock;
 use crate::closures::Closures;
-use crate::config::MasterConfig;
+use crate::config::{API_PORT, MasterConfig};
 use crate::frameworks::Frameworks;
 use crate::secret_keys::SecretKeys;
 use crate::views::spread_warnings::FailedSearches;
@@ -28,6 +28,7 @@ use drover_core::leader::LaunchQueue;
 use drover_core::state::ClusterState;
 use drover_history::History;
 use drover_pki::Credentials;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::{Mutex, Semaphore, watch};
 
@@ -41,6 +42,17 @@ const DOWNLOADS_MAX: usize = 16;
 /// Number of streams into tasks that pass through this master.
 pub(crate) const EXECS_MAX: usize = 256;
 
+/// Where the API is on the network.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Listening {
+    /// The cluster's `api_listen` that this master has last acted on.
+    pub(crate) setting: Option<SocketAddr>,
+    /// The address for clients.
+    pub(crate) address: Option<SocketAddr>,
+    /// Why that is not the one of the setting.
+    pub(crate) error: Option<String>,
+}
+
 /// Shared by all request handlers.
 pub(crate) struct Api {
     pub(crate) consensus: Consensus,
@@ -53,6 +65,7 @@ pub(crate) struct Api {
     pub(crate) node_upgrades: Arc<NodeUpgrades>,
     pub(crate) launch_queue: watch::Receiver<LaunchQueue>,
     pub(crate) config: Arc<MasterConfig>,
+    pub(crate) listening: watch::Sender<Listening>,
     pub(crate) secret_keys: Arc<SecretKeys>,
     pub(crate) deliveries: Arc<Deliveries>,
     pub(crate) acme: Arc<Acme>,
@@ -141,6 +154,7 @@ impl Api {
                 Arc::clone(&secret_keys),
                 Arc::clone(&backups),
             )),
+            listening: watch::Sender::new(Listening { address: config.api_listen, ..Listening::default() }),
             planning: PlanningState::default(),
             loss_query_lock: Arc::default(),
             job_query_lock: Arc::default(),
@@ -183,12 +197,22 @@ impl Api {
         }
     }
 
+    /// Port of the HTTP API. All masters are expected to use the same one.
+    pub(crate) fn port(&self) -> u16 {
+        self.listening.borrow().address.map_or(API_PORT, |address| address.port())
+    }
+
+    /// URL of this master for browsers. `None` if the API is not on the network.
+    pub(crate) fn page_address(&self) -> Option<String> {
+        self.listening.borrow().address.map(|address| self.config.page_address(address))
+    }
+
     /// `host:port` of the leader's API. Assumes that all masters serve it on the same port.
     pub(crate) fn leader_address(&self) -> Option<String> {
         let leadership = self.consensus.leadership();
         let leadership = leadership.borrow();
         let leader = leadership.leader.as_ref()?;
-        Some(format!("{}:{}", without_port(&leader.address), self.config.api_port()))
+        Some(format!("{}:{}", without_port(&leader.address), self.port()))
     }
 }
 

@@ -239,6 +239,7 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::ChangeVolumes { .. }
         | Command::ChangeBackups { .. }
         | Command::SetNetwork { .. }
+        | Command::ChangeSettings { .. }
         | Command::AssignSubnet { .. }
         | Command::ChangeCertificates { .. }
         | Command::SetBounds { .. }
@@ -312,6 +313,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::ChangeVolumes { .. }
         | Command::ChangeBackups { .. }
         | Command::SetNetwork { .. }
+        | Command::ChangeSettings { .. }
         | Command::AssignSubnet { .. }
         | Command::ChangeCertificates { .. }
         | Command::SetBounds { .. }

@@ -151,6 +151,7 @@ fn is_always_logged(command: &Command) -> bool {
             | Command::SetOwners { .. }
             | Command::RemoveAgent { .. }
             | Command::AdmitEdge { .. }
+            | Command::ChangeSettings { .. }
             | Command::CordonAgent { .. }
             | Command::ScheduleMaintenance { .. }
             | Command::ChangeUpgrade { .. }

@@ -6,6 +6,7 @@ use crate::http::listing::{Listed, contains};
 use crate::http::tally::Tally;
 use crate::http::task_index::TaskIndex;
 use drover_api::drover::{AppCells, AppItem, AppState, RolloutStatus};
+use drover_core::decide::entrances::{Entrances, NoEntrance};
 use drover_core::decide::every_node::{LeftOut, left_out};
 use drover_core::decide::matcher::NoMatchReason;
 use drover_core::decide::scaling;
@@ -16,6 +17,7 @@ use drover_core::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// How long an instance may be queued before the app counts as waiting: the leader launches most with its next decision.
 const LAUNCH_TIMEOUT: Millis = Millis::from_secs(10);
@@ -31,6 +33,7 @@ pub(super) struct AppStates<'a> {
     pub(super) state: &'a ClusterState,
     pub(super) now: Timestamp,
     queue: &'a LaunchQueue,
+    entrances: Arc<Entrances>,
     /// Whether restored masters wait for a node. Usually not, and then no task has to be examined.
     awaits_nodes: bool,
 }
@@ -46,7 +49,7 @@ pub(super) struct AppRow<'a> {
 
 impl<'a> AppStates<'a> {
     pub(super) fn new(state: &'a ClusterState, queue: &'a LaunchQueue, now: Timestamp) -> Self {
-        Self { state, now, queue, awaits_nodes: state.awaited_agents().next().is_some() }
+        Self { state, now, queue, entrances: queue.entrances(state), awaits_nodes: state.awaited_agents().next().is_some() }
     }
 
     /// All apps, in the order of their ids.
@@ -87,8 +90,14 @@ impl<'a> AppStates<'a> {
             () if self.awaits_nodes && self.state.awaited_tasks_of(&record.app.id).next().is_some() => AppState::Unreachable,
             () if self.state.restored_volume_of(&record.app.id).is_some() => AppState::Deploying,
             () if self.state.deployments_of(&record.app.id).next().is_some() || !tasks.are_all(wanted) => AppState::Deploying,
+            () if self.blocked(record).is_some() => AppState::Unreachable,
             () => AppState::Healthy,
         }
+    }
+
+    /// Why no edge leads visitors to an app.
+    pub(super) fn blocked(&self, record: &AppRecord) -> Option<NoEntrance> {
+        self.entrances.blocks(self.state, &record.app)
     }
 
     /// The first node of an app with `everyNode` that a deployment has left out.
@@ -187,6 +196,9 @@ impl<'a> AppStates<'a> {
             }
             AppState::Unreachable if let Some(task) = self.state.awaited_tasks_of(&record.app.id).next() => {
                 Some(format!("{} has not connected since the masters were restored", task.host))
+            }
+            AppState::Unreachable if let Some(why) = self.blocked(record).filter(|_| tasks.up() >= wanted) => {
+                Some(why.to_string())
             }
             AppState::Unreachable => {
                 let first = tasks.first_unreachable.as_ref()?;

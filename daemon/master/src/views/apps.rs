@@ -1,7 +1,7 @@
 //! `GET /apps` and `GET /apps/ID`: one app has its instances and its deployment, too.
 
 use super::app_states::{AppRow, AppStates};
-use super::routing_errors::routing_errors;
+use super::routing_errors::{blocked_warning, routing_errors};
 use super::{progress, tasks, volume_warnings, warnings};
 use crate::clock;
 use crate::http::api::Api;
@@ -55,7 +55,8 @@ pub(crate) fn app(api: &Api, path: &str, has_progress: bool) -> Result<AppDetail
         let states = AppStates::new(state, &queue, clock::now());
         let row = states.one(state.apps.get(&id)?);
         let edges = edges.reports().map(|(edge, applied, _)| (edge, applied)).collect_vec();
-        let routing_errors = routing_errors(state, &row.record.app, &edges);
+        let routing_errors = routing_errors(state, &queue.entrances(state), &row.record.app, &edges);
+        let blocked = states.blocked(row.record).map(|why| blocked_warning(&id, &why));
         let (instances, _) = ListQuery::worst(TASKS_MAX).select(state.tasks_of_app(&id).collect::<Vec<&Task>>());
         let progress = has_progress.then(|| Box::new(DeployProgress::of(state, row.record, states.now)));
         Some(AppDetail {
@@ -63,7 +64,7 @@ pub(crate) fn app(api: &Api, path: &str, has_progress: bool) -> Result<AppDetail
             app: AppItem { usage: usage.of_tasks(state.tasks_of_app(&id)), progress, ..states.to_api(&row) },
             warnings: warnings::app_warning(&states, &row)
                 .into_iter()
-                .chain(warnings::routing_warning(&id, &routing_errors))
+                .chain(blocked.or_else(|| warnings::routing_warning(&id, &routing_errors)))
                 .chain(volume_warnings::forced_stop(row.record))
                 .collect_vec(),
             rollout_status: drover_api::drover::RolloutStatus::of(row.record),

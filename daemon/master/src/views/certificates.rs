@@ -16,7 +16,7 @@ use itertools::Itertools;
 
 /// `GET /certificates`.
 pub(crate) fn certificates(api: &Api) -> Certificates {
-    let directory = api.config.acme.as_ref().map(|settings| settings.directory.clone());
+    let directory = api.read(|state| api.config.acme_in(state)).map(|settings| settings.directory);
     let edges = api.agents.edges();
     let is_complete = api.read(|state| edges.know_certificates(state));
     Certificates { api_version: ApiVersion, directory, is_complete, certificates: items(api, None) }
@@ -24,7 +24,7 @@ pub(crate) fn certificates(api: &Api) -> Certificates {
 
 /// The warnings about the names of one app. They also explain a name without a problem that has no certificate.
 pub(crate) fn certificate_warnings(api: &Api, app: &AppId) -> Vec<Warning> {
-    let orders = api.config.acme.is_some() || api.read(|state| !state.certificates.hosts.is_empty());
+    let orders = api.read(|state| api.config.acme_in(state).is_some() || !state.certificates.hosts.is_empty());
     let items = items(api, Some(app)).into_iter().filter(|item| item.state.is_problem() || (orders && lacks_one(item)));
     items.sorted_by_key(|item| item.not_after).take(PER_KIND_MAX).map(|item| to_warning(&item, app.as_str())).collect_vec()
 }
@@ -59,9 +59,10 @@ fn to_warning(item: &CertificateItem, app: &str) -> Warning {
     Warning { because, remedy: item.remedy.clone(), ..warning(SubjectKind::App, app, severity, item.message.clone()) }
 }
 
-fn items(api: &Api, app: Option<&AppId>) -> Vec<CertificateItem> {
+pub(super) fn items(api: &Api, app: Option<&AppId>) -> Vec<CertificateItem> {
     let ((_, state), edges, now) = (api.consensus.copy(), api.agents.edges(), clock::now());
-    let (hosts, planner) = (api.acme.hosts(&state), Planner::new(&state, api.config.acme.as_ref(), &edges, now));
+    let acme = api.config.acme_in(&state);
+    let (hosts, planner) = (api.acme.hosts(&state), Planner::new(&state, acme.as_ref(), &edges, now));
     let is_full = state.certificates.hosts.values().filter(|record| record.is_used).count() >= HOSTS_MAX;
     let wanted = hosts.iter().filter(|(_, apps)| app.is_none_or(|app| apps.contains(app)));
     let with_apps = wanted.map(|(host, apps)| {
@@ -129,6 +130,7 @@ fn item(state: &ClusterState, planner: &Planner<'_>, host: &str, is_full: bool, 
     };
     let remedy = match &wait {
         Some(Wait::Version) => Some("drover cluster raise-version".to_owned()),
+        Some(Wait::NotConfigured) => Some("drover cluster settings set acme.contact=EMAIL".to_owned()),
         Some(Wait::NoEdge | Wait::Edge(_)) => Some("drover proxy show".to_owned()),
         _ => setback.map(|_| format!("drover proxy certificates --retry {}", shlex::try_quote(host).unwrap_or_default())),
     };

@@ -110,7 +110,7 @@ fn pending(api: &Api, state: &ClusterState) -> Vec<PendingKey> {
     // The value of a lost key is a problem of its own.
     let secrets = state.values_to_reseal().filter(|(_, value)| api.secret_keys.has(&value.key)).map(|(secret, _)| secret.name);
     let secrets = secrets.dedup().map(|name| row("secret", name.as_str(), "it is about to get the new key", false));
-    let is_ordering = api.config.acme.is_some() && !state.backups.is_rehearsal;
+    let is_ordering = api.config.acme_in(state).is_some() && !state.backups.is_rehearsal;
     let certificates = state.certificates.hosts.iter().filter_map(|(host, record)| {
         let is_former =
             is_ordering && record.is_used && record.supplied.is_none() && state.has_former_key(&record.issued.as_ref()?.key);

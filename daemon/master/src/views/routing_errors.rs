@@ -1,19 +1,27 @@
 //! Why visitors cannot reach an app through the edges.
 
-use drover_api::drover::NotServed;
+use super::problem_list::warning;
+use super::words::sentence;
+use drover_api::drover::{NotServed, Severity, SubjectKind, Warning};
+use drover_core::decide::entrances::{Entrances, NoEntrance};
 use drover_core::decide::services::labels::{Labels, Origin, Rule};
 use drover_core::decide::services::{EdgeReport, RoutingError, ServiceDefinition};
 use drover_core::model::apps::app::App;
-use drover_core::model::ids::AgentId;
+use drover_core::model::ids::{AgentId, AppId};
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Errors in an app's labels, errors that edges report for it, and ports that no edge serves.
-pub(crate) fn routing_errors(state: &ClusterState, app: &App, edges: &[(&AgentId, &EdgeReport)]) -> Vec<NotServed> {
+pub(crate) fn routing_errors(
+    state: &ClusterState,
+    entrances: &Entrances,
+    app: &App,
+    edges: &[(&AgentId, &EdgeReport)],
+) -> Vec<NotServed> {
     let host = |edge: &AgentId| state.agents.get(edge).map_or_else(|| edge.to_string(), |agent| agent.info.host.clone());
     let labels = Labels::read(&ServiceDefinition::of(app));
-    let without_edge = labels.rules.iter().filter_map(|rule| no_edge_for(rule, edges, &host));
+    let without_edge = labels.rules.iter().filter_map(|rule| no_edge_for(rule, entrances, edges, &host));
     let found_here = without_edge.chain(labels.errors);
     let key = |error: &RoutingError| (error.path.clone(), error.message());
     let mut errors: BTreeMap<_, Vec<String>> = found_here.map(|error| (key(&error), Vec::new())).collect();
@@ -25,20 +33,47 @@ pub(crate) fn routing_errors(state: &ClusterState, app: &App, edges: &[(&AgentId
     errors.into_iter().map(|((path, message), edges)| NotServed { path, message, edges }).collect_vec()
 }
 
+/// The problem of an app that is down for lack of an edge.
+pub(crate) fn blocked_warning(id: &AppId, why: &NoEntrance) -> Warning {
+    Warning {
+        because: Some(sentence(&why.to_string())),
+        next: Some("Its routes only work through an edge.".to_owned()),
+        remedy: Some(remedy_for(why)),
+        ..warning(SubjectKind::App, id.as_str(), Severity::Error, format!("{id} is down: nobody can reach it"))
+    }
+}
+
+/// A command that helps.
+pub(super) fn remedy_for(why: &NoEntrance) -> String {
+    match why {
+        NoEntrance::OtherGroups => "drover proxy show".to_owned(),
+        NoEntrance::Stopped(host) => format!("systemctl start droverd-haproxy   # on {host}"),
+        NoEntrance::NotAdmitted(host) => format!("drover proxy admit {}", shlex::try_quote(host).unwrap_or_default()),
+        NoEntrance::Away(_) | NoEntrance::NoEdge => {
+            "drover cluster init --edge   # on a master, which becomes an edge".to_owned()
+        }
+    }
+}
+
 /// An error if no edge serves a rule: the cluster has no edge, or none of the rule's groups.
-fn no_edge_for(rule: &Rule, edges: &[(&AgentId, &EdgeReport)], host: &dyn Fn(&AgentId) -> String) -> Option<RoutingError> {
+fn no_edge_for(
+    rule: &Rule,
+    entrances: &Entrances,
+    edges: &[(&AgentId, &EdgeReport)],
+    host: &dyn Fn(&AgentId) -> String,
+) -> Option<RoutingError> {
     let error = |reason: String, remedy: String| match rule.origin {
         Origin::Labels(index) => RoutingError::of_port(index, reason, remedy),
         Origin::Route(index) => RoutingError::of_route(index, "host", reason, remedy),
     };
-    if edges.is_empty() {
+    let why = entrances.serving(rule).err()?;
+    if why != NoEntrance::OtherGroups {
         let means = if rule.is_route() { "routes" } else { "labels" };
-        let remedy = "make a node an edge and admit it, see docs/guide/traffic.md";
-        return Some(error(format!("the cluster has no edge, so its {means} lead no visitors here"), remedy.to_owned()));
-    }
-    let serves = |groups: &Option<BTreeSet<String>>| groups.as_ref().is_none_or(|groups| !groups.is_disjoint(&rule.groups));
-    if edges.iter().any(|(_, report)| serves(&report.haproxy_groups)) {
-        return None;
+        let remedy = match why {
+            NoEntrance::NoEdge => "make a node an edge and admit it, see docs/guide/traffic.md".to_owned(),
+            _ => remedy_for(&why),
+        };
+        return Some(error(format!("{why}, so its {means} lead no visitors here"), remedy));
     }
     let list = |words: &BTreeSet<String>| words.iter().map(String::as_str).collect_vec().join(", ");
     let served = edges.iter().map(|(edge, report)| {
@@ -55,8 +90,22 @@ fn no_edge_for(rule: &Rule, edges: &[(&AgentId, &EdgeReport)], host: &dyn Fn(&Ag
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drover_core::model::ids::AppId;
+    use drover_core::model::cluster::agent::AgentInfo;
     use drover_core::model::tasks::task::Program;
+    use drover_core::model::time::Timestamp;
+    use drover_core::state::{ClusterVersion, Command};
+
+    /// The errors in a cluster in which these edges are up.
+    fn errors_with(app: &App, edges: &[(&AgentId, &EdgeReport)]) -> Vec<NotServed> {
+        let mut state = ClusterState::default();
+        state.apply(&Command::RaiseVersion { to: ClusterVersion(12), at: Timestamp(1) }).result.unwrap();
+        for (id, _) in edges {
+            let info = Box::new(AgentInfo { is_edge: true, ..AgentInfo::new((*id).clone(), id.to_string()) });
+            state.apply(&Command::AdmitAgent { info, at: Timestamp(1) }).result.unwrap();
+        }
+        let report = |id: &AgentId| edges.iter().find(|(edge, _)| *edge == id).map(|(_, report)| *report);
+        routing_errors(&state, &Entrances::new(&state, state.agents.values(), report), app, edges)
+    }
 
     #[test]
     fn an_error_is_listed_once_with_the_edges_that_report_it() {
@@ -75,7 +124,7 @@ mod tests {
         ];
         let errors = |edges: &[(AgentId, EdgeReport)]| -> Vec<String> {
             let edges: Vec<_> = edges.iter().map(|(id, report)| (id, report)).collect();
-            let lines = routing_errors(&ClusterState::default(), &app, &edges);
+            let lines = errors_with(&app, &edges);
             lines.iter().map(|line| format!("{} {}", line.path, line.edges.join(" "))).collect()
         };
         assert_eq!(errors(&edges), ["/labels/HAPROXY_GROUP_X e1 e2", "/portDefinitions/0 e1"]);
@@ -100,7 +149,7 @@ mod tests {
         let (external, all) = (serves(&["external", "public"]), serves(&[]));
         let (e1, e2) = (AgentId::new("e1"), AgentId::new("e2"));
         let errors = |edges: &[(&AgentId, &EdgeReport)]| {
-            routing_errors(&ClusterState::default(), &app, edges).into_iter().map(|line| line.message).collect::<Vec<_>>()
+            errors_with(&app, edges).into_iter().map(|line| line.message).collect::<Vec<_>>()
         };
         assert_eq!(
             errors(&[(&e1, &external)]),

@@ -364,7 +364,7 @@ fn an_app_is_found_by_its_labels_and_has_those_that_are_not_served() {
     let record = &cluster.state.apps["/web"];
     let found = ["web", "team=shop", "SHOP", "team=s", "shop=team"].map(|search| states.one(record).matches(search));
     assert_eq!(found, [true, true, true, true, false]);
-    let routing_errors = routing_errors(&cluster.state, &record.app, &[]);
+    let routing_errors = routing_errors(&cluster.state, &queue.entrances(&cluster.state), &record.app, &[]);
     let warned = warnings::routing_warning(&record.app.id, &routing_errors).map(|warning| text(&warning)).unwrap_or_default();
     assert!(warned.starts_with("/web is not served as its labels ask\n/labels/HAPROXY_GROUP_X: "), "{warned}");
     assert_eq!(warnings::routing_warning(&record.app.id, &[]), None);

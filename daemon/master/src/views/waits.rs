@@ -13,7 +13,11 @@ use itertools::Itertools;
 pub(super) fn add(states: &AppStates<'_>, rows: &[AppRow<'_>], problems: &mut Problems) {
     let row_of = |id: &AppId| rows.get(rows.binary_search_by(|row| row.record.app.id.cmp(id)).ok()?);
     let is_broken = |id: &AppId| {
-        row_of(id).is_some_and(|row| matches!(row.state, AppState::Failing | AppState::Waiting | AppState::Unreachable))
+        row_of(id).is_some_and(|row| match row.state {
+            // Deployments do not wait for edges.
+            AppState::Unreachable => states.blocked(row.record).is_none() || row.tasks.up() < row.record.wanted(),
+            state => matches!(state, AppState::Failing | AppState::Waiting),
+        })
     };
     let held_up = states.state.deployments.values().flat_map(|deployment| deployment.held_up(&is_broken));
     problems.add(Kind::AppHeldUp, held_up.collect_vec(), |(id, cause)| {

@@ -6,10 +6,11 @@ use super::closest_match::{ClosestMatch, DATA_WAY_OUT, way_out_of};
 use super::job_notes;
 use super::job_states::awaited;
 use super::problem_list::{Kind, Problems, warning};
-use super::routing_errors::routing_errors;
+use super::routing_errors::{blocked_warning, routing_errors};
 use super::volume_warnings::lost_volumes;
 use super::words::{self, sentence};
 use drover_api::drover::{AppState, JobState, Master, NotServed, Severity, SubjectKind, Warning, health_cause};
+use drover_core::decide::entrances::Entrances;
 use drover_core::decide::runs::{self, Wait};
 use drover_core::decide::{alarms, scaling, ways_back};
 use drover_core::leader::edges::Edges;
@@ -106,6 +107,7 @@ pub(super) fn add_cluster(state: &ClusterState, problems: &mut Problems) {
 
 /// Edges that are stuck or whose HAProxy is not running, and the apps that they do not serve.
 pub(super) fn add_edges(state: &ClusterState, edges: &Edges, problems: &mut Problems) {
+    let entrances = Entrances::new(state, state.agents.values(), |id| edges.report(id));
     let reports = edges.reports().map(|(id, report, _)| (id, report)).collect_vec();
     let has_reported = |edge: &&Agent| reports.iter().any(|(id, report)| **id == edge.info.id && report.revision > 0);
     let missing = state.admitted_edges().filter(|agent| !has_reported(agent)).collect_vec();
@@ -117,14 +119,17 @@ pub(super) fn add_edges(state: &ClusterState, edges: &Edges, problems: &mut Prob
         }
     }
     let mut apps: BTreeSet<&AppId> = reports.iter().flat_map(|(_, report)| report.routing_errors.keys()).collect();
-    // No edge reports an app that none serves. Without edges, its labels may be meant for marathon-lb.
-    if missing.is_empty() && reports.iter().all(|(_, report)| report.haproxy_groups.is_some()) {
+    // No edge reports an app that none serves. In a cluster that has never had edges, labels may be meant for marathon-lb.
+    if reports.iter().all(|(_, report)| report.haproxy_groups.is_some()) {
         let all = state.apps.values().map(|record| &record.app);
-        let published = all.filter(|app| !(app.routes.is_empty() && (reports.is_empty() || app.labels.is_empty())));
-        apps.extend(published.filter(|app| !routing_errors(state, app, &reports).is_empty()).map(|app| &app.id));
+        let has_edges = !reports.is_empty() || !missing.is_empty();
+        let published = all.filter(|app| !app.routes.is_empty() || (has_edges && !app.labels.is_empty()));
+        apps.extend(published.filter(|app| !routing_errors(state, &entrances, app, &reports).is_empty()).map(|app| &app.id));
     }
-    problems.add(Kind::AppNotServed, apps.into_iter().filter_map(|id| state.apps.get(id)).collect_vec(), |record| {
-        routing_warning(&record.app.id, &routing_errors(state, &record.app, &reports))
+    // The others are down.
+    let apps = apps.into_iter().filter_map(|id| state.apps.get(id)).filter(|it| entrances.blocks(state, &it.app).is_none());
+    problems.add(Kind::AppNotServed, apps.collect_vec(), |record| {
+        routing_warning(&record.app.id, &routing_errors(state, &entrances, &record.app, &reports))
     });
     problems.add(Kind::EdgeNotAdmitted, state.waiting_edges().filter(|agent| agent.is_up()).collect_vec(), |agent| {
         let host = &agent.info.host;
@@ -330,6 +335,8 @@ pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], problems: &m
             problems.keep_open(Kind::AppDegraded, Some(record.app.id.as_str()));
         }
         problems.add(Kind::AppDegraded, Vec::from_iter(shortfall(states, row)), Some);
+        let blocked = states.blocked(record).filter(|_| !is_down(states, row));
+        problems.add(Kind::AppDown, Vec::from_iter(blocked), |why| Some(blocked_warning(&record.app.id, &why)));
         let kind = match row.state {
             _ if is_down(states, row) => Kind::AppDown,
             AppState::Failing if record.given_up() > 0 && tasks.up() < record.wanted() => Kind::AppDegraded,

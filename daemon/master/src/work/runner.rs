@@ -102,13 +102,10 @@ fn decide(api: &Api, running: &BTreeSet<Work>, search: Search) -> Wanted {
     let is_connected = &|agent: &_| api.agents.is_connected(agent);
     let for_backups = search.backups.then(|| ForBackups { is_connected, authority: api.credentials.authority_number() });
     let reported = search.certificates.then(|| (api.agents.edges(), api.acme.hosts(&state)));
+    let acme = search.certificates.then(|| api.config.acme_in(&state)).flatten();
     let has_secret_key = state.secret_key.as_ref().is_none_or(|id| api.secret_keys.has(id));
-    let for_certificates = reported.as_ref().map(|(edges, hosts)| ForCertificates {
-        has_secret_key,
-        acme: api.config.acme.as_ref(),
-        edges,
-        hosts,
-    });
+    let for_certificates =
+        reported.as_ref().map(|(edges, hosts)| ForCertificates { has_secret_key, acme: acme.as_ref(), edges, hosts });
     let is_being_written = &|directory: &_| api.volume_transfers.progress_of(directory).is_some();
     let seen = Observations { running, queue: &queue, is_being_written, for_backups, for_certificates };
     work::wanted(&state, &seen, clock::now(), &mut clock::new_id)

@@ -154,7 +154,9 @@ impl World {
     fn notice_problem(&self) -> Option<String> {
         let state = &self.reference.state;
         let subjects = state.apps.keys().cloned().map(Subject::App).chain(state.jobs.keys().cloned().map(Subject::Job));
-        let decision = subjects.map(|it| alarms::decide(state, it, self.true_time().into())).find(|it| *it != (None, None));
+        let entrances = drover_core::decide::entrances::Entrances::of_state(state);
+        let decision =
+            subjects.map(|it| alarms::decide(state, it, &entrances, self.true_time().into())).find(|it| *it != (None, None));
         let is_open = !state.outbox.is_empty() || decision.is_some();
         is_open.then(|| format!("notices wait, or alarms change: {decision:?}"))
     }

@@ -42,8 +42,7 @@ impl Cluster {
             sim.edges.sent(&edge, 1, 1, 1);
         }
         let (contact, directory) = ("ops@example.org".to_owned(), "https://ca.test/dir".to_owned());
-        let settings =
-            AcmeSettings { contact: contact.clone(), directory: directory.clone(), trust: None, dns: Default::default() };
+        let settings = AcmeSettings::new(&contact, &directory);
         let mut cluster = Self { sim, settings: Some(settings), index: HostIndex::default() };
         assert_eq!(cluster.work(), [], "no name needs an account");
         cluster.route(&[HOST]);

@@ -1,6 +1,7 @@
 //! The notices that depend on time, those about nodes and rollbacks, and the jobs of notifiers.
 
 use super::*;
+use crate::model::apps::route::{Route, RoutePort};
 use crate::model::cluster::notice::{Cause, Notice, Subject};
 use crate::model::cluster::notifier::{Channel, Format, Notifier, Notify, Setting};
 use crate::model::ids::{GroupId, JobName, NotifierName};
@@ -62,6 +63,23 @@ fn an_app_that_flaps_has_one_notice_and_one_when_it_stays_up() {
     sim.pass_with_decisions(10);
     assert_eq!(sim.headlines(), ["app /web is down", "app /web is up again"]);
     assert!(sim.state.outbox.queues["ops"].notices.values().next().unwrap().task.is_some());
+}
+
+#[test]
+fn an_app_with_routes_is_down_until_an_edge_is_admitted() {
+    let mut sim = Sim::with_webhook(&["a1"]);
+    let (host, path, port) = ("a.test".to_owned(), "/".to_owned(), Some(RoutePort::Number(80)));
+    let route = Route { host, path, port, https: false, redirect: false, shared: false, options: Default::default() };
+    sim.put(|app| (app.instances, app.notify, app.routes) = (1, ops(), vec![route.clone()]));
+    sim.pass_with_decisions(15);
+    assert_eq!(sim.headlines(), ["app /web is down"]);
+    let agent = AgentId::new("a1");
+    let mut info = Box::new(sim.state.agents[&agent].info.as_ref().clone());
+    info.is_edge = true;
+    assert_eq!(sim.apply(Command::AdmitAgent { info, at: sim.now }).result, Ok(()));
+    assert_eq!(sim.apply(Command::AdmitEdge { agent, is_admitted: true, at: sim.now }).result, Ok(()));
+    sim.pass_with_decisions(12);
+    assert_eq!(sim.headlines(), ["app /web is down", "app /web is up again"]);
 }
 
 #[test]

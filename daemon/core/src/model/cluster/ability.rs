@@ -42,6 +42,8 @@ pub enum Ability {
     Backups,
     /// It only creates a repository of restic that is missing. No task needs this.
     SafeRepositories,
+    /// It pulls with the cluster's settings for registries. No task needs this.
+    RegistrySettings,
     /// It changes to a new authority. No task needs this.
     Rotations,
     /// It mounts shared directories for tasks without an image.
@@ -112,7 +114,7 @@ macro_rules! named {
     };
 }
 
-named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", RouteVersions "route-versions", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
+named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", RegistrySettings "registry-settings", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", RouteVersions "route-versions", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -153,6 +155,7 @@ impl fmt::Display for Ability {
             Self::SharedVolumes => ("shared, subPath and writable", "them"),
             Self::EmptyVolumes => ("nocopy", "it"),
             Self::Rotations => ("rotations", "them"),
+            Self::RegistrySettings => ("settings for registries", "them"),
             Self::Backups | Self::SafeRepositories => ("backups", "them"),
             Self::SharedDirectories => ("volumes without an image", "them"),
             Self::ExecutorImages => ("executors in images", "them"),

@@ -80,6 +80,9 @@ pub struct AgentInfo {
     /// The names of its newer [abilities](crate::model::cluster::ability). Masters keep those that they do not know.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub abilities: BTreeSet<String>,
+    /// The keys of the cluster's [settings](crate::model::cluster::settings) that its own configuration sets.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub own_settings: BTreeSet<String>,
     /// Set if it can connect tasks to the cluster network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<NodeNetwork>,
@@ -116,6 +119,7 @@ impl AgentInfo {
             has_bridge: false,
             bridge_addresses: None,
             abilities: BTreeSet::new(),
+            own_settings: BTreeSet::new(),
             network: None,
             is_stopping: false,
         }

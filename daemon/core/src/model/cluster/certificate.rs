@@ -5,7 +5,7 @@
 use crate::model::apps::route::without_wildcard;
 use crate::model::cluster::notice::Notice;
 use crate::model::cluster::secret::SealedValue;
-use crate::model::ids::SecretKeyId;
+use crate::model::ids::{SecretKeyId, SecretName};
 use crate::model::table::Table;
 use crate::model::time::{Millis, Timestamp, clock_was_set_back};
 use serde::{Deserialize, Serialize};
@@ -41,7 +41,7 @@ pub const REVOCATION_DELAY: Millis = Millis::from_secs(30);
 /// Longest [`Setback::message`], in bytes.
 const MESSAGE_BYTES_MAX: usize = 500;
 
-/// `[master.acme]`. Those of the leader apply.
+/// `[master.acme]`, completed by the [settings of the cluster](crate::model::cluster::settings). Those of the leader apply.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AcmeSettings {
     /// The mail address for the account.
@@ -50,6 +50,8 @@ pub struct AcmeSettings {
     pub directory: String,
     /// The path of a file with further certificates by which its server is trusted.
     pub trust: Option<String>,
+    /// Such certificates themselves, as PEM.
+    pub ca: Option<String>,
     /// The zones whose names get their challenge in the DNS.
     pub dns: BTreeMap<String, DnsZone>,
 }
@@ -61,6 +63,8 @@ pub struct DnsZone {
     pub provider: String,
     /// The path of a file with the variables of that provider.
     pub environment_file: Option<String>,
+    /// A secret with those variables.
+    pub secret: Option<SecretName>,
     /// The name servers that lego asks. If empty, those of the machine.
     pub resolvers: Vec<String>,
     /// The name or the path of lego.
@@ -249,7 +253,19 @@ pub enum CertificateChange {
     },
 }
 
+impl DnsZone {
+    /// A zone with the defaults.
+    pub fn new(provider: &str) -> Self {
+        Self { provider: provider.to_owned(), program: "lego".to_owned(), ..Self::default() }
+    }
+}
+
 impl AcmeSettings {
+    /// Without zones and further certificates.
+    pub fn new(contact: &str, directory: &str) -> Self {
+        Self { contact: contact.to_owned(), directory: directory.to_owned(), trust: None, ca: None, dns: BTreeMap::new() }
+    }
+
     /// The longest zone that contains a host name, with its name.
     pub fn zone_of(&self, host: &str) -> Option<(&String, &DnsZone)> {
         self.dns.iter().filter(|(zone, _)| is_in(host, zone)).max_by_key(|(zone, _)| zone.len())

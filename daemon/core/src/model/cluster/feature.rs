@@ -6,6 +6,8 @@
 pub enum Feature {
     /// What every cluster has.
     Base,
+    /// The settings of the cluster, and which of them the configurations of nodes set themselves.
+    Settings,
     /// Cron lines and `OnCalendar=`.
     Calendars,
     /// Runs are killed on a node that has lost contact with the masters.
@@ -274,6 +276,7 @@ impl Feature {
         use Feature::*;
         match self {
             Base => 1,
+            Settings => 14,
             Calendars | Leases | SettlingTimes | UsedPorts | FailuresByAgent | TaskTimes | SupersededVersions
             | ParentCycles => 2,
             Principals | Revocations | Absences | Grants => 3,

@@ -126,7 +126,8 @@ impl ClusterState {
 
     pub(in crate::state) fn remove_secret(&mut self, name: &SecretName, events: &mut EventSink) -> Result<(), Rejection> {
         let (apps, jobs) = self.users_of_secret(name);
-        if !apps.is_empty() || !jobs.is_empty() || self.is_destination(name) {
+        let is_setting = self.settings_with_secret(name).next().is_some();
+        if !apps.is_empty() || !jobs.is_empty() || self.is_destination(name) || is_setting {
             return Err(Rejection::Stale(format!("the use of secret {name}")));
         }
         let removed = self.secrets.remove(name).ok_or_else(|| Rejection::NotFound(format!("secret {name}")))?;

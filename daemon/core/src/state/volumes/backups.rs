@@ -175,6 +175,7 @@ impl ClusterState {
                 | Command::SetOwners { .. }
                 | Command::ChangeNotifier { .. }
                 | Command::SetQuotas { .. }
+                | Command::ChangeSettings { .. }
                 | Command::SetConfiguration { .. }
                 | Command::AdmitEdge { .. }
                 | Command::SetRoleWeight { .. }

@@ -144,7 +144,7 @@ pub(in crate::http) fn create_link(api: &Api, caller: &Caller, request: LinkRequ
     };
     let (secret, expires_at) = api.sign_in_links.create(request.token, clock::now());
     info!("{} has a link that signs in to the page as {}", caller.name, holder.name);
-    let address = api.config.page_address().unwrap_or_default();
+    let address = api.page_address().unwrap_or_default();
     Ok(SessionLink { api_version: ApiVersion, link: format!("{address}/ui/#link={secret}"), expires_at: expires_at.into() })
 }
 

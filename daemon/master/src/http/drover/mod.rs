@@ -32,6 +32,7 @@ mod runs;
 pub(crate) mod schedule;
 mod secrets;
 mod services;
+pub(crate) mod settings;
 mod state;
 mod time_span;
 mod traffic;

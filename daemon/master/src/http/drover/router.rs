@@ -4,7 +4,7 @@ use super::operations::{raise_version, remove_framework, remove_master, remove_n
 use super::{
     agent_details, apply, backups, certificates, closures, deletion, drains, files, graph, history, images, join_tokens, logs,
     machines, network_test, notifiers, one_offs, plan, principals, rebalance, repairs, roles, rollouts, rotation, runs,
-    schedule, secrets, services, state, traffic, upgrades, volumes, why, why_framework,
+    schedule, secrets, services, settings, state, traffic, upgrades, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -161,6 +161,9 @@ async fn respond(
         Drover::ListEdges => ok::<r::ListEdges>(&services::edges(api)),
         Drover::AdmitEdge => ok::<r::AdmitEdge>(&services::admit_edge(api, caller, id, true).await?),
         Drover::WithdrawEdge => ok::<r::WithdrawEdge>(&services::admit_edge(api, caller, id, false).await?),
+        Drover::ListUrls => ok::<r::ListUrls>(&run_blocking(api, move |api| views::urls(api, &parameters)).await),
+        Drover::ShowSettings => ok::<r::ShowSettings>(&settings::show(api).await),
+        Drover::ChangeSettings => ok::<r::ChangeSettings>(&settings::change(api, caller, &body).await?),
         Drover::ListCertificates => ok::<r::ListCertificates>(&run_blocking(api, views::certificates).await),
         Drover::RetryCertificate => {
             certificates::retry(api, caller, id).await?;
@@ -310,6 +313,7 @@ pub(in crate::http) fn decide_on(
         Drover::PlanLosses => apply::plan_on(state, body, now)
             .and_then(|plan| plan::node_losses::describe(state, &LaunchQueue::default(), &plan.commands, &[], &query(head), now)).map(|_| Vec::new()),
         Drover::ChangeRoles => roles::plan_on(state, body, now),
+        Drover::ChangeSettings => settings::plan(state, body, now),
         Drover::CordonNode | Drover::DrainNode | Drover::ResumeNode => {
             drains::plan(state, id, route, body, now).map(|command| vec![command])
         }
@@ -335,7 +339,7 @@ pub(in crate::http) fn decide_on(
         Drover::ShowStatus | Drover::ListApps | Drover::ShowApp | Drover::ListNodes | Drover::ListTasks | Drover::ShowTask
         | Drover::ShowUsage | Drover::StopTask | Drover::ListJobs | Drover::ShowJob | Drover::ListFrameworks
         | Drover::RemoveFramework | Drover::ListOffers | Drover::ListRoles | Drover::ListServices | Drover::ListEdges
-        | Drover::AdmitEdge | Drover::WithdrawEdge
+        | Drover::AdmitEdge | Drover::WithdrawEdge | Drover::ListUrls | Drover::ShowSettings
         | Drover::ListTargets | Drover::ListMasters | Drover::ShowState | Drover::Snapshot | Drover::RemoveNode
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
         | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove | Drover::AdoptVolume

@@ -182,6 +182,7 @@ pub(super) async fn delete(api: &Api, caller: &Caller, name: &str) -> Result<Sec
         let users = apps.iter().map(|app| format!("app {}", app.id)).chain(jobs.iter().map(|job| format!("job {}", job.name)));
         let (notifiers, pinging) = state.destinations_of_secret(&name);
         let users = users.chain(notifiers.iter().map(|name| format!("notifier {name}")));
+        let users = users.chain(state.settings_with_secret(&name).map(|key| format!("the setting {key}")));
         let mut users: Vec<String> = users.chain(pinging.iter().map(|name| format!("the ping of job {name}"))).collect_vec();
         if users.is_empty() {
             let commands = vec![Command::RemoveSecret { name: name.clone(), at: clock::now() }];

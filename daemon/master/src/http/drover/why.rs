@@ -8,8 +8,8 @@ use crate::http::api::Api;
 use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
 use crate::views::{
-    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, certificate_warnings, forced_stop, given_up, job_notes,
-    lost_volumes, routing_errors, way_out_of,
+    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, blocked_warning, certificate_warnings, forced_stop, given_up,
+    job_notes, lost_volumes, routing_errors, way_out_of,
 };
 use drover_api::drover::{
     ApiVersion, End, NodeReason, NodeReasons, RolloutStatus, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause,
@@ -62,7 +62,12 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
         let errors = CanaryErrors::of(state, record, &|task| edges.requests(task), &|edge| edges.is_counting(edge));
         why.summary.extend(errors.map(|errors| format!("; so far {errors}")));
         why.warnings.extend(certificate_warnings(api, &id));
-        Some(Why { not_served: routing_errors(state, &record.app, &reports), ..why })
+        let entrances = queue.entrances(state);
+        if let Some(blocked) = entrances.blocks(state, &record.app) {
+            why.summary.push_str(if why.summary.is_empty() { "nobody can reach it" } else { "; nobody can reach it" });
+            why.warnings.insert(0, blocked_warning(&id, &blocked));
+        }
+        Some(Why { not_served: routing_errors(state, &entrances, &record.app, &reports), ..why })
     });
     Ok(with_progress(api, why.ok_or_else(missing)?, staging_task, parameters).await)
 }

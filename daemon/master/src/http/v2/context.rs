@@ -42,7 +42,7 @@ impl ServerInfo {
     pub(super) fn new(api: &Api) -> Self {
         let is_leader = api.consensus.leadership().borrow().is_me;
         let host = without_port(&api.config.advertise).to_owned();
-        Self { host, port: api.config.api_port(), is_leader, leader: api.leader_address() }
+        Self { host, port: api.port(), is_leader, leader: api.leader_address() }
     }
 }
 

@@ -222,9 +222,10 @@ async fn builder(settings: &AcmeSettings) -> Result<AccountBuilder, Failure> {
 }
 
 async fn client(settings: &AcmeSettings) -> Result<reqwest::Client, Failure> {
-    let AcmeSettings { directory, trust, .. } = settings.clone();
+    let AcmeSettings { directory, trust, ca, .. } = settings.clone();
     let client = tokio::task::spawn_blocking(move || {
-        let mut trusted = Vec::new();
+        let trusted = ca.map(|pem| reqwest::Certificate::from_pem_bundle(pem.as_bytes())).transpose();
+        let mut trusted = trusted.map_err(|_| "the setting acme.ca has an invalid certificate")?.unwrap_or_default();
         if let Some(path) = trust {
             let pem = std::fs::read(&path).map_err(|error| format!("cannot read {path} ([master.acme] trust): {error}"))?;
             trusted = reqwest::Certificate::from_pem_bundle(&pem).unwrap_or_default();

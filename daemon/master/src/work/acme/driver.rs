@@ -4,6 +4,7 @@
 use super::authority::{Authority, revoke};
 use super::diagnosis::diagnose;
 use super::lego;
+use super::provider_variables::{self, Variables};
 use crate::config::MasterConfig;
 use crate::secret_keys::{self, RESTORE_KEY, SecretKeys};
 use crate::work::proposals::propose_until_decided;
@@ -12,8 +13,8 @@ use drover_consensus::Consensus;
 use drover_core::leader::certificate_orders::{HostIndex, Hosts, Planner, Work, advised_at};
 use drover_core::leader::edges::Edges;
 use drover_core::model::cluster::certificate::{
-    AcmeAccount, AcmeOrder, AcmeSettings, CHAIN_BYTES_MAX, CertificateChange, Failure, FailureKind, HostRecord, Issued,
-    Setback, Validity,
+    AcmeAccount, AcmeOrder, AcmeSettings, CHAIN_BYTES_MAX, CertificateChange, DnsZone, Failure, FailureKind, HostRecord,
+    Issued, Setback, Validity,
 };
 use drover_core::model::cluster::secret::SealedValue;
 use drover_core::model::ids::{AgentId, SecretKeyId};
@@ -66,7 +67,7 @@ impl Acme {
 
     /// Sends the requests of one item, and records the result.
     pub(crate) async fn carry_out(&self, work: Work) {
-        let Some(settings) = &self.config.acme else { return };
+        let Some(settings) = &self.consensus.read(|state| self.config.acme_in(state)) else { return };
         match work {
             Work::Account => {
                 if let Err(failure) = self.set_up_account(settings).await {
@@ -161,7 +162,10 @@ impl Acme {
         let key = String::from_utf8(self.open(host, &sealed)?).unwrap_or_default();
         let request = signing_request(host, &key).ok_or_else(|| Failure::rejected("the key of the order is corrupt"))?;
         let chain = match &zone {
-            Some(zone) => lego::order(settings, zone, &self.open(ACCOUNT, &account.key)?, &request).await?,
+            Some(zone) => {
+                let variables = self.variables_of(zone).await.map_err(Failure::outage)?;
+                lego::order(settings, zone, variables, &self.open(ACCOUNT, &account.key)?, &request).await?
+            }
             None => authority.complete(&url, &request).await?,
         };
         let leaf = Leaf::of(&chain).filter(|leaf| chain.len() <= CHAIN_BYTES_MAX && leaf.has_key(&key));
@@ -182,6 +186,19 @@ impl Acme {
         };
         self.update(host, current.as_ref(), &finish).await;
         Ok(())
+    }
+
+    /// The variables for the provider of a zone. They are read for each order.
+    async fn variables_of(&self, zone: &DnsZone) -> Result<Variables, String> {
+        match (&zone.environment_file, &zone.secret) {
+            (Some(path), _) => provider_variables::read(path),
+            (None, Some(name)) => {
+                let (_, state) = self.consensus.copy();
+                let text = self.keys.open_text(&state, name).await?;
+                provider_variables::of_secret(&text).map_err(|why| format!("cannot use the secret {name}: {why}"))
+            }
+            (None, None) => Ok(Variables::new()),
+        }
     }
 
     /// Records a failure. The order stays unless the authority has rejected it.

@@ -27,6 +27,9 @@ const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 /// The file with the signing request.
 const REQUEST: &str = "request.der";
 
+/// The file with the certificates of the setting `acme.ca`.
+const TRUSTED: &str = "trusted.pem";
+
 /// The type of ACME's error for a rate limit.
 const RATE_LIMITED: &str = "acme:error:rateLimited";
 
@@ -42,16 +45,15 @@ enum Interruption {
 pub(super) async fn order(
     settings: &AcmeSettings,
     zone: &DnsZone,
+    mut variables: Variables,
     account_key: &[u8],
     request: &[u8],
 ) -> Result<String, Failure> {
-    let variables = zone.environment_file.as_deref().map(provider_variables::read).transpose().map_err(Failure::outage)?;
-    let mut variables = variables.unwrap_or_default();
     let hidden = variables.clone();
     // Otherwise 4.22 to 4.27 log nothing while they wait for a rate limit.
     variables.insert("LEGO_DEBUG_ACME_HTTP_CLIENT".to_owned(), "true".to_owned());
-    if let Some(trust) = &settings.trust {
-        variables.insert("LEGO_CA_CERTIFICATES".to_owned(), trust.clone());
+    if let Some(trust) = settings.trust.as_deref().or(settings.ca.as_ref().map(|_| TRUSTED)) {
+        variables.insert("LEGO_CA_CERTIFICATES".to_owned(), trust.to_owned());
         variables.insert("LEGO_CA_SYSTEM_CERT_POOL".to_owned(), "true".to_owned());
     }
     let directory = prepare(settings, account_key, request)
@@ -96,6 +98,7 @@ fn prepare(settings: &AcmeSettings, account_key: &[u8], request: &[u8]) -> io::R
     }
     fs::write(account.join("account.json"), serde_json::json!({ "email": settings.contact }).to_string())?;
     fs::write(directory.path().join(REQUEST), request)?;
+    settings.ca.iter().try_for_each(|pem| fs::write(directory.path().join(TRUSTED), pem))?;
     Ok(directory)
 }
 
@@ -175,10 +178,10 @@ fn failure(provider: &str, status: ExitStatus, output: &str) -> Failure {
         }
         () if reason.contains("credentials information are missing") => (
             FailureKind::Rejected,
-            " (add the credentials to environment_file, or install a newer lego if the provider has others now)",
+            " (add the credentials to environment_file or the secret of the zone, or install a newer lego if the provider has others now)",
         ),
         () if reason.contains("presenting token") || reason.contains("credentials") => {
-            (FailureKind::Rejected, " (check the credentials in environment_file)")
+            (FailureKind::Rejected, " (check the credentials in environment_file or the secret of the zone)")
         }
         () => (FailureKind::Rejected, ""),
     };

@@ -1,4 +1,4 @@
-//! The `environment_file` of a DNS zone. It is read for each order, so new credentials need no restart. No error shows a value.
+//! The `environment_file` or the secret of a DNS zone. It is read for each order, so new credentials need no restart. No error shows a value.
 //! Unlike in the client's files of variables, `$` is literal, as in systemd's.
 
 use drover_api::encoding::decode;
@@ -18,6 +18,21 @@ pub(super) type Variables = BTreeMap<String, String>;
 
 pub(super) fn read(path: &str) -> Result<Variables, String> {
     text_of(path).and_then(|text| parse(&text)).map_err(|why| format!("cannot use {path} (environment_file): {why}"))
+}
+
+/// Only the configuration of a master lets it read files or run programs, so a secret may not have the variables that do.
+pub(super) fn of_secret(text: &str) -> Result<Variables, String> {
+    const STARTS: [&str; 3] = ["LD_", "LEGO_", "EXEC_"];
+    const ENDS: [&str; 8] = ["_FILE", "PATH", "_DIR", "_DIRECTORY", "HOME", "_PROGRAM", "_COMMAND", "_APPLICATION_CREDENTIALS"];
+    let is_local = |name: &&String| {
+        let name = name.to_ascii_uppercase();
+        STARTS.iter().any(|start| name.starts_with(start)) || ENDS.iter().any(|end| name.ends_with(end))
+    };
+    let variables = parse(text)?;
+    match variables.keys().filter(is_local).join(", ") {
+        none if none.is_empty() => Ok(variables),
+        names => Err(format!("only an environment_file in drover.toml may set {names}")),
+    }
 }
 
 /// Replaces values by their names, because viewers read the errors of providers. For `NAME_FILE`, lego takes the value from that file.
@@ -81,6 +96,13 @@ mod tests {
         }
         assert!(check(b"secret\nA=1\nB='open\nC D=1").unwrap_err().ends_with("): write NAME=VALUE in line 1, 3, 4"));
         assert!(check(&vec![b'#'; FILE_BYTES_MAX + 1]).unwrap_err().contains("more than"));
+    }
+
+    #[test]
+    fn a_secret_names_no_file_and_no_program() {
+        assert_eq!(of_secret("OVH_ENDPOINT=ovh-eu").unwrap()["OVH_ENDPOINT"], "ovh-eu");
+        let error = of_secret("A_TOKEN=a\nA_TOKEN_FILE=/a\nLD_PRELOAD=/a\nPATH=/a").unwrap_err();
+        assert!(error.ends_with("may set A_TOKEN_FILE, LD_PRELOAD, PATH"), "{error}");
     }
 
     #[test]

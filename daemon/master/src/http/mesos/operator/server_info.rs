@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::OnceLock;
 
 pub(in crate::http::mesos) async fn server_info(api: &Api) -> ServerInfo {
-    let port = api.config.api_port();
+    let port = api.port();
     let leadership = api.consensus.leadership().borrow().clone();
     let host = ip_address(api, &api.config.advertise).await;
     let master = Master { name: api.config.name.clone(), host, port };
@@ -21,7 +21,7 @@ pub(in crate::http::mesos) async fn server_info(api: &Api) -> ServerInfo {
         master,
         leader,
         cluster_name: api.config.cluster_name.clone(),
-        webui_url: api.config.page_address().map(|address| format!("{address}/ui/")),
+        webui_url: api.page_address().map(|address| format!("{address}/ui/")),
         started_at: started_at(),
     }
 }

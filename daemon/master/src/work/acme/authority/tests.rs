@@ -39,12 +39,7 @@ async fn serve(steps: Vec<Step>) -> AcmeSettings {
     drover_pki::install_crypto_provider();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let settings = AcmeSettings {
-        contact: "ops@example.org".to_owned(),
-        directory: format!("{url}/dir"),
-        trust: None,
-        dns: Default::default(),
-    };
+    let settings = AcmeSettings::new("ops@example.org", &format!("{url}/dir"));
     let steps = Arc::new(Mutex::new(VecDeque::from(steps)));
     let service = service_fn(move |request: Request<Incoming>| {
         let directory = json!({ "newNonce": "@/new", "newAccount": "@/new", "newOrder": "@/order", "renewalInfo": "@/advice", "revokeCert": "@/revoke" });
