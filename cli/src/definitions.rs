@@ -22,4 +22,5 @@ pub(crate) mod record;
 pub(crate) mod schema;
 pub(crate) mod sources;
 pub(crate) mod spelling;
+mod urls;
 pub(crate) mod validate;

@@ -14,5 +14,6 @@ pub(crate) mod offers;
 pub(crate) mod proxy;
 pub(crate) mod roles;
 mod rotation;
+pub(crate) mod settings;
 pub(crate) mod token;
 pub(crate) mod ui;

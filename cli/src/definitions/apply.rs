@@ -10,7 +10,7 @@ use crate::definitions::pending_jobs;
 use crate::definitions::plan;
 use crate::definitions::record::Attempt;
 use crate::definitions::sources::SourceArgs;
-use crate::definitions::{project_ports, project_volumes};
+use crate::definitions::{project_ports, project_volumes, urls};
 use crate::exit::{Exit, Failure};
 use crate::operate::images;
 use crate::setup::service;
@@ -251,6 +251,9 @@ pub(crate) async fn apply_documents(
     if !wait.no_block && documents.apps.values().any(has_image_and_volumes) {
         warn_of_unkept_data(context, documents).await;
         check_files_were_copied(context, documents, &changed).await?;
+    }
+    if !wait.no_block && exit == Exit::Ok {
+        urls::print(context, documents, wait.timeout).await;
     }
     Ok(exit)
 }

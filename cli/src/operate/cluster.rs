@@ -3,6 +3,7 @@
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::operate::rotation::{self, RotateArgs};
+use crate::operate::settings::{self, SettingsArgs};
 use crate::operate::{cluster_wait, masters};
 use crate::setup::defaults::DATA_DIR;
 use crate::setup::init::{self, InitArgs};
@@ -21,16 +22,20 @@ pub(crate) enum ClusterCommand {
     /// Create a cluster with this machine as its first master
     #[command(after_help = "\
 Writes the cluster's certificate authority and this machine's identity to the data directory, enables and starts the daemons, and waits
-until the cluster has a leader. After a failure, run the same command again to continue.
+until the cluster has a leader. After a failure, run the same command again to continue. On a master, it adds what is missing.
+With --edge or --acme, it prints the command with which two more machines get the same roles, within an hour.
 
 If a master responds at a --peer, no cluster is created. With the --authority-file of that master's cluster, this machine joins it
 instead, and replaces its former master if it was installed again.
 
 Examples:
   drover cluster init --agent
+  drover cluster init --agent --edge --acme ops@example.org
   drover cluster init --name n1 --advertise n1.example.org:7071
   drover cluster init --agent --authority-file /run/secrets/authority --peer n2 --peer n3")]
-    Init(InitArgs),
+    Init(Box<InitArgs>),
+    /// Show and change the settings that are equal on all machines: ACME, registries, the port of the API
+    Settings(SettingsArgs),
     /// Create the secrets of a future cluster, so that all its machines can be deployed together
     #[command(after_help = "\
 Needs no cluster, no daemon and no root. Writes three files of one line each, and overwrites none:
@@ -192,7 +197,8 @@ Examples:
 /// `drover cluster …`.
 pub(crate) async fn run(context: &CommandContext, command: ClusterCommand) -> Result<Exit, Failure> {
     match command {
-        ClusterCommand::Init(args) => init::init(context, args).await,
+        ClusterCommand::Init(args) => init::init(context, *args).await,
+        ClusterCommand::Settings(args) => settings::run(context, args).await,
         ClusterCommand::Secrets { dir } => cluster_secrets::create(context, &dir),
         ClusterCommand::Wait { nodes, timeout } => cluster_wait::wait(context, nodes, timeout).await,
         ClusterCommand::Recover { data_dir, yes } => recover::recover(context, &data_dir, yes).await,

@@ -17,6 +17,7 @@ pub(crate) enum TokenCommand {
     /// Create a join token and print it
     #[command(after_help = "\
 Only the token is written to standard output. Keep it secret: it admits any machine to the cluster.
+The command for the new machine goes to standard error. It contains the token only if both outputs go to the same place.
 
 Examples:
   drover token create
@@ -68,6 +69,13 @@ pub(crate) enum RoleChoice {
     Agent,
     /// Is a member of the Raft cluster
     Master,
+}
+
+/// What a master is besides.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Roles {
+    pub(crate) agent: bool,
+    pub(crate) edge: bool,
 }
 
 /// `drover token …`.
@@ -159,21 +167,55 @@ async fn create(
         machines::warn_of_paths(context, &former.name).await?;
     }
     if !screen.is_for_programs() {
-        let master = address_to_join(context).await;
-        let join = match &former {
-            Some(former) => machines::join_command(&request, former, &master),
-            None => format!("drover node join --role {role_word} --master {master}"),
+        let masters = context.client.read(routes::ListMasters::at()).await.map(|list| list.masters).unwrap_or_default();
+        let leader = masters.iter().min_by_key(|master| master.role != MasterRole::Leader);
+        let roles = match leader.filter(|_| role == NodeRole::Master) {
+            Some(leader) => roles_of(context, &leader.name).await,
+            None => Roles::default(),
         };
-        screen.notice(&format!("next, on the new machine, with the token in FILE: {join} --token-file FILE"));
+        let shown = shares_outputs().then_some(token.token.as_str());
+        screen.notice(if shown.is_some() {
+            "next, on the new machine:"
+        } else {
+            "next, on the new machine, with the token in FILE:"
+        });
+        let address = leader.map_or("MASTER:7071", |leader| leader.address.as_str());
+        let command = match &former {
+            Some(former) => with_token(&machines::join_command(&request, former, address), shown),
+            None => join_command(role, roles, address, shown),
+        };
+        screen.message(&format!("  {command}\n"));
     }
     Ok(Exit::Ok)
 }
 
-/// The cluster address of a master, if possible of the leader.
-async fn address_to_join(context: &CommandContext) -> String {
-    let masters = context.client.read(routes::ListMasters::at()).await.map(|response| response.masters).unwrap_or_default();
-    let leader = masters.into_iter().min_by_key(|master| master.role != MasterRole::Leader);
-    leader.map_or_else(|| "MASTER:7071".to_owned(), |master| master.address)
+/// The command with which a machine joins. Without `token`, that is in a file.
+pub(crate) fn join_command(role: NodeRole, roles: Roles, master: &str, token: Option<&str>) -> String {
+    let (agent, edge) = (if roles.agent { " --agent" } else { "" }, if roles.edge { " --edge" } else { "" });
+    // A shell would take the brackets of an IPv6 address for a pattern.
+    let is_plain = master.chars().all(|c| c.is_ascii_alphanumeric() || ".:-_".contains(c));
+    let master = if is_plain { master.to_owned() } else { format!("'{}'", master.replace('\'', "'\\''")) };
+    with_token(&format!("drover node join --role {}{agent}{edge} --master {master}", label(role)), token)
+}
+
+fn with_token(command: &str, token: Option<&str>) -> String {
+    token.map_or_else(|| format!("{command} --token-file FILE"), |token| format!("{command} --token {token}"))
+}
+
+/// The roles of a master, which a new one gets too. The token exists already, so an error only shortens the command.
+async fn roles_of(context: &CommandContext, name: &str) -> Roles {
+    let nodes = context.client.read(routes::ListNodes::at().with("search", name)).await;
+    let edges = context.client.read(routes::ListEdges::at()).await;
+    Roles {
+        agent: nodes.is_ok_and(|list| list.nodes.iter().any(|node| node.name == name)),
+        edge: edges.is_ok_and(|list| list.edges.iter().any(|edge| edge.host == name)),
+    }
+}
+
+/// Whether standard error goes where the token has gone. A script that saves the token must not get it into its log.
+fn shares_outputs() -> bool {
+    let (output, errors) = (rustix::fs::fstat(std::io::stdout()), rustix::fs::fstat(std::io::stderr()));
+    matches!((output, errors), (Ok(a), Ok(b)) if (a.st_dev, a.st_ino) == (b.st_dev, b.st_ino))
 }
 
 #[cfg(test)]

@@ -11,10 +11,13 @@
 use crate::context::CommandContext;
 use crate::definitions::documents::Format;
 use crate::exit::{Exit, Failure};
+use crate::operate::token::{self, Roles};
 use crate::retry::{AttemptError, retry};
 use crate::setup::defaults::{CONFIG_FILE, DATA_DIR};
-use crate::setup::machine::{MachineArgs, directory_failure, print_next, with_port};
-use crate::setup::{cluster_secrets, from_backups, join, recover, replace};
+use crate::setup::machine::{Identities, MachineArgs, directory_failure, print_next, with_port};
+use crate::setup::{acme, cluster_secrets, edge, from_backups, join, recover, replace};
+use drover_api::drover::{NodeRole, SettingsRequest, TokenRequest};
+use drover_api::routes;
 use drover_pki::secrets::AuthorityKey;
 use drover_pki::{Identity, Role, directory};
 use drover_transport::client::{ClientError, ClusterClient, error_chain};
@@ -39,6 +42,11 @@ pub(crate) struct InitArgs {
     /// Also run tasks on this machine
     #[arg(long)]
     agent: bool,
+    /// Also serve the routes of apps on this machine, with HAProxy; includes --agent
+    #[arg(long, conflicts_with = "replaces")]
+    edge: bool,
+    #[command(flatten)]
+    acme: acme::AcmeArgs,
     /// The file `authority` of `drover cluster secrets`; the cluster then accepts the tokens that were made with it
     #[arg(long, value_name = "FILE")]
     authority_file: Option<PathBuf>,
@@ -65,8 +73,12 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
         context.screen.notice("this machine has restored its cluster already, so no backup is read");
         return takeover.finish_restore(context, machine, master, &before).await;
     }
+    let settings = args.acme.request(machine)?;
+    if args.edge {
+        edge::check(machine)?;
+    }
     if let Some(master) = before.master.as_ref().filter(|_| args.wait) {
-        return machine.complete(context, master, args.agent, &before).await.map(|()| Exit::Ok);
+        return complete(context, &args, master, &before, settings.as_ref()).await.map(|()| Exit::Ok);
     }
     let name = machine.name(before.master.as_ref())?;
     let advertise = machine.advertised_alone(&name, before.master.as_ref())?;
@@ -113,14 +125,60 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
         key => directory::first_master(&machine.data_dir, &name, &advertise, key.as_ref())
             .map_err(|error| directory_failure(&error))?,
     };
-    machine.complete(context, &identity, args.agent, &before).await?;
+    complete(context, &args, &identity, &before, settings.as_ref()).await?;
     if !machine.no_start && key.is_none() {
-        print_next(context, "drover token create   # for each further machine; it prints what to run there");
+        if args.edge || settings.is_some() {
+            invite_masters(context, &advertise, Roles { agent: args.has_agent(), edge: args.edge }).await?;
+        } else {
+            print_next(context, "drover token create   # for each further machine; it prints what to run there");
+        }
         if is_restored {
             print_next(context, "drover backups restore --all   # when they have joined");
         }
     }
     Ok(Exit::Ok)
+}
+
+impl InitArgs {
+    fn has_agent(&self) -> bool {
+        self.agent || self.edge
+    }
+}
+
+/// Gives a master its other roles, starts its daemons, and gives the cluster these settings.
+async fn complete(
+    context: &CommandContext,
+    args: &InitArgs,
+    master: &Identity,
+    before: &Identities,
+    settings: Option<&SettingsRequest>,
+) -> Result<(), Failure> {
+    if args.edge {
+        edge::configure(context, &args.machine).await?;
+    }
+    args.machine.complete(context, master, args.has_agent(), before).await?;
+    if let Some(settings) = settings {
+        acme::set(context, settings).await?;
+    }
+    if args.edge && !args.machine.no_start {
+        edge::wait_until_serving(context, &master.name).await?;
+    }
+    Ok(())
+}
+
+/// Prints the command with which the cluster gets its three masters, unless it has them.
+async fn invite_masters(context: &CommandContext, address: &str, roles: Roles) -> Result<(), Failure> {
+    const MASTERS: usize = 3;
+    let uses = MASTERS.saturating_sub(context.client.read(routes::ListMasters::at()).await?.masters.len());
+    if uses == 0 || context.screen.is_for_programs() {
+        return Ok(());
+    }
+    let request = TokenRequest { role: NodeRole::Master, ttl_seconds: 3600, uses: uses as u32, replaces: None };
+    let secret = context.client.send(routes::CreateToken::at(), &request).await?.decode()?.token;
+    let machines = crate::text::count(uses as u64, "other machine");
+    context.screen.notice(&format!("next, within an hour, on {machines}; the token gives control of the cluster:"));
+    context.screen.message(&format!("  {}\n", token::join_command(NodeRole::Master, roles, address, Some(&secret))));
+    Ok(())
 }
 
 /// Whether a master whose authority has this key responds at one of the addresses. Fails if only other masters do. Until `deadline`,
@@ -197,7 +255,7 @@ async fn rejoin(
     let token = key.token(Role::Master);
     // The other masters need a moment to elect a leader, and to notice that the former master of this machine is gone.
     let timeout = (!args.wait).then_some(args.machine.timeout);
-    let attempt = async || match join::request(Some(&token), peers, options, args.agent).await {
+    let attempt = async || match join::request(Some(&token), peers, options, args.has_agent()).await {
         Err(AttemptError::Permanent(failure)) if failure.exit == Exit::NotPermitted => Err(failure
             .because("no second cluster was created; this machine needs another token than that of `drover cluster secrets`")
             .remedy(join_commands("MASTER:7071"))

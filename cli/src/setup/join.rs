@@ -7,7 +7,7 @@ use crate::retry::{AttemptError, HANDOVER_TIMEOUT, combine, retry};
 use crate::setup::defaults::{API_PORT, CLUSTER_PORT};
 use crate::setup::inherited::Roles;
 use crate::setup::machine::{Identities, MachineArgs, directory_failure, own_address, print_next, with_port};
-use crate::setup::{cluster_secrets, replace};
+use crate::setup::{cluster_secrets, edge, replace};
 use drover_api::drover::{Succession, code};
 use drover_pki::token::MalformedToken;
 use drover_pki::{Identity, JoinToken, Role};
@@ -43,6 +43,9 @@ pub(crate) struct JoinArgs {
     /// Take the roles and the settings of this machine, which is gone, and retire it. Needs a token of `drover token create --replaces`
     #[arg(long, value_name = "NODE")]
     replaces: Option<String>,
+    /// Also serve the routes of apps on this machine, with HAProxy; includes --agent. Unless it is a master, it needs `drover proxy admit`
+    #[arg(long, conflicts_with = "replaces")]
+    edge: bool,
     /// Keep trying, without a time limit, while the token's file is missing or empty, or no master can admit this machine yet
     #[arg(long)]
     wait: bool,
@@ -62,8 +65,11 @@ pub(crate) async fn join(context: &CommandContext, mut args: JoinArgs) -> Result
         RoleChoice::Agent => Role::Agent,
         RoleChoice::Master => Role::Master,
     };
-    let with_agent = args.agent && role == Role::Master;
+    let with_agent = (args.agent || args.edge) && role == Role::Master;
     let machine = &args.machine;
+    if args.edge {
+        edge::check(machine)?;
+    }
     let before = match with_agent {
         true => machine.identities()?,
         // The directory of the other role may not be readable.
@@ -91,7 +97,15 @@ pub(crate) async fn join(context: &CommandContext, mut args: JoinArgs) -> Result
     };
     let identity = retry(&context.screen, (!args.wait).then_some(HANDOVER_TIMEOUT), attempt).await?;
     args.replaces.iter().for_each(|former| context.screen.notice(&format!("{former} is retired")));
+    if args.edge {
+        edge::configure(context, machine).await?;
+    }
     machine.complete(context, &identity, with_agent, &before).await?;
+    match role {
+        _ if !args.edge || machine.no_start => {}
+        Role::Master => edge::wait_until_serving(context, &name).await?,
+        Role::Agent => print_next(context, &format!("drover proxy admit {name}   # on a master")),
+    }
     if !machine.no_start {
         print_next(
             context,

@@ -6,7 +6,7 @@ use crate::names::{self, Target};
 use crate::operate::frameworks;
 use crate::screen::{StatusDot, Style};
 use crate::{text, warning};
-use drover_api::drover::{NotServed, SubjectKind, Waiting, Why};
+use drover_api::drover::{NotServed, Severity, SubjectKind, Waiting, Why};
 use drover_api::routes;
 use jiff::Timestamp;
 use std::collections::BTreeMap;
@@ -48,6 +48,7 @@ pub(crate) async fn run(context: &CommandContext, args: WhyArgs) -> Result<Exit,
 /// The output. `is_up`: all instances are up, and not only running.
 fn render(why: &Why, is_up: bool, style: Style, now: Timestamp) -> String {
     let dot = match (why.waiting.is_empty(), is_up) {
+        (true, true) if why.warnings.iter().any(|warning| warning.severity == Some(Severity::Error)) => StatusDot::Bad,
         (true, true) => StatusDot::Good,
         (false, _) => StatusDot::Busy,
         (true, false) if why.running >= why.wanted => StatusDot::Busy,
