@@ -242,7 +242,8 @@ impl<'a, 's> Finder<'a, 's> {
             let jobs = jobs.into_iter().map(|job| &job.name).chain(pinging).map(JobName::as_str);
             let workload = apps.into_iter().map(|app| app.id.as_str()).chain(jobs).find(|user| staying.contains(user));
             let notifier = destinations.into_iter().find(|name| notifiers.iter().all(|removed| removed.name != **name));
-            workload.map(str::to_owned).or_else(|| Some(format!("notifier {}", notifier?)))
+            let setting = || state.settings_with_secret(name).next().map(|key| format!("the setting {key}"));
+            workload.map(str::to_owned).or_else(|| Some(format!("notifier {}", notifier?))).or_else(setting)
         };
         for name in state.secrets.keys().filter(|name| self.stack.secrets.contains(*name) || self.is_near(name.as_str())) {
             let reason = match user_of(name) {
