@@ -23,7 +23,7 @@ settlingSeconds = 0
 dependencies = ["db"]
 env.TAG = "${var.tag}"
 beforeDeploy = { cmd = 'sleep 5; test "$TAG" != 44' }
-rollout = { rollback = true }
+rollout = { deadline = "2min", rollback = true }
 
 [[jobs]]
 name = "${var.env}-invoices"

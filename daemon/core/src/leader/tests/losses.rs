@@ -109,8 +109,15 @@ fn a_job_that_runs_a_service_shares_the_fate_of_its_system() {
         let mut dump = job("dump", "R/2100-01-01T00:00:00Z/P1D", sim.now);
         let service = Service { unit: "dump.service".into(), app: AppId::parse("/web").ok(), instance: None };
         dump.options.service = Some(Box::new(service));
-        let put =
-            Command::PutJob { job: Box::new(dump), next: None, remaining: None, based_on: None, ownership: None, at: sim.now };
+        let put = Command::PutJob {
+            job: Box::new(dump),
+            next: None,
+            remaining: None,
+            based_on: None,
+            ownership: None,
+            pending: None,
+            at: sim.now,
+        };
         assert_eq!(sim.apply(put).result, Ok(()));
         assert_eq!(sim.hosts(), ["b1"]);
         let loss = predict(&sim, "b1", true);
