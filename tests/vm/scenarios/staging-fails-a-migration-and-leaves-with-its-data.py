@@ -117,7 +117,7 @@ with subtest("the deletion of the group names what it leaves"):
     output = drover("groups delete /staging --yes")
     for rest in ("job staging-invoices", "volume /staging/db:data:0", "of /staging/db:0", "secret /staging/db-password"):
         t.assertIn(rest, output)
-    drover(f"apply {STAGING}")
+    drover(f"apply {STAGING} --var tag=45")
 
 with subtest("without --data, the data stays and is named"):
     t.assertIn("This deletes 2 apps, 1 job", drover(f"delete {STAGING}", 2))
