@@ -146,6 +146,7 @@ pub(super) fn describe(preview: &DrainPreview, style: Style) -> String {
         let behind = |paths| format!("{}: its data in {paths} stays here, and is missing where it moves", app.app);
         lines.extend(app.data.as_ref().map(|paths| style.paint(Color::Red, &behind(paths))));
     }
+    lines.extend(apps.iter().filter_map(|app| app.warning.clone()));
     if !jobs.is_empty() {
         lines.push(format!("runs that may finish until the deadline: {}", jobs.join(", ")));
     }
@@ -238,7 +239,7 @@ mod tests {
                 "apiVersion": "drover/v1", "node": "n07", "jobs": ["etl", "report"], "frameworkTasks": 1,
                 "waitsFor": "a run of etl to finish",
                 "apps": [
-                    {"app": "/db", "instances": 1, "immovable": 1, "because": "needs 16 GiB, n04 has 11.2 GiB", "remaining": 0, "minimum": 1},
+                    {"app": "/db", "instances": 1, "immovable": 1, "because": "needs 16 GiB, n04 has 11.2 GiB", "remaining": 0, "minimum": 1, "warning": "/api depends on /db"},
                     {"app": "/api", "instances": 3, "immovable": 1, "remaining": 4, "minimum": 4},
                     {"app": "/web", "instances": 2, "remaining": 2, "minimum": 2, "data": "/srv/web"},
                 ],
@@ -248,6 +249,7 @@ n07: 4 instances can move to other nodes
 n07: /db: 1 of 1 cannot move (needs 16 GiB, n04 has 11.2 GiB); stopped last, then 0 up, at least 1 needed
 n07: /api: 1 of 3 cannot move; stopped last, then 4 up
 n07: /web: its data in /srv/web stays here, and is missing where it moves
+n07: /api depends on /db
 n07: runs that may finish until the deadline: etl, report
 n07: tasks of frameworks, which are killed immediately: 1
 n07: the drain waits for a run of etl to finish

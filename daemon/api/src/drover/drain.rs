@@ -148,6 +148,9 @@ pub struct DrainedApp {
     /// The paths of the node that the instances write, separated by spaces. Instances that move leave this data behind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<String>,
+    /// Names the apps that depend on it, if its instances stop before others replace them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 impl DrainedApp {

@@ -532,6 +532,28 @@ fn the_preview_of_a_drain_contains_what_fits_on_no_other_node() {
 }
 
 #[test]
+fn a_drain_names_the_apps_that_depend_on_an_instance_that_stops() {
+    let mut cluster = Cluster::new(&["n1"]);
+    let volume =
+        VolumeRequest { name: "data".into(), path: "data".into(), ..Default::default() };
+    cluster.put("/data/db", |app| (app.instances, app.options.volumes) = (1, vec![volume]));
+    cluster.run(10);
+    for (path, dependency, instances) in
+        [("/api", "/data/db", 1), ("/www", "/data", 1), ("/off", "/data/db", 0), ("/far", "/api", 1)]
+    {
+        cluster.put(path, |app| (app.instances, app.dependencies) = (instances, [dependency.to_owned()].into()));
+        cluster.run(10);
+    }
+    cluster.admit("n2", "n2");
+    let preview = drains::preview(&cluster.state, "n1", &[], cluster.now.time).unwrap();
+    let warnings: Vec<_> = preview.apps.into_iter().filter_map(|app| app.warning).collect();
+    assert_eq!(
+        warnings,
+        ["while an instance of /data/db is stopped, requests can fail in the apps that depend on it: /api, /www"]
+    );
+}
+
+#[test]
 fn a_cordoned_node_leads_to_a_warning_if_it_is_forgotten_or_not_empty_in_time() {
     let of_node = |cluster: &Cluster| {
         let warnings = cluster.warnings();

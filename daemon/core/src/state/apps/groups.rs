@@ -8,7 +8,7 @@ use crate::model::apps::group::{
     FORMER_BYTES_MAX, FORMER_MAX, Former, FormerDefinition, GROUPS_MAX, Group, GroupChanges, Member, paths_upwards,
 };
 use crate::model::cluster::permissions::is_within;
-use crate::model::ids::GroupId;
+use crate::model::ids::{AppId, GroupId};
 use crate::model::json::json_bytes;
 use crate::model::time::Timestamp;
 use crate::state::{AppRecord, ClusterState, Rejection};
@@ -51,6 +51,13 @@ impl ClusterState {
     /// Whether one of the dependencies of an app is the app with this path, or a group of it.
     pub fn depends_on(&self, app: &App, path: &str) -> bool {
         self.dependencies_of(app).any(|dependency| is_within(path, dependency))
+    }
+
+    /// The other apps that should run and depend on an app, if that has a running instance.
+    pub fn served_by<'a>(&'a self, id: &'a AppId) -> impl Iterator<Item = &'a AppId> {
+        let runs = self.instances_of_app(id).any(|instance| instance.is_running());
+        let others = self.apps.values().filter(move |record| runs && record.app.id != *id && record.wanted() > 0);
+        others.map(|record| &record.app).filter(|app| self.depends_on(app, id.as_str())).map(|app| &app.id)
     }
 
     /// What a group contains now, or contained in one of [its versions](Self::group_versions).

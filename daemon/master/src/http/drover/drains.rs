@@ -2,6 +2,7 @@
 //! nodes.
 
 use super::time_span;
+use super::volumes::interrupted_dependents;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
@@ -141,6 +142,7 @@ pub(crate) fn preview(
                 .get(app)
                 .map(|record| WrittenPaths::of_app(&record.app).to_string())
                 .filter(|paths| !paths.is_empty()),
+            warning: None,
         }
     };
     let mut apps: Vec<DrainedApp> = here.into_iter().map(app_on).collect_vec();
@@ -149,6 +151,11 @@ pub(crate) fn preview(
     apps.truncate(APPS_MAX);
     for app in apps.iter_mut().filter(|app| app.immovable > 0).take(REASONS_MAX) {
         app.because = Some(why_immovable(&drained, &app.app));
+    }
+    for app in &mut apps {
+        // The others are replaced before they stop.
+        let stopped = state.apps.get(app.app.as_str()).filter(|record| app.immovable > 0 || record.app.stops_first());
+        app.warning = stopped.and_then(|record| interrupted_dependents(state, &record.app.id));
     }
     let writers = state.apps.values().map(|record| &record.app).filter(|app| !WrittenPaths::of_app(app).is_empty());
     let has_instance = |app: &AppId| state.instances_of_app(app).any(|instance| *instance.agent() == agent.id);

@@ -35,7 +35,7 @@ mod plan;
 mod view;
 
 pub(super) use names::instance_named;
-pub(super) use plan::{node_for_restore, to_restore};
+pub(super) use plan::{interrupted_dependents, node_for_restore, to_restore};
 
 #[cfg(test)]
 mod tests;

@@ -12,7 +12,7 @@ use drover_core::model::cluster::ability::Ability;
 use drover_core::model::cluster::agent::Agent;
 use drover_core::model::cluster::feature::Feature;
 use drover_core::model::cluster::principal::Grant;
-use drover_core::model::ids::{AgentId, VolumeId};
+use drover_core::model::ids::{AgentId, AppId, VolumeId};
 use drover_core::model::tasks::resources::Scalars;
 use drover_core::model::time::Timestamp;
 use drover_core::model::volumes::volume::{Volume, VolumeOwner};
@@ -27,6 +27,9 @@ use std::sync::Arc;
 
 /// Number of nodes whose reasons are in an error.
 const NODES_SHOWN: usize = 5;
+
+/// Number of dependent apps that a warning names.
+const DEPENDENTS_SHOWN: usize = 20;
 
 /// A request for a move or an import.
 pub(super) struct Request<'a> {
@@ -86,8 +89,27 @@ pub(super) fn start_move<'a>(
     Ok((volumes, request.transfer(to, false)))
 }
 
-/// Programs such as RabbitMQ store their data under their host name, and start empty with another.
 pub(super) fn warnings_of_move(state: &ClusterState, volumes: &[&Volume], to: &str) -> Vec<String> {
+    let owners = instances_with(state, volumes).into_iter().map(|(owner, _)| owner).dedup();
+    let interrupted = owners.filter_map(|owner| match owner {
+        VolumeOwner::App(app) => interrupted_dependents(state, &app),
+        VolumeOwner::Job { .. } => None,
+    });
+    new_host_names(state, volumes, to).into_iter().chain(interrupted).collect_vec()
+}
+
+/// The warning for an app whose instance stops before the next one starts. Only edges hold requests meanwhile.
+pub(in crate::http::drover) fn interrupted_dependents(state: &ClusterState, app: &AppId) -> Option<String> {
+    let dependents = state.served_by(app).collect_vec();
+    let more = dependents.len().saturating_sub(DEPENDENTS_SHOWN);
+    let named = dependents.iter().take(DEPENDENTS_SHOWN).map(ToString::to_string);
+    let named = named.chain((more > 0).then(|| format!("and {more} more"))).join(", ");
+    (!dependents.is_empty())
+        .then(|| format!("while an instance of {app} is stopped, requests can fail in the apps that depend on it: {named}"))
+}
+
+/// Programs such as RabbitMQ store their data under their host name, and start empty with another.
+fn new_host_names(state: &ClusterState, volumes: &[&Volume], to: &str) -> Vec<String> {
     let moved =
         volumes.iter().filter(|volume| !volume.is_new && volume.host != to && state.has_host_name_of_node(&volume.owner));
     let warning = |volume: &&Volume| {
