@@ -413,6 +413,13 @@ impl ClusterState {
         Ok(())
     }
 
+    /// Whether a shutdown that its agent has announced is why a task without a kill request gets this terminal state.
+    fn ends_with_shutdown(&self, task: &Task, state: TaskState, reason: Reason) -> bool {
+        let is_stopped = [task.reason, reason].contains(&Reason::StoppedOnNode);
+        let is_own = !is_stopped && matches!(state, TaskState::Failed | TaskState::Finished | TaskState::Error);
+        self.has(Feature::Ends) && task.kill.is_none() && !is_own && (task.is_shut_down() || self.is_stopping(&task.agent))
+    }
+
     /// Removes a task that has reached a terminal state: frees its resources and updates its app, run or group.
     pub(super) fn terminate_task(
         &mut self,
@@ -434,6 +441,7 @@ impl ClusterState {
         }
         let is_final = state == TaskState::Finished && self.record_finish(&task);
         let was_stopped_on_node = task.reason == Reason::StoppedOnNode;
+        let is_shutdown = !is_final && self.ends_with_shutdown(&task, state, reason);
         if let Some(TaskStatus { health, .. }) = status {
             health.start_notes.iter().for_each(|note| task.health.add_start_note(note));
             task.health.is_stop_forced = health.is_stop_forced;
@@ -465,6 +473,7 @@ impl ClusterState {
             Workload::App { app, version } => {
                 let version = task.app_version().unwrap_or(*version);
                 if !is_final
+                    && !is_shutdown
                     && counts_as_failure(&task)
                     && let Some(record) = self.apps.get_mut(app)
                 {
@@ -497,12 +506,13 @@ impl ClusterState {
                         record.count_failed_exit(&task);
                     }
                 }
-                let kind = kind_of_end(&task);
+                let kind = if is_shutdown { EndKind::Stopped } else { kind_of_end(&task) };
                 if self.has(Feature::Ends)
                     && (kind == EndKind::Failed || task.spec.instance_of().is_some())
                     && let Some(record) = self.apps.get_mut(app)
                 {
-                    record.record_end(End::of(&task, version, kind, at));
+                    let end = End::of(&task, version, kind, at);
+                    record.record_end(if is_shutdown { End { message: "its node was shut down".into(), ..end } } else { end });
                 }
             }
             Workload::Run { run, job, .. } => {

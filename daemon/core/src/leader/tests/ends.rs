@@ -154,6 +154,37 @@ fn only_an_end_that_its_program_has_caused_uses_up_a_restart() {
 }
 
 #[test]
+fn an_end_with_an_announced_shutdown_is_no_failure() {
+    let goodbye: Operation = |sim| {
+        let agent = first(sim).agent;
+        let info = Box::new(sim.state.agents[&agent].info.as_ref().clone());
+        sim.apply(Command::MarkAgentAbsent { agent, absence: None, at: sim.now }).result.unwrap();
+        sim.apply(Command::AdmitAgent { info, at: sim.now }).result.unwrap();
+    };
+    let withdraw: Operation = |sim| {
+        let info = Box::new(AgentInfo { is_stopping: true, ..sim.state.agents[&first(sim).agent].info.as_ref().clone() });
+        sim.apply(Command::AdmitAgent { info, at: sim.now }).result.unwrap();
+    };
+    let power_cut: Operation = |_| {};
+    for (before, state, reason, kind) in [
+        (goodbye, TaskState::Gone, Reason::Reboot, EndKind::Stopped),
+        (withdraw, TaskState::Killed, Reason::StoppedOnNode, EndKind::Stopped),
+        (withdraw, TaskState::Dropped, Reason::UnitMissing, EndKind::Stopped),
+        (withdraw, TaskState::Failed, Reason::ExitCode, EndKind::Failed),
+        (power_cut, TaskState::Gone, Reason::Reboot, EndKind::Failed),
+        (power_cut, TaskState::Killed, Reason::StoppedOnNode, EndKind::Failed),
+    ] {
+        let mut sim = started(|app| app.options.volumes = vec![data()]);
+        before(&mut sim);
+        end(&mut sim, state, |status| status.reason = reason);
+        let (record, is_planned) = (web(&sim), kind == EndKind::Stopped);
+        let seen =
+            (record.ends[0].kind, record.ends[0].message == "its node was shut down", record.last_failed_end().is_none());
+        assert_eq!(seen, (kind, is_planned, is_planned), "{state:?}");
+    }
+}
+
+#[test]
 fn the_same_definition_starts_only_the_instance_that_was_given_up() {
     let mut sim = started(|app| {
         (app.instances, app.options.volumes) = (2, vec![data()]);

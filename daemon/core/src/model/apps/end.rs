@@ -16,7 +16,7 @@ const MESSAGE_BYTES_MAX: usize = 1000;
 pub enum EndKind {
     /// It has terminated although it should run, or was killed for its health checks.
     Failed,
-    /// It was stopped on request.
+    /// It was stopped on request, or by a shutdown of its node.
     Stopped,
     /// It has exited successfully, and is not replaced.
     Finished,

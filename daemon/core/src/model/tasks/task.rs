@@ -701,6 +701,14 @@ impl Task {
         self.verdict() == Verdict::Healthy && self.is_ready()
     }
 
+    /// The message of a task whose agent has reported the shutdown of its node.
+    pub(crate) const SHUT_DOWN: &str = "its node stopped, and its tasks with it";
+
+    /// Whether it has stopped with its node. That stays so after the node's return, until the agent has sent its status.
+    pub(crate) fn is_shut_down(&self) -> bool {
+        self.state == TaskState::Unreachable && self.message == Self::SHUT_DOWN
+    }
+
     /// Whether it is killed because its agent is drained.
     pub fn is_drained(&self) -> bool {
         self.kill.as_ref().is_some_and(|kill| kill.is_for_drain)

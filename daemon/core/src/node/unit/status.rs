@@ -187,8 +187,8 @@ pub fn status_of_rejected_start(error: &StartError) -> DerivedStatus {
             DerivedStatus::new(TaskState::Failed, Reason::Resources, format!("systemd could not create the unit: {text}"))
         }
         StartError::Missing(text) => DerivedStatus::new(TaskState::Failed, Reason::Exec, text),
-        StartError::ShuttingDown(text) => {
-            DerivedStatus::new(TaskState::Dropped, Reason::UnitMissing, format!("its node is stopping its tasks: {text}"))
+        StartError::ShuttingDown(_) => {
+            DerivedStatus::new(TaskState::Dropped, Reason::UnitMissing, "it was not started, because its node is shutting down")
         }
     }
 }

@@ -25,7 +25,9 @@ impl AppRecord {
 
     /// The last stop that has ended in SIGKILL, unless that instance has stopped in time since, or the next stop gives it longer.
     pub fn forced_stop(&self) -> Option<&End> {
-        let is_in_time = |end: &End| end.kind == EndKind::Stopped && end.started_at.is_some() && end.killed_after.is_none();
+        // After a shutdown of its node, it is unknown how long the stop has taken.
+        let is_observed = |end: &End| end.started_at.is_some() && !matches!(end.state, TaskState::Gone | TaskState::Lost);
+        let is_in_time = |end: &End| end.kind == EndKind::Stopped && is_observed(end) && end.killed_after.is_none();
         let mut ends = self.ends.iter().enumerate().rev();
         let (_, forced) = ends.find(|(index, end)| {
             self.may_be_forced_again(end) && !self.ends[*index..].iter().any(|it| it.number == end.number && is_in_time(it))

@@ -148,7 +148,7 @@ impl ClusterState {
         events: &mut EventSink,
     ) -> Result<(), Rejection> {
         let Some(absence) = absence else {
-            return self.lose_agent(id, Reachability::Down(at), "its node stopped, and its tasks with it", at, events);
+            return self.lose_agent(id, Reachability::Down(at), Task::SHUT_DOWN, at, events);
         };
         let agent = self.agents.get_mut(id).ok_or_else(|| Rejection::NotFound(format!("agent {id}")))?;
         if !agent.is_up() {
