@@ -425,9 +425,14 @@ impl<'a> WaitState<'a> {
         let screen = &self.context.screen;
         let instances = || apps.values().flat_map(|app| &app.instances);
         let forced_stops = || apps.values().flat_map(|app| app.forced_stops.iter().rev());
-        let failed = apps.iter().filter_map(|(id, app)| {
-            let last = app.last_failure.as_ref()?;
-            Some(FailedTask { id: last.task.clone(), app: id.clone(), node: last.node.clone(), message: last.message.clone() })
+        let failed = apps.iter().flat_map(|(id, app)| {
+            let all = app.earlier_failures.iter().chain(&app.last_failure);
+            all.map(|one| FailedTask {
+                id: one.task.clone(),
+                app: id.clone(),
+                node: one.node.clone(),
+                message: one.message.clone(),
+            })
         });
         // What is so at the first read is not printed.
         let Some(failures_before) = &self.failures_before else {
@@ -455,6 +460,9 @@ impl<'a> WaitState<'a> {
             screen.notice(&format!("{dot} {}  {}  {what}", short_task(&end.task), end.node));
             self.before.remove(&end.task);
             self.last_progress = Instant::now();
+        }
+        for failed in self.failures.iter().chain(&failed) {
+            self.before.remove(&failed.id);
         }
         // Only tasks of the first read. A later one that stops has usually failed, which is printed as a failure.
         let present: BTreeSet<&String> = instances().map(|one| &one.task).collect();

@@ -97,3 +97,30 @@ fn an_automatic_rollback_has_the_warning_of_the_masters() {
     server.on(APPS, [listed(&apps)]);
     apply(&server).expect(6, &["/api: some words\n", "/migrate: some words; mind the data\n"]);
 }
+
+/// The response to the read of `/web` alone, with more in its progress.
+fn progress(tasks: &[(&str, &str)], more: Value) -> Answer {
+    let mut item = item(&app("/web", 1, V2, tasks));
+    more.as_object().unwrap().iter().for_each(|(name, value)| item["progress"][name] = value.clone());
+    ok(json!({"apiVersion": "drover/v1", "apps": [item]}))
+}
+
+/// Applies `/web`, whose deployment is over, and gets these responses.
+fn apply_one(responses: Vec<Answer>) -> Outcome {
+    let (server, change) = (Server::start(), json!({"name": "/web", "before": null, "after": app("/web", 1, V2, &[])}));
+    let applied = json!({"apiVersion": "drover/v1", "version": V2, "apps": [change], "jobs": []});
+    server.on("POST /drover/v1/apply", [ok(applied)]).on(APPS, responses);
+    let (_dir, path) = file("web.json", &json!({"apps": [{"id": "/web", "cmd": "run"}]}).to_string());
+    run(&server, &["apply", "-f", &path])
+}
+
+#[test]
+fn a_task_that_has_crashed_is_not_printed_as_stopped() {
+    let failure = |task: &str| json!({"task": task, "node": "n1", "at": V2, "message": "exit 7"});
+    let outcome = apply_one(vec![
+        progress(&[("web.1", V2), ("web.2", V2), ("web.3", V1)], json!({})),
+        progress(&[("web.4", V2)], json!({"earlierFailures": [failure("web.1")], "lastFailure": failure("web.2")})),
+    ]);
+    outcome.expect(0, &["web.1 failed on n1: exit 7", "web.2 failed on n1: exit 7", "web.3  n1  stopped"]);
+    assert_eq!(outcome.err.matches("stopped").count(), 1, "{}", outcome.err);
+}

@@ -4,6 +4,7 @@ use super::{End, RolloutStatus, Time, is_zero};
 use drover_core::decide::deployment_steps::is_fully_up;
 use drover_core::decide::settling::{Settling, is_current};
 use drover_core::decide::ways_back;
+use drover_core::model::apps::end::{self, EndKind};
 use drover_core::model::apps::instance::Instance;
 use drover_core::model::tasks::task::{Task, TaskState};
 use drover_core::model::time::Timestamp;
@@ -50,6 +51,9 @@ pub struct DeployProgress {
     /// The instance that has failed last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failure: Option<LastFailure>,
+    /// The failures before that which the app still has a record of, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_failures: Vec<LastFailure>,
     /// The state of its rollout, if that has a policy, is paused or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout_status: Option<RolloutStatus>,
@@ -114,6 +118,8 @@ impl DeployProgress {
             is_current: is_current(app, Instance::of(task)),
             is_up: task.visible_state() == TaskState::Running && settling.is_up(Instance::of(task), now),
         };
+        let mut failures = record.ends.iter().filter(|end| end.kind == EndKind::Failed);
+        failures.next_back();
         let facts = Self {
             version: app.version.into(),
             configured_at: app.last_config_change_at.into(),
@@ -123,12 +129,8 @@ impl DeployProgress {
             given_up: record.given_up(),
             has_restart_limit: app.backoff.restarts_max.is_some(),
             forced_stops: End::of_app(record).filter(|end| end.killed_after_ms.is_some()).collect(),
-            last_failure: record.last_failed_end().map(|end| LastFailure {
-                task: end.task.to_string(),
-                at: end.at.into(),
-                message: end.explanation(),
-                node: end.host,
-            }),
+            last_failure: record.last_failed_end().as_ref().map(Into::into),
+            earlier_failures: failures.map(|end| LastFailure::from(&**end)).collect(),
             rollout_status: RolloutStatus::of(record),
             is_down: ways_back::is_down(state, record, now),
             is_starting: ways_back::is_starting(state, record),
@@ -153,6 +155,12 @@ impl DeployProgress {
             is_active: (wanted > 0 || self.finished > 0) && up >= wanted,
             ..self
         }
+    }
+}
+
+impl From<&end::End> for LastFailure {
+    fn from(end: &end::End) -> Self {
+        Self { task: end.task.to_string(), node: end.host.clone(), at: end.at.into(), message: end.explanation() }
     }
 }
 
