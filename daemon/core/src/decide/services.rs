@@ -97,6 +97,8 @@ pub struct Services {
 pub struct Gap {
     /// Whether an instance is being stopped on purpose.
     pub is_planned: bool,
+    /// Whether the last instance was stopped on purpose, and nothing has failed since. This is for an edge that has missed the stop.
+    pub follows_stop: bool,
     /// When an instance of the app has last failed.
     pub failed_at: Timestamp,
 }

@@ -4,8 +4,8 @@
 //!  no hold ── its last instance is stopped on purpose ──▶ hold ── an instance takes requests, and some seconds pass ──▶ no hold
 //!                                                          └── an instance fails, none is wanted, or none comes in time ──▶ no hold
 //! ```
-//! The leader sends the [gaps](Services::gaps). Its state no longer shows why an instance is missing once that has terminated, so each edge
-//! remembers how a gap has begun.
+//! The leader sends the [gaps](Services::gaps), and each edge remembers when it has seen a gap begin. An edge that has missed the stop, for
+//! example because it has rebooted together with the instance, counts from the time when it learns of the gap.
 
 use super::{Gap, InstanceState, Service, Services};
 use crate::model::ids::AppId;
@@ -68,8 +68,10 @@ fn next_end(
     now: Duration,
 ) -> Option<Duration> {
     let mut ready = service.instances.iter().filter(|(_, instance)| instance.state == InstanceState::Ready).peekable();
+    // An app that was suspended had no instance to miss.
+    let may_have_missed_stop = old.is_none_or(|old| old.instances.values().any(|it| it.state == InstanceState::Ready));
     match gaps {
-        (None, Some(gap)) => gap.is_planned.then_some(now + HOLD_MAX),
+        (None, Some(gap)) => (gap.is_planned || (gap.follows_stop && may_have_missed_stop)).then_some(now + HOLD_MAX),
         (Some(before), Some(gap)) if gap.failed_at > before.failed_at => None,
         (Some(before), Some(gap)) if before.is_planned && !gap.is_planned => end.map(|_| now + HOLD_MAX),
         (Some(_), Some(_)) => end,
@@ -101,8 +103,10 @@ mod tests {
             instance.own = (word == "tunnel").then(|| OwnNetwork { address: Some([10, 208, 0, 2].into()), ports: Vec::new() });
             match word {
                 "ready" | "tunnel" => _ = service.instances.insert(TaskId::new(word), instance),
-                "stops" | "starts" | "fails" => {
-                    _ = services.gaps.insert(app.clone(), Gap { is_planned: word == "stops", failed_at })
+                "stops" | "stopped" | "starts" | "fails" => {
+                    _ = services
+                        .gaps
+                        .insert(app.clone(), Gap { is_planned: word == "stops", follows_stop: word == "stopped", failed_at })
                 }
                 _ => assert_eq!(word, "suspended"),
             }
@@ -122,6 +126,14 @@ mod tests {
         check("0:ready 1:stops+ 2:suspended");
         check("0:ready 1:fails 2:stops 3:starts");
         check("0:ready 1:fails 2:ready 3:stops+ 4:starts+");
+    }
+
+    #[test]
+    fn an_edge_that_has_missed_the_stop_holds_too() {
+        check("0:stopped+ 5:ready+ 15:ready");
+        check("0:stopped+ 29:stopped+ 30:stopped 31:stopped");
+        check("0:ready 1:stopped+ 2:fails");
+        check("0:suspended 1:stopped");
     }
 
     #[test]

@@ -12,6 +12,7 @@ use crate::decide::canary_errors;
 use crate::decide::settling::{FIRST, Settling};
 use crate::model::apps::app::{App, PortDefinition};
 use crate::model::apps::deployment::{Action, ActionKind};
+use crate::model::apps::end::EndKind;
 use crate::model::apps::instance::Instance;
 use crate::model::apps::route::Route;
 use crate::model::clock::Clock;
@@ -22,7 +23,7 @@ use crate::model::event::{Event, EventKind};
 use crate::model::ids::{AgentId, AppId, JobName, TaskId};
 use crate::model::table::Table;
 use crate::model::tasks::container::Network;
-use crate::model::tasks::health::Probe;
+use crate::model::tasks::health::{Probe, Verdict};
 use crate::model::tasks::task::{Task, TaskState, Workload};
 use crate::model::time::Timestamp;
 use crate::state::{AppRecord, ClusterState};
@@ -426,7 +427,7 @@ fn service_of(
             _ if instance.is_being_killed() => InstanceState::Draining,
             TaskState::Killing => InstanceState::Draining,
             TaskState::Running if settling.is_up(instance, now) => InstanceState::Ready,
-            TaskState::Unreachable if instance.passes_checks() && !is_down() => {
+            TaskState::Unreachable if instance.passes_checks() && !is_down() && !task.is_shut_down() => {
                 unreachable.push(instance.id().clone());
                 InstanceState::NotReady
             }
@@ -499,8 +500,18 @@ fn gap_of(state: &ClusterState, record: &AppRecord, service: &Service) -> Option
     };
     (record.wanted() > 0 && !takes_requests).then(|| Gap {
         is_planned: instances().any(|(task, _)| is_planned(task)),
+        follows_stop: follows_stop(state, record),
         failed_at: record.failures.last_at.max(record.old_failures().last_at),
     })
+}
+
+/// See [`Gap::follows_stop`].
+fn follows_stop(state: &ClusterState, record: &AppRecord) -> bool {
+    let tasks = || state.instances_of_app(&record.app.id).map(Instance::task);
+    let is_broken =
+        |task: &Task| task.verdict() >= Verdict::Failing || (task.unreachable_since.is_some() && !task.is_shut_down());
+    let has_stopped = record.ends.last().is_some_and(|end| end.kind == EndKind::Stopped) || tasks().any(Task::is_shut_down);
+    has_stopped && !tasks().any(is_broken)
 }
 
 /// Gives each draining instance all its host ports. If the app has no service, all its instances are draining.

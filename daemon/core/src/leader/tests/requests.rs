@@ -262,6 +262,34 @@ fn requests_are_held_while_the_only_instance_is_replaced_unless_it_fails() {
 }
 
 #[test]
+fn an_edge_that_boots_with_the_only_instance_holds_its_requests_unless_the_power_was_cut() {
+    for is_planned in [true, false] {
+        let mut sim = Sim::new(&["a1"]);
+        let volume = VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() };
+        sim.put(|app| {
+            define(app, "v1", "x/=80");
+            app.options.volumes = vec![volume];
+        });
+        sim.pass_with_decisions(10);
+        let (task, at) = (task_of(&sim, "v1"), sim.now);
+        let (agent, info) = (task.agent.clone(), Box::new(sim.state.agents[&task.agent].info.as_ref().clone()));
+        let status = TaskStatus { reason: Reason::Reboot, ..sim.status(&task.id, task.seq + 1, TaskState::Gone) };
+        let away = match is_planned {
+            true => Command::MarkAgentAbsent { agent: agent.clone(), absence: None, at },
+            false => Command::MarkAgentUnreachable { agent: agent.clone(), at },
+        };
+        let holds_at_boot = |sim: &mut Sim| Edge(Tracker::for_edges(&sim.state, sim.now), Holds::default()).holds(sim);
+        sim.apply(away).result.unwrap();
+        for command in [Command::AdmitAgent { info, at }, Command::RecordStatus { agent, status: Box::new(status), at }] {
+            sim.apply(command).result.unwrap();
+            assert_eq!(holds_at_boot(&mut sim), is_planned);
+        }
+        sim.decide_and_apply();
+        assert_eq!((sim.state.tasks.len(), holds_at_boot(&mut sim)), (1, is_planned));
+    }
+}
+
+#[test]
 fn the_requests_of_an_app_that_crashes_or_is_suspended_are_not_held() {
     let crash = |sim: &mut Sim| {
         let task = task_of(sim, "v1");
