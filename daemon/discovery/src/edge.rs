@@ -34,6 +34,7 @@ use drover_core::decide::services::{
 use drover_core::model::ids::{AppId, TaskId};
 use drover_core::model::tasks::sandbox::Manager;
 use drover_systemd::Systemd;
+use route_checks::RouteChecks;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::net::SocketAddr;
@@ -48,6 +49,7 @@ use x509_parser::time::ASN1Time;
 mod counts;
 mod draining;
 mod reach;
+mod route_checks;
 #[cfg(test)]
 mod tests;
 mod traffic;
@@ -172,6 +174,7 @@ struct Edge {
     /// HAProxy's processes by process id: the one that accepts new connections, and those from before a reload.
     workers: BTreeMap<u32, Worker>,
     counts: Counts,
+    route_checks: RouteChecks,
     rooms: WaitingRooms,
     /// When the next reload is allowed.
     reload_at: Instant,
@@ -247,6 +250,7 @@ impl Edge {
             down_since: None,
             workers: BTreeMap::new(),
             counts,
+            route_checks: RouteChecks::default(),
             reload_at: Instant::now(),
             reload: None,
             failed_digest: None,
@@ -384,7 +388,11 @@ impl Edge {
         self.counts.update(&current.services, &self.workers).await;
         // From now on, only ready instances get new connections. New apps are only served after the reload.
         let (drained, are_all_drained) = self.drained(&current.services).await?;
-        let report = self.report(current, drained, &configuration);
+        let mut report = self.report(current, drained, &configuration);
+        if let Some(worker) = self.workers.get(&pid) {
+            self.route_checks.update(&configuration, worker).await;
+        }
+        self.route_checks.add_to(&configuration, &mut report);
         if self.is_reloading() {
             return Ok(Iteration::wait(SHORT_INTERVAL));
         }

@@ -35,6 +35,8 @@ pub(crate) type ServerId = (String, String);
 pub(crate) struct Statistics {
     /// Present connections, including queued ones.
     pub(crate) connections: u64,
+    /// Whether it accepts the connections of HAProxy's check. `None`: it is not checked yet, or has only failed once.
+    pub(crate) accepts: Option<bool>,
     /// `None` in a backend for TCP.
     pub(crate) http: Option<Counters>,
 }
@@ -171,7 +173,12 @@ pub(crate) fn statistics(response: &str) -> HashMap<ServerId, Statistics> {
             broken: eresp,
             abandoned: cli_abrt,
         });
-        statistics.insert((backend.to_owned(), server.to_owned()), Statistics { connections: qcur + scur, http });
+        let accepts = match (fields.get(17), fields.get(36)) {
+            (Some(status), _) if status.starts_with("DOWN") => Some(false),
+            (Some(status), Some(check)) if status.starts_with("UP") && check.contains("OK") => Some(true),
+            _ => None,
+        };
+        statistics.insert((backend.to_owned(), server.to_owned()), Statistics { connections: qcur + scur, accepts, http });
     }
     statistics
 }
@@ -248,7 +255,7 @@ mod tests {
         let response = "# pxname,svname,qcur,qmax,scur,smax\nweb_1,s1,1,0,2,0,,0\n\n";
         assert_eq!(
             statistics(response),
-            [(("web_1".to_owned(), "s1".to_owned()), Statistics { connections: 3, http: None })].into()
+            [(("web_1".to_owned(), "s1".to_owned()), Statistics { connections: 3, accepts: None, http: None })].into()
         );
     }
 }

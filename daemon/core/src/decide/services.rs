@@ -507,6 +507,12 @@ pub struct EdgeReport {
     /// Errors of apps that this edge does not serve or not as configured; at most [`APPS_WITH_ERRORS_MAX`].
     #[serde(default, rename = "faults", skip_serializing_if = "BTreeMap::is_empty")]
     pub routing_errors: BTreeMap<AppId, Vec<RoutingError>>,
+    /// The ports of routes on which no ready instance accepts its connections; at most [`APPS_WITH_ERRORS_MAX`] apps.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub closed_routes: BTreeMap<AppId, BTreeSet<Target>>,
+    /// The apps with a route of which it will know that within seconds; as many at most.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unchecked_routes: BTreeSet<AppId>,
     /// The groups of apps (`HAPROXY_GROUP`) that it serves. `None`: all, or the edge does not report it.
     #[serde(default, rename = "groups", skip_serializing_if = "Option::is_none")]
     pub haproxy_groups: Option<BTreeSet<String>>,

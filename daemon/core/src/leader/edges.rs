@@ -186,6 +186,9 @@ fn limit(report: &mut EdgeReport) {
     if report.routing_errors.len() > APPS_WITH_ERRORS_MAX || json_bytes(&report.routing_errors) > TEXT_BYTES_MAX {
         report.routing_errors.clear();
     }
+    if json_bytes(&(&report.closed_routes, &report.unchecked_routes)) > TEXT_BYTES_MAX {
+        (report.closed_routes, report.unchecked_routes) = Default::default();
+    }
     report.haproxy_groups = report.haproxy_groups.take().filter(|names| json_bytes(names) <= TEXT_BYTES_MAX);
     if let Some(certificates) = report.certificates.as_mut().filter(|names| json_bytes(&**names) > 2 * TEXT_BYTES_MAX) {
         certificates.files.clear();

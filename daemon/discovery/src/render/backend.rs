@@ -38,7 +38,7 @@ pub struct Backend {
     /// The address of its waiting room, while its requests are held.
     pub(crate) hold: Option<SocketAddr>,
     /// Whether routes lead to it, and not labels.
-    pub(super) is_route: bool,
+    pub(crate) is_route: bool,
     /// Identifies the port across changes of the backend's name, which has its service port or its index: the app or the
     /// deployment group, and the port's name or the routes' host names with paths. `None` for an unnamed port among several.
     pub(crate) identity: Option<String>,

@@ -860,3 +860,26 @@ async fn versions_with_other_host_names_and_protocols_are_served_together() {
     edge.until("the old host name is gone", |_| get(http, "old").is_ok_and(|(status, _)| status == 404)).await;
     assert_eq!(load.end().1, [""; 0]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_route_is_reported_while_no_instance_accepts_connections_on_its_port() {
+    let (id, http, one, two) = (AppId::parse("/web").unwrap(), free_port(), Instance::start("one"), Instance::start("two"));
+    let route = |host: &str, target| ServiceRoute { route: Route { https: false, ..Route::new(host.into()) }, target };
+    let (mut service, typo) = (with(free_port(), &[("one", &one)]), Target::Number(free_port()));
+    Arc::make_mut(&mut service).definition.routes = vec![route("web", Target::Declared(0)), route("typo", typo)];
+    // Labels may be meant for another load balancer.
+    let mut labelled = app(free_port());
+    labelled.instances.insert(TaskId::new("deaf"), ServiceInstance::new(LOOPBACK, vec![free_port()], InstanceState::Ready));
+    let apps = [(id.clone(), service), (AppId::parse("/labelled").unwrap(), Arc::new(labelled))].into();
+    let mut edge = Edge::start_for_names(Services { apps, ..Services::default() }, Some((http, one.address))).await;
+    let reports = |edge: &Edge, closed: &[Target]| {
+        let report = edge.applied.borrow();
+        report.unchecked_routes.is_empty() && report.closed_routes == [(id.clone(), closed.iter().copied().collect())].into()
+    };
+    edge.until("the wrong port is reported", |edge| reports(edge, &[typo])).await;
+    drop(one);
+    edge.until("the listener that has died is reported", |edge| reports(edge, &[typo, Target::Declared(0)])).await;
+    edge.change(|services| drop(instances_of(services, "/web").insert(TaskId::new("two"), ready(&two)))).await;
+    assert!(edge.applied.borrow().unchecked_routes.contains(&id) || reports(&edge, &[typo]));
+    edge.until("one instance that accepts is enough", |edge| reports(edge, &[typo])).await;
+}
