@@ -6,6 +6,7 @@ pub mod backup_queue;
 pub mod backups;
 pub mod canary_errors;
 pub mod change;
+pub mod closed_routes;
 pub mod data_nodes;
 pub mod deployment_steps;
 pub mod draining;

@@ -52,7 +52,7 @@ pub(crate) use nodes::nodes;
 pub(crate) use problem_list::warning;
 pub(crate) use problems::problems;
 pub(crate) use roles::roles;
-pub(crate) use routing_errors::{blocked_warning, routing_errors};
+pub(crate) use routing_errors::{blocked_warning, closed_warning, routing_errors};
 pub(crate) use status::status;
 pub(crate) use tasks::{task, tasks};
 pub(crate) use urls::urls;

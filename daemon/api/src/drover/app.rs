@@ -78,7 +78,7 @@ pub enum AppState {
     Failing,
     /// No node can run a desired instance.
     Waiting,
-    /// An instance is on an unreachable node, or no live edge serves the routes of the app.
+    /// An instance is on an unreachable node, no live edge serves the routes of the app, or no instance listens where they lead.
     Unreachable,
     /// Instances are being started, stopped or replaced.
     Deploying,

@@ -54,6 +54,15 @@ pub struct DeployProgress {
     /// The failures before that which the app still has a record of, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_failures: Vec<LastFailure>,
+    /// Names a route on whose port no instance accepts connections, although instances are up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closed_route: Option<String>,
+    /// Whether an instance has not listened on that port since its start, and so may still do that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_listener: bool,
+    /// Whether an edge has not yet found out if instances accept connections on the ports of its routes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unchecked_routes: bool,
     /// The state of its rollout, if that has a policy, is paused or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout_status: Option<RolloutStatus>,

@@ -1,14 +1,16 @@
 //! Decides whether visitors can reach an app. An app whose routes no live edge serves is down, whatever its instances do. Alarms, the
-//! status, the problems and `why` all ask here.
+//! status, the problems and `why` all ask here. The same holds if all its routes are [closed](super::closed_routes).
 //!
 //! An edge is live if it is admitted, its node is up or has only stopped its agent, and it has not reported that HAProxy is down. Apps
 //! that only have labels never count as down: their labels may be meant for marathon-lb.
 
+use crate::decide::closed_routes::ClosedRoute;
 use crate::decide::services::labels::{Labels, Rule};
-use crate::decide::services::{EdgeReport, ServiceDefinition};
+use crate::decide::services::{EdgeReport, ServiceDefinition, Target};
 use crate::model::apps::app::App;
 use crate::model::cluster::agent::Agent;
-use crate::model::ids::AgentId;
+use crate::model::ids::{AgentId, AppId};
+use crate::model::time::Timestamp;
 use crate::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Entrances {
     /// The live edges, with the groups that each serves. `None`: all.
     live: BTreeMap<AgentId, Option<BTreeSet<String>>>,
+    /// The [closed routes](EdgeReport::closed_routes) of those that have reported to this leader.
+    closed: BTreeMap<AgentId, BTreeMap<AppId, BTreeSet<Target>>>,
     /// What is wrong with one of the other edges: the one that is the easiest to mend.
     closest: Option<NoEntrance>,
 }
@@ -24,6 +28,9 @@ pub struct Entrances {
 /// Why no edge serves something. The texts name an edge by its host name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum NoEntrance {
+    /// Edges serve the routes, but all are closed. This is one of them.
+    #[error("{0}")]
+    Closed(Box<ClosedRoute>),
     /// The live edges only serve other groups.
     #[error("no edge that is up serves its HAPROXY_GROUP")]
     OtherGroups,
@@ -58,7 +65,9 @@ impl Entrances {
                 () => _ = live.insert(edge.info.id.clone(), report.and_then(|report| report.haproxy_groups.clone())),
             }
         }
-        Self { live, closest: others.into_iter().min() }
+        let reported = live.keys().filter_map(|id| Some((id, report(id).filter(|report| report.revision > 0)?)));
+        let closed = reported.map(|(id, report)| (id.clone(), report.closed_routes.clone())).collect();
+        Self { live, closed, closest: others.into_iter().min() }
     }
 
     /// As far as the state shows them, without the reports of edges.
@@ -81,8 +90,37 @@ impl Entrances {
         self.live.is_empty().then(|| self.closest.clone().unwrap_or(NoEntrance::NoEdge))
     }
 
-    /// Why nobody can reach an app that has routes and should run.
+    /// The closed routes of an app that should run, among those that a live edge serves. If only some edges cannot connect, the app is
+    /// not the cause.
+    pub fn closed_routes(&self, state: &ClusterState, app: &App) -> Vec<ClosedRoute> {
+        let is_reported = || self.closed.values().any(|apps| apps.contains_key(&app.id));
+        let has_closed_port = || state.instances_of_app(&app.id).any(|it| !it.task().health.closed_ports.is_empty());
+        if app.routes.is_empty() || state.wanted(app) == 0 || !(is_reported() || has_closed_port()) {
+            return Vec::new();
+        }
+        let closed = |rule: &Rule| {
+            let mut reports = self.serving(rule).ok()?.into_iter().filter_map(|edge| self.closed.get(edge)).peekable();
+            let is_refused = reports.peek().is_some()
+                && reports.all(|apps| apps.get(&app.id).is_some_and(|ports| ports.contains(&rule.target)));
+            ClosedRoute::of(state, app, rule, is_refused)
+        };
+        Labels::read(&ServiceDefinition::of(app)).rules.iter().filter_map(closed).collect()
+    }
+
+    /// Why nobody can reach an app that has routes and should run. That includes a start, until an instance listens.
     pub fn blocks(&self, state: &ClusterState, app: &App) -> Option<NoEntrance> {
+        self.no_edge_for(state, app).or_else(|| {
+            let closed = Some(self.closed_routes(state, app)).filter(|closed| closed.len() == app.routes.len())?;
+            closed.into_iter().max_by_key(|route| route.starting_since).map(|route| NoEntrance::Closed(Box::new(route)))
+        })
+    }
+
+    /// As [`Self::blocks`], except during an ordinary start.
+    pub fn keeps_out(&self, state: &ClusterState, app: &App, now: Timestamp) -> Option<NoEntrance> {
+        self.blocks(state, app).filter(|why| !matches!(why, NoEntrance::Closed(route) if !route.is_problem(now)))
+    }
+
+    fn no_edge_for(&self, state: &ClusterState, app: &App) -> Option<NoEntrance> {
         if app.routes.is_empty() || self.live.values().any(Option::is_none) || state.wanted(app) == 0 {
             return None;
         }
@@ -100,9 +138,7 @@ mod tests {
     use crate::model::apps::route::{Route, RoutePort};
     use crate::model::apps::route_options::RouteOptions;
     use crate::model::cluster::agent::{AgentInfo, test_agent};
-    use crate::model::ids::AppId;
     use crate::model::tasks::task::Program;
-    use crate::model::time::Timestamp;
     use crate::state::Command;
 
     #[test]

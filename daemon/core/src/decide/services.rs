@@ -43,6 +43,7 @@ pub use parts::{Part, Parts};
 pub(crate) use ports::kept_service_ports;
 pub use ports::{host_ports, renamed_port};
 pub use resolv_conf::resolv_conf;
+pub(crate) use routes::routed_port;
 pub use routes::{certified_hosts, route_errors, routed_ports};
 pub use routing_error::{RoutingError, Tolerance};
 pub use selection::{Interest, Inventory, Selection};

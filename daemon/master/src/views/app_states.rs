@@ -1,11 +1,12 @@
 //! The state of each app and the reason for it, from its tasks and the leader's launch queue.
 
 use super::closest_match::ClosestMatch;
+use super::routing_errors::closed_warning;
 use super::words;
 use crate::http::listing::{Listed, contains};
 use crate::http::tally::Tally;
 use crate::http::task_index::TaskIndex;
-use drover_api::drover::{AppCells, AppItem, AppState, RolloutStatus};
+use drover_api::drover::{AppCells, AppItem, AppState, RolloutStatus, Warning};
 use drover_core::decide::entrances::{Entrances, NoEntrance};
 use drover_core::decide::every_node::{LeftOut, left_out};
 use drover_core::decide::matcher::NoMatchReason;
@@ -97,7 +98,12 @@ impl<'a> AppStates<'a> {
 
     /// Why no edge leads visitors to an app.
     pub(super) fn blocked(&self, record: &AppRecord) -> Option<NoEntrance> {
-        self.entrances.blocks(self.state, &record.app)
+        self.entrances.keeps_out(self.state, &record.app, self.now)
+    }
+
+    /// The warning about an app of which some routes are closed.
+    pub(super) fn partly_closed(&self, record: &AppRecord) -> Option<Warning> {
+        closed_warning(self.state, &self.entrances, &record.app, self.now)
     }
 
     /// The first node of an app with `everyNode` that a deployment has left out.

@@ -1,15 +1,19 @@
 //! `GET /apps` and `GET /apps/ID`: one app has its instances and its deployment, too.
 
 use super::app_states::{AppRow, AppStates};
-use super::routing_errors::{blocked_warning, routing_errors};
+use super::routing_errors::{blocked_warning, routing_errors, with_routes};
 use super::{progress, tasks, volume_warnings, warnings};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::ListQuery;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, AppDetail, AppItem, Apps, DeployProgress, End, ValidationError};
+use drover_core::decide::entrances::Entrances;
+use drover_core::leader::edges::Edges;
 use drover_core::model::ids::{AppId, GroupId};
 use drover_core::model::tasks::task::Task;
+use drover_core::model::time::Timestamp;
+use drover_core::state::{AppRecord, ClusterState};
 use itertools::Itertools;
 use std::collections::BTreeSet;
 
@@ -28,7 +32,9 @@ pub(crate) fn apps(api: &Api, parameters: &[(String, String)], has_progress: boo
     })?;
     let queue = api.launch_queue.borrow().clone();
     let usage = api.agents.usage();
+    let edges = api.agents.edges();
     Ok(api.read(|state| {
+        let progress = progress_reader(state, &edges, has_progress);
         let states = AppStates::new(state, &queue, clock::now());
         let mut rows = match named.is_empty() {
             true => states.all(&mut api.task_index.lock()),
@@ -38,11 +44,23 @@ pub(crate) fn apps(api: &Api, parameters: &[(String, String)], has_progress: boo
         let (selected, counts) = query.select(rows);
         let item = |row: &AppRow<'_>| {
             let usage = usage.of_tasks(state.tasks_of_app(&row.record.app.id));
-            let progress = has_progress.then(|| Box::new(DeployProgress::of(state, row.record, states.now)));
-            AppItem { usage, progress, ..states.to_api(row) }
+            AppItem { usage, progress: progress(row.record, states.now), ..states.to_api(row) }
         };
         Apps { api_version: ApiVersion, apps: selected.iter().map(item).collect_vec(), counts }
     }))
+}
+
+/// Gives the progress of apps if it `is_wanted`. The entrances of the leader's last decision may be older than the reports of the `edges`.
+fn progress_reader(
+    state: &ClusterState,
+    edges: &Edges,
+    is_wanted: bool,
+) -> impl Fn(&AppRecord, Timestamp) -> Option<Box<DeployProgress>> {
+    let entrances = is_wanted.then(|| Entrances::new(state, state.agents.values(), |id| edges.report(id)));
+    move |record, now| {
+        let entrances = entrances.as_ref()?;
+        Some(Box::new(with_routes(DeployProgress::of(state, record, now), state, (edges, entrances), &record.app)))
+    }
 }
 
 pub(crate) fn app(api: &Api, path: &str, has_progress: bool) -> Result<AppDetail, ProblemResponse> {
@@ -54,17 +72,18 @@ pub(crate) fn app(api: &Api, path: &str, has_progress: bool) -> Result<AppDetail
     let detail = api.read(|state| {
         let states = AppStates::new(state, &queue, clock::now());
         let row = states.one(state.apps.get(&id)?);
+        let progress = progress_reader(state, &edges, has_progress)(row.record, states.now);
         let edges = edges.reports().map(|(edge, applied, _)| (edge, applied)).collect_vec();
         let routing_errors = routing_errors(state, &queue.entrances(state), &row.record.app, &edges);
         let blocked = states.blocked(row.record).map(|why| blocked_warning(&id, &why));
         let (instances, _) = ListQuery::worst(TASKS_MAX).select(state.tasks_of_app(&id).collect::<Vec<&Task>>());
-        let progress = has_progress.then(|| Box::new(DeployProgress::of(state, row.record, states.now)));
         Some(AppDetail {
             api_version: ApiVersion,
             app: AppItem { usage: usage.of_tasks(state.tasks_of_app(&id)), progress, ..states.to_api(&row) },
             warnings: warnings::app_warning(&states, &row)
                 .into_iter()
                 .chain(blocked.or_else(|| warnings::routing_warning(&id, &routing_errors)))
+                .chain(states.partly_closed(row.record))
                 .chain(volume_warnings::forced_stop(row.record))
                 .collect_vec(),
             rollout_status: drover_api::drover::RolloutStatus::of(row.record),

@@ -2,12 +2,15 @@
 
 use super::problem_list::warning;
 use super::words::sentence;
-use drover_api::drover::{NotServed, Severity, SubjectKind, Warning};
+use drover_api::drover::{DeployProgress, NotServed, Severity, SubjectKind, Warning};
+use drover_core::decide::closed_routes::ClosedRoute;
 use drover_core::decide::entrances::{Entrances, NoEntrance};
 use drover_core::decide::services::labels::{Labels, Origin, Rule};
 use drover_core::decide::services::{EdgeReport, RoutingError, ServiceDefinition};
+use drover_core::leader::edges::Edges;
 use drover_core::model::apps::app::App;
 use drover_core::model::ids::{AgentId, AppId};
+use drover_core::model::time::Timestamp;
 use drover_core::state::ClusterState;
 use itertools::Itertools;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,12 +36,48 @@ pub(crate) fn routing_errors(
     errors.into_iter().map(|((path, message), edges)| NotServed { path, message, edges }).collect_vec()
 }
 
-/// The problem of an app that is down for lack of an edge.
+/// The problem of an app with closed routes that is not down for that.
+pub(crate) fn closed_warning(state: &ClusterState, entrances: &Entrances, app: &App, now: Timestamp) -> Option<Warning> {
+    let (id, closed) = (&app.id, entrances.closed_routes(state, app));
+    let reasons = closed.iter().filter(|route| route.is_problem(now)).map(|route| sentence(&route.to_string())).collect_vec();
+    (!reasons.is_empty() && entrances.keeps_out(state, app, now).is_none()).then(|| Warning {
+        because: Some(reasons.join(" ")),
+        next: Some(advice()),
+        remedy: Some(format!("drover logs {id}")),
+        ..warning(SubjectKind::App, id.as_str(), Severity::Warning, format!("{id} is not served as its routes ask"))
+    })
+}
+
+fn advice() -> String {
+    sentence(ClosedRoute::REMEDY)
+}
+
+/// Adds to the progress of an app what the edges find on its routes.
+pub(super) fn with_routes(
+    progress: DeployProgress,
+    state: &ClusterState,
+    (edges, entrances): (&Edges, &Entrances),
+    app: &App,
+) -> DeployProgress {
+    let closed = entrances.closed_routes(state, app).into_iter().min_by_key(|route| route.may_open);
+    let mut working = edges.reports().filter(|(_, report, _)| !report.is_down && report.error.is_none());
+    let is_routed = !app.routes.is_empty() && progress.wanted > 0;
+    DeployProgress {
+        has_unchecked_routes: is_routed
+            && working.any(|(_, report, is_current)| !is_current || report.unchecked_routes.contains(&app.id)),
+        awaits_listener: closed.as_ref().is_some_and(|route| route.may_open),
+        closed_route: closed.map(|route| route.error().message()),
+        ..progress
+    }
+}
+
+/// The problem of an app that is down for lack of an edge, or because all its routes are closed.
 pub(crate) fn blocked_warning(id: &AppId, why: &NoEntrance) -> Warning {
+    let is_closed = matches!(why, NoEntrance::Closed(_));
     Warning {
         because: Some(sentence(&why.to_string())),
-        next: Some("Its routes only work through an edge.".to_owned()),
-        remedy: Some(remedy_for(why)),
+        next: Some(if is_closed { advice() } else { "Its routes only work through an edge.".to_owned() }),
+        remedy: Some(if is_closed { format!("drover logs {id}") } else { remedy_for(why) }),
         ..warning(SubjectKind::App, id.as_str(), Severity::Error, format!("{id} is down: nobody can reach it"))
     }
 }
@@ -46,7 +85,7 @@ pub(crate) fn blocked_warning(id: &AppId, why: &NoEntrance) -> Warning {
 /// A command that helps.
 pub(super) fn remedy_for(why: &NoEntrance) -> String {
     match why {
-        NoEntrance::OtherGroups => "drover proxy show".to_owned(),
+        NoEntrance::Closed(_) | NoEntrance::OtherGroups => "drover proxy show".to_owned(),
         NoEntrance::Stopped(host) => format!("systemctl start droverd-haproxy   # on {host}"),
         NoEntrance::NotAdmitted(host) => format!("drover proxy admit {}", shlex::try_quote(host).unwrap_or_default()),
         NoEntrance::Away(_) | NoEntrance::NoEdge => {
@@ -92,7 +131,6 @@ mod tests {
     use super::*;
     use drover_core::model::cluster::agent::AgentInfo;
     use drover_core::model::tasks::task::Program;
-    use drover_core::model::time::Timestamp;
     use drover_core::state::{ClusterVersion, Command};
 
     /// The errors in a cluster in which these edges are up.

@@ -75,6 +75,10 @@ impl Survey<'_> {
             let port = rule.other_port.unwrap_or(rule.service_port);
             return Vec::from_iter(info.map(|info| working(app, format!("{scheme}://{}:{port}", info.host))));
         }
+        let closed = self.entrances.closed_routes(self.state, app);
+        if let Some(route) = closed.iter().find(|route| rule.origin == Origin::Route(route.index)) {
+            return vec![broken(app, route.to_string(), format!("drover why {}", app.id))];
+        }
         let ports = self.edges.report(edge).and_then(|report| report.ports).unwrap_or(DEFAULT_PORTS);
         let route = match rule.origin {
             Origin::Route(index) => app.routes.get(index),

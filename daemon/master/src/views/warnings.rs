@@ -327,6 +327,7 @@ fn next_start(state: &ClusterState, tasks: &[&Task], now: Timestamp) -> String {
 
 /// Apps that are down, fail or wait. For unreachable instances that others replace, there is a warning about the node.
 pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], problems: &mut Problems) {
+    problems.add(Kind::AppNotServed, rows.iter().filter_map(|row| states.partly_closed(row.record)).collect_vec(), Some);
     let affected = rows.iter().filter(|row| !matches!(row.state, AppState::Healthy | AppState::Suspended | AppState::Finished));
     for row in affected.sorted_by_key(|row| row.state != AppState::Failing) {
         let AppRow { record, tasks, .. } = row;

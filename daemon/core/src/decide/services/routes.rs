@@ -42,14 +42,18 @@ pub fn routed_ports(app: &App, spec: &TaskSpec, host_ports: &[u16]) -> Vec<u16> 
     if app.routes.is_empty() && !has_any(&app.labels) {
         return Vec::new();
     }
-    let port = |target| match (target, &spec.options.network) {
+    let rules = Labels::read(&ServiceDefinition::of(app)).rules;
+    let ports: BTreeSet<u16> = rules.iter().filter_map(|rule| routed_port(rule.target, spec, host_ports)).collect();
+    ports.into_iter().take(ROUTED_PORTS_MAX).collect()
+}
+
+/// One of the [`routed_ports`].
+pub(crate) fn routed_port(target: Target, spec: &TaskSpec, host_ports: &[u16]) -> Option<u16> {
+    match (target, &spec.options.network) {
         (Target::Number(number), _) => Some(number),
         (Target::Declared(index), Some(network)) => Some(network.mappings.get(index)?.container_port),
         (Target::Declared(index), None) => host_ports.get(index).copied(),
-    };
-    let rules = Labels::read(&ServiceDefinition::of(app)).rules;
-    let ports: BTreeSet<u16> = rules.iter().filter_map(|rule| port(rule.target)).collect();
-    ports.into_iter().take(ROUTED_PORTS_MAX).collect()
+    }
 }
 
 /// The port of `app` that a route means; otherwise the reason and the remedy.

@@ -80,6 +80,12 @@ fn an_app_with_routes_is_down_until_an_edge_is_admitted() {
     assert_eq!(sim.apply(Command::AdmitEdge { agent, is_admitted: true, at: sim.now }).result, Ok(()));
     sim.pass_with_decisions(12);
     assert_eq!(sim.headlines(), ["app /web is down", "app /web is up again"]);
+
+    let task = sim.state.tasks.values().next().unwrap().clone();
+    sim.tell_health(&task, crate::model::tasks::health::Health { closed_ports: vec![80], ..Default::default() });
+    sim.pass_with_decisions(15);
+    let last = sim.state.outbox.queues["ops"].notices.values().next_back().unwrap();
+    assert!(format!("{last:?}").contains("no instance accepts connections on port 80"), "{last:?}");
 }
 
 #[test]

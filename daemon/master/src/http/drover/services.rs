@@ -11,14 +11,17 @@ use crate::services::{ServiceWatcher, Update};
 use drover_api::drover::{
     ApiVersion, Edge, EdgeList, NDJSON, ServiceLine, ServiceList, ServiceMark, TargetFilter, TargetGroup, targets,
 };
-use drover_core::decide::services::{EdgeReport, Tracker};
-use drover_core::model::ids::AgentId;
-use drover_core::state::Command;
+use drover_core::decide::entrances::Entrances;
+use drover_core::decide::services::{APPS_WITH_ERRORS_MAX, EdgeReport, RoutingError, Tracker};
+use drover_core::model::cluster::agent::Agent;
+use drover_core::model::ids::{AgentId, AppId};
+use drover_core::state::{ClusterState, Command};
 use drover_transport::batch::{batched, write_line};
 use drover_transport::client::Body;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -88,7 +91,8 @@ pub(super) fn edges(api: &Api) -> EdgeList {
     let connected = api.agents.edges();
     let edges = api.read(|state| {
         let edge = |(id, report, is_current): (&AgentId, &EdgeReport, bool)| {
-            let info = &state.agents.get(id).filter(|agent| state.admits_as_edge(agent))?.info;
+            let agent = state.agents.get(id).filter(|agent| state.admits_as_edge(agent))?;
+            let info = &agent.info;
             Some(Edge {
                 id: id.clone(),
                 host: info.host.clone(),
@@ -96,13 +100,27 @@ pub(super) fn edges(api: &Api) -> EdgeList {
                 is_current: is_current && report.error.is_none(),
                 is_down: report.is_down,
                 error: report.error.clone(),
-                faults: report.routing_errors.clone(),
+                faults: errors_of(state, agent, report),
             })
         };
         connected.reports().filter_map(edge).collect_vec()
     });
     let waiting = api.read(|state| state.waiting_edges().map(|it| (it.info.id.to_string(), it.info.host.clone())).collect());
     EdgeList { api_version: ApiVersion, edges, waiting }
+}
+
+/// The errors that an edge reports, and the routes that are closed for it.
+fn errors_of(state: &ClusterState, edge: &Agent, report: &EdgeReport) -> BTreeMap<AppId, Vec<RoutingError>> {
+    let (entrance, now) = (Entrances::new(state, std::iter::once(edge), |_| Some(report)), clock::now());
+    let mut errors = report.routing_errors.clone();
+    let closed = state
+        .apps
+        .iter()
+        .flat_map(|(id, record)| entrance.closed_routes(state, &record.app).into_iter().map(move |it| (id, it)));
+    for (id, route) in closed.filter(|(_, route)| route.is_problem(now)).take(APPS_WITH_ERRORS_MAX) {
+        errors.entry(id.clone()).or_default().push(route.error());
+    }
+    errors
 }
 
 /// `POST /edges/{id}/admit` and `/withdraw`.

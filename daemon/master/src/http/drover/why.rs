@@ -8,8 +8,8 @@ use crate::http::api::Api;
 use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
 use crate::views::{
-    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, blocked_warning, certificate_warnings, forced_stop, given_up,
-    job_notes, lost_volumes, routing_errors, way_out_of,
+    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, blocked_warning, certificate_warnings, closed_warning, forced_stop,
+    given_up, job_notes, lost_volumes, routing_errors, way_out_of,
 };
 use drover_api::drover::{
     ApiVersion, End, NodeReason, NodeReasons, RolloutStatus, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause,
@@ -63,7 +63,8 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
         why.summary.extend(errors.map(|errors| format!("; so far {errors}")));
         why.warnings.extend(certificate_warnings(api, &id));
         let entrances = queue.entrances(state);
-        if let Some(blocked) = entrances.blocks(state, &record.app) {
+        why.warnings.extend(closed_warning(state, &entrances, &record.app, clock::now()));
+        if let Some(blocked) = entrances.keeps_out(state, &record.app, clock::now()) {
             why.summary.push_str(if why.summary.is_empty() { "nobody can reach it" } else { "; nobody can reach it" });
             why.warnings.insert(0, blocked_warning(&id, &blocked));
         }
