@@ -43,6 +43,9 @@ const REASONS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of the first read of the state, if the command's own timeout has passed.
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How long edges may take to check the routes of apps that are deployed.
+const ROUTES_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// The default of `--timeout`.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(300);
 
@@ -143,6 +146,16 @@ fn up(app: &DeployProgress) -> impl Iterator<Item = &InstanceProgress> {
     app.instances.iter().filter(|instance| instance.is_current && instance.is_up)
 }
 
+/// Fails if visitors get no response on a route of these apps.
+fn check_routes(apps: &Apps) -> Result<(), Failure> {
+    let mut closed = apps.iter().filter_map(|(id, app)| Some((id, app.closed_route.as_ref()?))).peekable();
+    let Some(&(first, _)) = closed.peek() else { return Ok(()) };
+    let failure = Failure::new(Exit::DeploymentFailed, format!("{first} runs, but its visitors get 503"));
+    Err(closed
+        .fold(failure, |failure, (id, why)| failure.because(format!("{id}: {why}")))
+        .remedy(format!("drover why {first}")))
+}
+
 /// Subscribes to events before the change is sent, so that it receives all events about it.
 pub(crate) struct Watch {
     events: Option<EventStream>,
@@ -211,6 +224,8 @@ struct WaitState<'a> {
     reader: ProgressReader<'a>,
     started: Instant,
     last_progress: Instant,
+    /// Since when only the edges' checks of routes are waited for.
+    deployed_at: Option<Instant>,
     last_reason_at: Option<Instant>,
     printed_reason: String,
     cancelled: bool,
@@ -260,6 +275,7 @@ impl<'a> WaitState<'a> {
             reader: ProgressReader::new(&context.client, change.all_apps()),
             started,
             last_progress: started,
+            deployed_at: None,
             last_reason_at: None,
             printed_reason: String::new(),
             cancelled: false,
@@ -362,10 +378,17 @@ impl<'a> WaitState<'a> {
         if let Some(id) = self.change.apps.iter().find(|id| !apps.contains_key(*id)) {
             return Err(Failure::new(Exit::DeploymentFailed, format!("app {id} was deleted meanwhile")));
         }
-        self.pending = apps.iter().filter(|(_, app)| !app.is_deployed).map(|(id, _)| id.clone()).collect();
+        self.pending =
+            apps.iter().filter(|(_, app)| !app.is_deployed || app.awaits_listener).map(|(id, _)| id.clone()).collect();
         if self.pending.is_empty() && !is_in_progress {
+            let deployed_at = *self.deployed_at.get_or_insert_with(Instant::now);
+            if apps.values().any(|app| app.has_unchecked_routes) && deployed_at.elapsed() < ROUTES_TIMEOUT {
+                return Ok(None);
+            }
+            check_routes(&apps)?;
             return Ok(have_jobs_stopped.then_some(apps));
         }
+        self.deployed_at = None;
         let is_replaced = !is_in_progress && self.version.is_some_and(|own| apps.values().any(|app| app.version > own));
         if (self.cancelled && !self.change.apps.is_empty()) || is_replaced {
             return Err(self.superseded());

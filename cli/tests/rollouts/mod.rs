@@ -124,3 +124,12 @@ fn a_task_that_has_crashed_is_not_printed_as_stopped() {
     outcome.expect(0, &["web.1 failed on n1: exit 7", "web.2 failed on n1: exit 7", "web.3  n1  stopped"]);
     assert_eq!(outcome.err.matches("stopped").count(), 1, "{}", outcome.err);
 }
+
+#[test]
+fn a_change_waits_for_its_routes_and_fails_if_one_is_closed() {
+    let up = |more| progress(&[("web.1", V2)], more);
+    let closed = "no instance accepts connections on port 8080";
+    apply_one(vec![up(json!({"hasUncheckedRoutes": true})), up(json!({"closedRoute": closed}))])
+        .expect(6, &["/web runs, but its visitors get 503", closed, "try: drover why /web"]);
+    apply_one(vec![up(json!({"closedRoute": closed, "awaitsListener": true})), up(json!({}))]).expect(0, &[]);
+}
