@@ -33,12 +33,12 @@ def daemons():
 
 
 for master in masters:
-    master.give_disk(STORE, 64)
+    master.give_disk(STORE, 512)
 start_all()
 note_start()
 internet = tutorial.internet.Internet(outside, masters, None)
 internet.start_authority()
-internet.point(HOST, second)
+internet.point(HOST, first)
 write_file(first, "/root/authority.pem", outside.succeed("cat /root/authority.pem"))
 write_file(first, "/root/web.toml", WEB)
 for master in masters:
@@ -64,7 +64,6 @@ with subtest("the printed command serves both other machines, and apply ends wit
     for master in (second, third):
         t.assertIn("is an admitted edge", master.succeed(f"{command} 2>&1"))
     wait_whole()
-    first.execute(f"drover proxy certificates --retry {HOST}")
     t.assertEqual(first.succeed("drover apply -f /root/web.toml 2>&1").splitlines()[-1], f"/web is at https://{HOST}/")
     outside.wait_until_succeeds(f"curl --silent --fail https://{HOST}/", timeout=SOON)
     t.assertIn("--role master --agent --edge --master", first.succeed("drover token create --role master 2>&1"))
