@@ -328,6 +328,12 @@ impl Screen {
         }
     }
 
+    /// Whether standard output and standard error lead to the same file or terminal.
+    pub(crate) fn has_one_output(&self) -> bool {
+        let (output, errors) = (rustix::fs::fstat(std::io::stdout()), rustix::fs::fstat(std::io::stderr()));
+        matches!((output, errors), (Ok(a), Ok(b)) if (a.st_dev, a.st_ino) == (b.st_dev, b.st_ino))
+    }
+
     /// The current time.
     pub(crate) fn now(&self) -> Timestamp {
         Timestamp::now()

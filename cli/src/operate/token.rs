@@ -173,7 +173,8 @@ async fn create(
             Some(leader) => roles_of(context, &leader.name).await,
             None => Roles::default(),
         };
-        let shown = shares_outputs().then_some(token.token.as_str());
+        // A script that saves the token must not get it into its log.
+        let shown = context.screen.has_one_output().then_some(token.token.as_str());
         screen.notice(if shown.is_some() {
             "next, on the new machine:"
         } else {
@@ -210,12 +211,6 @@ async fn roles_of(context: &CommandContext, name: &str) -> Roles {
         agent: nodes.is_ok_and(|list| list.nodes.iter().any(|node| node.name == name)),
         edge: edges.is_ok_and(|list| list.edges.iter().any(|edge| edge.host == name)),
     }
-}
-
-/// Whether standard error goes where the token has gone. A script that saves the token must not get it into its log.
-fn shares_outputs() -> bool {
-    let (output, errors) = (rustix::fs::fstat(std::io::stdout()), rustix::fs::fstat(std::io::stderr()));
-    matches!((output, errors), (Ok(a), Ok(b)) if (a.st_dev, a.st_ino) == (b.st_dev, b.st_ino))
 }
 
 #[cfg(test)]
