@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 #[command(after_help = "\
 Takes the files and the variables of drover apply. Lists what it deletes, asks, and names what stays.
 Without --data, volumes, backups and secrets stay; a later run with --data still finds them. The command is safe to repeat.
-What another stack uses always stays, and so does a definition that has the same name in every copy of a file with variables.
+What another stack uses always stays, and so does a definition whose name lacks a variable that other names in the files have.
 
 Examples:
   drover delete -f shop.toml --var env=staging --dry-run
@@ -101,7 +101,7 @@ fn shared(documents: &Documents, is_own: impl Fn(&str) -> bool) -> Vec<StackPart
         kind: kind.to_owned(),
         name: name.clone(),
         id: name.clone(),
-        reason: Some("other copies of the files have it under the same name".to_owned()),
+        reason: Some("other copies of the files can have it under the same name".to_owned()),
         ..StackPart::default()
     };
     all.filter(|(_, name)| !is_own(name)).map(part).collect()
@@ -127,7 +127,7 @@ fn question(plan: &Deletion, data: &[StackPart]) -> String {
     match (definitions.as_str(), counted(data, ["volume", "backups", "secret"]).as_str()) {
         (definitions, "") => format!("This deletes {definitions}"),
         ("", data) => format!("This permanently deletes {data}"),
-        (definitions, data) => format!("This deletes {definitions}, and permanently {data}"),
+        (definitions, data) => format!("This deletes {definitions}, and permanently deletes {data}"),
     }
 }
 
@@ -182,7 +182,7 @@ async fn delete_data(context: &CommandContext, request: &DeleteRequest, left: &D
         return Ok(());
     }
     let failure = Failure::new(Exit::Failed, "the definitions are deleted, but not all of the data")
-        .remedy("repeat the command when the cause is gone; only a machine that may delete there removes append-only backups");
+        .remedy("repeat the command when the cause is gone; delete append-only backups from a machine with that permission");
     Err(Failure { because, ..failure })
 }
 

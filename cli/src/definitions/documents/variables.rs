@@ -248,9 +248,7 @@ impl File<'_> {
         let fixed = |piece| if let Some(&Piece::Text(text)) = piece { text } else { "" };
         let (start, end) = (fixed(pieces.first()).trim_start_matches('/'), fixed(pieces.last()).trim_end_matches('/'));
         let stem = format!("{start}{first:.NAME_CHARS_MAX$}").trim_matches('/').to_owned();
-        if variables.iter().any(|(variable, _)| self.varying.overridden.contains(variable)) {
-            self.varying.renamed.insert(key.clone());
-        }
+        self.varying.variables.insert(key.clone(), variables.iter().map(|(variable, _)| variable.clone()).collect());
         self.varying.names.insert(key, Pattern { start: start.to_owned(), stem, end: end.to_owned() });
         self.varying
             .naming

@@ -13,17 +13,15 @@ pub(crate) struct Varying {
     pub(crate) naming: BTreeMap<String, String>,
     /// The variables whose value is not their default.
     pub(crate) overridden: BTreeSet<String>,
-    /// Those of `names` that contain such a variable.
-    pub(crate) renamed: BTreeSet<String>,
+    /// The variables in each of `names`.
+    pub(crate) variables: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Varying {
-    /// Whether a definition belongs to this copy alone. A name that only has defaults is also that in the original.
+    /// Whether a definition belongs to this copy alone. If its name lacks a variable of other names, the copies that differ in that
+    /// variable share it.
     pub(crate) fn is_own(&self, name: &str) -> bool {
-        match self.renamed.is_empty() {
-            true => self.names.is_empty() || self.names.contains_key(name),
-            false => self.renamed.contains(name),
-        }
+        self.naming.keys().all(|variable| self.variables.get(name).is_some_and(|own| own.contains(variable)))
     }
 }
 
@@ -43,15 +41,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_definition_is_only_a_copys_own_if_its_name_tells_it_from_the_original() {
-        let pattern = Pattern { start: String::new(), stem: String::new(), end: String::new() };
-        for (names, renamed, own) in
-            [(&[][..], &[][..], &["/a", "b", "c"][..]), (&["/a", "b"], &[], &["/a", "b"]), (&["/a", "b"], &["/a"], &["/a"])]
-        {
-            let names = names.iter().map(|name: &&str| ((*name).to_owned(), pattern.clone())).collect();
-            let renamed = renamed.iter().map(|name: &&str| (*name).to_owned()).collect();
-            let varying = Varying { names, renamed, ..Varying::default() };
-            assert_eq!(["/a", "b", "c"].into_iter().filter(|name| varying.is_own(name)).collect::<Vec<_>>(), own);
+    fn a_definition_is_only_a_copys_own_if_its_name_has_all_variables_of_the_names() {
+        for (of_a, of_b, own) in [("", "", "a b c"), ("env", "env", "a b"), ("team", "team branch", "b"), ("x", "y", "")] {
+            let variables = [("a", of_a), ("b", of_b)].map(|(name, all)| (name.to_owned(), all.split_whitespace().map(str::to_owned).collect()));
+            let variables: BTreeMap<String, BTreeSet<String>> = variables.into();
+            let naming = variables.values().flatten().map(|variable| (variable.clone(), String::new())).collect();
+            let varying = Varying { variables, naming, ..Varying::default() };
+            assert_eq!(["a", "b", "c"].into_iter().filter(|name| varying.is_own(name)).collect::<Vec<_>>().join(" "), own);
         }
     }
 }
