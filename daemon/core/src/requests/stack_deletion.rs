@@ -228,6 +228,11 @@ impl<'a, 's> Finder<'a, 's> {
             };
             plan.kept.extend((!is_empty).then_some((part, reason)));
         }
+        for (address, removed) in state.backups.removed.iter() {
+            let is_own = |record: &&BackupRecord| record.subject.owner().is_some_and(|it| self.stack.workloads.contains(it));
+            let records = removed.records.values().filter(is_own).filter(|record| record.newest().is_some());
+            plan.kept.extend(records.map(|it| (Part::Backups(it), format!("they are in the removed destination {address}"))));
+        }
     }
 
     /// A secret is only the stack's own in one of its groups: its copies may all name the login of a registry.
