@@ -27,6 +27,9 @@ const OWN: [&str; 7] = [
     "agent.network.endpoint",
 ];
 
+/// The commands that an agent runs as root. No daemon reports them, so a report that has one is forged.
+const COMMANDS: [&str; 2] = ["agent.upgrade.command", "agent.upgrade.closure_command"];
+
 /// The keys that are only inherited if they name no address of the former machine.
 const LISTENERS: [&str; 6] =
     ["master.api_listen", "agent.metrics_listen", "agent.mesos_listen", "edge.listen", "edge.statistics", "dns.listen"];
@@ -91,6 +94,11 @@ fn inherit(former: &Machine, roles: Roles) -> Result<(Table, Vec<String>), toml:
             file.remove(table);
         }
     }
+    if !saved.is_some_and(|saved| saved.is_of_master) && file.remove("master").is_some() {
+        warnings.push(format!("[master] is left out, because only the agent of {name} has reported it"));
+    }
+    let commands = COMMANDS.iter().filter(|key| remove(&mut file, key, |_| true).is_some());
+    warnings.extend(commands.map(|key| format!("{key} is left out: no agent reports it, so {name} may be compromised")));
     if former.is_edge && roles.is_agent {
         file.entry("edge").or_insert_with(|| Value::Table(Table::new()));
     } else if file.remove("edge").is_some() {
@@ -136,7 +144,7 @@ fn merge_into(path: &Path, inherited: Table, warnings: &mut Vec<String>) -> io::
     let own: Table = text.parse().map_err(io::Error::other)?;
     let mut merged = own.clone();
     for key in merge(&mut merged, inherited) {
-        warnings.push(format!("{key} keeps the value that it has in {}", path.display()));
+        warnings.push(format!("{key} is not inherited, because {} sets it", path.display()));
     }
     if merged == own {
         return Ok(merged);
@@ -200,9 +208,12 @@ mod tests {
             (Some("edge.listen = ['::1', '10.0.0.1']".to_owned()), true, AGENT, "[edge]".to_owned(), "edge.listen = "),
             (Some("edge.http_port = 81".to_owned()), true, AGENT, "edge.http_port = 81".to_owned(), ""),
             (Some("edge.http_port = 81".to_owned()), false, AGENT, String::new(), "no admitted edge"),
+            (Some(format!("{anywhere}\n{zone}")), false, BOTH, zone.to_owned(), "only the agent"),
+            (Some("agent.upgrade.command = 'x'".to_owned()), false, AGENT, "[agent.upgrade]".to_owned(), "compromised"),
             (None, true, BOTH, "[edge]".to_owned(), "0.2.0"),
         ] {
-            let configuration = text.clone().map(|text| MachineConfiguration { text, omitted: Vec::new(), since: Time(0) });
+            let is_of_master = !warning.contains("only the agent");
+            let configuration = text.clone().map(|text| MachineConfiguration { text, omitted: Vec::new(), is_of_master, since: Time(0) });
             let former = Machine { name: "n1".to_owned(), is_edge, configuration, ..Machine::default() };
             let (file, warnings) = inherit(&former, roles).unwrap();
             assert_eq!(file, expected.parse::<Table>().unwrap(), "{text:?}");
@@ -220,7 +231,7 @@ mod tests {
             merge_into(&path, inherited, &mut warnings).unwrap();
             let written = std::fs::read_to_string(&path).unwrap().parse::<Table>();
             assert_eq!(written, "agent.attributes = { zone = 'b', disk = 'ssd' }".parse());
-            assert!(warnings[0].starts_with("agent.attributes.zone keeps") && warnings.len() == count, "{warnings:?}");
+            assert!(warnings[0].starts_with("agent.attributes.zone is not inherited") && warnings.len() == count, "{warnings:?}");
             assert_eq!(std::fs::read_to_string(dir.path().join("drover.toml.before")).unwrap(), own);
         }
     }

@@ -38,6 +38,8 @@ pub struct MachineConfiguration {
     pub text: String,
     /// The keys that the machine has not reported, because their values can contain secrets or are too large.
     pub omitted: Vec<String>,
+    /// Whether a master has reported it. An agent's report is not trusted to configure a master.
+    pub is_of_master: bool,
     /// When the machine first reported it.
     pub since: Time,
 }
@@ -72,7 +74,7 @@ pub struct SavedMachines {
 
 impl From<machine::Machine> for Machine {
     fn from(machine: machine::Machine) -> Self {
-        let to_api = |it: Configuration| MachineConfiguration { text: it.text, omitted: it.omitted, since: it.since.into() };
+        let to_api = |it: Configuration| MachineConfiguration { text: it.text, omitted: it.omitted, is_of_master: it.is_of_master, since: it.since.into() };
         Self {
             api_version: ApiVersion,
             name: machine.name,
