@@ -89,6 +89,10 @@ impl Drop for PullFiles {
 fn add(settings: &mut Settings, registries: &Registries, files: &PullFiles) -> Result<(), String> {
     for (number, (host, access)) in registries.iter().enumerate() {
         let own = settings.registries.entry(host.clone()).or_default();
+        // Only the node decides who gets its own login.
+        if own.credentials_file.is_some() {
+            continue;
+        }
         own.insecure |= access.insecure;
         if own.mirrors.is_empty() {
             own.mirrors.clone_from(&access.mirrors);
@@ -97,13 +101,13 @@ fn add(settings: &mut Settings, registries: &Registries, files: &PullFiles) -> R
             own.ca_file = Some(files.write(&format!("ca-{number}"), pem.as_bytes())?);
         }
         let key = format!("the setting registries.{host}.secret");
-        match (&own.credentials_file, &access.credentials, &access.error) {
-            (None, Some(secret), _) => {
+        match (&access.credentials, &access.error) {
+            (Some(secret), _) => {
                 let login = login_for(&format!("{host}/image"), secret.as_bytes()).map_err(|why| format!("{key} {why}"))?;
                 own.credentials_file = Some(files.write(&format!("login-{number}"), login.as_bytes())?);
             }
-            (None, None, Some(why)) => return Err(format!("{key} is unusable: {why}")),
-            _ => {}
+            (None, Some(why)) => return Err(format!("{key} is unusable: {why}")),
+            (None, None) => {}
         }
     }
     Ok(())
@@ -127,7 +131,7 @@ mod tests {
     fn a_pull_gets_the_credentials_that_its_node_lacks_for_as_long_as_it_runs() {
         let directory = tempfile::tempdir().unwrap();
         let files = PullFiles(directory.path().join("pull"));
-        let access = RegistryAccess { credentials: Some("user:password\n".into()), ..RegistryAccess::default() };
+        let access = RegistryAccess { credentials: Some("user:password\n".into()), insecure: true, ..RegistryAccess::default() };
         let own = Registry { credentials_file: Some("/own".into()), ..Registry::default() };
         let mut settings = Settings { registries: [("a.example".into(), own.clone())].into(), ..Settings::default() };
         add(&mut settings, &[("a.example".into(), access.clone()), ("b.example".into(), access)].into(), &files).unwrap();

@@ -192,6 +192,10 @@ impl Acme {
     async fn variables_of(&self, zone: &DnsZone) -> Result<Variables, String> {
         match (&zone.environment_file, &zone.secret) {
             (Some(path), _) => provider_variables::read(path),
+            // Variables can make a script run any command, and only a master's own configuration may do that.
+            (None, Some(_)) if zone.program != "lego" => {
+                Err("a zone with its own program takes no secret: give it an environment_file in drover.toml".to_owned())
+            }
             (None, Some(name)) => {
                 let (_, state) = self.consensus.copy();
                 let text = self.keys.open_text(&state, name).await?;
