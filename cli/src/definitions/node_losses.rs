@@ -53,7 +53,7 @@ fn render(loss: &NodeLoss, style: Style, now: Timestamp) -> String {
     let mut lines = vec![format!("masters: {}", remaining(loss.masters, "no majority, so nothing is replaced or changed"))];
     lines.extend((loss.edges.total > 0).then(|| format!("edges: {}", remaining(loss.edges, "no route is served"))));
     lines.extend(loss.apps.iter().map(app_line));
-    lines.extend(loss.every_node.iter().map(|app| format!("{app}: loses its instance there, and needs no other")));
+    lines.extend(loss.every_node.iter().map(|app| format!("{app}: loses its instance there, which needs no replacement")));
     lines.extend(loss.jobs.iter().map(|job| format!("job {}: fits on no other node ({})", job.job, job.because)));
     lines.extend(loss.volumes.iter().map(|volume| match volume.backed_up_at {
         Some(at) => format!("volume {}: last backup {}", volume.volume, text::relative(at, now)),

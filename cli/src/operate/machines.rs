@@ -39,7 +39,13 @@ pub(crate) fn join_command(token: &TokenRequest, former: &Machine, master: &str)
         NodeRole::Agent => "",
     };
     let replaces = token.replaces.as_ref().map(|name| format!(" --replaces {name}")).unwrap_or_default();
-    format!("drover node join{replaces}{roles} --master {master}")
+    format!("drover node join{replaces}{roles} --master {}", quoted(master))
+}
+
+/// An address as a word of a command. A shell would take the brackets of an IPv6 address for a pattern.
+pub(crate) fn quoted(address: &str) -> String {
+    let is_plain = address.chars().all(|c| c.is_ascii_alphanumeric() || ".:-_".contains(c));
+    if is_plain { address.to_owned() } else { format!("'{}'", address.replace('\'', "'\\''")) }
 }
 
 /// Warns of the apps that have written paths of a machine, which no backup has. They wait for it until it is retired.

@@ -193,9 +193,7 @@ async fn create(
 /// The command with which a machine joins. Without `token`, that is in a file.
 pub(crate) fn join_command(role: NodeRole, roles: Roles, master: &str, token: Option<&str>) -> String {
     let (agent, edge) = (if roles.agent { " --agent" } else { "" }, if roles.edge { " --edge" } else { "" });
-    // A shell would take the brackets of an IPv6 address for a pattern.
-    let is_plain = master.chars().all(|c| c.is_ascii_alphanumeric() || ".:-_".contains(c));
-    let master = if is_plain { master.to_owned() } else { format!("'{}'", master.replace('\'', "'\\''")) };
+    let master = machines::quoted(master);
     with_token(&format!("drover node join --role {}{agent}{edge} --master {master}", label(role)), token)
 }
 

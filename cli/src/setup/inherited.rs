@@ -213,7 +213,8 @@ mod tests {
             (None, true, BOTH, "[edge]".to_owned(), "0.2.0"),
         ] {
             let is_of_master = !warning.contains("only the agent");
-            let configuration = text.clone().map(|text| MachineConfiguration { text, omitted: Vec::new(), is_of_master, since: Time(0) });
+            let configuration =
+                text.clone().map(|text| MachineConfiguration { text, omitted: Vec::new(), is_of_master, since: Time(0) });
             let former = Machine { name: "n1".to_owned(), is_edge, configuration, ..Machine::default() };
             let (file, warnings) = inherit(&former, roles).unwrap();
             assert_eq!(file, expected.parse::<Table>().unwrap(), "{text:?}");
@@ -231,7 +232,10 @@ mod tests {
             merge_into(&path, inherited, &mut warnings).unwrap();
             let written = std::fs::read_to_string(&path).unwrap().parse::<Table>();
             assert_eq!(written, "agent.attributes = { zone = 'b', disk = 'ssd' }".parse());
-            assert!(warnings[0].starts_with("agent.attributes.zone is not inherited") && warnings.len() == count, "{warnings:?}");
+            assert!(
+                warnings[0].starts_with("agent.attributes.zone is not inherited") && warnings.len() == count,
+                "{warnings:?}"
+            );
             assert_eq!(std::fs::read_to_string(dir.path().join("drover.toml.before")).unwrap(), own);
         }
     }

@@ -50,7 +50,7 @@ pub(crate) fn check_token(token: JoinToken, former: Option<&str>) -> Result<Join
         (Some(named), Some(former)) if named.eq_ignore_ascii_case(former) => return Ok(token),
         (Some(named), _) => Failure::new(Exit::Usage, format!("this token is for the machine that replaces {named}"))
             .remedy(format!("run the command again with --replaces {named}, or with another token")),
-        (None, Some(former)) => Failure::new(Exit::NotPermitted, format!("this token does not allow to replace {former}"))
+        (None, Some(former)) => Failure::new(Exit::NotPermitted, format!("this token is not for replacing {former}"))
             .remedy(format!("drover token create --replaces {former}   # on a master")),
     };
     Err(failure.into())
@@ -105,15 +105,15 @@ pub(crate) fn around_restore(
     let Some(former) = former else {
         let master = restore()?;
         let all = text::listed(names.iter().copied().take(OTHERS_MAX), names.len());
-        context
-            .screen
-            .notice(&format!("the backup has {all}. To replace one that is gone: drover token create --replaces NODE"));
+        context.screen.notice(&format!(
+            "the backup has the machines {all}. To replace one that is gone: drover token create --replaces NODE"
+        ));
         return Ok((master, None));
     };
     let Some(found) = saved.get(former).filter(|found| found.is_master) else {
         let masters: Vec<String> = first().filter(|it| it.is_master).map(|it| it.name).collect();
         return Err(failed(Exit::NotFound)
-            .because(format!("its backup has no master {former}, but {}", masters.join(", ")))
+            .because(format!("the backup has no master {former}; its masters are {}", masters.join(", ")))
             .remedy("the same command with one of these for --replaces"));
     };
     let others: Vec<Machine> =
@@ -183,7 +183,7 @@ impl Takeover {
         let Identities { master, agent } = machine.identities()?;
         let except = master.into_iter().chain(agent).map(|identity| identity.id).collect();
         machines::warn_of_paths(context, &self.former).await?;
-        context.screen.notice(&format!("making sure that {} does not connect", self.former));
+        context.screen.notice(&format!("checking that {} is gone", self.former));
         match context.client.send(routes::RetireMachine::at(&self.former), &MachineRetirement { except }).await {
             // An earlier command has retired it, or it was only a master, which the restore has removed.
             Err(failure) if failure.exit == Exit::NotFound => {}

@@ -35,7 +35,7 @@ with subtest("a machine that responds is not retired"):
 cut_power(n2)
 
 with subtest("a token gives only what its creator has named"):
-    rejected(f"--replaces n2 --token {plain}", "does not allow to replace n2")
+    rejected(f"--replaces n2 --token {plain}", "is not for replacing n2")
     rejected(f"--replaces n3 --token {token}", "replaces n2")
     rejected(f"--token {token}", "replaces n2")
     rejected(f"--replaces n2 --role master --token {token}", "admits no master")

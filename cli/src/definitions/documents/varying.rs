@@ -43,7 +43,8 @@ mod tests {
     #[test]
     fn a_definition_is_only_a_copys_own_if_its_name_has_all_variables_of_the_names() {
         for (of_a, of_b, own) in [("", "", "a b c"), ("env", "env", "a b"), ("team", "team branch", "b"), ("x", "y", "")] {
-            let variables = [("a", of_a), ("b", of_b)].map(|(name, all)| (name.to_owned(), all.split_whitespace().map(str::to_owned).collect()));
+            let variables = [("a", of_a), ("b", of_b)]
+                .map(|(name, all)| (name.to_owned(), all.split_whitespace().map(str::to_owned).collect()));
             let variables: BTreeMap<String, BTreeSet<String>> = variables.into();
             let naming = variables.values().flatten().map(|variable| (variable.clone(), String::new())).collect();
             let varying = Varying { variables, naming, ..Varying::default() };

@@ -74,7 +74,12 @@ pub struct SavedMachines {
 
 impl From<machine::Machine> for Machine {
     fn from(machine: machine::Machine) -> Self {
-        let to_api = |it: Configuration| MachineConfiguration { text: it.text, omitted: it.omitted, is_of_master: it.is_of_master, since: it.since.into() };
+        let to_api = |it: Configuration| MachineConfiguration {
+            text: it.text,
+            omitted: it.omitted,
+            is_of_master: it.is_of_master,
+            since: it.since.into(),
+        };
         Self {
             api_version: ApiVersion,
             name: machine.name,

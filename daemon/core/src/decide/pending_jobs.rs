@@ -98,7 +98,7 @@ fn status_of_apps<'a>(state: &ClusterState, apps: &'a AwaitedApps, clock: Clock<
 /// How an app has lost the code of a version. A later change that only gives it more memory, say, keeps that.
 fn loss_of(state: &ClusterState, record: &AppRecord, version: Timestamp) -> Option<&'static str> {
     const ROLLED_BACK: &str = "was rolled back";
-    const REPLACED: &str = "has got another version";
+    const REPLACED: &str = "was changed again";
     if record.app.last_config_change_at == version {
         return None;
     }

@@ -535,8 +535,7 @@ fn the_preview_of_a_drain_contains_what_fits_on_no_other_node() {
 #[test]
 fn a_drain_names_the_apps_that_depend_on_an_instance_that_stops() {
     let mut cluster = Cluster::new(&["n1"]);
-    let volume =
-        VolumeRequest { name: "data".into(), path: "data".into(), ..Default::default() };
+    let volume = VolumeRequest { name: "data".into(), path: "data".into(), ..Default::default() };
     cluster.put("/data/db", |app| (app.instances, app.options.volumes) = (1, vec![volume]));
     cluster.run(10);
     for (path, dependency, instances) in

@@ -131,7 +131,8 @@ mod tests {
     fn a_pull_gets_the_credentials_that_its_node_lacks_for_as_long_as_it_runs() {
         let directory = tempfile::tempdir().unwrap();
         let files = PullFiles(directory.path().join("pull"));
-        let access = RegistryAccess { credentials: Some("user:password\n".into()), insecure: true, ..RegistryAccess::default() };
+        let access =
+            RegistryAccess { credentials: Some("user:password\n".into()), insecure: true, ..RegistryAccess::default() };
         let own = Registry { credentials_file: Some("/own".into()), ..Registry::default() };
         let mut settings = Settings { registries: [("a.example".into(), own.clone())].into(), ..Settings::default() };
         add(&mut settings, &[("a.example".into(), access.clone()), ("b.example".into(), access)].into(), &files).unwrap();

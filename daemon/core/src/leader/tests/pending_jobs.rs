@@ -186,7 +186,7 @@ fn a_later_change_of_the_app_only_stops_the_job_if_it_takes_the_code_away() {
         ((|app| app.instances = 3) as Change, "1 until /shop/web"),
         (|app| app.resources.mem_bytes *= 2, "1 until /shop/web"),
         (|app| app.program = Program::Shell("1".into()), "1: /shop/web was rolled back"),
-        (|app| app.program = Program::Shell("3".into()), "1: /shop/web has got another version"),
+        (|app| app.program = Program::Shell("3".into()), "1: /shop/web was changed again"),
     ] {
         let mut sim = waiting();
         sim.pass(1000);
