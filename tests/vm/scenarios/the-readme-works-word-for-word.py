@@ -1,6 +1,7 @@
 # nodes: masters=3 agents=2 vm=false bare=true alone=true timeout=420 long=true
 """The commands of the README and of docs/operating/installing.md, used unchanged on machines with only the Debian package, create a cluster that
-runs the example app, also after a reboot of all machines. An upgrade of the package restarts no task. Its removal stops the tasks of the
+runs the example app, also after a reboot of all machines. The README's `curl` gets the app's page.
+An upgrade of the package restarts no task. Its removal stops the tasks of the
 machine. After a purge nothing remains, and the machine can start a new cluster, also with only the two programs and the units."""
 
 import re
@@ -31,13 +32,17 @@ def on_each(chosen, act):
     return list(ThreadPoolExecutor().map(act, chosen))
 
 
-def follow(heading, *chosen):
-    """Executes the commands below a heading. Each must succeed. Replaces the example token by the last one that was printed."""
+def follow(heading, *chosen, has_edge=True):
+    """Executes the commands below a heading. Each must succeed. Replaces the example token by the last one that was printed. Without an edge,
+    it leaves out `curl`. Returns the output of the last block."""
     global last_token
+    outputs = []
     for names, commands in commands_below[heading]:
-        script = "curl() { command curl --fail \"$@\"; }; cd\n" + commands.replace("drover1.…", last_token)
+        curl = 'command curl --silent --show-error --fail "$@"' if has_edge else "true"
+        script = f"curl() {{ {curl}; }}; cd; exec 2>&1\n" + commands.replace("drover1.…", last_token)
         outputs = on_each([machine_by_name[name] for name in names] or chosen, lambda machine: machine.succeed(script))
         last_token = (re.findall(r"^drover1\.\S+$", "\n".join(outputs), re.MULTILINE) or [last_token])[-1]
+    return "\n".join(outputs)
 
 
 def output_of(arguments):
@@ -71,7 +76,7 @@ def traces(machine):
 with subtest("the commands of the README succeed"):
     assert not traces(n5), "drover is already installed"
     follow("Start with several machines")
-    follow("Run something", n1)
+    t.assertIn("/web cannot be reached from outside", follow("Run something", n1, has_edge=False))
     running_on("n4", "n5")
 
 with subtest("everything runs again after a reboot of all machines"):
@@ -118,13 +123,16 @@ with subtest("after a purge nothing remains, and the machine can start its own c
     busy.succeed("apt purge --yes drover")
     assert not traces(busy), traces(busy)
     follow("Install", busy)
-    follow("Run something", busy)
+    output = follow("Run something", busy)
+    assert "/web is at http://localhost/\n" in output and output.endswith("\nit works\n"), output
 
 with subtest("the programs and the units work without the package, also after a reboot"):
-    busy.succeed("apt purge --yes drover", "dpkg-deb --fsys-tarfile /root/drover_*.deb | tar -xC / ./usr/bin/drover ./usr/bin/droverd")
+    busy.succeed("apt purge --yes drover")
+    assert not traces(busy), traces(busy)
+    busy.succeed("dpkg-deb --fsys-tarfile /root/drover_*.deb | tar -xC / ./usr/bin/drover ./usr/bin/droverd")
     busy.copy_from_host(str(host.REPO / "units"), "/root/units")
     follow("Without a package", busy)
-    follow("Run something", busy)
+    follow("Run something", busy, has_edge=False)
     busy.reboot()
     eventually("the app runs again", lambda: len(task_units(busy)) == 3)
 
