@@ -38,6 +38,13 @@ def offer_two_cpus(nodes):
         node.succeed("systemctl daemon-reload")
 
 
+def shop_commands(first):
+    """The block of commands at the top of examples/shop/shop.toml that starts with this command of drover."""
+    paragraphs = (REPO / "examples/shop/shop.toml").read_text().split("\n#\n")
+    [block] = [paragraph for paragraph in paragraphs if paragraph.startswith(f"#   drover {first} ")]
+    return block.replace("#   drover", "drover")
+
+
 class Shop:
     """Starts such a cluster, and deploys examples/shop/shop.toml with the commands at its top. The header needs
     `masters=3 agents=1 images=true postgres=true restic=true alone=true`. The image has the tags 42 and 43. Backups go to a
@@ -52,8 +59,7 @@ class Shop:
         for master in masters:
             master.copy_from_host(str(REPO / "examples/shop"), "/root/shop")
             write_file(master, "/root/shop/s3.env", Bucket.ENV)
-        commands = (REPO / "examples/shop/shop.toml").read_text().split("\n#\n")[1].replace("#   drover", "drover")
-        self.run(commands.replace(EXAMPLE_BUCKET, self.bucket.address if has_bucket else "/mnt/backups"))
+        self.run(shop_commands("backups init").replace(EXAMPLE_BUCKET, self.bucket.address if has_bucket else "/mnt/backups"))
         self.recovery_key = self.run("cat recovery.key")
         self.wait_served("shop.example.org", "hello")
 

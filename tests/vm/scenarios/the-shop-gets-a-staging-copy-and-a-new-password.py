@@ -75,11 +75,9 @@ with subtest("staging is stopped"):
     production_is_untouched()
 
 with subtest("staging is deleted"):
-    for what in ("apps delete /staging/", "jobs delete staging-invoices", "secrets delete /staging/db-password"):
-        shop.run(f"drover {what} --yes")
-    # The restore has left a superseded copy too.
-    shop.run("drover volumes delete --yes $(drover volumes list -o name | grep ^/staging/)")
-    eventually("nothing is left", lambda: "staging" not in shop.run("for kind in apps jobs volumes secrets; do drover $kind list; done"))
+    # The restore has left a superseded copy, which must go too.
+    shop.run(f"{shop_commands('delete')} --yes")
+    eventually("nothing is left", lambda: "staging" not in shop.run("for kind in apps jobs volumes secrets backups; do drover $kind list; done"))
     production_is_untouched()
     backups("create /shop/db")
     backups("check /shop/db")

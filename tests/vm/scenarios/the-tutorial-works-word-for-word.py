@@ -1,28 +1,32 @@
-# nodes: masters=3 agents=1 vm=false bare=true images=true postgres=true exporter=true alone=true timeout=1200
-"""Every command of docs/guide/tutorial.md, used unchanged on three machines with two CPUs and only the Debian package, has the exit code and
-the output that the tutorial shows. The shop has the default reservations of CPUs, and no delay of its checks.
-Through a migration that fails, a bad canary and a reboot of every machine, visitors lose no request, except orders
-while the database is down. Every confirmed order is in the database, and each version is migrated once. After the loss of the database's
-machine, another one has all orders up to the backup."""
+# nodes: masters=3 agents=4 vm=false bare=true images=true postgres=true exporter=true alone=true timeout=1200
+"""Every command of docs/guide/tutorial.md, on machines with two CPUs and only the Debian package, has the exit code and the output that the
+tutorial shows. The only change is that Pebble replaces Let's Encrypt. The shop has the default reservations of CPUs, and no delay of its checks.
+It runs with HTTPS and backups after one command on each machine and at most four more, and no file is edited.
+Through a migration that fails, a bad canary and a reboot, visitors lose no request, except orders while the database is down. Every confirmed
+order is in the database, and each version is migrated once. After the loss of the database's machine, another one has all orders up to the
+backup. After the loss of all machines, three with other names have these orders and the same certificate, and no problem is left."""
 
 import contextlib
+import re
 
 from lab import host
-from lab.host import LabError
-from tutorial.internet import Internet
+from tutorial.internet import DIRECTORY, SHOP, Internet
 from tutorial.reader import Reader, sections
 
-# n4 is not part of the cluster.
-agents[:] = masters
-n4.give_disk("/mnt/backups", 256)
-for node in masters:
+first_machines, new_machines, outside = [n1, n2, n3], [n4, n5, n6], n7
+nodes = first_machines + new_machines
+agents[:] = first_machines
+outside.give_disk("/mnt/backups", 256)
+for node in nodes:
     node.give_disk(STORE, 1024)
-    node.share_disk("/mnt/backups", n4)
+    node.share_disk("/mnt/backups", outside)
 start_all()
-offer_two_cpus(masters)
-internet = Internet(n4, masters, MAKE_POSTGRES_IMAGE)
+offer_two_cpus(nodes)
+internet = Internet(outside, nodes, MAKE_POSTGRES_IMAGE)
+internet.start_authority()
+internet.point(SHOP, n2)
 n1.copy_from_host(str(host.REPO / "examples/shop"), "/root/shop")
-reader = Reader(masters)
+reader = Reader(nodes)
 
 
 def sql(statement, machine=n1):
@@ -48,26 +52,25 @@ def is_open(migrations, greeting):
 
 def has_exporters():
     exporters = wait_running("/node-exporter", 3)
-    assert sorted(task["node"] for task in exporters) == ["n1", "n2", "n3"], exporters
+    assert sorted(task["node"] for task in exporters) == [node.name for node in agents], exporters
     for task in exporters:
-        assert "node_load1 " in n4.wait_until_succeeds(f"curl --silent --fail {task['node']}:{task['ports'][0]}/metrics", timeout=SOON)
+        assert "node_load1 " in outside.wait_until_succeeds(f"curl --silent --fail {task['node']}:{task['ports'][0]}/metrics", timeout=SOON)
 
 
-def boot_ids():
-    return {node.succeed("cat /proc/sys/kernel/random/boot_id") for node in masters}
+def served_certificate():
+    """Waits until every edge serves the shop over HTTPS. Returns the certificate, which must be the same on all."""
+    curl = f"curl --silent --fail --output /dev/null --write-out '%{{certs}}' https://{SHOP}/ --connect-to"
+    [certificate] = {outside.wait_until_succeeds(f"{curl} ::{edge.name}:", timeout=SOON) for edge in agents}
+    assert "BEGIN CERTIFICATE" in certificate, certificate
+    return certificate
 
 
-def wait_for_reboots():
-    def has_finished():
-        for node in masters:
-            node.start_again_if_asked()
-        for node in masters:
-            with contextlib.suppress(LabError):
-                status, response = request(node, "GET", "/drover/v1/upgrade")
-                if status == 200:
-                    return response["upgrade"]["state"] != "running"
-
-    eventually("the upgrade has finished", has_finished, timeout=600)
+def assert_short(steps, chosen, more):
+    """Requires one command on each machine, and at most `more` others, besides those that only look. All are drover's, so none edits a file."""
+    runs = [(name, step.command) for step in steps for name in step.machines if not step.command.startswith(("curl", "drover status"))]
+    assert all(re.fullmatch(r"drover [^>|;&$`]+", command) for _, command in runs), runs
+    assert [name for name, _ in runs[: len(chosen)]] == [machine.name for machine in chosen], runs
+    assert len(runs) <= len(chosen) + more, runs
 
 
 def database_downtime():
@@ -81,34 +84,43 @@ def database_downtime():
 
 @contextlib.contextmanager
 def section(name):
-    """Follows the next section of the tutorial. The body checks what the tutorial does not show."""
+    """Follows the next section of the tutorial, and yields its steps. The body checks what the tutorial does not show."""
     heading, steps = next(tutorial)
     assert heading == name, heading
     with subtest(heading):
         for step in steps:
-            if step.command.startswith(("curl", "drover why")):
-                # These commands can be repeated, and a reader is slower than the edges and the leader.
+            if step.command == "systemctl reboot":
+                # The lab must start a container again.
+                database.reboot()
+            elif step.command.startswith(("curl", "drover why", "drover nodes resume")):
+                # These commands can be repeated, and a reader is slower than the edges, the leader and a boot.
                 eventually(step.command, lambda: reader.follow(step), timeout=60)
             else:
                 reader.follow(step)
-            if "--detach" in step.command:
-                wait_for_reboots()
-        yield
+        yield steps
 
 
-tutorial = sections((host.REPO / "docs/guide/tutorial.md").read_text())
+page = (host.REPO / "docs/guide/tutorial.md").read_text()
+assert page.count("--acme ") == 1
+tutorial = sections(page.replace("--acme ", f"--acme-directory {DIRECTORY} --acme "))
 FOUR_MIGRATIONS = "applied failed applied applied"
 
-with section("A cluster"):
+with section("The packages") as steps:
+    assert [step.command.split()[:2] for step in steps] == [["apt", "install"]], steps
+
+with section("A cluster") as for_cluster:
     wait_whole()
     offered = [node["resources"]["cpus"] for node in ask("GET", "/drover/v1/nodes")["nodes"]]
     assert max(offered) <= 2, offered
 
-with section("The shop"):
+with section("The shop") as for_shop:
+    assert_short(for_cluster + for_shop, first_machines, more=4)
     n1.fail("grep -E 'cpus|delaySeconds' /root/shop/tutorial.toml")
-    for node in masters:
-        n4.wait_until_succeeds(f"curl --silent --fail --header 'Host: shop.example.org' {node.name}", timeout=SOON)
-    internet.start_visitors()
+    certificate = served_certificate()
+    write_file(n4, "/root/recovery.key", n1.succeed("cat /root/recovery.key"))
+    internet.start_visitors("https", first_machines)
+
+with section("What runs"):
     has_exporters()
     first = is_open("applied", "hello")
 
@@ -127,15 +139,17 @@ with section("A bad canary"):
 with section("A shell"):
     assert n1.succeed("echo 'echo $DATABASE' | drover exec /shop/web") == "postgres://shop@db:5432/shop\n"
     assert not lost_visits(internet.visits()), lost_visits(internet.visits())[:5]
-    boots = boot_ids()
 
-with section("An upgrade of every machine"):
-    assert not boot_ids() & boots
+database = machine_of(wait_running("/shop/db", 1)[0])
+reader.call("database", database)
+
+with section("A reboot"):
     wait_whole()
-    for node in masters:
-        boot = node.succeed("journalctl --boot --output=cat")
-        assert boot.index("the network is set up") < boot.index("Starting droverd-haproxy"), f"{node.name} accepts visitors too early"
     has_exporters()
+    served_certificate()
+    boot = database.succeed("journalctl --boot --output=cat")
+    assert boot.index("the network is set up") < boot.index("Starting droverd-haproxy"), "it accepts visitors too early"
+    t.assertNotIn("[edge] has no effect", boot)
     is_open(FOUR_MIGRATIONS, "welcome")
     before_backup = set(confirmed_orders())
 
@@ -152,15 +166,34 @@ with subtest("only orders are lost, and only while the database is down"):
     others = [visit for visit in lost if visit not in meanwhile or not visit["said"].startswith("no database")]
     assert not others, (len(others), stop, start, others[:20])
 
-destroyed = machine_of(wait_running("/shop/db", 1)[0])
-cut_power(destroyed)
-survivor = [node for node in masters if node is not destroyed][0]
-reader.call("survivor", survivor)
+cut_power(database)
+survivors = [node for node in first_machines if node is not database]
+reader.call("survivor", survivors[0])
+internet.point(SHOP, survivors[0])
 
 with section("The loss of a machine"):
-    assert machine_of(wait_running("/shop/db", 1)[0]) is not destroyed
-    missing = before_backup - set(sql("SELECT id FROM orders", survivor))
+    assert machine_of(wait_running("/shop/db", 1)[0]) is not database
+    missing = before_backup - set(sql("SELECT id FROM orders", survivors[0]))
     assert not missing, missing
+
+for node in survivors:
+    cut_power(node)
+masters[:] = agents[:] = new_machines
+internet.point(SHOP, n5)
+
+with section("The loss of all machines") as steps:
+    assert_short(steps[1:], new_machines, more=1)
+    wait_whole()
+    missing = before_backup - set(sql("SELECT id FROM orders", n4))
+    assert not missing, missing
+    t.assertEqual(served_certificate(), certificate)
+    has_exporters()
+
+    def has_no_problem():
+        t.assertEqual(status()["warnings"], [])
+        return True
+
+    eventually("no problem is left", has_no_problem)
 
 with section("Next steps"):
     assert next(tutorial, None) is None

@@ -65,8 +65,9 @@ PEBBLE = {
     "tlsPort": 443,
     "certificateValidityPeriod": 90 * 86400,
 }
+DIRECTORY = f"https://{AUTHORITY}:14000/dir"
 # The masters' table for it.
-ACME = f'[master.acme]\ncontact = "ops@example.org"\ndirectory = "https://{AUTHORITY}:14000/dir"\n'
+ACME = f'[master.acme]\ncontact = "ops@example.org"\ndirectory = "{DIRECTORY}"\n'
 
 
 class Internet:

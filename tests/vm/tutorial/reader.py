@@ -1,7 +1,8 @@
 """Reads a page of the manual, and runs its commands as a reader would.
 
 A block `sh` runs on n1, or on the machines that follow that word. A command must exit with 0, unless it ends with `# exits with N`. A block
-`text` is the output of the command before it, in which `…` stands for any text.
+`text` is the output of the command before it, in which `…` stands for any text. `drover node join …` stands for the command that an
+earlier one has printed. If that has printed several, the words after `…` select one.
 """
 
 import re
@@ -14,7 +15,7 @@ from lab.machine import Machine
 # A line, with its here-document if it has one.
 COMMAND = re.compile(r"^.*<<'END'\n(?s:.*?)^END$|^.+$", re.MULTILINE)
 BLOCK = re.compile(r"^```(.*)\n((?s:.*?))^```$", re.MULTILINE)
-TOKEN = re.compile(r"^drover1\.\S+$", re.MULTILINE)
+JOIN = re.compile(r"drover nodes? join .*drover1\..*")
 
 
 @dataclass
@@ -54,8 +55,7 @@ def blocks(page: str, heading: str) -> list[str]:
 class Reader:
     def __init__(self, machines: list[Machine]) -> None:
         self._machines = {machine.name: machine for machine in machines}
-        # The last join token that a command has printed.
-        self._token = ""
+        self._joins: list[str] = []
 
     def call(self, name: str, machine: Machine) -> None:
         """Gives a machine another name that blocks can use."""
@@ -63,12 +63,20 @@ class Reader:
 
     def follow(self, step: Step) -> bool:
         for name in step.machines:
-            command = step.command.replace("drover1.…", self._token)
+            command = self._complete(step.command)
             status, output = self._machines[name].execute(f"cd; {{\n{command}\n}} 2>&1")
             self._machines[name].log(output)
             assert status == step.status, f"{command}\nexited with {status}:\n{output}"
             if step.shown is not None:
                 pattern = ".*".join(re.escape(part.strip()) for part in step.shown.split("…"))
                 assert re.fullmatch(pattern, output.strip(), re.DOTALL), f"{command}\nprinted:\n{output}\nand not:\n{step.shown}"
-            self._token = (TOKEN.findall(output) or [self._token])[-1]
+            self._joins = JOIN.findall(output) or self._joins
         return True
+
+    def _complete(self, command: str) -> str:
+        _, is_join, words = command.partition("drover node join …")
+        if not is_join:
+            return command
+        fitting = [join for join in self._joins if words in join]
+        assert len(fitting) == 1, f"{command}\nis not exactly one of {self._joins}"
+        return fitting[0]
