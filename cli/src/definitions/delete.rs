@@ -175,7 +175,8 @@ async fn delete_data(context: &CommandContext, request: &DeleteRequest, left: &D
         match part.kind.as_str() {
             "backups" => note(part, backups::deletion::delete_all(context, &part.id).await)?,
             "secret" => note(part, context.client.call(routes::DeleteSecret::at(&part.id)).await.map(drop))?,
-            _ => {}
+            "volume" => {}
+            _ => note(part, Err(Failure::new(Exit::Failed, "this client is too old to delete it")))?,
         }
     }
     if because.is_empty() {

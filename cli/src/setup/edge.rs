@@ -16,7 +16,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// The program in `droverd-haproxy.service`.
-const HAPROXY: &str = "/usr/sbin/haproxy";
+pub(super) const HAPROXY: &str = "/usr/sbin/haproxy";
 
 /// How long an edge may take to serve, after its agent has joined.
 const START_TIMEOUT: Duration = Duration::from_secs(30);

@@ -4,6 +4,7 @@
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::setup::defaults::{CONFIG_FILE, DATA_DIR};
+use crate::setup::edge::HAPROXY;
 use crate::setup::service::is_nixos;
 use crate::warning::warn;
 use drover_api::drover::Machine;
@@ -37,9 +38,6 @@ const LISTENERS: [&str; 6] =
 /// The last parts of keys whose values look like paths, but are ids of apps, free text, or what drover creates itself.
 const NO_FILES: [&str; 7] = ["privileged", "systems", "for", "attributes", "custom", "api_socket", "directory"];
 
-/// The program of an edge.
-const HAPROXY: [&str; 2] = ["/usr/sbin/haproxy", "/usr/local/sbin/haproxy"];
-
 /// The daemons of a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Roles {
@@ -68,7 +66,7 @@ pub(crate) fn take_over(context: &CommandContext, former: &Machine, roles: Roles
         let paths = written.iter().flat_map(|(key, value)| paths_in(key, value));
         let missing = paths.filter(|(_, path)| !Path::new(path).exists());
         warnings.extend(missing.map(|(key, path)| format!("this machine lacks {path}, which {key} names")));
-        if written.contains_key("edge") && !HAPROXY.iter().any(|path| Path::new(path).exists()) {
+        if written.contains_key("edge") && !Path::new(HAPROXY).exists() {
             warnings.push("this machine lacks HAProxy, which an edge needs: apt install haproxy".to_owned());
         }
     }

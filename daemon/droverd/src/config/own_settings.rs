@@ -20,7 +20,12 @@ pub(super) fn of_master(file: &Table) -> BTreeSet<String> {
 /// Those of an agent. Their number is limited, because they are replicated.
 pub(super) fn of_agent(file: &Table) -> BTreeSet<String> {
     let registries = file.get("agent").and_then(|agent| agent.get("images")?.get(REGISTRIES));
-    registries.into_iter().flat_map(|table| keys_of(REGISTRIES, table)).take(SETTINGS_MAX).collect()
+    // A node with its own login ignores all settings of that registry.
+    let with_login =
+        registries.and_then(Value::as_table).into_iter().flatten().filter(|(_, it)| it.get("credentials_file").is_some());
+    let ignored =
+        with_login.flat_map(|(host, _)| ["ca", "insecure", "mirrors"].map(|key| format!("{REGISTRIES}.{host}.{key}")));
+    registries.into_iter().flat_map(|table| keys_of(REGISTRIES, table)).chain(ignored).take(SETTINGS_MAX).collect()
 }
 
 fn keys_of(path: &str, value: &Value) -> Vec<String> {
@@ -45,6 +50,6 @@ mod tests {
         "#;
         let (file, line) = (file.parse().unwrap(), |keys: BTreeSet<String>| Vec::from_iter(keys).join(" "));
         assert_eq!(line(of_master(&file)), "acme.ca acme.dns.a.org.provider api_listen");
-        assert_eq!(line(of_agent(&file)), "registries.r.org:5000.insecure registries.r.org:5000.secret");
+        assert_eq!(line(of_agent(&file)).replace("registries.r.org:5000.", ""), "ca insecure mirrors secret");
     }
 }

@@ -82,15 +82,14 @@ pub(crate) fn blocked_warning(id: &AppId, why: &NoEntrance) -> Warning {
     }
 }
 
-/// A command that helps.
+/// What helps, usually a command.
 pub(super) fn remedy_for(why: &NoEntrance) -> String {
     match why {
         NoEntrance::Closed(_) | NoEntrance::OtherGroups => "drover proxy show".to_owned(),
         NoEntrance::Stopped(host) => format!("systemctl start droverd-haproxy   # on {host}"),
         NoEntrance::NotAdmitted(host) => format!("drover proxy admit {}", shlex::try_quote(host).unwrap_or_default()),
-        NoEntrance::Away(_) | NoEntrance::NoEdge => {
-            "drover cluster init --edge   # on a master, which becomes an edge".to_owned()
-        }
+        NoEntrance::Away(_) => "drover nodes list".to_owned(),
+        NoEntrance::NoEdge => "make a node an edge and admit it, see docs/guide/traffic.md".to_owned(),
     }
 }
 
@@ -108,11 +107,7 @@ fn no_edge_for(
     let why = entrances.serving(rule).err()?;
     if why != NoEntrance::OtherGroups {
         let means = if rule.is_route() { "routes" } else { "labels" };
-        let remedy = match why {
-            NoEntrance::NoEdge => "make a node an edge and admit it, see docs/guide/traffic.md".to_owned(),
-            _ => remedy_for(&why),
-        };
-        return Some(error(format!("{why}, so its {means} lead no visitors here"), remedy));
+        return Some(error(format!("{why}, so its {means} lead no visitors here"), remedy_for(&why)));
     }
     let list = |words: &BTreeSet<String>| words.iter().map(String::as_str).collect_vec().join(", ");
     let served = edges.iter().map(|(edge, report)| {
