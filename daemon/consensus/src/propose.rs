@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use drover_core::requests::access::Forbidden;
 use drover_core::state::{ClusterState, ClusterVersion, Command, Rejection};
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ClientWriteError, ForwardToLeader};
+use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -58,7 +58,7 @@ pub enum ProposeError {
     /// or this master stopped or lost the leadership in the meantime.
     #[error("the outcome is unknown: the change was not committed in time; the leader is overloaded, or has lost its majority")]
     Unavailable,
-    /// The queue is full. The command was not proposed.
+    /// The queue is full, or the leader's lease has lapsed for a moment. The command was not written to any log.
     #[error("this master has too much to do")]
     TooBusy,
     /// The command needs a later cluster version. It was not proposed.
@@ -310,6 +310,10 @@ impl ProposalBatcher {
 fn reply(callers: Vec<(usize, oneshot::Sender<GroupResult>)>, result: Option<ClientWriteResult<Types>>) {
     let outcome = match result {
         Some(Ok(response)) => Ok((response.log_id.index, response.data)),
+        // The lease has lapsed since `wait_for_lease`. This master still leads, so its work continues and must repeat the step.
+        Some(Err(ClientWriteError::ForwardToLeader(forward))) if forward.reason == ForwardReason::LeaseExpired => {
+            Err(ProposeError::TooBusy)
+        }
         Some(Err(ClientWriteError::ForwardToLeader(forward))) => Err(ProposeError::NotLeader { leader: leader_of(forward) }),
         // For example, a new leader's log has overwritten the entry here. Another master may still have it and lead next.
         Some(Err(_)) | None => Err(ProposeError::Unavailable),
@@ -351,6 +355,8 @@ mod tests {
             error(ClientWriteError::ForwardToLeader(ForwardToLeader::empty())),
             ProposeError::NotLeader { leader: None }
         );
+        let lapsed = ForwardToLeader::empty().with_reason(ForwardReason::LeaseExpired);
+        assert_eq!(error(ClientWriteError::ForwardToLeader(lapsed)), ProposeError::TooBusy, "this master still leads");
         let overwritten = ClientWriteError::LogEntryDiscarded(ForwardToLeader::empty());
         assert_eq!(error(overwritten), ProposeError::Unavailable, "another master may have the entry, and lead next");
     }

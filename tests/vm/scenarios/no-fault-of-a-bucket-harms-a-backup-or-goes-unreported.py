@@ -214,4 +214,6 @@ with subtest("backups fail while the bucket responds to each read with 404, and 
 with subtest("each repository has got one key and one config"):
     written = [request for request in bucket.requests() if request["what"] in ("write keys", "write config") and not request["effect"]]
     counts = collections.Counter((request["repository"], request["what"]) for request in written)
-    assert len(counts) == len(clusters) * 2 * 2 and set(counts.values()) == {1}, counts.most_common(10)
+    # A cluster may also have the repository in which `init` tests deletions.
+    of_backups = [name for name, _ in counts if not name.endswith("/deletion-test")]
+    assert len(of_backups) == len(clusters) * 2 * 2 and set(counts.values()) == {1}, counts.most_common(10)
