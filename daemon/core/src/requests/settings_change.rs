@@ -1,6 +1,6 @@
 //! Plans a change of the [settings](crate::model::cluster::settings) of the cluster.
 
-use crate::model::cluster::settings::{self, SETTINGS_MAX, ZONES};
+use crate::model::cluster::settings::{self, REGISTRIES, SETTINGS_MAX, ZONES};
 use crate::model::time::Timestamp;
 use crate::state::{ClusterState, Command};
 use std::collections::BTreeMap;
@@ -17,8 +17,10 @@ pub fn plan(
 ) -> Result<Option<Command>, BTreeMap<String, String>> {
     let (mut changes, mut errors) = (BTreeMap::new(), BTreeMap::new());
     for name in unset {
-        let is_named =
-            |key: &&String| key.strip_prefix(name.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
+        // The names of zones and registries have dots, and `example` is not `example.org`.
+        let is_table = ["acme", ZONES, REGISTRIES].contains(&name.as_str());
+        let is_below = |rest: &str| rest.strip_prefix('.').is_some_and(|rest| is_table || !rest.contains('.'));
+        let is_named = |key: &&String| key.strip_prefix(name.as_str()).is_some_and(|rest| rest.is_empty() || is_below(rest));
         let mut keys = state.settings.0.keys().filter(is_named).peekable();
         if keys.peek().is_none() && !settings::is_key_or_table(name) {
             errors.insert(name.clone(), "is unknown".to_owned());
