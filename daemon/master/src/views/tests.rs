@@ -535,6 +535,9 @@ fn the_preview_of_a_drain_contains_what_fits_on_no_other_node() {
 #[test]
 fn a_drain_names_the_apps_that_depend_on_an_instance_that_stops() {
     let mut cluster = Cluster::new(&["n1"]);
+    let mut info = (*cluster.state.agents["n1"].info).clone();
+    info.abilities = Ability::names_of_this_release();
+    cluster.apply(Command::AdmitAgent { info: Box::new(info), at: cluster.now.time });
     let volume = VolumeRequest { name: "data".into(), path: "data".into(), ..Default::default() };
     cluster.put("/data/db", |app| (app.instances, app.options.volumes) = (1, vec![volume]));
     cluster.run(10);

@@ -97,7 +97,15 @@ fn an_instance_that_does_not_pass_its_checks_is_no_survivor() {
 #[test]
 fn a_job_that_runs_a_service_shares_the_fate_of_its_system() {
     for (kind, jobs, outcome) in [(0, 0, Outcome::Recovers), (2, 1, Outcome::Waits), (3, 1, Outcome::Fails)] {
-        let mut sim = Sim::new(&["b1"]);
+        let connect = |sim: &mut Sim, host: &str| {
+            sim.connect(host);
+            let mut info = AgentInfo::clone(&sim.state.agents[host].info);
+            (info.runs_images, info.supports_container_options, info.has_nix) = (true, true, Some(true));
+            info.permissions.get_or_insert_default().systems.insert("/web".into());
+            assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
+        };
+        let mut sim = Sim::new(&[]);
+        connect(&mut sim, "b1");
         sim.put(|app| {
             let source = ImageSource { is_system: true, ..ImageSource::new(format!("/nix/store/{}-system", "0".repeat(32))) };
             let container = Container { source, kind: ContainerKind::Mesos, options: ContainerOptions::default() };
@@ -105,7 +113,7 @@ fn a_job_that_runs_a_service_shares_the_fate_of_its_system() {
             KINDS[kind](app);
         });
         sim.settle();
-        sim.connect("a1");
+        connect(&mut sim, "a1");
         let mut dump = job("dump", "R/2100-01-01T00:00:00Z/P1D", sim.now);
         let service = Service { unit: "dump.service".into(), app: AppId::parse("/web").ok(), instance: None };
         dump.options.service = Some(Box::new(service));

@@ -152,7 +152,10 @@ fn an_instance_that_listens_serves_until_its_replacement_does() {
 fn an_instance_serves_until_the_agent_of_its_replacement_has_confirmed_the_settling_time() {
     let mut sim = deployed("x/=80");
     assert_eq!(task_of(&sim, "v1").spec.options.settling, None);
-    sim.put(|app| define(app, "v2", "x/=80"));
+    sim.put(|app| {
+        define(app, "v2", "x/=80");
+        app.settling = None;
+    });
     sim.step();
     assert_eq!(task_of(&sim, "v2").spec.options.settling, Some(crate::decide::settling::REPLACING));
     sim.tell_health(&task_of(&sim, "v2"), Health { is_settling: true, ..Health::default() });
@@ -168,7 +171,9 @@ fn the_first_deployment_waits_until_the_instance_listens_but_not_for_ever() {
     for listens in [true, false] {
         let mut sim = Sim::new(&["a1"]);
         sim.put(|app| define(app, "v1", "x/=80"));
-        sim.step();
+        while sim.state.tasks.is_empty() {
+            assert!(sim.step());
+        }
         close(&mut sim, "v1", &[80]);
         sim.pass_with_decisions(10);
         assert_eq!(sim.state.deployments.len(), 1);
