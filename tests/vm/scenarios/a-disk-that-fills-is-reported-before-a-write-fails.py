@@ -46,7 +46,13 @@ image = "{REGISTRY}/postgres"
 cmd = {json.dumps(WEB)}
 constraints = [["rack", "IS", "b"]]
 dependencies = ["db"]
-routes = [{{ host = "shop.example.org", port = 8000 }}]
+
+[[apps]]
+id = "/shop/page"
+cmd = "exec python3 -m http.server $PORT"
+ports = [0]
+constraints = [["rack", "IS", "b"]]
+routes = [{{ host = "shop.example.org" }}]
 
 [[jobs]]
 name = "copy"
