@@ -441,6 +441,9 @@ impl World {
         if let Some(old) = tasks.iter().find(|task| !runs_forever(&task.spec.program)) {
             return Some(format!("app {id} still has {}, whose program exits", old.id));
         }
+        if let Some(settling) = tasks.iter().find(|task| task.health.is_settling) {
+            return Some(format!("the settling time of {} is not confirmed", settling.id));
+        }
         if let Some(unhealthy) = tasks.iter().find(|task| task.is_running() && !task.passes_checks()) {
             return Some(format!("app {id} has {}, whose checks do not pass", unhealthy.id));
         }
