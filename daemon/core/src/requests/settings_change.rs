@@ -1,4 +1,4 @@
-//! Plans a change of the [settings](crate::model::cluster::settings) of the cluster.
+//! Plans a change of the [settings] of the cluster.
 
 use crate::model::cluster::settings::{self, REGISTRIES, SETTINGS_MAX, ZONES};
 use crate::model::time::Timestamp;
