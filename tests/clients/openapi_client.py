@@ -56,8 +56,8 @@ def check(document: Any, schema: Any, value: Any, what: str) -> None:
 
 def check_examples(document: Any) -> None:
     examples = [pair for example in json.loads(GOLDEN.read_text()) for pair in example.items()]
-    # The definitions of these two are only fragments.
-    examples = [(name, value) for name, value in examples if name not in ("ApplyRequest", "Applied")]
+    # The definitions in the first two are only fragments. The third is a response on the masters' port for nodes, and no part of the API.
+    examples = [(name, value) for name, value in examples if name not in ("ApplyRequest", "Applied", "Succession")]
     for name, value in examples:
         check(document, {"$ref": f"#/components/schemas/{name}"}, value, name)
     print(f"ok: {len(examples)} golden examples")
