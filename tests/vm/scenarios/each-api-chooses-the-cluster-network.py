@@ -47,7 +47,7 @@ with subtest("an app without a declared port takes none of its node, and keeps i
     ask("PUT", "/v2/apps/shop/web", shown)
     assert ids(wait_running("/shop/web", 1)) == [web["id"]]
     page = drover_on(master, "apps show /shop/web")[0]
-    assert all(text in page for text in ("cluster; also reachable from /", "https://shop.example.org/ to port 80", web["clusterAddress"])), page
+    assert all(text in page for text in ("cluster; also reachable from /", "http://shop.example.org/ to port 80 (no certificate)", web["clusterAddress"])), page
 
 with subtest("in Marathon's container mode, only a mapping with a host port is published"):
     container = {"docker": {"image": IMAGE}, "portMappings": [{"containerPort": 80}, {"containerPort": 80, "hostPort": 0}]}
