@@ -206,9 +206,6 @@ class Page:
         page.on("dialog", lambda dialog: self.errors.append(f"{page.url}: a dialog contains {dialog.message}"))
 
     def note(self, message) -> None:
-        # A task can terminate between the list of an app's tasks and the request for its usage. The charts expect that.
-        if "status of 404" in message.text and "/drover/v1/usage?" in message.location.get("url", ""):
-            return
         # The browser reports each response with status 400 or higher as an error. These are normal while masters are lost.
         if message.type == "error" and (self.expects_no_errors or "Failed to load" not in message.text):
             self.errors.append(f"{self.page.url}: {message.text} ({message.location.get('url')})")
