@@ -21,9 +21,12 @@ pub(crate) fn check(documents: &Documents, plan: &Plan, force: bool) -> Result<(
     Err(Failure { because, ..failure })
 }
 
-fn losses(Varying { names, shared, naming, overridden, .. }: &Varying, changes: &[PlannedChange]) -> Vec<String> {
+fn losses(copy: &Varying, changes: &[PlannedChange]) -> Vec<String> {
+    let Varying { names, used, grouped, naming, overridden, variables } = copy;
     let varying = || changes.iter().filter_map(|change| Some((change, names.get(&change.name)?)));
-    let is_new_copy = varying().next().is_some() && varying().all(|(change, _)| change.change == ChangeKind::Create);
+    let has_own = varying().any(|(change, _)| copy.is_own(&change.name));
+    let mut telling = varying().filter(|(change, _)| !has_own || copy.is_own(&change.name)).peekable();
+    let is_new_copy = telling.peek().is_some() && telling.all(|(change, _)| change.change == ChangeKind::Create);
     let patterns: BTreeSet<_> = varying().map(|(change, pattern)| (change.kind == SubjectKind::App, pattern)).collect();
     let kept = changes.iter().filter(|change| change.change != ChangeKind::Remove);
     let own_groups: BTreeSet<&str> = kept.map(|change| group_of(&change.name)).collect();
@@ -44,13 +47,19 @@ fn losses(Varying { names, shared, naming, overridden, .. }: &Varying, changes: 
                 Some(format!("{name} would be removed"))
             }
             (ChangeKind::Update, Some(group)) => Some(format!("{group} would lose its job {name}")),
+            // It is in the group of this copy already.
+            (ChangeKind::Update, None) if grouped.contains(name) && naming.len() == 1 => None,
             (ChangeKind::Update, _) if is_new_copy => Some(format!("{name} exists, and would be changed for a new copy")),
             (ChangeKind::Update, _) => {
-                let mut used = shared.get(name)?.iter().filter_map(|variable| naming.get_key_value(variable)).peekable();
+                // The copies that differ in these variables share it.
+                let lacked =
+                    || naming.iter().filter(|(variable, _)| !variables.get(name).is_some_and(|own| own.contains(*variable)));
+                let own = used.get(name)?;
+                let mut used = lacked().filter(|(variable, _)| own.contains(*variable)).peekable();
                 let (variable, value) = match used.peek() {
                     Some(_) => used.find(|(_, value)| fields.iter().any(|field| gains(field, value)))?,
                     // Nothing in it shows its copy, so it belongs to the one with the default names.
-                    None => naming.iter().find(|(variable, _)| overridden.contains(*variable))?,
+                    None => lacked().find(|(variable, _)| overridden.contains(*variable))?,
                 };
                 Some(format!("{name} has this name in every copy, and would be changed for {variable}={value}"))
             }
@@ -113,5 +122,41 @@ mod tests {
         for (variable, count) in [("tag", 0), ("env", 1)] {
             assert_eq!(losses(&Varying { overridden: [variable.to_owned()].into(), ..varying.clone() }, &changes).len(), count);
         }
+    }
+
+    /// The losses of a plan in which each update changes a command.
+    fn losses_of(text: &str, overridden: &str, changes: &[(&str, &str)]) -> usize {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        let varying = crate::definitions::documents::read(&[file.path().to_owned()], false, false).0.varying.unwrap();
+        let change = |(name, change): &(&str, &str)| {
+            let fields = json!([{"path": "/command", "before": "old", "after": "new"}]);
+            json!({"kind": if name.starts_with('/') { "app" } else { "job" }, "name": name, "change": change, "fields": fields, "effect": []})
+        };
+        let changes: Vec<PlannedChange> = serde_json::from_value(Value::from_iter(changes.iter().map(change))).unwrap();
+        losses(&Varying { overridden: [overridden.to_owned()].into(), ..varying }, &changes).len()
+    }
+
+    #[test]
+    fn a_name_that_lacks_one_of_several_variables_is_shared() {
+        let text = r#"vars = { team = "a", branch = "main" }
+            apps = [{ id = "/${var.team}/db" }, { id = "/${var.team}/web-${var.branch}" }]"#;
+        for (overridden, db, web, count) in [
+            ("branch", "update", "none", 1),
+            ("team", "update", "create", 1),
+            ("team", "update", "update", 0),
+            ("branch", "none", "create", 0),
+            ("branch", "none", "update", 0),
+        ] {
+            assert_eq!(losses_of(text, overridden, &[("/a/db", db), ("/a/web-main", web)]), count, "{overridden} {db} {web}");
+        }
+    }
+
+    #[test]
+    fn a_job_that_a_deleted_group_has_left_belongs_to_its_copy() {
+        let text = r#"vars = { env = "staging" }
+            apps = [{ id = "/${var.env}/db" }]
+            jobs = [{ name = "mail", group = "/${var.env}" }]"#;
+        assert_eq!(losses_of(text, "env", &[("/staging/db", "create"), ("mail", "update")]), 0);
     }
 }

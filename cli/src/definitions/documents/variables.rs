@@ -185,8 +185,10 @@ impl File<'_> {
             && let Some(key) = ["id", "name"].into_iter().find(|key| value[key].is_string())
         {
             let written = value[key].as_str().unwrap_or_default().to_owned();
+            let has_varying_group = value["group"].as_str().is_some_and(is_mentioned);
             self.used = Some(BTreeSet::new());
             self.replace(value, path, member, shape);
+            self.varying.grouped.extend(value[key].as_str().filter(|_| has_varying_group).map(str::to_owned));
             return self.record_definition(key == "id", &written, value[key].as_str().unwrap_or_default());
         }
         let mut descend = |this: &mut Self, value: &mut Value, step: &str, member: &str, shape| {
@@ -235,7 +237,8 @@ impl File<'_> {
             Piece::Text(_) => None,
         };
         let variables: Vec<_> = pieces.iter().filter_map(with_value).collect();
-        let Some((_, first)) = variables.first() else { return drop(self.varying.shared.insert(key, used)) };
+        self.varying.used.insert(key.clone(), used);
+        let Some((_, first)) = variables.first() else { return };
         // This is what an unset variable of the shell leaves. The id would become that of another app.
         if let Some((empty, _)) = variables.iter().find(|(_, value)| value.is_empty())
             && (name.contains("//") || name.ends_with('/'))

@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct Varying {
     /// Those whose id or name contains variables.
     pub(crate) names: BTreeMap<String, Pattern>,
-    /// The others, each with the variables that it uses.
-    pub(crate) shared: BTreeMap<String, BTreeSet<String>>,
+    /// All definitions, each with the variables that it uses.
+    pub(crate) used: BTreeMap<String, BTreeSet<String>>,
+    /// The jobs whose group contains variables.
+    pub(crate) grouped: BTreeSet<String>,
     /// The variables that are in an id or a name, with their values.
     pub(crate) naming: BTreeMap<String, String>,
     /// The variables whose value is not their default.

@@ -35,7 +35,9 @@ pub(super) fn taken_jobs(
         if left.as_ref().is_some_and(|group| job.options.group.is_some() && !is_owner && !has_apps_in(group)) {
             return Some((job.name.clone(), left));
         }
-        let original = left.clone().or_else(|| is_new.then(GroupId::root))?;
+        // The apps of its group were deleted without it, and now return.
+        let is_at_home = before.as_ref().is_some_and(|group| apps.iter().any(|app| app.id.group() == *group));
+        let original = left.clone().or_else(|| (is_new && !is_at_home).then(GroupId::root))?;
         originals.entry(original).or_insert_with_key(is_copy_of).then(|| (job.name.clone(), left))
     };
     commands.iter().filter_map(taken).collect()

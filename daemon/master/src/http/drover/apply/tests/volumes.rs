@@ -137,3 +137,13 @@ fn a_copy_of_a_file_takes_no_job_from_its_original() {
         assert!(cluster.plan(&request).is_ok());
     }
 }
+
+#[test]
+fn a_copy_whose_apps_were_deleted_keeps_its_job() {
+    let job = |command: &str| job("backup", json!({"schedule": "@daily", "group": "/staging", "command": command}));
+    let mut cluster = Cluster::new();
+    cluster.apply_request(&json!({"apps": [with("/shop/db", &[])], "jobs": [job("dump")]})).unwrap();
+    cluster.settle();
+    assert!(cluster.plan(&json!({"apps": [with("/staging/db", &[])], "jobs": [job("dump more")]})).is_ok());
+    assert!(cluster.plan(&json!({"apps": [with("/staging/next/db", &[])], "jobs": [job("dump more")]})).is_err());
+}
