@@ -126,7 +126,7 @@ impl Settling {
 pub fn to_confirm(state: &ClusterState, app: &App) -> Option<Millis> {
     let replaces = || {
         state.deployments_of(&app.id).any(|deployment| deployment.restarts(&app.id))
-            || state.apps.get(&app.id).is_some_and(|record| record.rollout.is_some() && record.versions.len() > 1)
+            || state.apps.get(&app.id).is_some_and(|record| record.fallback().is_some())
     };
     app.settling.or_else(|| (!reports_readiness(app) && replaces()).then_some(REPLACING)).filter(|time| *time > FIRST)
 }
