@@ -115,5 +115,8 @@ with subtest("a stopped app hides the machine of its name, for both kinds of add
     lookups = ["getent hosts", "getent ahosts", "getent ahostsv4"]
     assert all("cache.corp.example" in inside(task, f"{lookup} cache")[1] for lookup in lookups)
     apply_file(app("/shop/cache", left.name, 'cmd = "true"\ninstances = 0'))
-    eventually("it has no address", lambda: all(inside(task, f"{lookup} cache") == (2, "") for lookup in lookups))
+    eventually("the app has the name", lambda: all("cache.shop.drover.internal" in inside(task, f"{lookup} cache")[1].split() for lookup in lookups))
+    found = [line for lookup in lookups for line in inside(task, f"{lookup} cache")[1].splitlines()]
+    assert all(line.startswith("10.223.") for line in found), found
+    assert inside(task, "curl --silent --max-time 10 cache:8000")[0] == 7
     assert all("db.staging.shop.drover.internal" in inside(task, f"{lookup} db")[1].split() for lookup in lookups)
