@@ -6,7 +6,7 @@ import { test } from "node:test";
 
 const { between, ratesOf } = await import("../../ui/lib/traffic.js");
 const { tabOf } = await import("../../ui/screens/app.js");
-const { addressOf } = await import("../../ui/screens/app-addresses.js");
+const { Addresses } = await import("../../ui/screens/app-addresses.js");
 const { Charts, highestOf } = await import("../../ui/screens/app-charts.js");
 const { Canaries } = await import("../../ui/screens/app-rollout.js");
 const { firstFields } = await import("../../ui/screens/editor-fields.js");
@@ -14,19 +14,18 @@ const { firstFields } = await import("../../ui/screens/editor-fields.js");
 const edge = (node, process, total, failed = 0) => ({ node, counter: { process, total, failed } });
 const AWAY = { node: "n2", missing: "edge n2 is not connected" };
 
-test("an address has https:// only with a certificate, and lacks one only if all edges have reported", () => {
-  const route = { host: "a.test", path: "/" }, isComplete = true;
-  const item = (more) => [{ host: "a.test", state: "unmanaged", ...more }];
-  for (const [known, expected] of [
-    [{ certificates: item({ notAfter: "2030-01-01T00:00:00Z" }) }, ["https://a.test", "https://a.test", ""]],
-    [{ certificates: item({ notAfter: "2020-01-01T00:00:00Z" }) }, ["https://a.test", "https://a.test", "its certificate has expired"]],
-    [{ certificates: item(), isComplete }, ["http://a.test", "http://a.test", "no certificate"]],
-    [{ certificates: item({ state: "pending" }), isComplete }, ["http://a.test", "http://a.test", "no certificate yet"]],
-    [{ certificates: item(), isComplete: false }, ["a.test", "http://a.test", ""]],
-    [undefined, ["a.test", "http://a.test", ""]],
-  ]) assert.deepEqual(Object.values(addressOf(route, known, Date.parse("2025-01-01"))), expected);
-  assert.equal(addressOf({ ...route, path: "/api", https: false }, { certificates: item({ notAfter: "2030-01-01T00:00:00Z" }) }).text, "http://a.test/api");
-  for (const host of ["*.a.test", "a.test@b.test"]) assert.equal(addressOf({ host }, {}).link, undefined);
+test("only an address that a browser can open is a link, and one that does not work has its reason", async (test) => {
+  const shown = async (...urls) => {
+    serve({ "GET /drover/v1/urls": () => ({ urls: urls.map((url) => ({ isPublished: true, ...url })) }) });
+    const page = await draw(test, Addresses, { app: { id: `/web-${urls.length}`, routes: [{ host: "a.test" }] } });
+    await until(() => page.all("li").length > 0);
+    return [page.all("li").map((item) => item.textContent.trim()), page.all("a").map((link) => link.textContent)];
+  };
+  const texts = ["https://*.a.test/", "http://a.test@b.test/", "tcp://n1:10000"];
+  assert.deepEqual(await shown(...texts.map((url) => ({ url }))), [texts, []]);
+  assert.deepEqual(
+    await shown({ url: "http://a.test:8080/api", reason: "no certificate" }, { reason: "no instance is up" }),
+    [["http://a.test:8080/api no certificate", "Visitors cannot reach it: no instance is up"], ["http://a.test:8080/api"]]);
 });
 
 test("addresses without a tab lead to the tab that has their section", () => {

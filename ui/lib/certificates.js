@@ -15,9 +15,8 @@ const STATES = { expired: "bad", expiring: "warn", failing: "warn", pending: "bu
 
 const rankOf = (/** @type {{ state: string }} */ { state }) => Object.keys(STATES).indexOf(state);
 
-/** @param {boolean} [isWanted] */
-export const useCertificates = (isWanted = true) =>
-  useLive(isWanted ? "/drover/v1/certificates" : null, {}, { every: 15_000, concerns: ({ type }) => ["certificate-changed", "app-changed", "node-changed"].includes(type) });
+const useCertificates = () =>
+  useLive("/drover/v1/certificates", {}, { every: 15_000, concerns: ({ type }) => ["certificate-changed", "app-changed", "node-changed"].includes(type) });
 
 /** A section with those of all apps, or of one. It is omitted if there are none. @param {{ app?: string }} props */
 export function Certificates({ app }) {

@@ -32,9 +32,8 @@ export function highestOf(histories, series, from, step, steps) {
 }
 
 /** @type {import("../lib/live.js").Ask<"/drover/v1/usage", Api["UsageHistory"][]>} */
-const askEach = (method, path, { query, signal }) => Promise.all([query?.task ?? []].flat().map((task) => request(method, path, { query: { ...query, task }, signal })
-  // The task may have terminated since the list was read.
-  .catch((problem) => (problem.status === 404 ? /** @type {Api["UsageHistory"]} */ ({ series: {}, missing: problem.message }) : Promise.reject(problem)))));
+const askEach = (method, path, { query, signal }) =>
+  Promise.all([query?.task ?? []].flat().map((task) => request(method, path, { query: { ...query, task, mayHaveEnded: true }, signal })));
 
 /** @param {{ data: Api["AppDetail"], traffic: import("../lib/traffic.js").Traffic }} props */
 export function Charts({ data: { app, tasks }, traffic }) {

@@ -292,6 +292,7 @@ table! {
         /// The resources that a task or a node has used.
         ShowUsage GET "/drover/v1/usage" Read, () () => d::UsageHistory { query: &[
             one("task", Text, "The task."),
+            one("mayHaveEnded", Flag, "A task that no longer exists is `missing`, and no error."),
             one("node", Text, "The node, in place of a task."),
             one("range", OneOf(&["5m", "1h", "24h"]), "How far back."),
         ] };

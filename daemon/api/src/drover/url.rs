@@ -21,7 +21,7 @@ pub struct Urls {
 pub struct AppUrl {
     /// App id.
     pub app: String,
-    /// The URL that works now; none if none does.
+    /// The URL that works now; none if none does. That of a wildcard has a `*` in place of the name.
     pub url: Option<String>,
     /// Why there is no URL, or why it has no HTTPS.
     pub reason: Option<String>,

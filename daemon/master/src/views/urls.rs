@@ -2,6 +2,7 @@
 
 use super::certificates;
 use super::routing_errors::remedy_for;
+use crate::clock;
 use crate::http::api::Api;
 use drover_api::drover::{ApiVersion, AppUrl, CertificateItem, CertificateState, Urls};
 use drover_core::decide::alarms;
@@ -85,8 +86,16 @@ impl Survey<'_> {
             Origin::Labels(_) => None,
         };
         let path = route.map(|route| &route.path).or(rule.paths.first()).map_or("/", String::as_str);
-        let wants_https = route.map_or(rule.redirects_to_https, |route| route.https);
-        rule.hosts.iter().map(|host| of_host(app, host, path, ports, wants_https, self.certificates.get(host))).collect()
+        let wants_https =
+            |host: &str| route.map_or(rule.redirects_to_https || self.has_certificate(edge, host), |route| route.https);
+        rule.hosts.iter().map(|host| of_host(app, host, path, ports, wants_https(host), self.certificates.get(host))).collect()
+    }
+
+    /// Whether an edge has a valid certificate for a name: a file of its own, or one that a route has asked for.
+    fn has_certificate(&self, edge: &AgentId, host: &str) -> bool {
+        let file = self.edges.report(edge).and_then(|report| report.certificates.as_ref()?.file_of(host));
+        let is_valid = |item: &CertificateItem| item.not_after.is_some() && item.state != CertificateState::Expired;
+        file.is_some_and(|file| file.not_after > clock::now()) || self.certificates.get(host).is_some_and(is_valid)
     }
 
     /// An edge that serves the rule now.

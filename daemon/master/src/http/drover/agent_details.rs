@@ -1,6 +1,7 @@
 //! Details that this master requests from the agent: the unit and the processes of a task, and its resource usage over time. If the agent does not
 //! respond in time, the response has the reason instead.
 
+use super::volumes::flag;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::ProblemResponse;
@@ -10,6 +11,7 @@ use drover_api::drover::{Amounts, ApiVersion, TaskDetail, Time, UsageHistory};
 use drover_core::model::ids::{AgentId, TaskId};
 use drover_core::model::time::{Millis, Timestamp};
 use drover_core::state::ClusterState;
+use hyper::StatusCode;
 use std::sync::Arc;
 
 /// The values of the parameter `range`.
@@ -34,7 +36,13 @@ pub(super) async fn task_detail(api: &Arc<Api>, caller: &Caller, id: &str) -> Re
 
 /// `GET /usage`: the resource usage of a task, or of all tasks on a node.
 pub(super) async fn usage_history(api: &Arc<Api>, parameters: &[(String, String)]) -> Result<UsageHistory, ProblemResponse> {
-    let UsageRequest { task, range, agent, host, limits } = api.read(|state| parse(state, parameters))?;
+    let may_have_ended = flag(parameters, "mayHaveEnded")?;
+    let UsageRequest { task, range, agent, host, limits } = match api.read(|state| parse(state, parameters)) {
+        Err(problem) if may_have_ended && problem.status == StatusCode::NOT_FOUND => {
+            return Ok(UsageHistory { missing: Some("an instance has just terminated".to_owned()), ..UsageHistory::default() });
+        }
+        request => request?,
+    };
     let history = UsageHistory { limits, ..UsageHistory::default() };
     Ok(match query_agent(api, &agent, &host, NodeQuery::Usage { task, range }).await {
         Ok(NodeReply::Usage { from_ms, step, series }) => {
@@ -90,7 +98,6 @@ mod tests {
     use drover_core::model::cluster::agent::unreserved;
     use drover_core::model::tasks::resources::{Ports, Scalars};
     use drover_core::state::Command;
-    use hyper::StatusCode;
     use serde_json::json;
 
     #[test]
