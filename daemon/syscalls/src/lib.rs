@@ -1,5 +1,5 @@
-//! System calls without a safe function in nix or rustix as drover builds them: id-mapped mounts, project quotas, leases, capabilities, real-time
-//! signals, and the session of a child. This is the only unsafe code in drover's programs, so it contains nothing but the calls.
+//! System calls without a safe function in nix or rustix as drover builds them: id-mapped mounts, project quotas, extents, leases, capabilities,
+//! real-time signals, and the session of a child. This is the only unsafe code in drover's programs, so it contains nothing but the calls.
 
 #![expect(unsafe_code, reason = "no library has safe functions for these calls")]
 
@@ -27,6 +27,14 @@ const F_SETSIG: libc::c_int = 10;
 
 // linux/fs.h
 const FS_XFLAG_PROJINHERIT: u32 = 0x200;
+
+// linux/fiemap.h
+const FIEMAP_FLAG_SYNC: u32 = 0x1;
+const FIEMAP_EXTENT_LAST: u32 = 0x1;
+const FIEMAP_EXTENT_SHARED: u32 = 0x2000;
+
+/// Most extents that one call lists.
+const EXTENTS_MAX: usize = 256;
 
 // linux/quota.h, with the type PRJQUOTA. The call has this number on all architectures for which drover is built.
 const SYS_QUOTACTL_FD: c_long = 443;
@@ -57,6 +65,52 @@ struct Quota {
     grace_times: [u64; 2],
     valid: u32,
     padding: u32,
+}
+
+/// `struct fiemap`.
+#[repr(C)]
+struct ExtentList {
+    start: u64,
+    length: u64,
+    flags: u32,
+    listed: u32,
+    capacity: u32,
+    reserved: u32,
+    extents: [ListedExtent; EXTENTS_MAX],
+}
+
+/// `struct fiemap_extent`.
+#[repr(C)]
+#[derive(Clone, Copy, Default)]
+struct ListedExtent {
+    logical: u64,
+    physical: u64,
+    length: u64,
+    reserved: [u64; 2],
+    flags: u32,
+    padding: [u32; 3],
+}
+
+/// A part of a file that is contiguous on its disk. All numbers are in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Extent {
+    /// Where it starts in the file.
+    pub offset: u64,
+    /// Where it starts on the disk.
+    pub address: u64,
+    /// Its length.
+    pub length: u64,
+    /// Whether the disk has exactly its data at that address: it is not delayed, unwritten, inline, compressed or otherwise special.
+    pub is_plain: bool,
+    /// Whether another file has it too.
+    pub is_shared: bool,
+}
+
+impl Extent {
+    /// Where it ends in the file.
+    pub fn end(&self) -> u64 {
+        self.offset.saturating_add(self.length)
+    }
 }
 
 /// The project of a file, to whose quota it counts.
@@ -162,6 +216,46 @@ pub fn limit_project(file: &File, project: u32, bytes: Option<u64>) -> io::Resul
     control_quota(file, SET_PROJECT_QUOTA, project, &mut Quota { blocks_hard, valid: QIF_BLIMITS, ..Quota::default() })
 }
 
+/// Some of the first extents of a file that end after the offset `from`, in ascending order; none at its end. From 0, the call first
+/// writes the file's dirty pages (Linux' `Documentation/filesystems/fiemap.rst`).
+///
+/// # Errors
+/// The file system does not list extents, or cannot write the pages.
+pub fn extents_of(file: &File, from: u64) -> io::Result<Vec<Extent>> {
+    let mut list = ExtentList {
+        start: from,
+        length: u64::MAX - from,
+        flags: if from == 0 { FIEMAP_FLAG_SYNC } else { 0 },
+        listed: 0,
+        capacity: EXTENTS_MAX as u32,
+        reserved: 0,
+        extents: [ListedExtent::default(); EXTENTS_MAX],
+    };
+    let request = libc::_IOWR::<[u64; 4]>(b'f'.into(), 11);
+    // SAFETY: FS_IOC_FIEMAP reads and writes one `struct fiemap`, and writes at most `capacity` extents after it.
+    result(unsafe { libc::ioctl(file.as_raw_fd(), request, &raw mut list) }.into())?;
+    let extent = |listed: &ListedExtent| Extent {
+        offset: listed.logical,
+        address: listed.physical,
+        length: listed.length,
+        is_plain: listed.flags & !(FIEMAP_EXTENT_LAST | FIEMAP_EXTENT_SHARED) == 0,
+        is_shared: listed.flags & FIEMAP_EXTENT_SHARED != 0,
+    };
+    Ok(list.extents.iter().take(list.listed as usize).map(extent).collect())
+}
+
+/// Lets `copy` share `length` bytes of `file` at the same offset, or without a length all up to its end (ioctl_ficlonerange(2)).
+///
+/// # Errors
+/// The file system has no reflinks, or the range does not consist of whole blocks of the file.
+pub fn clone_range(file: &File, copy: &File, offset: u64, length: Option<u64>) -> io::Result<()> {
+    // `struct file_clone_range`: the source, the offset there, the length, the offset in the copy.
+    let range: [u64; 4] = [file.as_raw_fd() as u64, offset, length.unwrap_or(0), offset];
+    let request = libc::_IOW::<[u64; 4]>(0x94, 13);
+    // SAFETY: FICLONERANGE reads one `struct file_clone_range`.
+    result(unsafe { libc::ioctl(copy.as_raw_fd(), request, range.as_ptr()) }.into()).map(drop)
+}
+
 /// Makes the child of a command the leader of a new session. With `has_terminal`, its standard input becomes the controlling terminal.
 pub fn lead_session(command: &mut Command, has_terminal: bool) {
     let prepare = move || {
@@ -219,3 +313,4 @@ fn result(returned: c_long) -> io::Result<c_long> {
 }
 
 const _: () = assert!(size_of::<FileAttributes>() == 28 && size_of::<Quota>() == 72);
+const _: () = assert!(size_of::<ExtentList>() == 32 + 56 * EXTENTS_MAX);
