@@ -51,7 +51,7 @@ struct Head {
 /// # Errors
 /// There is no such state, or it cannot be read or written. An archive then lacks its end.
 pub fn export(source: &Source, output: &mut (dyn Write + Send), announce: &dyn Fn(Stage), progress: &Progress) -> Result<()> {
-    let roots = source.volumes.iter().map(|volume| tree::open_root(volume)).collect::<Result<Vec<_>>>()?;
+    let roots = source.open()?;
     let mut write_one =
         |root: BorrowedFd, unchanged| write(root, unchanged, output, progress).map(|()| announce(Stage::Written));
     let expects_writers = source.present_writers.is_some() && check_snapshot_room(&source.volumes[0], 0).is_ok();

@@ -4,6 +4,10 @@
 //! |--------------------|-------------------------------------------------------------------------------------|
 //! | `<volume>`         | What tasks see. This crate only reads it, or creates it by renaming a complete copy. |
 //! | `<volume>.partial` | A copy or an import in progress.                                                    |
+//! | `<volume>.copy`    | What must be thawed while this volume is made as a copy of one moment.              |
+//! | `<volume>.round`   | The snapshot of a round in progress.                                                |
+//! | `<volume>.sent`    | The snapshot of the last round, with which the next finds the changed blocks.       |
+//! | `<volume>.known`   | For a volume that a round has made: which snapshot its files are from.              |
 //! | `<volume>.export`  | The snapshot of an export.                                                          |
 //! | `<volume>.backup`  | The snapshot of a backup, or what a check has restored.                             |
 //!
@@ -23,17 +27,25 @@ mod members;
 #[cfg(target_os = "linux")]
 mod attributes;
 #[cfg(target_os = "linux")]
+mod base;
+#[cfg(target_os = "linux")]
 mod blocks;
 #[cfg(target_os = "linux")]
 mod export;
 #[cfg(target_os = "linux")]
+mod extents;
+#[cfg(target_os = "linux")]
 mod import;
+#[cfg(target_os = "linux")]
+mod local;
 #[cfg(target_os = "linux")]
 mod partial;
 #[cfg(target_os = "linux")]
 mod progress;
 #[cfg(target_os = "linux")]
 mod receive;
+#[cfg(target_os = "linux")]
+mod round;
 #[cfg(target_os = "linux")]
 mod send;
 #[cfg(target_os = "linux")]
@@ -49,9 +61,11 @@ pub use error::Error;
 pub use {
     export::export,
     import::{ImportRules, check_start, import, verify},
+    local::{copy_moment, copy_pass},
     partial::check_snapshot_room,
     progress::{Numbers, Progress},
     receive::receive,
+    round::{RoundTarget, receive_round, send_round, unwanted_snapshots},
     send::send,
     snapshot::{Source, Stage, clean_up_snapshot},
 };

@@ -30,7 +30,8 @@ pub(crate) struct Partial {
     pub(crate) directory: Locked,
     /// The tree.
     pub(crate) data: OwnedFd,
-    is_snapshot: bool,
+    /// Whether it leaves as much of the disk as a snapshot.
+    has_reserve: bool,
 }
 
 /// A locked directory. Closing it would not be enough: a child that any thread has just forked shares the lock until it executes its program.
@@ -64,7 +65,22 @@ impl Partial {
     /// Creates the directory of a snapshot, or empties it.
     pub(crate) fn for_snapshot(path: PathBuf) -> Result<Self> {
         let directory = lock(&path)?;
-        Ok(Self { is_snapshot: true, ..Self::cleared(path, directory)? })
+        Self::cleared(path, directory).map(Self::with_reserve)
+    }
+
+    /// The same as [`Partial::of`] for volumes that must have the state of one moment. `None` if all exist.
+    pub(crate) fn of_one_moment(volumes: &[PathBuf]) -> Result<Option<Vec<Self>>> {
+        let all = volumes.iter().filter_map(|volume| Self::of(volume).transpose());
+        let all = all.map(|partial| partial.map(Self::with_reserve)).collect::<Result<Vec<_>>>()?;
+        match all.len() {
+            0 => Ok(None),
+            missing if missing == volumes.len() => Ok(Some(all)),
+            _ => Err(Error::Failed("an earlier attempt has made only some directories of the copy".to_owned())),
+        }
+    }
+
+    pub(crate) fn with_reserve(self) -> Self {
+        Self { has_reserve: true, ..self }
     }
 
     /// Removes what earlier attempts have left.
@@ -79,7 +95,7 @@ impl Partial {
 
     fn with_lock(path: PathBuf, directory: Locked) -> Result<Self> {
         create(&path.join(DATA))?;
-        Ok(Self { data: tree::open_root(&path.join(DATA))?, path, directory, is_snapshot: false })
+        Ok(Self { data: tree::open_root(&path.join(DATA))?, path, directory, has_reserve: false })
     }
 
     pub(crate) fn data(&self) -> BorrowedFd<'_> {
@@ -88,7 +104,7 @@ impl Partial {
 
     /// Fails unless the disk has room for this many more bytes.
     pub(crate) fn check_room(&self, bytes: u64) -> Result<()> {
-        if self.is_snapshot {
+        if self.has_reserve {
             return check_snapshot_room(&self.path, bytes);
         }
         let disk = fs::fstatvfs(&self.directory).of_state()?;

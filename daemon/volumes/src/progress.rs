@@ -35,6 +35,11 @@ impl Progress {
         update(&mut numbers);
     }
 
+    /// For another pass.
+    pub(crate) fn restart(&self) {
+        self.step(|numbers| *numbers = Numbers { steps: numbers.steps, ..Numbers::default() });
+    }
+
     pub(crate) fn wait_for_disk<T>(&self, call: impl FnOnce() -> T) -> T {
         self.step(|numbers| numbers.waits_for_disk = true);
         let result = call();

@@ -7,7 +7,7 @@
 //! | `links/` | For each inode with several names, a symbolic link whose text is the first of them.                     |
 
 use std::fs::File;
-use std::io::{BufWriter, Read, Seek, Write};
+use std::io::{BufWriter, Seek, Write};
 use std::net::Shutdown;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::FileExt;
@@ -18,15 +18,16 @@ use rustix::fs::{self, AtFlags, Dir, FallocateFlags, FileType, Mode, OFlags, Sta
 use rustix::io::Errno;
 
 use crate::attributes::Holder;
-use crate::blocks::{BLOCK_BYTES, Blocks, checksum, stamp};
+use crate::base::{Base, Inherited};
+use crate::blocks::{BLOCK_BYTES, Blocks, checksum, read_stamps, stamp};
 use crate::error::{Context, Error, Result, shown};
 use crate::partial::Partial;
-use crate::progress::{Numbers, Progress};
+use crate::progress::Progress;
 use crate::tree::{self, existing, path_in, remove_tree};
 use crate::wire::{self, Input, NONE, Output};
 
-/// Most entries of `known` that are used: 16 MiB.
-const KNOWN_MAX: u64 = 1 << 20;
+/// The list that a pass writes for the next one.
+pub(crate) const KNOWN_NEXT: &str = "known.next";
 
 /// Most entries of a directory and its parents together: 32 MiB.
 const NAMES_MAX: usize = 1 << 22;
@@ -36,6 +37,22 @@ const WANTS_BUFFER_BYTES: usize = 4 << 10;
 
 /// The disk starts to write a large file after each part of this size, so that the sync at the end has less to do.
 const WRITE_OUT_BYTES: u64 = 4 << 20;
+
+/// In `wanted`, what the copy has of a file: nothing, blocks to compare, or the file of the sender's kept snapshot.
+const HAS_NOTHING: u8 = 0;
+const HAS_BLOCKS: u8 = 1;
+const HAS_KEPT: u8 = 2;
+
+/// How the files of the copy get their content.
+#[derive(Clone, Copy)]
+pub(crate) enum Content<'a> {
+    /// The sender sends the blocks that differ.
+    Compared,
+    /// The sender lets them share its blocks, so they need neither room nor a comparison.
+    Cloned,
+    /// They start as those of the previous round.
+    Inherited(&'a Base),
+}
 
 /// The first message of a pass.
 #[derive(Clone, Copy)]
@@ -48,6 +65,7 @@ struct Receiver<'a> {
     partial: &'a Partial,
     progress: &'a Progress,
     hello: Hello,
+    content: Content<'a>,
     is_root: bool,
     /// Sorted.
     known: Vec<u128>,
@@ -59,6 +77,8 @@ struct Receiver<'a> {
     wanted_bytes: u64,
     /// By how much the copy will grow.
     growth: u64,
+    /// What was written since the last check of the free space, in bytes.
+    unchecked: u64,
 }
 
 /// Receives one pass from [`send`](crate::send()) into the partial copy of `volume`. The last one makes it the volume. If that
@@ -69,7 +89,7 @@ struct Receiver<'a> {
 pub fn receive(volume: &Path, stream: &UnixStream, progress: &Progress) -> Result<()> {
     let hello = read_hello(stream)?;
     let Some(partial) = Partial::of(volume)? else { return (&*stream).write_all(&[wire::COMPLETE]).of_stream() };
-    receive_tree(&partial, hello, false, stream, progress)?;
+    receive_tree(&partial, hello, Content::Compared, stream, progress)?;
     partial.sync(progress)?;
     if hello.is_last { partial.publish(volume) } else { keep_known(&partial) }
 }
@@ -85,20 +105,24 @@ pub(crate) fn read_hello(mut stream: &UnixStream) -> Result<Hello> {
 
 /// Lets the next pass rely on what this one has verified.
 pub(crate) fn keep_known(partial: &Partial) -> Result<()> {
-    fs::renameat(&partial.directory, "known.next", &partial.directory, "known").of_state()
+    fs::renameat(&partial.directory, KNOWN_NEXT, &partial.directory, "known").of_state()
 }
 
-/// `is_cloned`: the sender lets the files share blocks, so they need neither room nor a comparison.
+/// Lets the next pass compare all files.
+pub(crate) fn forget_known(partial: &Partial) -> Result<()> {
+    remove_tree(&partial.path.join("known")).of_state()
+}
+
 pub(crate) fn receive_tree(
     partial: &Partial,
     hello: Hello,
-    is_cloned: bool,
+    content: Content,
     stream: &UnixStream,
     progress: &Progress,
 ) -> Result<()> {
     let (mut reader, mut writer) = (stream, stream);
     let mut input = Input::new(&mut reader);
-    let mut receiver = Receiver::new(partial, hello, progress)?;
+    let mut receiver = Receiver::new(partial, hello, content, progress)?;
     writer.write_all(&[wire::READY]).of_stream()?;
 
     let mut list = create(partial, "wanted")?;
@@ -111,7 +135,8 @@ pub(crate) fn receive_tree(
     drop(wanted);
     list.rewind().of_state()?;
     (receiver.known, receiver.names) = (Vec::new(), Vec::new());
-    progress.step(|numbers| numbers.bytes_total = Some(receiver.wanted_bytes));
+    progress.step(|numbers| numbers.bytes_total = Some(numbers.bytes.saturating_add(receiver.wanted_bytes)));
+    let is_cloned = matches!(content, Content::Cloned);
     partial.check_room(if is_cloned { 0 } else { receiver.growth })?;
 
     let stop_other = |_: &Error| _ = stream.shutdown(Shutdown::Both);
@@ -141,9 +166,13 @@ fn ask(root: BorrowedFd, list: &mut File, seed: Option<u64>, mut stream: &UnixSt
         if path.is_empty() {
             return output.byte(wire::END).flush().of_stream();
         }
-        let has_content = paths.byte()? != 0;
+        let has = paths.byte()?;
+        if has == HAS_KEPT {
+            output.byte(wire::WANT_CHANGES).bytes(path).check().of_stream()?;
+            continue;
+        }
         output.byte(wire::WANT).bytes(path);
-        if let Some(seed) = seed.filter(|_| has_content)
+        if let Some(seed) = seed.filter(|_| has == HAS_BLOCKS)
             && let Some((file, status)) = tree::open_file(root, path, OFlags::RDONLY).cannot("open", path)?
         {
             let mut blocks = Blocks::new(&file, status.stx_size, seed);
@@ -161,30 +190,23 @@ fn create(partial: &Partial, name: &str) -> Result<File> {
 }
 
 impl<'a> Receiver<'a> {
-    fn new(partial: &'a Partial, hello: Hello, progress: &'a Progress) -> Result<Self> {
-        progress.step(|numbers| *numbers = Numbers { steps: numbers.steps, ..Numbers::default() });
-        let mut known = Vec::new();
-        // Without it, all files are compared.
-        if let Ok(file) = File::open(partial.path.join("known")) {
-            let mut file = file.take(KNOWN_MAX * 16);
-            let mut input = Input::new(&mut file);
-            known.extend(std::iter::from_fn(|| input.wide().ok()));
-            known.sort_unstable();
-        }
+    fn new(partial: &'a Partial, hello: Hello, content: Content<'a>, progress: &'a Progress) -> Result<Self> {
         let links = partial.path.join("links");
         progress.wait_for_disk(|| remove_tree(&links)).and_then(|()| std::fs::create_dir(&links)).of_state()?;
         Ok(Self {
             partial,
             progress,
             hello,
+            content,
             is_root: tree::is_root(),
-            known,
-            known_next: BufWriter::new(create(partial, "known.next")?),
+            known: read_stamps(&partial.path.join("known")),
+            known_next: BufWriter::new(create(partial, KNOWN_NEXT)?),
             links: tree::open_root(&links)?,
             names: Vec::new(),
             wanted_files: 0,
             wanted_bytes: 0,
             growth: 0,
+            unchecked: 0,
         })
     }
 
@@ -258,11 +280,21 @@ impl<'a> Receiver<'a> {
             None => fs::mknodat(place.directory, place.name, FileType::RegularFile, Mode::RUSR | Mode::WUSR, 0),
         }
         .cannot("create", place.path)?;
+        let inherited = match self.content {
+            Content::Inherited(base) => base.inherit(self.partial.data(), place.path, self.progress)?,
+            Content::Compared | Content::Cloned => None,
+        };
+        let found = inherited.as_ref().map(|inherited| &inherited.status).or(found);
+        let has = match inherited {
+            Some(Inherited { is_kept: true, .. }) => HAS_KEPT,
+            _ if found.is_some_and(|found| found.stx_size > 0) => HAS_BLOCKS,
+            _ => HAS_NOTHING,
+        };
         let more = allocated.min(size).saturating_sub(found.map_or(0, |found| found.stx_blocks * 512));
         self.growth = self.growth.saturating_add(more);
         self.wanted_files += 1;
         self.wanted_bytes = self.wanted_bytes.saturating_add(size);
-        wanted.bytes(place.path).byte(found.is_some_and(|found| found.stx_size > 0).into()).check().of_state()
+        wanted.bytes(place.path).byte(has).check().of_state()
     }
 
     fn receive_other(&mut self, place: &Place, input: &mut Input) -> Result<()> {
@@ -336,9 +368,10 @@ impl<'a> Receiver<'a> {
         // A directory that is changed while it is listed can have a name twice, with different kinds.
         let (file, _) = opened.ok_or_else(|| tree::changed(path))?;
         let (mut done, mut written_out) = (0, 0);
+        let progress = self.progress;
         let mut advance = |to: u64, written: usize| {
             let more = to.saturating_sub(std::mem::replace(&mut done, to));
-            self.progress.step(|numbers| {
+            progress.step(|numbers| {
                 numbers.bytes = numbers.bytes.saturating_add(more);
                 numbers.bytes_written += written as u64;
             });
@@ -349,6 +382,7 @@ impl<'a> Receiver<'a> {
                     let block = input.block()?;
                     let bytes = &mut buffer[..block.length];
                     input.raw(bytes)?;
+                    self.check_room_for(block.length)?;
                     file.write_all_at(bytes, block.offset).cannot("write", path)?;
                     file.read_exact_at(bytes, block.offset).cannot("read", path)?;
                     if checksum(self.hello.seed, bytes) != block.checksum {
@@ -374,15 +408,27 @@ impl<'a> Receiver<'a> {
                     }
                     attributes.write(Holder::Open(file.as_fd()), path)?;
                     advance(size, 0);
-                    if source_stamp == NONE {
-                        return Ok(());
-                    }
-                    let both = stamp(&tree::status(&file, b"").cannot("read", path)?, source_stamp);
-                    return self.known_next.write_all(&both.to_le_bytes()).of_state();
+                    let status = || tree::status(&file, b"").cannot("read", path);
+                    let entry = match self.content {
+                        Content::Inherited(base) => base.next_entry(path, &status()?),
+                        _ if source_stamp == NONE => return Ok(()),
+                        _ => stamp(&status()?, source_stamp),
+                    };
+                    return self.known_next.write_all(&entry.to_le_bytes()).of_state();
                 }
                 _ => return Err(wire::invalid()),
             }
         }
+    }
+
+    /// The check at the start of a pass covers neither what tasks write meanwhile, nor the shared blocks that it replaces.
+    fn check_room_for(&mut self, bytes: usize) -> Result<()> {
+        self.unchecked += bytes as u64;
+        if self.unchecked < WRITE_OUT_BYTES {
+            return Ok(());
+        }
+        self.unchecked = 0;
+        self.partial.check_room(0)
     }
 }
 

@@ -3,22 +3,25 @@
 //! A later pass does not read a file whose [stamp] is unchanged. That is only right if every change alters the stamp, and three
 //! kinds do not: a change within the same tick of the clock, the end of a write that had started before, and a store to a mapped
 //! page that is dirty already. So a pass first syncs the file system, after which a store to any page faults and sets the time.
-//! Then it only vouches for the stamps of files whose last change was [`QUIET_NANOSECONDS`] before that.
+//! Then it only vouches for the stamps of files whose last change was [`QUIET_NANOSECONDS`] before that. A pass that
+//! clones needs no such sync, because it writes the dirty pages of each file when it clones that.
 
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
 use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use rustix::fs::{self, FileType, OFlags};
+use rustix::fs::{self, FileType, OFlags, Statx};
 use rustix::io::Errno;
 
 use crate::attributes::Holder;
 use crate::blocks::{BLOCK_BYTES, Block, Blocks, identity, stamp};
 use crate::entry::Attributes;
 use crate::error::{Context, Result};
+use crate::extents::{Differences, XFS, share};
 use crate::progress::Progress;
 use crate::tree::{self, Entry, Step, Unchanged};
 use crate::wire::{self, Input, NONE, Output};
@@ -26,12 +29,22 @@ use crate::wire::{self, Input, NONE, Output};
 const QUIET_NANOSECONDS: i128 = 2_000_000_000;
 
 /// ext4, XFS and Btrfs, on which the first store to a clean page sets the time. On others, each pass reads all files.
-const NOTICE_STORES: [u32; 3] = [0xef53, 0x5846_5342, 0x9123_683e];
+const NOTICE_STORES: [u32; 3] = [0xef53, XFS, 0x9123_683e];
+
+/// What the sender knows about the copy.
+#[derive(Clone, Copy)]
+pub(crate) enum Peer<'a> {
+    /// Only what the receiver sends.
+    Remote,
+    /// It is this tree on the same file system, and can share blocks.
+    Beside(BorrowedFd<'a>),
+    /// It may have files of this tree, which is an earlier snapshot.
+    WithBase(BorrowedFd<'a>),
+}
 
 struct Sender<'a> {
     root: BorrowedFd<'a>,
-    /// The copy, if it is on the same file system and can share blocks.
-    clone_into: Option<BorrowedFd<'a>>,
+    peer: Peer<'a>,
     input: Input<'a>,
     output: Output<'a>,
     progress: &'a Progress,
@@ -48,13 +61,13 @@ struct Sender<'a> {
 /// # Errors
 /// The volume cannot be read, it changes during the last pass, or the stream is closed.
 pub fn send(volume: &Path, is_last: bool, stream: &UnixStream, progress: &Progress) -> Result<()> {
-    send_tree(tree::open_root(volume)?.as_fd(), None, is_last.then(Unchanged::from_now), stream, progress).map(drop)
+    send_tree(tree::open_root(volume)?.as_fd(), Peer::Remote, is_last.then(Unchanged::from_now), stream, progress).map(drop)
 }
 
 /// Returns how long the pass has taken after its sync. `unchanged` is set in the last one.
 pub(crate) fn send_tree(
     root: BorrowedFd,
-    clone_into: Option<BorrowedFd>,
+    peer: Peer,
     unchanged: Option<Unchanged>,
     stream: &UnixStream,
     progress: &Progress,
@@ -62,7 +75,7 @@ pub(crate) fn send_tree(
     let (mut reader, mut writer, is_last) = (stream, stream, unchanged.is_some());
     let mut sender = Sender {
         root,
-        clone_into,
+        peer,
         input: Input::new(&mut reader),
         output: Output::new(&mut writer, wire::BUFFER_BYTES),
         progress,
@@ -79,7 +92,9 @@ pub(crate) fn send_tree(
     }
     if !is_last && NOTICE_STORES.contains(&(fs::fstatfs(root).cannot("read", b"")?.f_type as u32)) {
         sender.quiet_before = tree::now() - QUIET_NANOSECONDS;
-        progress.wait_for_disk(|| fs::syncfs(root)).cannot("sync", b"")?;
+        if !matches!(peer, Peer::Beside(_)) {
+            progress.wait_for_disk(|| fs::syncfs(root)).cannot("sync", b"")?;
+        }
     }
     let started = Instant::now();
     tree::walk(root, &mut |step| sender.send_step(step))?;
@@ -87,6 +102,7 @@ pub(crate) fn send_tree(
     loop {
         match sender.input.byte()? {
             wire::WANT => sender.send_file()?,
+            wire::WANT_CHANGES => sender.send_changes()?,
             wire::END => return sender.output.byte(wire::END).flush().of_stream().map(|()| started.elapsed()),
             _ => return Err(wire::invalid()),
         }
@@ -157,6 +173,48 @@ impl Sender<'_> {
         if has_content && end < status.stx_size {
             self.output.byte(wire::HOLE).number(end).number(status.stx_size);
         }
+        self.close(file, status, path)
+    }
+
+    /// Replies to a `WANT_CHANGES`.
+    fn send_changes(&mut self) -> Result<()> {
+        let path = &self.input.path()?;
+        let Peer::WithBase(kept) = self.peer else { return Err(wire::invalid()) };
+        let open = |root| tree::open_file(root, path, OFlags::RDONLY).cannot("open", path);
+        let ((file, status), old) = (open(self.root)?.ok_or_else(|| tree::changed(path))?, open(kept)?);
+        // The kept snapshot can be removed at any time. Then it has nothing in common with the file.
+        let (old, old_size) = old.as_ref().map_or((&file, 0), |(old, status)| (old, status.stx_size));
+        let mut differences = Differences::new((&file, status.stx_size), (old, old_size));
+        let (mut blocks, mut old_bytes) = (Blocks::new(&file, status.stx_size, self.seed), Vec::new());
+        self.output.byte(wire::OPEN).bytes(path);
+        while let Some(range) = differences.next() {
+            let mut end = range.start;
+            blocks.limit_to(range.clone());
+            while let Some(block) = blocks.next(&mut self.buffer).cannot("read", path)? {
+                if end < block.offset {
+                    self.output.byte(wire::HOLE).number(end).number(block.offset);
+                }
+                let bytes = &self.buffer[..block.length];
+                let is_same = differences.has_doubt() && block.end() <= old_size && {
+                    old_bytes.resize(block.length, 0);
+                    old.read_exact_at(&mut old_bytes, block.offset).is_ok() && old_bytes == bytes
+                };
+                if !is_same {
+                    self.output.byte(wire::DATA).block(block).raw(bytes).check().of_stream()?;
+                }
+                end = block.end();
+                self.progress.step(|_| {});
+            }
+            if end < range.end {
+                self.output.byte(wire::HOLE).number(end).number(range.end);
+            }
+        }
+        self.progress.step(|_| {});
+        self.close(&file, &status, path)
+    }
+
+    /// `status` is from before the file was read.
+    fn close(&mut self, file: &File, status: &Statx, path: &[u8]) -> Result<()> {
         let attributes = Attributes::read(Holder::Open(file.as_fd()), status, path)?;
         if let Some(unchanged) = self.unchanged {
             unchanged.check(&tree::status(file, b"").cannot("read", path)?, path)?;
@@ -175,13 +233,15 @@ impl Sender<'_> {
         }
     }
 
-    /// Returns whether the copy now shares the blocks of `file`. Otherwise they are sent: Btrfs does not share those of all files.
+    /// Returns whether the copy now shares the blocks of `file`. Otherwise they are sent.
     fn clone_file(&self, file: &File, path: &[u8]) -> Result<bool> {
-        let Some(root) = self.clone_into else { return Ok(false) };
-        let copy = tree::open(root, path, OFlags::WRONLY | OFlags::TRUNC).cannot("write", path)?;
-        Ok(self.progress.wait_for_disk(|| fs::ioctl_ficlone(&copy, file)).is_ok() || {
-            fs::ftruncate(&copy, 0).cannot("write", path)?;
-            false
-        })
+        let Peer::Beside(root) = self.peer else { return Ok(false) };
+        let copy = tree::open(root, path, OFlags::WRONLY).cannot("write", path)?.into();
+        let is_shared = share(file, &copy, self.progress).cannot("write", path)?;
+        if !is_shared && self.unchanged.is_none() {
+            // In place of the sync at the start of the pass.
+            self.progress.wait_for_disk(|| file.sync_data()).cannot("sync", path)?;
+        }
+        Ok(is_shared)
     }
 }

@@ -7,7 +7,7 @@ use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::net::Shutdown;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -17,12 +17,15 @@ use std::time::{Duration, Instant};
 use crate::error::{Context, Error, Result};
 use crate::partial::Partial;
 use crate::progress::Progress;
-use crate::receive::{first_cause, keep_known, read_hello, receive_tree};
-use crate::send::send_tree;
-use crate::tree::{Unchanged, remove_tree};
+use crate::receive::{Content, first_cause, keep_known, read_hello, receive_tree};
+use crate::send::{Peer, send_tree};
+use crate::tree::{self, Unchanged, remove_tree};
 
 /// Most passes before the freeze, and most freezes.
 const PASSES_MAX: u32 = 5;
+
+/// With reflinks, another pass follows one that took longer. The frozen pass must write what the tasks have written since the last.
+const SHORT_PASS: Duration = Duration::from_millis(250);
 
 /// By how much the times of files can lag behind the clock.
 const TICK: Duration = Duration::from_millis(10);
@@ -56,33 +59,74 @@ pub enum Stage {
     Written,
 }
 
+impl Source<'_> {
+    pub(crate) fn open(&self) -> Result<Vec<OwnedFd>> {
+        if self.volumes.is_empty() {
+            return Err(Error::Failed("the order names no volume".to_owned()));
+        }
+        self.volumes.iter().map(|volume| tree::open_root(volume)).collect()
+    }
+}
+
 /// Makes a copy of each volume.
 pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage), progress: &Progress) -> Result<Vec<Partial>> {
-    // The first directory contains the others, so that one removal cleans up.
+    let copies = directories(source, progress)?;
+    fill(source, roots, &copies, announce, progress).map(|()| copies)
+}
+
+/// Makes an empty directory for each volume. The first contains the others, so that one removal cleans up.
+pub(crate) fn directories(source: &Source, progress: &Progress) -> Result<Vec<Partial>> {
     let directory = |index| if index == 0 { source.snapshot.to_owned() } else { source.snapshot.join(format!("{index}")) };
-    let copies = (0..roots.len()).map(|index| progress.wait_for_disk(|| Partial::for_snapshot(directory(index))));
-    let copies = copies.collect::<Result<Vec<_>>>()?;
+    (0..source.volumes.len()).map(|index| progress.wait_for_disk(|| Partial::for_snapshot(directory(index)))).collect()
+}
+
+/// Runs both parts of a pass into a copy on the same node, and returns how long it took. A failure closes `streams`.
+pub(crate) fn pass_beside(
+    root: BorrowedFd,
+    copy: &Partial,
+    is_cloned: bool,
+    unchanged: Option<Unchanged>,
+    (one, other): &(UnixStream, UnixStream),
+    progress: &Progress,
+) -> Result<Duration> {
+    let (peer, content) =
+        if is_cloned { (Peer::Beside(copy.data()), Content::Cloned) } else { (Peer::Remote, Content::Compared) };
+    let stop_other = |_: &Error| _ = one.shutdown(Shutdown::Both);
+    std::thread::scope(|scope| {
+        let sending = scope.spawn(move || send_tree(root, peer, unchanged, one, progress).inspect_err(stop_other));
+        let received = read_hello(other).and_then(|hello| receive_tree(copy, hello, content, other, progress));
+        let received = received.inspect_err(stop_other);
+        first_cause(sending.join().expect("it does not panic"), received)
+    })
+}
+
+/// Gives `copies` the state that the volumes have at one moment. The directory of the [snapshot](Source::snapshot) must exist.
+pub(crate) fn fill(
+    source: &Source,
+    roots: &[OwnedFd],
+    copies: &[Partial],
+    announce: &dyn Fn(Stage),
+    progress: &Progress,
+) -> Result<()> {
     let is_cloned = has_reflinks(&copies[0]).of_state()?;
     let with_remedy = |error| match error {
         Error::Failed(reason) | Error::FullDisk(reason) => Error::Failed(format!("{reason}; {}", remedies(is_cloned))),
         other => other,
     };
-    let pass = |unchanged, (one, other): &(UnixStream, UnixStream)| {
-        let stop_other = |_: &Error| _ = one.shutdown(Shutdown::Both);
-        let of_volume = |(root, copy): (&OwnedFd, &Partial)| {
-            std::thread::scope(|scope| {
-                let send = || send_tree(root.as_fd(), is_cloned.then(|| copy.data()), unchanged, one, progress);
-                let sending = scope.spawn(move || send().inspect_err(stop_other));
-                let received = read_hello(other).and_then(|hello| receive_tree(copy, hello, is_cloned, other, progress));
-                let received = received.and_then(|()| keep_known(copy)).inspect_err(stop_other);
-                first_cause(sending.join().expect("it does not panic"), received)
-            })
+    let pass = |unchanged, streams: &(UnixStream, UnixStream)| {
+        progress.restart();
+        let of_volume = |(root, copy): (&OwnedFd, &Partial)| -> Result<Duration> {
+            let took = pass_beside(root.as_fd(), copy, is_cloned, unchanged, streams, progress)?;
+            keep_known(copy).map(|()| took)
         };
-        let took = roots.iter().zip(&copies).map(of_volume).sum::<Result<Duration>>();
+        let took = roots.iter().zip(copies).map(of_volume).sum::<Result<Duration>>();
         // The remedies do not help against what a volume contains.
         took.map_err(|error| if matches!(error, Error::FullDisk(_)) { with_remedy(error) } else { error })
     };
-    approach(source.max_freeze, || pass(None, &UnixStream::pair().of_state()?), with_remedy)?;
+    let live_pass = || pass(None, &UnixStream::pair().of_state()?);
+    if approach(source.max_freeze, live_pass, with_remedy)? > SHORT_PASS && is_cloned {
+        live_pass()?;
+    }
 
     // Snapshots take turns to freeze. Otherwise that of another volume of the same task could thaw it too early.
     let turn = File::open(source.snapshot.join("..")).of_state()?;
@@ -119,6 +163,8 @@ pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage),
         }
     };
     drop(turn);
+    // A volume that was deleted since it was opened would look empty.
+    source.open()?;
     announce(Stage::Consistent(match is_cloned {
         true => format!("the volume's tasks were frozen for {milliseconds} ms, for a reflink copy"),
         false => format!(
@@ -126,15 +172,15 @@ pub(crate) fn take(source: &Source, roots: &[OwnedFd], announce: &dyn Fn(Stage),
              complete the copy"
         ),
     }));
-    Ok(copies)
+    Ok(())
 }
 
-/// Repeats a pass until it takes at most `max_freeze`. The next one, which is frozen, has no more to do.
+/// Repeats a pass until it takes at most `max_freeze`. The next one, which is frozen, has no more to do. Returns how long the last took.
 fn approach(
     max_freeze: Duration,
     mut pass: impl FnMut() -> Result<Duration>,
     with_remedy: impl Fn(Error) -> Error,
-) -> Result<()> {
+) -> Result<Duration> {
     let (mut before, mut last, mut passes) = (Duration::MAX, pass()?, 1);
     while last > max_freeze {
         // Files that are written all the time are read whole in each pass.
@@ -145,7 +191,7 @@ fn approach(
         }
         (before, last, passes) = (last, pass()?, passes + 1);
     }
-    Ok(())
+    Ok(last)
 }
 
 /// Thaws what an export has left frozen, and removes its [snapshot](Source::snapshot). For after an export, however that has ended.
@@ -156,7 +202,7 @@ pub fn clean_up_snapshot(snapshot: &Path) -> io::Result<()> {
     thaw(snapshot).and_then(|()| remove_tree(snapshot))
 }
 
-fn has_reflinks(copy: &Partial) -> io::Result<bool> {
+pub(crate) fn has_reflinks(copy: &Partial) -> io::Result<bool> {
     let (one, other) = (copy.path.join("probe"), copy.path.join("probe.copy"));
     std::fs::write(&one, "-")?;
     Ok(rustix::fs::ioctl_ficlone(File::create(other)?, File::open(one)?).is_ok())

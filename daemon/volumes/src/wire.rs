@@ -38,6 +38,8 @@ pub(crate) const FILE: u8 = b'F';
 pub(crate) const OTHER: u8 = b'X';
 /// Path.
 pub(crate) const WANT: u8 = b'W';
+/// Path. In a round, in place of a `WANT` up to its `END`: the receiver has this file of the sender's kept snapshot.
+pub(crate) const WANT_CHANGES: u8 = b'K';
 /// Block.
 pub(crate) const HAVE: u8 = b'H';
 /// Path.

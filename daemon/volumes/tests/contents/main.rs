@@ -3,4 +3,7 @@
 
 mod archives;
 mod copies;
+mod disks;
+mod local;
+mod rounds;
 mod trees;

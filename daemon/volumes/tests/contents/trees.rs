@@ -27,7 +27,8 @@ pub(crate) fn is_root() -> bool {
 /// Runs a script in a directory, which it creates.
 pub(crate) fn shell(directory: &Path, script: &str) {
     fs::create_dir_all(directory).unwrap();
-    let output = Command::new("sh").args(["-ec", script]).current_dir(directory).output().unwrap();
+    // The shell cannot find the path of a directory whose file system is mounted nowhere.
+    let output = Command::new("sh").args(["-ec", script]).current_dir(directory).env("PWD", directory).output().unwrap();
     assert!(output.status.success() && output.stderr.is_empty(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
