@@ -43,7 +43,7 @@ pub use contents::{CONTENTS_PATH, content_head, contents_of, split_contents};
 pub use files::{FileEntry, FileError, FileList, FilePage, FileQuery, PAGE_BYTES_MAX, names_in};
 pub use registries::{REGISTRIES_PATH, Registries, RegistryAccess};
 pub use services::{EncodedChanges, EncodedServices};
-pub use transfers::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferProgress, TransferReport};
+pub use transfers::{CopiedVolume, NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferProgress, TransferReport};
 pub use usage::{
     CgroupUsage, NodeCondition, NodeQuery, NodeReply, PROBED_ROUTERS_MAX, PeerProbe, TaskCounters, UsageReport, VolumeUsage,
 };

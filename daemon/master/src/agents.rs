@@ -9,6 +9,7 @@
 //! An *edge* is a node whose HAProxy routes requests to the apps. The *services* are the service discovery data that edges and
 //! DNS servers need ([`drover_core::decide::services`]).
 
+pub(crate) mod copies;
 mod exec;
 mod executors;
 pub(crate) mod query;

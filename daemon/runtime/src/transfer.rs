@@ -1,19 +1,21 @@
-//! `droverd transfer`: one pass of a move, an export, an import, or the same for a backup, in a unit that the agent has started.
+//! `droverd transfer`: one pass of a move, a copy of one moment, an export, an import, or the same for a backup, in a unit that the
+//! agent has started.
 //!
 //! Standard input and output are one socket for the bytes. Standard error is a socket for the reports, and the process exits when
 //! the agent closes that. The work is done by [`drover_volumes`], which can be killed at any time.
 
 use crate::volume::{beside, quota, write_record};
 use drover_agent::{STARTED_SUFFIX, TransferJob, TransferWork};
-use drover_api::agent::{TransferOrder, TransferProgress, TransferReport};
+use drover_api::agent::{CopiedVolume, TransferOrder, TransferProgress, TransferReport};
 use drover_api::exec::{Frame, PAYLOAD_BYTES_MAX};
+use drover_core::node::unit::VolumeRecord;
 use drover_transport::batch::write_line;
-use drover_volumes::{Error, ImportRules, Numbers, Progress, Source, Stage};
+use drover_volumes::{Error, ImportRules, Numbers, Progress, RoundTarget, Source, Stage};
 use std::io::{BufRead, BufReader, Write};
 use std::net::Shutdown;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::{LazyLock, mpsc};
 use std::time::Duration;
@@ -81,22 +83,25 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
     });
     if matches!(work, TransferWork::Order(TransferOrder::Receive | TransferOrder::Import { .. }) | TransferWork::Restore { .. })
     {
-        // The transfer reports a directory that cannot be made, and the first start sets a project that is missing.
-        quota::create_with_project(&beside(directory, ".partial")).ok();
-        record.iter().for_each(|record| write_record(directory, record));
+        prepare_new(directory, record.as_deref());
     }
+    let ask = || replies.recv().expect("its thread ends with the process");
+    let copied = if let TransferWork::Order(order) = work { order.volumes() } else { &[] };
+    let originals: Vec<PathBuf> = copied.iter().map(|volume| directory.with_file_name(volume.from.as_str())).collect();
+    // A task can start at any time, so the writers are only known at the freeze.
+    let source =
+        Source { volumes: &originals, snapshot: &scratch, writers, present_writers: Some(&ask), max_freeze: job.max_freeze() };
     let export = |further: &[PathBuf], output: &mut (dyn Write + Send), written: &dyn Fn()| {
         let volumes = [std::slice::from_ref(directory), further].concat();
         let is_shared = volumes.iter().any(|volume| beside(volume, STARTED_SUFFIX).exists());
-        let ask = || replies.recv().expect("its thread ends with the process");
         let present_writers = is_shared.then_some(&ask as &dyn Fn() -> _);
         let source = Source { volumes: &volumes, snapshot: &scratch, writers, present_writers, max_freeze: job.max_freeze() };
-        let announce = |stage| match stage {
-            Stage::Freezing => report(&TransferReport::Freezing),
-            Stage::Consistent(consistency) => report(&TransferReport::Exporting { consistency }),
-            Stage::Written => written(),
-        };
-        drover_volumes::export(&source, output, &announce, &PROGRESS)
+        drover_volumes::export(
+            &source,
+            output,
+            &|stage| if stage == Stage::Written { written() } else { announce(stage) },
+            &PROGRESS,
+        )
     };
     let result = match *work {
         TransferWork::Order(TransferOrder::Send { is_last }) => drover_volumes::send(directory, is_last, stream, &PROGRESS),
@@ -104,6 +109,18 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
         TransferWork::Order(TransferOrder::Export) => export(&[], &mut stream, &|| ()),
         TransferWork::Order(TransferOrder::Import { size, is_privileged }) => {
             drover_volumes::import(directory, ImportRules { size, is_privileged }, &mut stream, &PROGRESS)
+        }
+        TransferWork::Order(TransferOrder::Copy { is_last, .. }) => {
+            drover_volumes::copy_pass(&originals, &prepare_copies(directory, copied), is_last, &PROGRESS)
+        }
+        TransferWork::Order(TransferOrder::Snapshot { .. }) => {
+            drover_volumes::copy_moment(&source, &prepare_copies(directory, copied), &announce, &PROGRESS)
+        }
+        TransferWork::Order(TransferOrder::SendRound { keep_snapshot, .. }) => {
+            drover_volumes::send_round(&source, keep_snapshot.to_duration(), stream, &announce, &PROGRESS)
+        }
+        TransferWork::Order(TransferOrder::ReceiveRound { .. }) => {
+            drover_volumes::receive_round(&prepare_round(directory, copied), stream, &PROGRESS)
         }
         // If the end of an archive cannot be sent, the agent does not count it.
         TransferWork::Backup { ref further, .. } => {
@@ -127,6 +144,39 @@ fn run(job @ TransferJob { directory, work, writers, record }: &TransferJob) -> 
     // Otherwise the stream would only end with the unit.
     stream.shutdown(Shutdown::Both).ok();
     Ok(())
+}
+
+/// Gives a new directory its project and its record. The transfer reports a directory that cannot be made, and the first start sets a
+/// project that is missing.
+fn prepare_new(directory: &Path, record: Option<&VolumeRecord>) {
+    // An order that comes too late must not replace the record of a volume in use.
+    if !directory.exists() {
+        quota::create_with_project(&beside(directory, ".partial")).ok();
+        record.into_iter().for_each(|record| write_record(directory, record));
+    }
+}
+
+/// The same for the copies of volumes. Returns their directories, which are beside `neighbour`.
+fn prepare_copies(neighbour: &Path, volumes: &[CopiedVolume]) -> Vec<PathBuf> {
+    let prepare = |volume: &CopiedVolume| {
+        let directory = neighbour.with_file_name(volume.to.as_str());
+        prepare_new(&directory, volume.record.as_deref());
+        directory
+    };
+    volumes.iter().map(prepare).collect()
+}
+
+fn prepare_round(neighbour: &Path, volumes: &[CopiedVolume]) -> Vec<RoundTarget> {
+    let bases = volumes.iter().map(|volume| volume.base.as_ref().map(|base| neighbour.with_file_name(base.as_str())));
+    prepare_copies(neighbour, volumes).into_iter().zip(bases).map(|(directory, base)| RoundTarget { directory, base }).collect()
+}
+
+fn announce(stage: Stage) {
+    match stage {
+        Stage::Freezing => report(&TransferReport::Freezing),
+        Stage::Consistent(consistency) => report(&TransferReport::Exporting { consistency }),
+        Stage::Written => {}
+    }
 }
 
 /// Writes bytes as frames.

@@ -1,5 +1,5 @@
-//! This node's part in moves, exports and imports of volumes. The agent may not write volumes, and should not parse what tasks and
-//! archives contain. So each transfer is a unit that runs `droverd transfer` without a network, and the agent forwards its streams:
+//! This node's part in moves, copies, exports and imports of volumes. The agent may not write volumes, and should not parse what tasks
+//! and archives contain. So each transfer is a unit that runs `droverd transfer` without a network, and the agent forwards its streams:
 //!
 //! ```text
 //!  standard input and output ◀─▶ the bytes, on a connection to the leader that carries nothing else
@@ -62,6 +62,10 @@ const CAPABILITIES: u64 = 0b1_1111 | 1 << 21 | 1 << 27 | 1 << 31;
 
 /// How long an export may freeze tasks.
 const EXPORT_FREEZE_MAX: Duration = Duration::from_secs(30);
+
+/// The weights of the units of a round, which recurs while the tasks serve. Those of a task with one CPU are 100.
+const ROUND_CPU_WEIGHT: u64 = 25;
+const ROUND_IO_WEIGHT: u64 = 10;
 
 /// What the agent passes to `droverd transfer`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -130,14 +134,20 @@ impl TransferJob {
     pub fn scratch(&self) -> Option<PathBuf> {
         let has_one = matches!(
             self.work,
-            TransferWork::Order(TransferOrder::Export) | TransferWork::Backup { .. } | TransferWork::Check { .. }
+            TransferWork::Order(TransferOrder::Export | TransferOrder::Snapshot { .. } | TransferOrder::SendRound { .. })
+                | TransferWork::Backup { .. }
+                | TransferWork::Check { .. }
         );
         has_one.then(|| self.directory.with_added_extension(self.kind()))
     }
 
     /// How long it may freeze the writers.
     pub fn max_freeze(&self) -> Duration {
-        if let TransferWork::Backup { max_freeze, .. } = self.work { max_freeze.to_duration() } else { EXPORT_FREEZE_MAX }
+        match self.work {
+            TransferWork::Order(TransferOrder::Snapshot { max_freeze, .. } | TransferOrder::SendRound { max_freeze, .. })
+            | TransferWork::Backup { max_freeze, .. } => max_freeze.to_duration(),
+            _ => EXPORT_FREEZE_MAX,
+        }
     }
 
     /// Only one unit has this name at a time. The deletion of a volume stops these units.
@@ -148,7 +158,9 @@ impl TransferJob {
     fn kind(&self) -> &'static str {
         match self.work {
             TransferWork::Order(TransferOrder::Send { .. }) => "send",
-            TransferWork::Order(TransferOrder::Receive) => "receive",
+            TransferWork::Order(TransferOrder::Receive | TransferOrder::ReceiveRound { .. }) => "receive",
+            TransferWork::Order(TransferOrder::Copy { .. } | TransferOrder::Snapshot { .. }) => "copy",
+            TransferWork::Order(TransferOrder::SendRound { .. }) => "round",
             TransferWork::Order(TransferOrder::Export) => "export",
             TransferWork::Order(TransferOrder::Import { .. }) | TransferWork::Restore { .. } => "import",
             TransferWork::Verify => "verify",
@@ -166,7 +178,9 @@ impl Transfers {
 
     /// Starts a transfer, whose streams have this name.
     pub(crate) fn start(&self, name: String, transfer: NodeTransfer, ledger: &Ledger, systemd: Option<Systemd>) {
-        self.serve(name, vec![transfer.volume.clone()], ledger, systemd, move |running| async move {
+        let copied = transfer.order.volumes().iter().map(|volume| &volume.from);
+        let volumes = copied.chain([&transfer.volume]).cloned().collect_vec();
+        self.serve(name, volumes, ledger, systemd, move |running| async move {
             let Ok(_permit) = running.shared.permits.try_acquire() else {
                 return interrupted(format!("{TRANSFERS_MAX} transfers of volumes are in progress already"));
             };
@@ -235,9 +249,13 @@ impl Running {
     /// Returns a last report, unless the unit has sent one. Then it continues to forward bytes, until the leader has all of them.
     async fn transfer(&self, NodeTransfer { volume, order, record }: NodeTransfer) -> Result<Infallible, TransferReport> {
         let directory = self.directory_of(&volume).map_err(TransferReport::failed)?;
-        let needs_one_moment = matches!(order, TransferOrder::Export | TransferOrder::Send { is_last: true });
-        let writers = if needs_one_moment { self.groups_of_writers().await? } else { Vec::new() };
-        if order != TransferOrder::Export && !writers.is_empty() {
+        for id in order.volumes().iter().flat_map(|copied| [&copied.from, &copied.to].into_iter().chain(&copied.base)) {
+            self.directory_of(id).map_err(TransferReport::failed)?;
+        }
+        let is_last = matches!(order, TransferOrder::Send { is_last: true } | TransferOrder::Copy { is_last: true, .. });
+        // A copy of one moment asks for its writers when it freezes them.
+        let writers = if is_last || order == TransferOrder::Export { self.groups_of_writers().await? } else { Vec::new() };
+        if is_last && !writers.is_empty() {
             return Err(interrupted("a task that writes the volume has not stopped"));
         }
         let job = TransferJob { directory, work: TransferWork::Order(order), writers, record };
@@ -411,6 +429,9 @@ impl Running {
                 ("SystemCallFilter", V::Filter(true, vec!["@system-service".to_owned(), "quotactl_fd".to_owned()])),
                 ("SystemCallErrorNumber", V::I32(nix::libc::EPERM)),
             ]);
+        }
+        if matches!(job.work, TransferWork::Order(TransferOrder::SendRound { .. } | TransferOrder::ReceiveRound { .. })) {
+            all.extend([("CPUWeight", V::U64(ROUND_CPU_WEIGHT)), ("IOWeight", V::U64(ROUND_IO_WEIGHT))]);
         }
         // If the memory of all tasks runs out, a transfer can be repeated.
         all.push(("OOMScoreAdjust", V::I32(1000)));

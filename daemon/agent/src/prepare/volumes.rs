@@ -6,6 +6,7 @@
 //!  a task is to start ─▶ droverd-user-….service holds its dynamic user, so that the id is known before the program starts
 //!                     ─▶ droverd-prepare-….service, unless all is as it was: directory, record, quota, owner, views
 //!  the leader's order ─▶ droverd-delete-<id>.service
+//!  the snapshot of a round expires, or the disk is nearly full ─▶ droverd-delete-snapshot.service
 //!  some time after a task ─▶ its views are released, and its user
 //! ```
 
@@ -250,6 +251,9 @@ impl Volumes {
             if let Err(why) = volumes.release(&directory, &systemd).await {
                 warn!("cannot release the users and views of terminated tasks, trying again later: {why}");
             }
+            if let Err(why) = volumes.delete_snapshots(&directory, &systemd).await {
+                warn!("cannot delete the snapshot of a standby's last round, trying again later: {why}");
+            }
             tokio::task::spawn_blocking(move || {
                 let written = std::mem::take(&mut volumes.memory().written);
                 let usage = meter.0.measure(&directory, &written);
@@ -347,6 +351,17 @@ impl Volumes {
             let order = VolumeOrder::Delete { directory: directory.into(), rm: programs::find("rm", None)? };
             self.run(&format!("droverd-delete-{id}.service"), &order, systemd).await?;
             info!("deleted the volume {id}, as the masters have ordered");
+        }
+        Ok(())
+    }
+
+    /// Deletes the kept snapshots that no round has replaced in time, or for which the disk has no space.
+    async fn delete_snapshots(&self, directory: &Path, systemd: &Systemd) -> Result<(), String> {
+        let unwanted = tokio::task::block_in_place(|| drover_volumes::unwanted_snapshots(directory));
+        for snapshot in unwanted.map_err(|error| format!("cannot read {}: {error}", directory.display()))? {
+            let order = VolumeOrder::Delete { directory: snapshot.clone(), rm: programs::find("rm", None)? };
+            self.run("droverd-delete-snapshot.service", &order, systemd).await?;
+            info!("deleted the snapshot {}, which has expired or for which the disk is too full", snapshot.display());
         }
         Ok(())
     }

@@ -1,9 +1,10 @@
-//! Transfers of the contents of volumes: a pass of a move, an export, an import.
+//! Transfers of the contents of volumes: a pass of a move, a copy of one moment, an export, an import.
 //!
 //! The leader sends a [`TransferOrder`] as a query. The agent replies with lines of [`TransferReport`], and opens
 //! `POST /agent/v1/transfers/{stream}` for the bytes, which flow in both directions. It stops when the leader closes the reply.
 
 use drover_core::model::ids::VolumeId;
+use drover_core::model::time::Millis;
 use drover_core::node::unit::VolumeRecord;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,49 @@ pub enum TransferOrder {
         /// Whether the archive may contain files that grant privileges.
         is_privileged: bool,
     },
+    /// Runs a pass of a move within the node. This and the following orders need the ability `local-copies`.
+    Copy {
+        /// The first new directory is the volume of the transfer.
+        volumes: Vec<CopiedVolume>,
+        /// Whether the volumes have no writer any more, and the copies are to be completed.
+        is_last: bool,
+    },
+    /// Makes new directories on the node with the state of one moment.
+    Snapshot {
+        /// The first new directory is the volume of the transfer.
+        volumes: Vec<CopiedVolume>,
+        /// How long their writers may be frozen.
+        max_freeze: Millis,
+    },
+    /// Sends the state of one moment to another agent.
+    SendRound {
+        /// The first is the volume of the transfer.
+        volumes: Vec<CopiedVolume>,
+        /// How long their writers may be frozen.
+        max_freeze: Millis,
+        /// How long the node keeps the snapshot for the next round.
+        keep_snapshot: Millis,
+    },
+    /// Makes new directories from what another agent sends, and from their bases.
+    ReceiveRound {
+        /// The first new directory is the volume of the transfer.
+        volumes: Vec<CopiedVolume>,
+    },
+}
+
+/// One of several volumes that are copied together.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopiedVolume {
+    /// Its directory.
+    pub from: VolumeId,
+    /// The new directory.
+    pub to: VolumeId,
+    /// The directory that the previous round has made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base: Option<VolumeId>,
+    /// Whose the new directory is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record: Option<Box<VolumeRecord>>,
 }
 
 /// A transfer on one node.
@@ -76,7 +120,7 @@ pub enum TransferReport {
     },
     /// The writers are about to be frozen. The agent does not pass this on.
     Freezing,
-    /// The archive of an export follows.
+    /// The node has the state of one moment, and the writers run. The archive of an export follows.
     Exporting {
         /// What was done to make it consistent.
         consistency: String,
@@ -99,6 +143,19 @@ pub enum TransferReport {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         fault: Option<crate::restic::errors::Fault>,
     },
+}
+
+impl TransferOrder {
+    /// The volumes of an order that has several.
+    pub fn volumes(&self) -> &[CopiedVolume] {
+        match self {
+            Self::Copy { volumes, .. }
+            | Self::Snapshot { volumes, .. }
+            | Self::SendRound { volumes, .. }
+            | Self::ReceiveRound { volumes } => volumes,
+            Self::Send { .. } | Self::Receive | Self::Export | Self::Import { .. } => &[],
+        }
+    }
 }
 
 impl TransferReport {

@@ -88,7 +88,7 @@ pub(crate) struct Export {
 }
 
 /// One agent's part of a transfer.
-struct Side {
+pub(super) struct Side {
     host: String,
     reports: Stream,
     unread: BytesMut,
@@ -101,23 +101,6 @@ struct Side {
 }
 
 impl Agents {
-    /// Runs one pass of a copy. After the last one, the copy is verified, on disk, and has the name of its volume.
-    pub(crate) async fn copy_volume(
-        self: &Arc<Self>,
-        from: &Place,
-        to: &Place,
-        is_last: bool,
-        progress: &watch::Sender<TransferProgress>,
-    ) -> Result<TransferProgress, TransferError> {
-        let ((source, of_source), (target, of_target)) =
-            tokio::try_join!(self.order(from, TransferOrder::Send { is_last }), self.order(to, TransferOrder::Receive))?;
-        // If an agent has gone, its reports end too.
-        of_source.to_agent.send(of_target.from_agent).ok();
-        of_target.to_agent.send(of_source.from_agent).ok();
-        follow(&mut [source, target], progress, false).await?;
-        Ok(*progress.borrow())
-    }
-
     /// Returns when the node has a consistent state of the volume.
     pub(crate) async fn export_volume(self: &Arc<Self>, from: &Place) -> Result<Export, TransferError> {
         let (side, Opened { from_agent, to_agent }) = self.order(from, TransferOrder::Export).await?;
@@ -231,7 +214,7 @@ impl Agents {
         self.transfers.lock().expect("no thread panics while it has this lock")
     }
 
-    async fn order(self: &Arc<Self>, place: &Place, order: TransferOrder) -> Result<(Side, Opened), TransferError> {
+    pub(super) async fn order(self: &Arc<Self>, place: &Place, order: TransferOrder) -> Result<(Side, Opened), TransferError> {
         let query = NodeQuery::Transfer(NodeTransfer { volume: place.volume.clone(), order, record: place.record.clone() });
         self.ask(&place.agent, &place.host, query).await
     }
@@ -316,7 +299,7 @@ impl Drop for Side {
 
 /// Reads reports until all sides are done. `progress` gets that of the last side. With `until_exporting`, it returns the
 /// sentence of that report.
-async fn follow(
+pub(super) async fn follow(
     sides: &mut [Side],
     progress: &watch::Sender<TransferProgress>,
     until_exporting: bool,
@@ -381,6 +364,7 @@ async fn failure_of(sides: &mut [Side]) -> Option<TransferError> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::copies::{MomentLimits, VolumeCopy};
     use super::super::{Contact, ToAgent};
     use super::*;
     use drover_core::model::time::Millis;
@@ -455,6 +439,35 @@ mod tests {
         assert_eq!(copy(done(), lost()).await, Err(TransferError::Interrupted("on node n2, the stream was closed".into())));
         let full = TransferReport::failed("the disk is full");
         assert_eq!(copy(lost(), full).await, Err(TransferError::Failed("on node n2, the disk is full".into())));
+    }
+
+    #[tokio::test]
+    async fn a_copy_of_one_moment_only_has_a_moment_if_this_call_has_taken_it() {
+        let limits = MomentLimits { max_freeze: Millis(1000), keep_snapshot: Millis(1000) };
+        for (is_local, is_new) in [(true, true), (true, false), (false, true), (false, false)] {
+            let (agents, progress) = (agents(), watch::Sender::default());
+            let (mut source, mut target) = (Node::connect(&agents, "n1"), Node::connect(&agents, "n2"));
+            let node = if is_local { &source } else { &target };
+            let to = Place { volume: VolumeId::new("w"), ..node.place.clone() };
+            let copies = [VolumeCopy { from: source.place.clone(), to, base: None }];
+            let nodes = async {
+                let at_target = async { if is_local { None } else { Some(target.obey("checksums").await.0) } };
+                let ((source, received), target) = tokio::join!(source.obey("blocks"), at_target);
+                assert_eq!(received, if is_local { "" } else { "checksums" });
+                if is_new {
+                    source.send(TransferReport::Exporting { consistency: "frozen".into() }).await;
+                }
+                let done =
+                    |bytes_sent| TransferReport::Done { progress: TransferProgress { bytes_sent, ..Default::default() } };
+                source.send(done(1)).await;
+                if let Some(target) = &target {
+                    target.send(done(2)).await;
+                }
+                source.0.closed().await;
+            };
+            let copied = tokio::join!(agents.copy_at_one_moment(&copies, limits, &progress), nodes).0.unwrap();
+            assert_eq!((copied.moment.is_some(), copied.bytes_sent), (is_new, if is_local { 1 } else { 2 }));
+        }
     }
 
     #[tokio::test]

@@ -64,10 +64,15 @@ pub enum VolumeUser {
 }
 
 /// Suffixes of all files and directories that can belong to a volume, after the name of its own directory.
-pub const VOLUME_SUFFIXES: [&str; 11] = [
+pub const VOLUME_SUFFIXES: [&str; 16] = [
     "",
     ".deleted",
     ".partial",
+    ".copy",
+    ".round",
+    ".sent",
+    ".sent.deleted",
+    ".known",
     ".export",
     ".backup",
     ".seeding",

@@ -38,6 +38,8 @@ pub enum Ability {
     SharedVolumes,
     /// It supports `nocopy` of volumes.
     EmptyVolumes,
+    /// It copies volumes within its node, and with the state of one moment to another node. No task needs this.
+    LocalCopies,
     /// It saves and restores volumes with restic. No task needs this.
     Backups,
     /// It only creates a repository of restic that is missing. No task needs this.
@@ -114,7 +116,7 @@ macro_rules! named {
     };
 }
 
-named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", RegistrySettings "registry-settings", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", RouteVersions "route-versions", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
+named!(PathsInFiles "paths-in-files", StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", FinalExits "final-exits", Devices "devices", Volumes "volumes", SharedVolumes "shared-volumes", EmptyVolumes "empty-volumes", LocalCopies "local-copies", Backups "backups", SafeRepositories "safe-repositories", Rotations "rotations", RegistrySettings "registry-settings", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Prefetches "prefetches", RequestCounts "request-counts", RouteOptions "route-options", RouteVersions "route-versions", PortChecks "port-checks", ConfirmedSettling "confirmed-settling", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats", Systems "systems", SecretTemplates "secret-templates");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -154,6 +156,7 @@ impl fmt::Display for Ability {
             Self::Volumes => ("volumes", "them"),
             Self::SharedVolumes => ("shared, subPath and writable", "them"),
             Self::EmptyVolumes => ("nocopy", "it"),
+            Self::LocalCopies => ("keepData and standby", "them"),
             Self::Rotations => ("rotations", "them"),
             Self::RegistrySettings => ("settings for registries", "them"),
             Self::Backups | Self::SafeRepositories => ("backups", "them"),
