@@ -259,7 +259,7 @@ fn seen(node: &Node) -> String {
 fn table(nodes: &[Node], wide: bool) -> Table {
     let mut headings = vec!["NODE", "STATE", "CPU", "MEM", "TASKS", "ZONE", "SYSTEMD", "AGENT", "SEEN"];
     if wide {
-        headings.extend(["CPU IN USE", "MEM IN USE", "ADDRESS", "DISK", "ENFORCES", "ATTRIBUTES", "ID"]);
+        headings.extend(["CPU IN USE", "MEM IN USE", "ADDRESS", "DISK", "ENFORCES", "ATTRIBUTES", "ID", "REFLINKS"]);
     }
     let mut table = Table::new(&headings);
     for node in nodes {
@@ -283,11 +283,16 @@ fn table(nodes: &[Node], wide: bool) -> Table {
                 node.enforces.join(","),
                 attributes(node),
                 node.id.clone(),
+                reflinks(node),
             ]);
         }
         table.row(Some(status_dot(node)), cells);
     }
     table
+}
+
+fn reflinks(node: &Node) -> String {
+    if node.has_reflinks { "yes" } else { "no" }.to_owned()
 }
 
 fn attributes(node: &Node) -> String {
@@ -384,6 +389,7 @@ fn page(node: &Node, style: Style, now: Timestamp) -> String {
         "Limits",
         if missing.is_empty() { "enforced".to_owned() } else { format!("{} NOT enforced by this kernel", missing.join(", ")) },
     );
+    list.line("Reflinks", reflinks(node));
     list.line("systemd", node.systemd.to_string());
     list.line("Agent", node.version.clone());
     list.line("Id", node.id.clone());
@@ -420,7 +426,7 @@ mod tests {
         serde_json::from_value(json!([
             {"id": "a1", "name": "n01", "state": "up", "resources": {"cpus": 4.0, "memBytes": 8589934592u64, "diskBytes": 0, "gpus": 0, "ports": ["31000-32000"]},
              "used": {"cpus": 1.5, "memBytes": 536870912}, "reserved": {"db": {"cpus": 1.0, "memBytes": 1073741824}}, "attributes": {"rack": "a", "zone": "z1"},
-             "tasks": 3, "systemd": 252, "version": "0.1.0", "enforces": ["cpu", "memory", "pids"], "bootId": "b", "seenAgoMs": 1200},
+             "tasks": 3, "systemd": 252, "version": "0.1.0", "enforces": ["cpu", "memory", "pids"], "hasReflinks": true, "bootId": "b", "seenAgoMs": 1200},
             {"id": "a2", "name": "n02", "state": "unreachable", "unreachableSince": "2026-11-22T10:00:00.000Z", "resources": {}, "used": {}, "tasks": 0, "systemd": 257, "bootId": "b", "seenAgoMs": null},
         ]))
         .unwrap()
@@ -495,6 +501,7 @@ mod tests {
     Reserved: for db: cpu 1, mem 1G
   Attributes: rack=a zone=z1
       Limits: enforced
+    Reflinks: yes
      systemd: 252
        Agent: 0.1.0
           Id: a1
@@ -504,7 +511,7 @@ mod tests {
         );
         let unreachable = page(&nodes()[1], PLAIN, now);
         assert!(
-            unreachable.contains("cpu, memory, pids NOT enforced") && unreachable.contains("since 12min ago"),
+            ["cpu, memory, pids NOT enforced", "since 12min ago", "Reflinks: no"].iter().all(|part| unreachable.contains(part)),
             "{unreachable}"
         );
     }

@@ -228,7 +228,7 @@ pub async fn run(
         is_stopping: false,
     };
     info.abilities.retain(|name| config.allows_exec || name != Ability::Exec.as_str());
-    info.abilities.extend(config.upgrade.abilities());
+    info.abilities.extend(config.upgrade.abilities().chain(machine::facts::reflinks(&facts.data_dir)));
     let mesos_state = drover_mesos::operator::state_of_agent(&info);
     // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
     let span = info_span!("agent", agent_id = %info.id);

@@ -3,6 +3,7 @@
 //! The caller names the draft, and always gives the same name for a file. So the next write removes the draft that a crash has left,
 //! and whatever lists the directory knows which name to skip.
 
+pub mod reflinks;
 #[cfg(target_os = "linux")]
 pub mod reserve;
 pub mod space;

@@ -3,9 +3,13 @@
 
 use crate::config::{AgentConfig, ResourceOverrides};
 use anyhow::Context;
+use drover_core::model::cluster::reflinks::REFLINKS;
 use drover_core::model::tasks::resources::{Pool, Pools, Ports, Scalars};
 use drover_core::model::tasks::sandbox::Manager;
+use drover_core::node::unit::volumes_directory;
+use drover_files::reflinks::has_reflinks;
 use std::path::{Path, PathBuf};
+use tracing::warn;
 
 /// The first systemd version in which users' state directories are no longer below their configuration.
 const SYSTEMD_USER_STATE: u32 = 254;
@@ -55,6 +59,16 @@ pub(crate) fn state_root(manager: Manager, systemd: u32) -> anyhow::Result<Strin
     given
         .or_else(|| std::env::var("HOME").ok().map(|home| format!("{home}/{below_home}")))
         .with_context(|| format!("neither {variable} nor HOME is set"))
+}
+
+/// The ability of a node whose volumes have reflinks.
+pub(crate) fn reflinks(data_dir: &str) -> Option<String> {
+    let volumes = volumes_directory(data_dir);
+    let found = has_reflinks(Path::new(&volumes)).unwrap_or_else(|error| {
+        warn!("cannot examine the file system of {volumes}, so this node counts as one without reflinks: {error}");
+        false
+    });
+    found.then(|| REFLINKS.to_owned())
 }
 
 /// Returns `252` for `252.36-1~deb12u1`.

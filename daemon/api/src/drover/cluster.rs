@@ -470,6 +470,9 @@ pub struct Node {
     /// cgroup controllers that are available for tasks, and `disk` if their directories can have a quota.
     #[serde(default)]
     pub enforces: Vec<String>,
+    /// Whether its volumes are on a file system with reflinks. Agents of 0.2.0 do not report that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_reflinks: bool,
     /// Kernel boot id.
     pub boot_id: String,
     /// Milliseconds since the last contact; `None` if this leader has had none.

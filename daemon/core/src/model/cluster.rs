@@ -15,6 +15,7 @@ pub mod notifier;
 pub mod ownership;
 pub mod permissions;
 pub mod principal;
+pub mod reflinks;
 pub mod rotation;
 pub mod secret;
 pub mod settings;

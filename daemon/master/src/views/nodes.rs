@@ -124,6 +124,7 @@ fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, reports
         systemd: info.systemd,
         version: info.version.clone(),
         enforces: info.enforces.iter().cloned().collect_vec(),
+        has_reflinks: info.has_reflinks(),
         boot_id: info.boot_id.clone(),
         seen_ago_ms,
         usage: usage.to_use().map(|usage| Use { mem_pressure: None, ..usage }),
